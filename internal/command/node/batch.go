@@ -165,12 +165,12 @@ func printBatch(cmd console, out *cli.Output, b *batches.Batch, links func() web
 	if err := out.Print(cmd.OutOrStdout(), batchState{API: cli.API, Batch: *b, Link: link}); err != nil {
 		return err
 	}
-	printDoubt(cmd, b)
+	warnIfIncomplete(cmd, b)
 	out.PrintLink(cmd.ErrOrStderr(), link)
 	return nil
 }
 
-func printDoubt(cmd console, b *batches.Batch) {
+func warnIfIncomplete(cmd console, b *batches.Batch) {
 	if b.Over && b.Missing > 0 {
 		printLack(cmd, b)
 	} else if b.Doubt != "" {
@@ -196,7 +196,7 @@ func printBatches(cmd console, out *cli.Output, list batches.BatchList) error {
 	}
 	for _, b := range list.Batches {
 		if !b.Over || b.Missing == 0 { // Otherwise its row says it.
-			printDoubt(cmd, &b)
+			warnIfIncomplete(cmd, &b)
 		}
 	}
 	return nil

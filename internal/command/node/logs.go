@@ -76,7 +76,7 @@ func logs(ctx context.Context, cmd console, to remote.Cluster, ref batches.Ref, 
 	if view.NoFollow {
 		b, err = describe()
 	} else {
-		b, err = remote.Persist(ctx, remote.NotesTo(cmd.ErrOrStderr()), describe)
+		b, err = remote.RetryDuringOutage(ctx, remote.NotesTo(cmd.ErrOrStderr()), describe)
 	}
 	if err != nil {
 		return err

@@ -141,7 +141,7 @@ func waitFor(ctx context.Context, w remote.Watcher, ref batches.Ref) (ended remo
 		ref.Kind = batches.KindLabel
 	}
 	missing := err
-	b, err := remote.Persist(ctx, w.Note, func() (batches.Batch, error) { return describeInstead(ctx, w.Cluster, ref, missing) })
+	b, err := remote.RetryDuringOutage(ctx, w.Note, func() (batches.Batch, error) { return describeInstead(ctx, w.Cluster, ref, missing) })
 	if err != nil {
 		return ended, err
 	}

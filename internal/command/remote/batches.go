@@ -75,7 +75,7 @@ func explainBatchProblem(err error) error {
 	p, ok := errors.AsType[*web.Problem](err)
 	switch {
 	case errors.As(err, new(*client.ConnectionError)) && usererr.AboutKeys(err) == nil:
-		return cli.Errorf(cli.Unreachable, "check --gateway, and repeat the command", "%w", marked{err, cluster.ErrUnreachable})
+		return cli.Errorf(cli.Unreachable, "check --gateway, and repeat the command", "%w", classifiedError{err, cluster.ErrUnreachable})
 	case errors.As(err, new(*client.ConnectionError)):
 		return explainRead(err)
 	case !ok: // An in-process gateway returns the errors of the cluster as they are.
@@ -83,9 +83,9 @@ func explainBatchProblem(err error) error {
 	case p.Code == "no-operation": // Its status 404 must not pass for a batch or a schedule that does not exist.
 		return unknownRequest(err)
 	case p.Code == lookup.CodeBatchNotFound:
-		return cli.Errorf(cli.NotFound, hintBatches, "%w", marked{err, batches.ErrUnknown})
+		return cli.Errorf(cli.NotFound, hintBatches, "%w", classifiedError{err, batches.ErrUnknown})
 	case p.Code == "ambiguous":
-		return cli.Errorf(cli.Usage, hintAmbiguous, "%w", marked{err, batches.ErrAmbiguous})
+		return cli.Errorf(cli.Usage, hintAmbiguous, "%w", classifiedError{err, batches.ErrAmbiguous})
 	case p.Code == lookup.CodeNotKept:
 		return cli.Errorf(cli.Failed, hintNotKept, "%w", err)
 	}

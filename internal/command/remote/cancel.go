@@ -38,7 +38,7 @@ func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why 
 	answer, err := c.gw.CancelActor(gateway.CollectCanceled(ctx, &result.What), name, all, why)
 	// A token that may not cancel actors may still cancel its owner's work with such an id or label.
 	if code := GatewayCode(err); code == cli.NotFound || code == cli.Permission {
-		return result, marked{ExplainGateway(err), ErrNoMatch}
+		return result, classifiedError{ExplainGateway(err), ErrNoMatch}
 	}
 	if err != nil {
 		return result, ExplainGateway(err)
@@ -55,11 +55,11 @@ func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why 
 func (c *joined) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (Canceled, error) {
 	if journal.IsID(name) { // The cancel of an id must not wait for a search among the holders of names.
 		if _, err := c.node.Find(ctx, name); errors.Is(err, cluster.ErrNotFound) {
-			return Canceled{}, marked{err, ErrNoMatch}
+			return Canceled{}, classifiedError{err, ErrNoMatch}
 		}
 	}
 	if _, err := c.node.FindHolder(ctx, name); errors.Is(err, cluster.ErrNotFound) {
-		return Canceled{}, cli.Errorf(cli.NotFound, hintNear(ctx, c.node, name, "tandem cancel"), "%w", marked{err, ErrNoMatch})
+		return Canceled{}, cli.Errorf(cli.NotFound, hintNear(ctx, c.node, name, "tandem cancel"), "%w", classifiedError{err, ErrNoMatch})
 	} else if err != nil {
 		return Canceled{}, err
 	}
@@ -102,7 +102,7 @@ func explainCancelID(id string, isTree bool, err error) error {
 	case errors.As(err, new(gateway.FoundError)), errors.As(err, new(*journal.AmbiguousError)):
 		return ExplainRun(err)
 	case GatewayCode(err) == cli.NotFound, errors.Is(err, cluster.ErrNotFound):
-		return cli.Errorf(cli.NotFound, "see how it ended with: tandem explain "+id+"; or what runs with: tandem ps", "%w", marked{err, ErrNoMatch})
+		return cli.Errorf(cli.NotFound, "see how it ended with: tandem explain "+id+"; or what runs with: tandem ps", "%w", classifiedError{err, ErrNoMatch})
 	case errors.Is(err, cluster.ErrUnreachable):
 		return cli.Errorf(cli.Unreachable, hintNodes, "%w", err)
 	}

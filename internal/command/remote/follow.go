@@ -75,18 +75,18 @@ func whyQueued(run *journal.Run) string {
 
 // A follower prints the output of a run.
 type follower struct {
-	cluster Cluster
-	run     journal.Run
-	view    runs.View // the frames that are still to be printed
-	out     *bufio.Writer
-	errOut  io.Writer
-	away    outage
-	isAway  atomic.Bool       // The run cannot be reached. Other goroutines may read it.
-	note    func(line string) // Gets the lines about an outage. If it is nil, errOut does.
-	dropped uint64            // number of frames that were no longer kept
-	told    toldAttempts
-	onRetry func()       // See [Job.OnRetry].
-	values  *valueReader // It may be nil.
+	cluster        Cluster
+	run            journal.Run
+	view           runs.View // the frames that are still to be printed
+	out            *bufio.Writer
+	errOut         io.Writer
+	away           outage
+	isDisconnected atomic.Bool       // The run cannot be reached. Other goroutines may read it.
+	note           func(line string) // Gets the lines about an outage. If it is nil, errOut does.
+	dropped        uint64            // number of frames that were no longer kept
+	told           toldAttempts
+	onRetry        func()       // See [Job.OnRetry].
+	values         *valueReader // It may be nil.
 
 	isLeaving   bool // The command has canceled the run, and does not wait for the end of an outage.
 	isOfExec    bool // The command has started the run, and reports a failure as it does for other work.
@@ -125,7 +125,7 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 		if trace != "" {
 			fmt.Fprint(f.errOut, cli.Text(trace))
 		}
-		if f.isLeaving || !IsPassing(err) && !errors.As(err, new(*runs.UnknownError)) {
+		if f.isLeaving || !IsTemporary(err) && !errors.As(err, new(*runs.UnknownError)) {
 			return end, err
 		}
 		if f.view.NoFollow && f.run.IsSilent() {
@@ -149,23 +149,23 @@ func viewOf(ctx context.Context, c Cluster, run journal.Run) tagged.View {
 
 // findAgain waits until the node of the run, which was lost with err, answers again or is known to be gone.
 func (f *follower) findAgain(ctx context.Context, err error) error {
-	f.isAway.Store(true)
+	f.isDisconnected.Store(true)
 	if f.view.NoFollow {
 		var stop context.CancelFunc
 		ctx, stop = context.WithDeadlineCause(ctx, f.away.since().Add(readTimeout), err)
 		defer stop()
 	}
-	silence := waiter{cluster: f.cluster, note: f.note}
+	notices := waiter{cluster: f.cluster, note: f.note}
 	for {
-		if err := f.away.endure(ctx, err); err != nil {
+		if err := f.away.backOff(ctx, err); err != nil {
 			return err
 		}
 		switch run, failure := f.cluster.Find(ctx, f.run.ID.String()); {
 		case failure != nil:
 			err = failure
 		case run.IsSilent():
-			silence.noteSilentNodes(ctx, &run)
-			err = marked{fmt.Errorf("run %s: its node does not answer", journal.Short(run.ID)), cluster.ErrUnreachable}
+			notices.noteSilentNodes(ctx, &run)
+			err = classifiedError{fmt.Errorf("run %s: its node does not answer", journal.Short(run.ID)), cluster.ErrUnreachable}
 		default:
 			f.run = run
 			return nil
@@ -176,7 +176,7 @@ func (f *follower) findAgain(ctx context.Context, err error) error {
 // attached is called each time the follower has attached. It ends an outage, and tells the user.
 func (f *follower) attached(journal.Run) error {
 	f.view.Tail = nil // Another tail would leave out what the run writes during an outage.
-	f.isAway.Store(false)
+	f.isDisconnected.Store(false)
 	if f.away.end() {
 		f.note("attached again\n")
 	}
@@ -206,7 +206,7 @@ func (f *follower) retried(run journal.Run) error {
 func (f *follower) hold(ctx context.Context, from source) source {
 	return func(send func(job.Input) error) error {
 		await := func() (err error) {
-			for f.isAway.Load() && err == nil {
+			for f.isDisconnected.Load() && err == nil {
 				err = sleep.For(ctx, minRetry)
 			}
 			return err

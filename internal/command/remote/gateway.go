@@ -106,9 +106,9 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	if err == nil {
 		return c.checkRun(ctx, e)
 	}
-	if doubt, ok := errors.AsType[*runs.DoubtError](err); ok {
-		e.ID = doubt.ID
-		return cli.Errorf(cli.Unreachable, hintDoubt, "%w", err)
+	if unconfirmed, ok := errors.AsType[*runs.DoubtError](err); ok {
+		e.ID = unconfirmed.ID
+		return cli.Errorf(cli.Unreachable, hintUnconfirmed, "%w", err)
 	}
 	if !e.hasBegun {
 		e.Refusal = refusalOfGateway(err)
@@ -119,7 +119,7 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	}
 	if e.Queue && job.Code(p.Code) == job.CodeLinkLost && !p.IsRefusal() {
 		_ = e.ID.UnmarshalText([]byte(p.Instance)) // Without an id, the error only lacks a hint.
-		return cli.Errorf(cli.Unreachable, hintDoubt, "%w", p)
+		return cli.Errorf(cli.Unreachable, hintUnconfirmed, "%w", p)
 	}
 	if failure := e.storageError(p); failure != nil {
 		return failure
@@ -140,7 +140,7 @@ func (e *execution) explainProblem(p *web.Problem, err error, h hints) error {
 	}
 	switch code {
 	case job.CodeDeadline:
-		return cli.Errorf(cli.Timeout, "the work was canceled", "%w", marked{err, context.DeadlineExceeded})
+		return cli.Errorf(cli.Timeout, "the work was canceled", "%w", classifiedError{err, context.DeadlineExceeded})
 	case job.CodeCanceled, job.CodeFailed, job.CodeLinkLost:
 		return cli.Errorf(cli.Failed, "", "%w", err)
 	default:
@@ -411,7 +411,7 @@ func maySendAgain(m client.Messages, isRun bool, err error) bool {
 	if p, ok := errors.AsType[*web.Problem](err); ok && job.Code(p.Code) == job.CodeBusy && !saysBegun(p) {
 		return true
 	}
-	if !isRun || !IsPassing(err) { // Only a run outlives an outage of its gateway.
+	if !isRun || !IsTemporary(err) { // Only a run outlives an outage of its gateway.
 		return false
 	}
 	return len(m.Data) == 0 || refusalOfGateway(err) != NotRefused

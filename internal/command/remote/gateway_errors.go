@@ -64,7 +64,7 @@ func explainRead(err error) error {
 	p, ok := errors.AsType[*web.Problem](err)
 	isUnavailable := ok && (p.Status == 502 || p.Status == 503)
 	if isUnavailable || errors.As(err, new(*client.ConnectionError)) {
-		err = marked{err, cluster.ErrUnreachable}
+		err = classifiedError{err, cluster.ErrUnreachable}
 	}
 	return ExplainGateway(err)
 }
@@ -103,11 +103,11 @@ func refusalOfGateway(err error) Refusal {
 	return NotRefused
 }
 
-// A marked is an error that also matches mark, without a change of its text.
-type marked struct {
+// A classifiedError also matches a sentinel error, but keeps its own text.
+type classifiedError struct {
 	error
-	mark error
+	sentinel error
 }
 
-// Unwrap returns the error and its mark.
-func (m marked) Unwrap() []error { return []error{m.error, m.mark} }
+// Unwrap returns the error and its sentinel.
+func (e classifiedError) Unwrap() []error { return []error{e.error, e.sentinel} }

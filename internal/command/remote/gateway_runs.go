@@ -129,7 +129,7 @@ func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, reason strin
 	defer wg.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	wg.Go(func() { stop(c.awaitSilence(ctx)) }) // The answer takes as long as the work cleans up.
+	wg.Go(func() { stop(c.awaitUnresponsive(ctx)) }) // The answer takes as long as the work cleans up.
 	_, err := c.gw.CancelRun(ctx, run.ID.String(), gateway.Why{Reason: reason, Kill: kill})
 	return err
 }
@@ -140,8 +140,8 @@ const (
 	probeTimeout = 8 * time.Second
 )
 
-// awaitSilence returns an error when the gateway has stopped answering, or ctx is done.
-func (c viaGateway) awaitSilence(ctx context.Context) error {
+// awaitUnresponsive returns an error when the gateway has stopped answering, or ctx is done.
+func (c viaGateway) awaitUnresponsive(ctx context.Context) error {
 	for sleep.For(ctx, probePause) == nil {
 		limited, stop := context.WithTimeout(ctx, probeTimeout)
 		err := c.gw.Ping(limited)

@@ -56,7 +56,7 @@ func FindBatch(ctx context.Context, c Cluster, id string) (batch identity.UUID, 
 	if batch.UnmarshalText([]byte(id)) != nil || batch == (identity.UUID{}) {
 		return batch, false, nil
 	}
-	if _, ok, err = runs.FindBatch(ctx, c.List, batch, ""); !isCutOff(err) && !IsPassing(err) { // The token of a job may wait for a run, but may not list runs.
+	if _, ok, err = runs.FindBatch(ctx, c.List, batch, ""); !isUnreachable(err) && !IsTemporary(err) { // The token of a job may wait for a run, but may not list runs.
 		err = nil
 	}
 	return batch, ok, err

@@ -82,8 +82,8 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 	if err == nil {
 		return e.finish(&end)
 	}
-	if doubt, ok := errors.AsType[*runs.DoubtError](err); ok {
-		e.ID = doubt.ID
+	if unconfirmed, ok := errors.AsType[*runs.DoubtError](err); ok {
+		e.ID = unconfirmed.ID
 	}
 	if errors.As(err, new(*cluster.LinkLost)) && pauses.longest() >= runner.MinLinkTimeout {
 		return cli.Errorf(cli.Failed, "for work that should survive Ctrl-Z or a sleeping laptop, add --unattended 1h",

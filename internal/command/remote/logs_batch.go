@@ -50,12 +50,12 @@ func LogsOfBatch(ctx context.Context, c Cluster, s batches.Selection, view runs.
 		}
 		p.printNew(ctx, all)
 		switch {
-		case err != nil && (view.NoFollow || !IsPassing(err)):
+		case err != nil && (view.NoFollow || !IsTemporary(err)):
 			return cmp.Or(context.Cause(ctx), ExplainRun(err))
 		case err == nil && (view.NoFollow || isOver):
 			return p.finish(ctx, &list, s, all)
 		case err != nil && isOver:
-			if err := away.endure(ctx, err); err != nil {
+			if err := away.backOff(ctx, err); err != nil {
 				return err
 			}
 		case sleep.For(ctx, pause) != nil:

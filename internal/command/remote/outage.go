@@ -39,13 +39,13 @@ type outage struct {
 	failed, told time.Time // The last time of each.
 }
 
-// endure waits until the next try after err is due. It returns err if no try can succeed, and the cause of ctx if that
+// backOff waits until the next try after err is due. It returns err if no try can succeed, and the cause of ctx if that
 // is done.
-func (o *outage) endure(ctx context.Context, err error) error {
+func (o *outage) backOff(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case IsPassing(err):
+	case IsTemporary(err):
 		o.failed = time.Now()
 	case !o.isFound || !errors.As(err, new(*runs.UnknownError)) || time.Since(o.failed) > relearnTime:
 		return err
@@ -74,26 +74,26 @@ func (o *outage) end() bool {
 	return wasAway
 }
 
-// IsPassing reports whether a question that has failed with err may get an answer later, without the user's help.
-func IsPassing(err error) bool {
+// IsTemporary reports whether a question that has failed with err may get an answer later, without the user's help.
+func IsTemporary(err error) bool {
 	if lost, ok := errors.AsType[*client.ConnectionError](err); ok {
 		return !lost.IsLasting
 	}
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		return p.Status == 429 || p.Status >= 502 && p.Status <= 504
 	}
-	return isCutOff(err) || errors.Is(err, cluster.ErrBusy)
+	return isUnreachable(err) || errors.Is(err, cluster.ErrBusy)
 }
 
-// Persist calls ask until the cluster answers, or ctx is done. Meanwhile note gets lines for the user.
-func Persist[T any](ctx context.Context, note func(line string), ask func() (T, error)) (T, error) {
+// RetryDuringOutage calls ask until the cluster answers, or ctx is done. Meanwhile note gets lines for the user.
+func RetryDuringOutage[T any](ctx context.Context, note func(line string), ask func() (T, error)) (T, error) {
 	away := outage{note: note, action: "trying again"}
 	for {
 		answer, err := ask()
 		if err == nil {
 			return answer, nil
 		}
-		if err := away.endure(ctx, err); err != nil {
+		if err := away.backOff(ctx, err); err != nil {
 			return answer, err
 		}
 	}
@@ -109,5 +109,5 @@ func FindFor(ctx context.Context, c Cluster, id string, view runs.View, stderr i
 	if view.NoFollow {
 		return c.Find(ctx, id)
 	}
-	return Persist(ctx, NotesTo(stderr), func() (journal.Run, error) { return c.Find(ctx, id) })
+	return RetryDuringOutage(ctx, NotesTo(stderr), func() (journal.Run, error) { return c.Find(ctx, id) })
 }

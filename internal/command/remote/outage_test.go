@@ -100,7 +100,7 @@ func TestOutage_holdsInputBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := new(follower)
-		f.isAway.Store(true)
+		f.isDisconnected.Store(true)
 		begun := time.Now()
 		time.AfterFunc(time.Minute, func() { f.attached(journal.Run{}) })
 		var sent time.Duration
@@ -123,8 +123,8 @@ func TestIsPassing_tellsAnOutageFromAMistake(t *testing.T) {
 		if isExpected {
 			gw.Expect()
 		}
-		if _, err := Through(gw).Find(t.Context(), identity.New().String()); IsPassing(err) != want {
-			t.Errorf("%s: IsPassing(%v) = %t", what, err, !want)
+		if _, err := Through(gw).Find(t.Context(), identity.New().String()); IsTemporary(err) != want {
+			t.Errorf("%s: IsTemporary(%v) = %t", what, err, !want)
 		}
 	}
 	for status, want := range map[int]bool{200: false, 401: false, 404: false, 502: true, 503: true, 504: true} {

@@ -34,7 +34,7 @@ func (e *execution) superviseRun(ctx context.Context) error {
 	isShort := false // The run has not taken all of its input. It is valid once fed is closed.
 	fed := feed(func() {
 		switch err := e.cluster.feedRun(ctx, run, spec, from); {
-		case isCutOff(err): // A part of the input may be lost, so the work must not go on.
+		case isUnreachable(err): // A part of the input may be lost, so the work must not go on.
 			stop(fmt.Errorf("standard input was cut off: %w", err))
 		case errors.Is(err, runs.ErrNoInput): // Work may end before it has read everything.
 			isShort = true
@@ -195,16 +195,16 @@ func (e *execution) cancelRun(ctx context.Context, f *follower) error {
 	return why
 }
 
-// isCutOff reports whether err says that a run cannot be reached just now.
-func isCutOff(err error) bool {
+// isUnreachable reports whether err says that a run cannot be reached just now.
+func isUnreachable(err error) bool {
 	return errors.As(err, new(*cluster.LinkLost)) || errors.Is(err, cluster.ErrUnreachable)
 }
 
 // HintDigits is the hint for an id that several things have.
 const HintDigits = "give more digits; the last ones differ most, since ids begin with the time"
 
-// hintDoubt is the hint for a run that may exist, or may go on.
-const hintDoubt = "see what runs with: tandem runs; and which nodes are up with: tandem nodes"
+// hintUnconfirmed is the hint for a run that may exist, or may go on.
+const hintUnconfirmed = "see what runs with: tandem runs; and which nodes are up with: tandem nodes"
 
 // Cancel cancels a run, and waits for its end. If its node is silent, the cancel is kept, and the error says so.
 func Cancel(ctx context.Context, c Cluster, run journal.Run, reason string, kill bool) error {
@@ -225,8 +225,8 @@ func ExplainRun(err error) error {
 		return cli.Errorf(cli.Failed, "start a node of this release with: tandem start", "%w", err)
 	case errors.As(err, &silent):
 		return cli.Errorf(cli.Unreachable, queue.HintSettle(silent.Node), "%w", err)
-	case isCutOff(err), errors.As(err, new(*runs.DoubtError)):
-		return cli.Errorf(cli.Unreachable, hintDoubt, "%w", err)
+	case isUnreachable(err), errors.As(err, new(*runs.DoubtError)):
+		return cli.Errorf(cli.Unreachable, hintUnconfirmed, "%w", err)
 	}
 	return err
 }

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// silencePause is the shortest time between two searches for the unknown runs that hold up a wait.
-	silencePause = 3 * time.Second
-	// silenceTimeout keeps such a search from delaying the wait for long.
-	silenceTimeout = 5 * time.Second
+	// unknownRunsPause is the shortest time between two searches for the unknown runs that hold up a wait.
+	unknownRunsPause = 3 * time.Second
+	// unknownRunsTimeout keeps such a search from delaying the wait for long.
+	unknownRunsTimeout = 5 * time.Second
 	// settleSlack is how far the time at which runs are settled must move for the user to be told again.
 	settleSlack = time.Minute
 )
 
-// A silence is what a waiter has told the user about silent nodes.
-type silence struct {
+// silentNotices records what a waiter has told the user about silent nodes.
+type silentNotices struct {
 	finish func(hint string) string      // See [Watcher.FinishHint].
 	next   time.Time                     // When to search again.
 	told   map[identity.NodeID]time.Time // When their runs will be settled.
@@ -79,10 +79,10 @@ func (w *waiter) findUnknown(ctx context.Context, run *journal.Run) (unknown []j
 		q = journal.RunQuery{Tree: run.ID}
 	}
 	q.States, q.Limit = journal.RunUnknown, journal.MaxPage
-	ctx, stop := context.WithTimeout(ctx, silenceTimeout)
+	ctx, stop := context.WithTimeout(ctx, unknownRunsTimeout)
 	defer stop()
 	list, err := w.cluster.List(ctx, q)
-	w.silent.next = time.Now().Add(max(silencePause, progressPause*time.Since(begun)))
+	w.silent.next = time.Now().Add(max(unknownRunsPause, progressPause*time.Since(begun)))
 	for _, r := range list.Runs {
 		if w.awaits(&r) || mayBeBehind && sharesGroupOrBatch(&r, run) {
 			unknown = append(unknown, r)

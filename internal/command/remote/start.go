@@ -27,7 +27,7 @@ const (
 	MaxRunIDAge = api.MaxIDAge + LateStart
 	// LateStart is how long after the end of its command a start may still arrive. A gateway goes on for 30 seconds.
 	LateStart = 40 * time.Second
-	// repeatPause is the time between two tries of a start in doubt.
+	// repeatPause is the time between two tries of an unconfirmed start.
 	repeatPause = 500 * time.Millisecond
 )
 
@@ -91,12 +91,12 @@ func (c viaGateway) queueFirst(ctx context.Context, e *execution, id identity.UU
 		return runs.TryFinal, err
 	}
 	e.RunID = id
-	doubt := &runs.DoubtError{ID: id, Err: err}
+	unconfirmed := &runs.DoubtError{ID: id, Err: err}
 	if time.Since(begun) >= answerTimeout { // The gateway is frozen, or has itself repeated the start for so long.
-		return runs.TryFinal, doubt
+		return runs.TryFinal, unconfirmed
 	}
 	e.note("the cluster has not confirmed the run; asking again\n")
-	return runs.TryUnconfirmed, doubt
+	return runs.TryUnconfirmed, unconfirmed
 }
 
 // queueUnnamed lets the gateway choose the id. If that repeats a start, it first makes sure that there is no run.

@@ -84,7 +84,7 @@ func (w *waiter) poll(ctx context.Context) ([]journal.Run, error) {
 		ended, err := w.check(ctx)
 		if err != nil {
 			away.isFound = w.isFound
-			if err := away.endure(ctx, err); err != nil {
+			if err := away.backOff(ctx, err); err != nil {
 				return nil, ExplainRun(err)
 			}
 			w.cutOff = time.Now()
@@ -115,7 +115,7 @@ type waiter struct {
 	unlisted int               // See [Ended.OK].
 	lack     error             // See [Ended.Lack].
 	cutOff   time.Time         // When the cluster has last not answered.
-	silent   silence
+	silent   silentNotices
 }
 
 // check returns the runs if all have ended, and otherwise nil.
@@ -123,10 +123,10 @@ func (w *waiter) check(ctx context.Context) ([]journal.Run, error) {
 	if w.isTree {
 		return w.endOfTree(ctx)
 	}
-	var doubt error
+	var uncertainty error
 	if !w.isFound {
 		var batch identity.UUID
-		if batch, w.isFound, doubt = FindBatch(ctx, w.cluster, w.id); w.isFound {
+		if batch, w.isFound, uncertainty = FindBatch(ctx, w.cluster, w.id); w.isFound {
 			w.runs.ID = batch
 		}
 	}
@@ -135,13 +135,13 @@ func (w *waiter) check(ctx context.Context) ([]journal.Run, error) {
 	}
 	ended, err := w.endOfRun(ctx)
 	if errors.As(err, new(*runs.UnknownError)) {
-		if doubt == nil && !w.isFound {
-			w.runs.ID, w.isFound, doubt = findShortBatch(ctx, w.cluster, w.id)
+		if uncertainty == nil && !w.isFound {
+			w.runs.ID, w.isFound, uncertainty = findShortBatch(ctx, w.cluster, w.id)
 			if w.isFound {
 				return w.endOfBatch(ctx)
 			}
 		}
-		return nil, cmp.Or(doubt, err)
+		return nil, cmp.Or(uncertainty, err)
 	}
 	w.isFound = w.isFound || err == nil
 	return ended, err
@@ -175,7 +175,7 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A doubt does not matter while any run is known to go on.
+	// An incomplete list does not matter while any run is known to go on.
 	if i := slices.IndexFunc(active.Runs, func(r journal.Run) bool { return w.runs.Has(&r) }); i >= 0 {
 		w.noteSilentNodes(ctx, &active.Runs[i])
 		w.report(ctx)

@@ -38,12 +38,12 @@ type Ended struct {
 
 // Wait waits for the run or the batch with that id.
 func (w Watcher) Wait(ctx context.Context, id string) (Ended, error) {
-	return (&waiter{cluster: w.Cluster, id: id, isTree: w.IsTree, note: w.Note, silent: silence{finish: w.FinishHint}, watch: &watch{progress: w.Progress, state: w.State}}).wait(ctx)
+	return (&waiter{cluster: w.Cluster, id: id, isTree: w.IsTree, note: w.Note, silent: silentNotices{finish: w.FinishHint}, watch: &watch{progress: w.Progress, state: w.State}}).wait(ctx)
 }
 
 // WaitFor waits for the runs of s.
 func (w Watcher) WaitFor(ctx context.Context, s batches.Selection) (Ended, error) {
-	return (&waiter{cluster: w.Cluster, note: w.Note, isFound: true, runs: s, silent: silence{finish: w.FinishHint}, watch: &watch{progress: w.Progress}}).wait(ctx)
+	return (&waiter{cluster: w.Cluster, note: w.Note, isFound: true, runs: s, silent: silentNotices{finish: w.FinishHint}, watch: &watch{progress: w.Progress}}).wait(ctx)
 }
 
 // A watch is what a waiter has told the user about a run or a batch.

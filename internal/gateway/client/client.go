@@ -36,7 +36,7 @@ const (
 	connectTimeout = 10 * time.Second
 	// Without pings, new requests would keep using a connection of HTTP/2 whose server has vanished.
 	pingAfter   = 10 * time.Second
-	pingTimeout = silenceChecks*silenceStep - pingAfter
+	pingTimeout = maxIdleChecks*idleCheckInterval - pingAfter
 	// maxIdle is how many connections wait for another request. Without HTTP/2, each job of a batch needs one.
 	maxIdle = 1024
 )
@@ -239,9 +239,9 @@ func (e *ConnectionError) Error() string { return e.Err.Error() }
 // Unwrap returns Err.
 func (e *ConnectionError) Unwrap() error { return e.Err }
 
-// strangerError returns the error for an answer that comes from another server, such as a proxy. Only after a 5xx may
+// notGatewayError returns the error for an answer that comes from another server, such as a proxy. Only after a 5xx may
 // that server have passed the request on.
-func (c *Client) strangerError(resp *http.Response) error {
+func (c *Client) notGatewayError(resp *http.Response) error {
 	err := &ConnectionError{Err: fmt.Errorf("the answer of %s is not that of a gateway: %s", resp.Request.URL.Host, resp.Status)}
 	switch status := resp.StatusCode; {
 	case status >= 500:
@@ -289,12 +289,12 @@ func (c *Client) call(ctx context.Context, r request, into any) error {
 // decode reads the body of resp into into, and closes it.
 func (c *Client) decode(ctx context.Context, resp *http.Response, into any) error {
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
-	data, err := io.ReadAll(io.LimitReader(newMovingReader(ctx, resp.Body), maxAnswer))
+	data, err := io.ReadAll(io.LimitReader(newProgressReader(ctx, resp.Body), maxAnswer))
 	if err != nil {
 		return &ConnectionError{Err: fmt.Errorf("the answer of the gateway at %s was cut off: %w", resp.Request.URL.Host, err), MayHaveArrived: true}
 	}
 	if json.Unmarshal(data, into) != nil {
-		return c.strangerError(resp)
+		return c.notGatewayError(resp)
 	}
 	return nil
 }
@@ -346,5 +346,5 @@ func (c *Client) checkStatus(resp *http.Response) (*http.Response, error) {
 		problem.Instance = cmp.Or(problem.Instance, resp.Header.Get(headerContext))
 		return nil, problem
 	}
-	return nil, c.strangerError(resp)
+	return nil, c.notGatewayError(resp)
 }

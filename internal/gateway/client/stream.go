@@ -23,8 +23,8 @@ import (
 // A stream counts as cut off after this many checks without a byte, although gateways send a heartbeat every 3 seconds.
 // A single timer would also fire when this process was suspended.
 const (
-	silenceChecks = 6
-	silenceStep   = 5 * time.Second
+	maxIdleChecks     = 6
+	idleCheckInterval = 5 * time.Second
 )
 
 // maxFrame limits the raw bytes of a frame.
@@ -58,14 +58,14 @@ func (f *Frame) isKeepAlive() bool {
 type Stream struct {
 	ID string // The id of the request's work, if it has any.
 
-	host    string
-	body    io.ReadCloser
-	in      *bufio.Reader
-	cancel  context.CancelCauseFunc
-	release func() // If not nil, it lets requests about the work go to any gateway again.
-	hasEnd  bool
-	silence atomic.Int32 // The checks since the current wait for the gateway began, or -1 while nothing waits.
-	timer   *time.Timer
+	host       string
+	body       io.ReadCloser
+	in         *bufio.Reader
+	cancel     context.CancelCauseFunc
+	release    func() // If not nil, it lets requests about the work go to any gateway again.
+	hasEnd     bool
+	idleChecks atomic.Int32 // The checks since the current wait for the gateway began, or -1 while nothing waits.
+	timer      *time.Timer
 }
 
 var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 64<<10) }}
@@ -75,27 +75,27 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := &Stream{cancel: cancel}
 	s.timer = time.AfterFunc(time.Hour, func() {
-		if n := s.silence.Load(); n >= 0 && s.silence.CompareAndSwap(n, n+1) && n+1 >= silenceChecks {
-			cancel(fmt.Errorf("it was silent for %v", silenceChecks*silenceStep))
+		if n := s.idleChecks.Load(); n >= 0 && s.idleChecks.CompareAndSwap(n, n+1) && n+1 >= maxIdleChecks {
+			cancel(fmt.Errorf("it was silent for %v", maxIdleChecks*idleCheckInterval))
 		}
 		if ctx.Err() == nil {
-			s.timer.Reset(silenceStep)
+			s.timer.Reset(idleCheckInterval)
 		}
 	})
-	s.timer.Reset(silenceStep) // Only now may the function use s.timer.
+	s.timer.Reset(idleCheckInterval) // Only now may the function use s.timer.
 	r.header.Set("Accept", web.Frames)
 	r.header.Set("X-Tandem-Max-Pause", "1h") // The output may go to a pager.
 	resp, base, err := c.send(lag.Watch(ctx, s.uploaded), r)
 	if err == nil && mediaType(resp) != web.Frames {
 		_ = resp.Body.Close() // Nothing was written.
-		err = c.strangerError(resp)
+		err = c.notGatewayError(resp)
 	}
 	if err != nil {
 		cancel(nil)
 		s.timer.Stop()
 		return nil, err
 	}
-	s.silence.Store(-1)
+	s.idleChecks.Store(-1)
 	s.ID = resp.Header.Get(headerContext)
 	if r.method == http.MethodPost && s.ID != "" { // Any gateway can read the events of a run.
 		s.release = c.hold(s.ID, base)
@@ -107,10 +107,10 @@ func (c *Client) stream(ctx context.Context, r request) (*Stream, error) {
 	return s, nil
 }
 
-// uploaded restarts the count of silence, because the gateway has taken more of the request.
+// uploaded restarts the count of idle checks, because the gateway has taken more of the request.
 func (s *Stream) uploaded(time.Duration) {
-	if n := s.silence.Load(); n > 0 {
-		s.silence.CompareAndSwap(n, 0)
+	if n := s.idleChecks.Load(); n > 0 {
+		s.idleChecks.CompareAndSwap(n, 0)
 	}
 }
 
@@ -125,8 +125,8 @@ type watchedBody struct{ s *Stream }
 
 // Read implements [io.Reader].
 func (b watchedBody) Read(data []byte) (int, error) {
-	b.s.silence.Store(0)
-	defer b.s.silence.Store(-1)
+	b.s.idleChecks.Store(0)
+	defer b.s.idleChecks.Store(-1)
 	return b.s.body.Read(data[:min(len(data), maxStep)])
 }
 
