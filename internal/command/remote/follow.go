@@ -35,7 +35,7 @@ func Attach(ctx context.Context, c Cluster, id string, view runs.View, stdout, s
 	return AttachTo(ctx, c, run, view, stdout, stderr)
 }
 
-// AttachTo is [Attach] for a run that was found already.
+// AttachTo prints the output of run, and returns an error with its exit status. When ctx is done, the run goes on.
 func AttachTo(ctx context.Context, c Cluster, run journal.Run, view runs.View, stdout, stderr io.Writer) error {
 	if run.State == journal.RunQueued {
 		fmt.Fprint(stderr, whyQueued(&run))
@@ -85,7 +85,7 @@ type follower struct {
 	note           func(line string) // Gets the lines about an outage. If it is nil, errOut does.
 	dropped        uint64            // number of frames that were no longer kept
 	told           toldAttempts
-	onRetry        func()       // See [Job.OnRetry].
+	onRetry        func()       // Called when all output so far is that of failed attempts. It may be nil.
 	values         *valueReader // It may be nil.
 
 	isLeaving   bool // The command has canceled the run, and does not wait for the end of an outage.

@@ -25,7 +25,7 @@ import (
 // maxFollowed is how many runs of a batch are followed at once. The output of others is printed when one has ended.
 const maxFollowed = 128
 
-// LogsOfBatch is [Logs] for each run of s that has begun, the oldest first. Each line begins with the id of its run and a
+// LogsOfBatch prints the output of each started run of s, the oldest first. Each line begins with the id of its run and a
 // tab. If view follows, it returns when all runs have ended.
 func LogsOfBatch(ctx context.Context, c Cluster, s batches.Selection, view runs.View, stdout, stderr io.Writer) error {
 	if view.Attempt != 0 {

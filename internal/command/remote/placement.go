@@ -44,7 +44,8 @@ func (p *placement) failed(e *job.NotStoredError) (pause time.Duration, ok bool)
 	return 0, true
 }
 
-// exhausted is like failed for an attempt that has found only the actors that it avoids.
+// exhausted records that only avoided actors are left. If other jobs had taken the room of some, ok is true, and
+// the job returns to those after the pause.
 func (p *placement) exhausted() (pause time.Duration, ok bool) {
 	before := len(p.avoided)
 	maps.DeleteFunc(p.avoided, func(_ string, isInUse bool) bool { return isInUse })

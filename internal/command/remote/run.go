@@ -67,7 +67,8 @@ func (e *execution) superviseRun(ctx context.Context) error {
 	return e.followRun(ctx, f)
 }
 
-// shareRun is superviseRun for the run of an earlier start. This command neither feeds nor cancels it.
+// shareRun prints the id or the output of a run that an earlier start with the same --unique text has queued. That
+// run belongs to the earlier start, so this command neither feeds nor cancels it.
 func (e *execution) shareRun(ctx context.Context) error {
 	if !e.Detach || !isOnePipe(e.Stdout, e.Stderr) {
 		fmt.Fprintf(e.Stderr, "nothing was queued: run %s has this --unique text, and has not ended\n", journal.Short(e.run.ID))

@@ -26,7 +26,7 @@ const (
 
 // silentNotices records what a waiter has told the user about silent nodes.
 type silentNotices struct {
-	finish func(hint string) string      // See [Watcher.FinishHint].
+	finish func(hint string) string      // Adapts a hint to the cluster of the command. It may be nil.
 	next   time.Time                     // When to search again.
 	told   map[identity.NodeID]time.Time // When their runs will be settled.
 }

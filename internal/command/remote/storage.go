@@ -89,7 +89,7 @@ func (e *execution) storageError(p *web.Problem) error {
 	return e.notStored(p, p.Source, p.ErrorType)
 }
 
-// runStorageError is like storageError for the end of a run.
+// runStorageError returns a job.NotStoredError if the run has failed because its files were not stored, or else nil.
 func (e *execution) runStorageError(end runs.End) error {
 	if end.Run.State != journal.RunFailed {
 		return nil

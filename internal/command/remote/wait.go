@@ -29,7 +29,7 @@ func BatchRuns(ctx context.Context, c Cluster, batch identity.UUID) ([]journal.R
 	return list.Runs, err
 }
 
-// listBatch is BatchRuns with the rest of the answer.
+// listBatch lists all runs of s, the oldest first. It fails if some may be missing.
 func listBatch(ctx context.Context, c Cluster, s batches.Selection) (journal.RunList, error) {
 	q := s.Query()
 	q.Limit, q.Private = math.MaxInt32, true
@@ -106,14 +106,14 @@ func (w *waiter) poll(ctx context.Context) ([]journal.Run, error) {
 type waiter struct {
 	cluster Cluster
 	id      string
-	isTree  bool // See [Watcher.IsTree].
+	isTree  bool // It also waits for the descendants of the run.
 	note    func(line string)
 	watch   *watch // If nil, the user is told nothing about the state of a batch.
 
 	isFound  bool
 	runs     batches.Selection // Zero for a run.
-	unlisted int               // See [Ended.OK].
-	lack     error             // See [Ended.Lack].
+	unlisted int               // How many successes of a large batch were only counted.
+	lack     error             // A failure that no run shows, such as jobs that were never queued.
 	cutOff   time.Time         // When the cluster has last not answered.
 	silent   silentNotices
 }
@@ -190,7 +190,8 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 	return w.listEnded(ctx)
 }
 
-// listEnded is endOfBatch for a batch that gets no more runs.
+// listEnded returns the last run of each job of a batch that gets no more runs, or nil if the wait must go on. It
+// reports no success while the history may have dropped a failure.
 func (w *waiter) listEnded(ctx context.Context) ([]journal.Run, error) {
 	list, err := listBatch(ctx, w.cluster, w.runs)
 	all := list.Runs

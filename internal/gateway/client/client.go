@@ -53,7 +53,7 @@ type Client struct {
 	isExpected         atomic.Bool // The address is known to be right.
 	hasAnswered        atomic.Bool
 
-	further []string     // See [Client.FailOverTo].
+	further []string     // The gateways to try if base takes no connection.
 	first   atomic.Int32 // The gateway that a request tries first: 0 for base, and from 1 those of further.
 	holders sync.Map     // By the id of work whose stream is open, the URL of its gateway.
 }
@@ -177,7 +177,7 @@ func (r *CanceledRuns) Result() runs.Stopped {
 	return s
 }
 
-// work is Result without the descendants. The members that the answer has tell which kind of work was canceled.
+// work returns the canceled work itself. The members that the answer has tell which kind of work was canceled.
 func (r *CanceledRuns) work() runs.Stopped {
 	switch {
 	case r.Stopped != nil:
@@ -217,7 +217,7 @@ func (c *Client) delete(ctx context.Context, path string, query url.Values, into
 	return c.call(ctx, request{method: http.MethodDelete, path: path, query: query, header: c.callHeader(ctx)}, into)
 }
 
-// cancel is delete for the work with that id, below the path kind.
+// cancel cancels the work with that id, below the path kind. If its stream is open, the same gateway gets the request.
 func (c *Client) cancel(ctx context.Context, kind, id string, why gateway.Why, into any) error {
 	r := request{method: http.MethodDelete, path: kind + url.PathEscape(id), query: c.queryOf(why), header: c.callHeader(ctx), work: id}
 	return c.call(ctx, r, into)

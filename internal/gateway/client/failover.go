@@ -63,7 +63,7 @@ func (c *Client) hold(id, base string) (release func()) {
 	return func() { c.holders.Delete(id) }
 }
 
-// send is sendTo for the first gateway that takes a connection, whose URL it returns. Later requests begin with that one.
+// send sends r to the first gateway that takes a connection, whose URL it returns. Later requests begin with that one.
 // If none does, the error is that of the gateway that the user has named. A request about work that hold has tied to a
 // gateway goes only there.
 func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base string, failure error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// QueueAs is [Client.Queue] for an id that the user has chosen. That may have any age.
+// QueueAs queues a run with an id that the user has chosen, which may have any age. The call may be repeated.
 func (c *Client) QueueAs(ctx context.Context, actor string, id identity.UUID, spec job.Spec) (run journal.Run, err error) {
 	r := c.queued(actor, spec)
 	r.header.Set("X-Tandem-Run", id.String())
