@@ -48,7 +48,7 @@ func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 
 // Errors of a [Client].
 var (
-	// ErrNoQueue says that the registrars keep no queue. Nothing has changed.
+	// ErrNoQueue says that the registrars keep no queue, like one in a user's program. Nothing has changed.
 	ErrNoQueue = errors.New("registrars of earlier releases keep no queue; update all registrars")
 	// ErrNoDispatcher says that no registrar serves the queue now. Nothing has changed.
 	ErrNoDispatcher error = unreachableError("no registrar serves the queue; more than half of them must run and be able to save it, or one must reach their database")
@@ -236,8 +236,8 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return c.status(ctx, StatusQuery{})
 }
 
-// Glance is [Client.Status] for regular samples. The dispatcher answers from its memory, and does not use its store. So
-// it may just have been replaced. The queues lack Actors.
+// Glance describes the queue cheaply, for regular samples. The dispatcher answers from its memory without proof that it
+// still leads, so it may just have been replaced. The queues lack Actors.
 func (c *Client) Glance(ctx context.Context) (Status, error) {
 	return c.status(ctx, StatusQuery{IsSample: true})
 }

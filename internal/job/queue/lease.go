@@ -80,7 +80,7 @@ func (c *Client) Renew(ctx context.Context, node identity.NodeID, runs []identit
 	return a.Over, err
 }
 
-// MayBegin is [Client.Renew] for a run whose work has not begun. It reports false if the run is over or canceled.
+// MayBegin renews the lease of a run whose work has not begun. It reports false if the run is over or canceled.
 func (c *Client) MayBegin(ctx context.Context, node identity.NodeID, run identity.UUID) (bool, error) {
 	a, err := c.Try(ctx, &Exchange{Node: node, Renew: []identity.UUID{run}, IsLate: true})
 	return err == nil && len(a.Over) == 0, err

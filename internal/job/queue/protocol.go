@@ -24,7 +24,9 @@ const (
 	MaxPart = 256 << 10
 )
 
-// How far the Moves of a run are above those of its [Assignment]. Of two records, the one with more Moves wins.
+// The field Moves of a run is its version: of two records, the higher one wins in every store. These steps say how far
+// each later record is above that of the [Assignment]. They are fixed, because the node and the dispatcher write
+// without asking each other.
 const (
 	CancelVersionStep = 1 // A cancel has been noted.
 	ReportVersionStep = 2 // In the reports of the node.
@@ -198,7 +200,7 @@ type Exchange struct {
 	IsUnsure bool `cbor:"5,keyasint,omitempty"`
 	// Renew has the runs of [Client.Renew]. An exchange with nothing else may be sent at any time.
 	Renew []identity.UUID `cbor:"6,keyasint,omitempty"`
-	// IsLate says that the runs of Renew have yet to begin; see [Client.MayBegin].
+	// IsLate says that the runs of Renew have yet to begin, so a canceled one counts as over, too.
 	IsLate bool `cbor:"7,keyasint,omitempty"`
 }
 

@@ -46,7 +46,8 @@ func (c Client) List(ctx context.Context, owner string) ([]queue.ScheduleState, 
 	}
 }
 
-// Change pauses, resumes, runs or removes a schedule. See [Client.Key] for name and owner.
+// Change pauses, resumes, runs or removes a schedule. An empty owner is the pool for a name like POOL/FUNCTION, and else
+// the caller.
 func (c Client) Change(ctx context.Context, name, owner string, action queue.ScheduleAction) (queue.ScheduleState, error) {
 	return c.askOne(ctx, queue.ScheduleRequest{Action: action, Key: c.Key(name, owner)})
 }
@@ -125,7 +126,7 @@ func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec 
 	return &queue.Schedule{ScheduleKey: c.Key(name, c.By), Timing: timing, Template: *add}, nil
 }
 
-// askOne is ask for a request about one schedule, whose state it returns.
+// askOne sends a request about one schedule, and returns the state of that schedule.
 func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queue.ScheduleState, _ error) {
 	a, err := c.ask(ctx, r)
 	if len(a.Schedules) > 0 {

@@ -52,7 +52,8 @@ func isLater(e *store.Entry) bool {
 	return e.Waiting.IsDelayed || waitsAfter(e) || hasLostPlan(e.Waiting)
 }
 
-// hasLostPlan reports whether w has had a plan, which a registrar of release 0.4 has dropped.
+// hasLostPlan reports whether the stored run has had a plan, which a registrar of release 0.4 has dropped. Such a run
+// must fail, because it would otherwise begin without its delay or its dependency.
 func hasLostPlan(w *queue.Waiting) bool {
 	return w.Plan == nil && strings.HasSuffix(w.Endpoint, legacyPlanSuffix)
 }
@@ -118,7 +119,8 @@ func (at *alarmTable) endOfDelay(e *store.Entry) time.Time {
 	return at.round.now.Add(left)
 }
 
-// remove undoes setAlarm.
+// remove removes the alarm of the run e, which no longer waits. Runs without a plan are skipped, because they set no
+// times.
 func (at *alarmTable) remove(e *store.Entry) {
 	if e.Waiting.Plan != nil {
 		at.pending.Remove(e.ID())
@@ -126,8 +128,8 @@ func (at *alarmTable) remove(e *store.Entry) {
 	}
 }
 
-// checkClock has the runs that wait for a time looked at again, if the clock has gone back. It compares the monotonic time
-// since its last call with that of the wall clock.
+// checkClock makes all alarms due if the wall clock has been set back, so that their times are computed again. It
+// notices that when the monotonic clock has advanced further than the wall clock.
 func (at *alarmTable) checkClock() {
 	last := at.lastRead
 	at.lastRead = at.round.now

@@ -41,7 +41,8 @@ func newAssignmentTable(rd *round) *assignmentTable {
 	return &assignmentTable{round: rd, byRun: make(map[identity.UUID]*assignment)}
 }
 
-// cancelNow passes c to the node of a, until the run or the term is over. It reports whether c is its first cancel.
+// cancelNow sends c to the node of a after this round. Maintenance repeats it until the run is over. An earlier cancel
+// stays in force, unless c kills. cancelNow reports whether c is the first cancel of the run.
 func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFirst bool) {
 	isFirst = a.cancel == nil
 	if isFirst || c.Kill {
@@ -89,7 +90,8 @@ func (at *assignmentTable) cancelLater(run identity.UUID, c *journal.KeptCancel)
 // add records that a node has the run e.
 func (at *assignmentTable) add(e *store.Entry) {
 	r := &e.Record.Run
-	a := &assignment{since: at.round.now, run: journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}}
+	run := journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}
+	a := &assignment{run: run, since: at.round.now}
 	if e.Waiting != nil {
 		a.parts = e.Waiting.Parts
 		a.cancel = e.Waiting.Cancel
@@ -101,7 +103,8 @@ func (at *assignmentTable) add(e *store.Entry) {
 	at.byRun[r.ID] = a
 }
 
-// sendCancel sends the cancel of a to its node, if it has one.
+// sendCancel adds the cancel of a to the next notice for its node, if there is one and it is due. If the notice is full,
+// maintenance tries again.
 func (at *assignmentTable) sendCancel(a *assignment) {
 	if a.cancel == nil || at.round.now.Before(a.sendAt) {
 		return
@@ -117,7 +120,7 @@ func (at *assignmentTable) hasCancel(run identity.UUID) bool {
 	return a != nil && a.cancel != nil
 }
 
-// missing returns those of the runs that s does not follow.
+// missing returns those of the runs that the table does not have.
 func (at *assignmentTable) missing(runs []identity.UUID) []identity.UUID {
 	return slices.DeleteFunc(slices.Clone(runs), func(id identity.UUID) bool { return at.has(id) })
 }

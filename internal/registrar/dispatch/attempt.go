@@ -43,8 +43,9 @@ func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 	return a
 }
 
-// endAttempt stores the end of an attempt as that of its run, or queues the next attempt. It reports whether the run goes
-// on, also for a repeat of an earlier end (Q14). The round has read the run if that has retries.
+// endAttempt stores the end of an attempt as that of its run, or queues the next attempt. Both take one commit, so no
+// client sees an end that is retried later. It reports whether the run goes on, also for the repeat of an earlier
+// report. The round must have read a run that has retries.
 func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	r := &end.Record.Run
 	stored, a := s.round.runAt(r.ID), s.assigned.of(r.ID)
@@ -127,7 +128,8 @@ func (s *queueState) noteHealth(a *assignment, end *journal.RunRecord) {
 
 func isFailure(state string) bool { return state == journal.RunFailed || state == journal.RunDeadline }
 
-// takeBack lets a run wait again that node has returned.
+// takeBack lets a run wait again that node has returned without beginning it. A return may arrive twice or late, so it
+// counts only if the stored version is that of its assignment, or has only gained a cancel since.
 func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	e := s.round.runAt(r.Run)
 	if e == nil || !e.IsOpen() || e.Waiting == nil { // It is over, or has begun.

@@ -63,8 +63,8 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 	}
 }
 
-// wake answers the readers of the runs that no longer wait. If maintenance is due, it also answers those that have
-// waited long enough, without a run.
+// wake answers the readers of the runs that no longer wait. During maintenance, it also answers those that have waited
+// long enough. Their answer has no run, so they ask again.
 func (rt *readerTable) wake(isMaintenanceDue bool) {
 	for id, e := range rt.round.writes {
 		if len(rt.parked[id]) > 0 && !e.IsWaiting() {

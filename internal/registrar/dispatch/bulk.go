@@ -17,7 +17,8 @@ const (
 	maxChanged     = 2048                // How many ids an answer names.
 )
 
-// A bulkChange changes more runs than fit into a round. The order no longer has them, so none begins meanwhile.
+// A bulkChange cancels, ends or releases more runs than fit into one commit, a portion in each round. Runs that it will
+// end are usually taken out of the order first, so that none begins meanwhile.
 type bulkChange struct {
 	ids   []identity.UUID         // Those that are left.
 	apply func(*store.Entry) bool // Changes one of them, and reports whether that counts.
@@ -58,7 +59,8 @@ func (bt *bulkTable) hasWork() bool {
 	return slices.ContainsFunc(bt.active, func(change *bulkChange) bool { return len(change.ids) > 0 })
 }
 
-// joinCancel hands a run that has begun to wait to a cancel that is under way and selects it, if there is one.
+// joinCancel hands the newly waiting run e to a cancel that is under way and selects it, and reports whether there is
+// one. Otherwise a client that keeps adding to a batch would outrun its cancel.
 func (bt *bulkTable) joinCancel(e *store.Entry) bool {
 	for _, change := range bt.active {
 		if change.cancel != nil && change.key != nil && change.cancel.Selects(&e.Record.Run) {
@@ -78,7 +80,8 @@ func (bt *bulkTable) find(key any) *bulkChange {
 	return nil
 }
 
-// nextRuns returns the runs that the bulk changes change in this round. Short bulk changes come first.
+// nextRuns returns the runs to change in this round, so that it can read them. Short changes come first, because a huge
+// cancel must not hold up the others.
 func (bt *bulkTable) nextRuns() (ids []identity.UUID) {
 	slices.SortStableFunc(bt.active, func(a, b *bulkChange) int { return cmp.Compare(len(a.ids), len(b.ids)) })
 	for _, change := range bt.active {
@@ -87,7 +90,7 @@ func (bt *bulkTable) nextRuns() (ids []identity.UUID) {
 	return ids
 }
 
-// applyNext changes the runs of sweepNext, which the round has read, and tells the calls how far their bulk changes are.
+// applyNext changes the next runs, which the round has read, until the round is full.
 func (bt *bulkTable) applyNext() {
 	room := roundRuns
 	for _, change := range bt.active {
@@ -144,8 +147,9 @@ func (bt *bulkTable) reportProgress(calls []*call) {
 	})
 }
 
-// awaitsOthers reports whether change is a cancel, and another bulk change may still have runs that it selects. These would wait again
-// in the next term.
+// awaitsOthers reports whether change is a cancel that must not be confirmed yet, because another change may hold runs
+// that it selects. These are out of the order, so the cancel has missed them, but they still wait in the store. After a
+// failover, they would begin although the cancel was confirmed.
 func (bt *bulkTable) awaitsOthers(change *bulkChange) bool {
 	return change.cancel != nil && slices.ContainsFunc(bt.active, func(other *bulkChange) bool {
 		if len(other.ids) == 0 {

@@ -4,7 +4,7 @@
 // is the dispatcher. It works in rounds: it takes the requests that have arrived, changes entries, commits them all at
 // once, and only then answers. If anything fails, it drops all that it knows, and the next term reads the store again.
 //
-// Each step of a run raises its Moves, so the later step wins in every store:
+// Each step of a run raises its version, the field Moves, so the later step wins in every store:
 //
 //	                     +1                     +2
 //	added ──▶ waiting ──────────▶ assigned ──────────▶ running, or over: as its node reports
@@ -19,19 +19,19 @@
 //
 //	gateway.queueRun, runs.QueueJob  send the request; the run has its id, so a start in doubt can be repeated
 //	add, commit                      store the run with its key, or answer a repeat with the earlier run
-//	offer                            tells the nodes with actors of that name that runs could begin
+//	announce                         tells the nodes with actors of that name that runs could begin
 //	manager.seek, manager.exchange   reserve a worker on a node, and then ask for a run
 //	take, assign                     choose the next run of the subqueue, and assign it to that node
 //	manager.startAssigned            notes the run on disk, gives its pool the deadlines, and does the job
-//	manager.noteEnd, settle          commit the end in the node's next exchange, which can bring the next run
+//	manager.noteEnd, applyReports    commit the end in the node's next exchange, which can bring the next run
 //	manager.tell                     gives a client the end once it is stored
 //
 // Only its node or that node's successor returns an assigned run, and only if the work has not begun. So no attempt
 // begins twice. After a restore, some failovers of a database or the loss of most files, a waiting run may have run
 // already. It then goes on hold.
 //
-// A lease counts on the node from the sending of a renewal, and here from its arrival. So the job is dead before the
-// verdict, and no two clocks are compared.
+// A lease counts on the node from the sending of a renewal, and here from its arrival. So the job is dead before its
+// run is lost, and no two clocks are compared.
 //
 // # Rules
 //
@@ -92,19 +92,31 @@
 //
 // # Inside
 //
-// dispatcher.go receives requests and seeks terms, and round.go runs one. add.go accepts runs, exchange.go gives them
-// to nodes, ahead.go reads them before that, and end.go cancels and releases them. offer.go tells nodes of waiting runs,
-// and await.go tells readers.
-// unattended.go cancels the runs whose readers have left, and why.go says why a run waits.
-// keys.go decides idempotency keys and repeats. names.go remembers pools, and notes.go the settings of batches and the
-// parts of large requests. maintenance.go has what is due by time. verdict.go renews leases and ends the runs of silent
-// nodes, and unknown.go describes these runs.
+// dispatcher.go receives requests and seeks leadership. loop.go has the steps of a round, round.go its transaction, and
+// maintenance.go the periodic work.
 //
-// retry.go decides on the end of an attempt, and later.go on times. unique.go, tree.go and after.go relate runs to each
-// other, with the help of relatives.go. marker.go remembers the cancels that forbid new runs. link.go stores which
-// runs a tree shares, after_shared.go waits for them, and after_blockage.go finds cycles, with the waits
-// of running jobs from after_jobs.go.
-// schedule.go queues the ticks of schedules, schedule_change.go answers clients, and schedule_declared.go follows pools.
+// queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go gives
+// them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them, and hold.go releases
+// them. status.go and why.go describe the queue. Each other subject has a type that owns its state:
+//
+//	keyTable         keys.go        idempotency keys, and repeats of a start
+//	uniques          unique.go      the open run of each unique text
+//	usage            room.go        how full the queue is
+//	partTable        parts.go       the pieces of large requests
+//	poolTable        pools*.go      what pools have declared, and which actors are alive
+//	offerTable       offer.go       which actors know of ready runs, and which refuse them
+//	batchTable       batches.go     pauses, limits and sizes of batches
+//	readerTable      await.go       clients that wait for a run to begin; unattended.go notices when they leave
+//	alarmTable       alarms.go      delays and expiries
+//	waitTable        waits*.go      runs that wait for a run, a batch or a tree, and cycles among them
+//	treeTable        tree.go        the ancestors of new runs; link.go stores which runs a tree shares
+//	markerTable      marker.go      the cancels that forbid new runs
+//	assignmentTable  assignment.go  the runs that nodes have, and their cancels
+//	lossMonitor      loss.go        leases, and the checkpoints of the failure detector
+//	retryTable       retry.go       what the next attempt of a run needs
+//	scheduleTable    schedule*.go   schedules, their ticks, and the pools that declare them
+//	bulkTable        bulk.go        changes of more runs than fit into a round
+//	prefetchCache    prefetch.go    the runs that nodes will take next
 //
 // [Start] starts one goroutine, for which [Dispatcher.Close] waits.
 package dispatch

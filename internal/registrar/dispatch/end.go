@@ -126,7 +126,10 @@ func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 // replace ends or cancels the runs that newer ones of their groups replace.
 func (s *queueState) replace() {
 	for _, r := range s.order.Replacements() {
-		c := journal.KeptCancel{By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run), Wave: identity.New(), Replaces: true}
+		c := journal.KeptCancel{
+			By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run),
+			Wave: identity.New(), Replaces: true,
+		}
 		if change := s.endAll(r.Waiting, canceledBy(&c)); change != nil {
 			change.done = func() { s.order.Replaced(r) }
 		}

@@ -48,8 +48,9 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 	return taken
 }
 
-// addNeeds extends w to the ready runs that need more than their endpoint, such as a lease or another node. The order has them
-// under longer names. These go into w.Endpoints if the node can do the runs, and into w.Lacks if it cannot (Q13).
+// addNeeds extends w to the ready runs that need more than their endpoint, such as a lease or another node. The order
+// has them under longer names, which nodes do not know. A name goes into w.Endpoints if the actor can do these runs, and
+// into w.Lacks if it cannot. A retry that avoids this node goes into neither, unless a job there waits for it.
 func (s *queueState) addNeeds(w *queue.Want) {
 	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
 		endpoint, needs := order.Split(name)

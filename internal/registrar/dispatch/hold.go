@@ -72,7 +72,8 @@ func (s *queueState) checkHeld(ctx context.Context) error {
 	return err
 }
 
-// dropHeld ends the hold of e if that no longer waits. e may be nil.
+// dropHeld ends the hold of the restored run e if the store shows that it no longer waits, because its node has reported
+// it since the backup. e may be nil.
 func (s *queueState) dropHeld(e *store.Entry) {
 	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
 		s.adopt(e)

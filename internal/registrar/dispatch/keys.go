@@ -43,7 +43,8 @@ func (c *call) key() (_ journal.Hash, owner string) {
 	return journal.Hash{}, ""
 }
 
-// read adds to the round the claims and runs that hold the keys of calls, and whether the owners have room for more.
+// read loads the claims and runs that hold the keys of calls, and whether the owners have room for more. It forgets
+// those of the previous round, because nodes release keys without the dispatcher.
 func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 	clear(kt.holders)
 	clear(kt.admitsKey)
@@ -80,8 +81,8 @@ func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 	return kt.round.read(ctx, runs)
 }
 
-// findEarlier answers a if an earlier start has its key or its id. If a reports an abandoned claim, whose node may have
-// begun the run, nothing is queued: the run is only listed as one of that node.
+// findEarlier answers a if an earlier start has its key or its id: with that run if a is a repeat, and otherwise with a
+// refusal. If a reports an abandoned claim, nothing is queued either.
 func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	if a.Abandoned != (identity.UUID{}) {
 		kt.listAbandoned(a)

@@ -66,8 +66,8 @@ func (s *queueState) needsRound() <-chan struct{} {
 	return nil
 }
 
-// step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. isMaintenanceDue says
-// that the timer of the maintenance has fired. An error ends the term.
+// step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. An error
+// ends the term, because the state in memory is then ahead of the store.
 func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	s.round.begin(time.Now())
 	s.detector.Advance(s.round.now)
@@ -174,7 +174,8 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 	return ids
 }
 
-// handle does for c all that needs no further entries.
+// handle carries out the request of c, unless the preparation has refused it. Schedules, renewals and the wants of nodes
+// need further reads, so the round handles them afterwards.
 func (s *queueState) handle(c *call) {
 	if c.answer.Refusal != 0 {
 		return

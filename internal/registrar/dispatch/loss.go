@@ -20,7 +20,7 @@ const (
 	// Limit (failures): Time for which an `unknown` run counts for the limit of its batch: {}. Another run begins, and
 	// the batch may exceed its limit if the node is still working.
 	exemptAfter = 15 * time.Minute
-	// maxCheckpointed is of how many runs and nodes the next term learns the progress. It counts anew for the others.
+	// maxCheckpointed is how many runs and nodes a checkpoint has. The next leader counts anew for the others.
 	maxCheckpointed = 4096
 	// Limit (failures): Runs of silent nodes that become `lost` in one second: {}. The others follow.
 	maxLostAtOnce = 2048
@@ -41,7 +41,7 @@ func newLossMonitor(rd *round, o *order.Machine, d *detector.Machine, assigned *
 	return &lossMonitor{round: rd, order: o, detector: d, assigned: assigned}
 }
 
-// watch tells the failure detector what the store has just said about the open run r, which a node has.
+// watch gives the failure detector the lease and the timeout of the open run r, as just read from the store.
 func (lm *lossMonitor) watch(r *journal.Run) {
 	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
@@ -93,8 +93,8 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 	return isRetriedElsewhere && !e.Restored
 }
 
-// loseOverdue calls the runs lost whose nodes have been silent for too long. After exemptAfter, it already exempts them from the
-// limits of their batches. s.detector has just been told what the store has.
+// loseOverdue ends the attempts that the failure detector has given up, as many as fit into the round. Before that, runs
+// of a node that has been silent for exemptAfter stop counting for the limits of their batches, so that these go on.
 func (s *queueState) loseOverdue(ctx context.Context) error {
 	for id, a := range s.assigned.all() {
 		silentFor, _ := s.detector.SilentFor(a.run.Node.UUID)
@@ -123,7 +123,8 @@ func (s *queueState) loseOverdue(ctx context.Context) error {
 	return nil
 }
 
-// loseIfDue gives the run e its verdict if that is still due, and reports whether it has. e may be nil.
+// loseIfDue ends the attempt e as lost, and reports whether it has. It asks the failure detector again first, because
+// the entry may have changed since the detector last saw it. e may be nil.
 func (s *queueState) loseIfDue(e *store.Entry) bool {
 	if e == nil || !e.IsOpen() || e.IsWaiting() {
 		return false
@@ -155,7 +156,8 @@ func lossReason(r *journal.Run, cause detector.Cause) string {
 // adopt remembers the note of a stored checkpoint.
 func (lm *lossMonitor) adopt(n *store.Note) { lm.checkpoints = append(lm.checkpoints, n) }
 
-// loadCheckpoint gives the failure detector the newest progress that was stored.
+// loadCheckpoint tells the failure detector how long runs had worked, and nodes had been silent, under earlier leaders.
+// Without a readable checkpoint, these times start at zero, which only delays a loss.
 func (lm *lossMonitor) loadCheckpoint() {
 	slices.SortFunc(lm.checkpoints, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
 	var p detector.Checkpoint
@@ -164,7 +166,8 @@ func (lm *lossMonitor) loadCheckpoint() {
 	}
 }
 
-// saveCheckpoint stores the progress of the failure detector, so that a new term does not put off long timeouts and silences.
+// saveCheckpoint stores how long runs have worked, and nodes have been silent. Otherwise each change of leader would
+// restart these times, and a long timeout might never pass. It keeps at most one note.
 func (lm *lossMonitor) saveCheckpoint() {
 	spent := lm.checkpoints
 	lm.checkpoints = nil

@@ -18,7 +18,7 @@ const (
 	expireEvery   = time.Minute
 )
 
-// maintenance says when things were last done.
+// A maintenance is the state of the periodic work.
 type maintenance struct {
 	done, expired time.Time
 	isQuick       bool            // The next ones are due after offerEvery.
@@ -28,7 +28,8 @@ type maintenance struct {
 	resumeAt      time.Time
 }
 
-// nextMaintenance returns when maintenance is due, and whether that is sooner than it said before.
+// nextMaintenance returns the time until the maintenance timer should fire. That is shorter while runs are ready, so
+// that new actors get their offers quickly. isSooner says that the running timer is too slow, and should be reset.
 func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
 	wasQuick := s.maintenance.isQuick
 	if s.maintenance.isQuick = s.order.IsReady(); s.maintenance.isQuick {
@@ -37,7 +38,8 @@ func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
 	return maintainEvery, false
 }
 
-// maintain does what is due by time.
+// maintain does the periodic work. Once a second, it checks the runs on nodes and on hold, repeats offers, and ends the
+// runs that nobody takes or attends. Once a minute, it removes what has expired.
 func (s *queueState) maintain(ctx context.Context) error {
 	if s.round.now.Sub(s.maintenance.done) < maintainEvery {
 		return nil

@@ -20,7 +20,7 @@ const (
 	maxMarkers = 16 << 10
 )
 
-// A cancelMarker is the stored cancel of a tree, a batch or an owner (Q18).
+// A cancelMarker is the stored cancel of a tree, a batch or an owner. It keeps the canceled jobs from starting new runs.
 type cancelMarker struct {
 	Cancel journal.KeptCancel `cbor:"1,keyasint"`
 	IsTree bool               `cbor:"2,keyasint,omitempty"`
@@ -111,6 +111,7 @@ func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UU
 	mt.adopt(mt.round.writeNote(nil, store.NoteMark, queue.Marshal(m)))
 }
 
+// adopt indexes a stored marker. It ignores a damaged note, and a second one for the same cancel.
 func (mt *markerTable) adopt(n *store.Note) {
 	m := &cancelMarker{note: n, used: mt.round.now}
 	if queue.Unmarshal(n.Data, m) != nil || mt.byCancel[m.Cancel.ID] != nil {
@@ -122,6 +123,7 @@ func (mt *markerTable) adopt(n *store.Note) {
 	}
 }
 
+// remove deletes m from the store and from the indexes.
 func (mt *markerTable) remove(m *cancelMarker) {
 	mt.round.releaseNote(m.note)
 	delete(mt.byCancel, m.Cancel.ID)
@@ -171,7 +173,7 @@ func (mt *markerTable) ofTreeWith(r *journal.Run) *cancelMarker {
 	return mt.findTree(r.By, mt.ancestry.Ancestors(r.ID, spread.OwnerOf(r.By))...)
 }
 
-// cancelOf returns the marked cancel that has reached the open run r, or nil.
+// cancelOf returns the stored cancel of a batch, an owner or a tree that covers the open run r, or nil.
 func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
 	m := mt.find(markerKey{ofRun, r.ID}, r.By)
 	if m == nil {
@@ -183,8 +185,9 @@ func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
 	return &m.Cancel
 }
 
-// forbidding returns the marker that forbids the new run r, or nil. callers has its last ancestors, up to a run if any.
-// above has those of that run. The lineage of r may be too short for all of them.
+// forbidding returns the marker that forbids the new run r, because the job that starts it has been canceled, or nil.
+// callers has the nearest ancestors of r, back to a run if there is one, and above has the ancestors of that run. They
+// are passed in because the lineage of r may be too short for all of them.
 func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID) *cancelMarker {
 	if m := mt.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m

@@ -31,7 +31,8 @@ func (d *Dispatcher) Tell(v NodeReport) bool {
 	}
 }
 
-// applyNodeReport applies v. Its runs may be out of date, which the next maintenance corrects before any verdict.
+// applyNodeReport tells the failure detector which nodes are silent, and follows the reported runs. These may be out of
+// date, but maintenance reads a run again before it is declared lost.
 func (s *queueState) applyNodeReport(v NodeReport) {
 	s.detector.Advance(time.Now())
 	s.detector.SetSilent(v.Silent)

@@ -60,14 +60,16 @@ type need struct {
 	endpoint string
 }
 
-// refusals says which actors have refused a need.
+// A refusals value says which actors have refused a need.
 type refusals struct {
 	actors map[identity.UUID]time.Time // When each has last said so.
 	since  time.Time                   // Since when all actors of the name have, or zero.
 	why    string
 }
 
-// announce tells actors of the runs that they do not know of. If maintenance is due, it goes through all subqueues.
+// announce tells actors about ready runs that they do not know of. An ordinary round covers only the subqueues that have
+// changed, and tells a random few actors, so that one run does not wake a whole fleet. Maintenance covers all subqueues
+// and actors.
 func (ot *offerTable) announce(isMaintenanceDue bool) {
 	if isMaintenanceDue {
 		maps.DeleteFunc(ot.since, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
@@ -160,7 +162,8 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 	}
 }
 
-// checkRefusals finds the runs that all actors of their name refuse. It ends those whose endpoint is a typo.
+// checkRefusals finds the runs that all actors of their name refuse. If that lasts, and no actor has ever had their
+// endpoint, it is probably a typo, and they fail through endAll. The others wait for a pool that takes them.
 func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkChange) {
 	for n, l := range ot.refused {
 		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return ot.round.now.Sub(said) > 2*refusalTimeout })

@@ -23,8 +23,8 @@ const (
 	attemptCost = 128 + maxAttemptReason // Roughly the most bytes that one of them adds to its run.
 )
 
-// A retryTemplate is a run as it was assigned. It is stored as a note, because the reports of the node replace the entry of
-// the run. A run needs one if it may be retried.
+// A retryTemplate is a run as it was assigned, from which its next attempt is made. It is stored as a note of its own,
+// because the reports of the node replace the entry of the run, and with it the request.
 type retryTemplate struct {
 	Run     journal.Run         `cbor:"1,keyasint"`
 	Waiting *queue.Waiting      `cbor:"2,keyasint,omitempty"` // Nil if release 0.5.0 has stored only the ancestors of the run.
@@ -67,6 +67,8 @@ func (rt *retryTable) all() iter.Seq2[identity.UUID, *retryTemplate] { return ma
 // reservedBytes returns how much of the queue's room is kept for retries.
 func (rt *retryTable) reservedBytes() int64 { return rt.reserved }
 
+// adopt adds a stored template, and reserves room for its retry. Of two for one run, that of the later attempt wins. It
+// ignores a damaged note.
 func (rt *retryTable) adopt(n *store.Note) {
 	t := &retryTemplate{note: n}
 	if queue.Unmarshal(n.Data, t) != nil {
@@ -93,7 +95,8 @@ func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
 	return nil
 }
 
-// expire removes the retry templates of runs that have ended between two terms.
+// expire removes the templates of runs that have ended between two terms. It reports whether any had a request in parts,
+// which are then left in the store.
 func (rt *retryTable) expire() (hasLeftParts bool) {
 	for id := range rt.templates {
 		if !rt.assigned.has(id) && len(rt.remove(id)) > 0 {
@@ -103,8 +106,9 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 	return hasLeftParts
 }
 
-// prepareAttempt sets the retries and limits of the run e, which goes to the node of want. given is what that node gets.
-// It also stores the retry template of the run, if that needs one.
+// prepareAttempt sets the retries, the timeout and the lease of the run e, which goes to the actor of want. They are
+// settled only now, because the function on that node provides the defaults. given is what the node gets. If the run has
+// a retry left, prepareAttempt stores its template.
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
 	setRetries(r, policy.Retries)
@@ -130,7 +134,8 @@ func setRetries(r *journal.Run, retries int) {
 	}
 }
 
-// forbid stores the cancel of an assigned run that may be retried (Q15).
+// forbid stores the cancel of an assigned run in its template. So no attempt follows, even if the current one fails
+// before the cancel reaches it, or the leader changes.
 func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 	t, a := rt.templates[run], rt.assigned.of(run)
 	if a == nil || !t.mayRetry() || t.Cancel != nil {
@@ -141,7 +146,8 @@ func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 	rt.assigned.cancelLater(run, t.Cancel)
 }
 
-// wantsRetry reports whether an attempt follows end, unless the run is canceled. t may be nil.
+// wantsRetry reports whether an attempt follows end, unless the run is canceled. The version of end must show that it
+// belongs to this attempt. The policy must cover it, or the job must have asked for a retry itself. t may be nil.
 func (t *retryTemplate) wantsRetry(end *journal.RunRecord) bool {
 	r := &end.Run
 	if !t.mayRetry() || end.NoRetry || r.Moves != t.Run.Moves+queue.ReportVersionStep {
@@ -161,7 +167,8 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 	rt.round.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
 }
 
-// nextAttempt returns the entry with which the run of t waits again after end.
+// nextAttempt returns the entry with which the run of t waits again after end. It is delayed by the backoff, and avoids
+// the node where it failed, unless the job has chosen the delay itself.
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
 	r, w := t.Run, *t.Waiting
 	w.Plan = cmp.Or(w.Plan, new(queue.Plan))

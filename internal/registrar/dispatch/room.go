@@ -75,8 +75,8 @@ func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.An
 	return refused
 }
 
-// recount reads how much room the waiting runs take. It also marks the parts of requests that no run names as loose, so
-// that they expire.
+// recount reads from the store how much room the waiting runs take. It also finds the parts of requests that no run
+// names, so that they expire.
 func (s *queueState) recount(ctx context.Context) error {
 	s.usage, s.maintenance.mustRecount = newUsage(), false
 	return s.readOpen(ctx, func(e *store.Entry) {

@@ -113,7 +113,7 @@ func (rd *round) ownRun(id identity.UUID, by string) *journal.Run {
 	return nil
 }
 
-// writeNote writes the next revision of old, or a new note if that is nil. It returns what it has written.
+// writeNote writes the next revision of old, or a new note if that is nil. It returns the written note.
 func (rd *round) writeNote(old *store.Note, kind store.NoteKind, data []byte) *store.Note {
 	n := &store.Note{ID: identity.New(), Kind: kind, Data: data, Changed: rd.now}
 	if old != nil {
@@ -123,7 +123,7 @@ func (rd *round) writeNote(old *store.Note, kind store.NoteKind, data []byte) *s
 	return n
 }
 
-// releaseNote releases a note.
+// releaseNote deletes a note from the store, by writing a tombstone for it.
 func (rd *round) releaseNote(n *store.Note) {
 	rd.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
 }
@@ -143,7 +143,7 @@ func (rd *round) writeAging(id identity.UUID, owner string, data []byte) {
 // hasCome reports whether t is set, and not in the future.
 func (rd *round) hasCome(t time.Time) bool { return !t.IsZero() && !rd.now.Before(t) }
 
-// timeAfter returns the time after d, as the store keeps it.
+// timeAfter returns the time after d, rounded up to the milliseconds that the store keeps.
 func (rd *round) timeAfter(d time.Duration) time.Time {
 	return rd.now.Add(d + time.Millisecond - 1).UTC().Truncate(time.Millisecond)
 }

@@ -139,8 +139,8 @@ func (c *schedule) isDue(now time.Time) bool {
 	return !tick.IsZero() && !tick.After(now)
 }
 
-// serve handles the calls that declare, change or pause schedules, and removes replaced notes. If maintenance is due,
-// it also follows the declarations of pools, and queues the runs of ticks.
+// serve handles the calls that declare, change or pause schedules, and removes replaced notes. During maintenance, it
+// also follows the declarations of pools, and queues the runs of ticks.
 func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenanceDue bool) (err error) {
 	for _, n := range st.replaced {
 		st.round.releaseNote(n)

@@ -15,20 +15,25 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A queueState is what the dispatcher knows during one term. It belongs to one goroutine.
+// A queueState is what the dispatcher knows during one leader term. It belongs to one goroutine.
+//
+// Its own methods move runs between waiting, assigned and over. Each other subject has a table that owns its state. A
+// table sees only what newQueueState passes to it, and reads and writes the store through the round.
 type queueState struct {
 	cfg   *Config
 	round *round
 
-	order       *order.Machine
-	detector    *detector.Machine
-	health      order.Health
-	usage       usage
-	maintenance maintenance
-	warned      bool // It has said that the queue does not last.
+	// Pure state machines, which the tables share.
+	order    *order.Machine    // Which run is next.
+	detector *detector.Machine // When a run on a silent node is lost.
+	ancestry *tree.Index       // Which open runs descend from which.
+	health   order.Health      // On which nodes runs keep failing.
 
-	uniques   uniques
-	ancestry  *tree.Index
+	usage       usage
+	uniques     uniques
+	maintenance maintenance
+	warned      bool // The log has said that the queue is in temporary storage.
+
 	keys      *keyTable        // Idempotency keys.
 	pools     *poolTable       // Which actors take which runs.
 	offers    *offerTable      // What actors have been offered.
@@ -70,7 +75,8 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	return s
 }
 
-// load reads all that is open from the store.
+// load rebuilds the state from the store at the start of a term, and resumes the work that the previous leader left
+// unfinished.
 func (s *queueState) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	s.order.Loaded()
@@ -84,7 +90,8 @@ func (s *queueState) load(ctx context.Context) error {
 	return err
 }
 
-// readOpen yields all that is open. The parts that its runs name are not loose afterwards.
+// readOpen yields all open runs and live notes of the store. It also tells the part table which parts of requests are in
+// use, so that only orphaned ones expire.
 func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) error {
 	var used []identity.UUID // The parts of requests.
 	use := func(w *queue.Waiting) {
@@ -106,7 +113,8 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 	return err
 }
 
-// adopt adds an entry of the store that s does not have.
+// adopt adds a stored entry that the dispatcher does not know yet: a note, a run that a node has, or a run that waits.
+// For a run that is over, it only frees what may have waited for it.
 func (s *queueState) adopt(e *store.Entry) {
 	if e.Note != nil {
 		s.adoptNote(e)
@@ -128,7 +136,7 @@ func (s *queueState) adopt(e *store.Entry) {
 	}
 }
 
-// adoptNote adds a note of the store.
+// adoptNote passes a stored note to the table that owns its kind. A released note is a deleted one.
 func (s *queueState) adoptNote(e *store.Entry) {
 	if e.Released {
 		return
@@ -152,7 +160,8 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	}
 }
 
-// resumeRetries gives the assigned runs of a new term what only their retry templates have.
+// resumeRetries restores the cancels and the ancestors of assigned runs at the start of a term. The reports of a node
+// replace the entry of its run, so only the retry template may still have them.
 func (s *queueState) resumeRetries() {
 	for id, t := range s.retries.all() {
 		if a := s.assigned.of(id); a != nil {
@@ -162,8 +171,7 @@ func (s *queueState) resumeRetries() {
 	}
 }
 
-// enqueue enters the queued run e into the order, the usage and all else in memory that follows waiting runs. The caller has
-// written it, or read it.
+// enqueue adds the waiting run e to the order, and to all tables that follow waiting runs. It does not write e.
 func (s *queueState) enqueue(e *store.Entry) {
 	s.order.Add(orderOf(e))
 	s.usage.count(e, +1)
@@ -173,7 +181,8 @@ func (s *queueState) enqueue(e *store.Entry) {
 	s.opened(&e.Record.Run)
 }
 
-// dequeue undoes wait. The order may have given up e already.
+// dequeue removes the run e from the order, and from all tables that follow waiting runs. It is fine if the order has
+// already handed e out.
 func (s *queueState) dequeue(e *store.Entry) {
 	s.order.Remove(orderOf(e))
 	s.usage.count(e, -1)
@@ -189,14 +198,14 @@ func (s *queueState) track(e *store.Entry) {
 	s.opened(&e.Record.Run)
 }
 
-// untrack undoes track.
+// untrack forgets that a node has the run, so that the silence of that node can no longer make it lost.
 func (s *queueState) untrack(run identity.UUID) {
 	s.assigned.remove(run)
 	s.detector.Forget(run)
 }
 
-// discover follows the run e if it is new to s. It was never queued, or the store has lost its assignment in a
-// restore or a failover. e may be nil.
+// discover starts to follow the run e if a node has begun it and the dispatcher does not know that. This happens if the
+// run was never queued, or if a restore or a failover has lost its assignment. e may be nil.
 func (s *queueState) discover(e *store.Entry) {
 	if e == nil || !e.IsOpen() || e.IsUnbegun() {
 		return
@@ -206,20 +215,20 @@ func (s *queueState) discover(e *store.Entry) {
 	}
 }
 
-// opened records that r is open. It may be repeated.
+// opened lets the open run r hold its unique text, and count for the trees of its ancestors. It may be repeated.
 func (s *queueState) opened(r *journal.Run) {
 	s.uniques.add(r)
 	s.ancestry.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
 }
 
-// closed records that r is over. It needs only its id, owner and batch. The targets that may have ended with it become
-// due.
+// closed frees the unique text of the ended run r, and removes r from its trees. Runs that wait for it are looked at in
+// the next round. r needs only its id, owner and batch.
 func (s *queueState) closed(r *journal.Run) {
 	s.uniques.remove(r.ID)
 	s.waits.noteEnd(r, s.ancestry.Remove(r.ID))
 }
 
-// isQueued reports whether e is a whole run that waits.
+// isQueued reports whether e is a waiting run that still has the request which a node needs to do it.
 func isQueued(e *store.Entry) bool { return e.IsWaiting() && e.Waiting != nil }
 
 // stillWaits reports whether e is a run that waits, and that no bulk change is about to end. e may be nil.
@@ -227,7 +236,8 @@ func (s *queueState) stillWaits(e *store.Entry) bool {
 	return e != nil && isQueued(e) && s.order.Has(orderOf(e))
 }
 
-// revise returns a copy of the run e that may be changed, and whose Moves are higher by moves.
+// revise returns a copy of the run e that may be changed. Its version, the field Moves, is higher by step, so the copy
+// replaces e in every store.
 func revise(e *store.Entry, step int) *store.Entry {
 	next := *e
 	next.Record, next.Age = new(*e.Record), 0

@@ -72,7 +72,10 @@ func (lm *lossMonitor) describeSilent(node identity.NodeID, runs []identity.UUID
 		left, _ := lm.detector.Left(id)
 		last = max(last, left)
 	}
-	n := queue.SilentNode{Node: node, Runs: len(runs), Since: lm.round.now.Add(-silentFor).Round(time.Second), SettlesAt: lm.round.now.Add(last).Round(time.Second)}
+	n := queue.SilentNode{
+		Node: node, Runs: len(runs),
+		Since: lm.round.now.Add(-silentFor).Round(time.Second), SettlesAt: lm.round.now.Add(last).Round(time.Second),
+	}
 	for _, waiting := range lm.order.Behind(runs) {
 		n.Behind += waiting
 	}

@@ -28,8 +28,8 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 	return queue.Answer{Run: r}
 }
 
-// cancelTree begins the cancel of t, if it asks for one (Q18). It marks the roots, passes the cancel to the runs on nodes,
-// and leaves the waiting ones to a bulk change.
+// cancelTree begins the cancel of t, if it asks for one. It stores a marker, so that the tree takes no new runs, passes
+// the cancel to the runs on nodes, and leaves the waiting ones to a bulk change.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
 	owner := s.trees.ownerOf(t)
 	switch {

@@ -22,7 +22,7 @@ const (
 	reviewFor = 50 * time.Millisecond
 )
 
-// A target is what runs wait for (Q19).
+// A target is a run, a batch or a tree for whose end other runs wait.
 type target struct {
 	kind  string
 	id    identity.UUID
@@ -202,8 +202,9 @@ func (wt *waitTable) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFo
 	return target{}, false
 }
 
-// resolveDue lets the runs go on whose targets have ended. It comes before the changes of the round, which the past
-// does not have yet.
+// resolveDue finds out which of the due targets have ended, and hands their waiting runs to the queue. It stops after a
+// short time, so that requests are not held up. It must come before the changes of the round, because the history sees
+// only what is committed.
 func (wt *waitTable) resolveDue(ctx context.Context) error {
 	var targets []target
 	var ids []identity.UUID
@@ -245,7 +246,7 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 	return nil
 }
 
-// isOpen reports whether s knows of an open run in the batch or below the root t.
+// isOpen reports whether the batch or the tree t is known to have an open run. That saves a read of the store.
 func (wt *waitTable) isOpen(t target) bool {
 	switch t.kind {
 	case ofBatch:
@@ -256,8 +257,8 @@ func (wt *waitTable) isOpen(t target) bool {
 	return false
 }
 
-// endOf returns how t has ended, or nil. e is the entry with its id, or nil. If that is open, s follows it from now on. If
-// the past cannot tell yet, t is polled.
+// endOf returns how t has ended, or nil. e is the entry with its id, or nil. If that run is open, the queue follows it
+// from now on. If the history cannot tell yet, t is looked at again with the next maintenance.
 func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
 	var err error
 	switch {

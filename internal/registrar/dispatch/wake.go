@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// wakeDue changes some runs whose alarms are due (Q16).
+// wakeDue handles the runs whose alarms are due. Those that do not fit into this round stay due.
 func (s *queueState) wakeDue(ctx context.Context) error {
 	due := s.alarms.takeDue()
 	if err := s.round.read(ctx, slices.Clone(due)); err != nil {

@@ -152,7 +152,8 @@ func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 	return nil
 }
 
-// settleOne is settle for m. Its nodes are those of its stored note, and those that are not saved yet.
+// settleOne evicts the nodes of the removed machine m, and declares their runs lost. Its nodes are those of its stored
+// note, and those that are not saved yet.
 func (t *Tracker) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
 	for _, s := range parseRecord(note.Data).with(unsaved.Nodes).Nodes {
 		// If this fails, the node is evicted within seconds anyway, because it has no connection.

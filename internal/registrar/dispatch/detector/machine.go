@@ -1,7 +1,8 @@
-// Package detector decides when a run is lost whose node says nothing. It is pure: it has no goroutine, clock, lock or I/O.
+// Package detector is the failure detector of the queue: it decides when a run is lost whose node says nothing. It is
+// pure: it has no goroutine, clock, lock or I/O.
 //
 // A [Machine] belongs to one term of a dispatcher. It only measures durations, and compares no clocks. Its driver calls
-// [Machine.Advance] after it has learned a fact, and before it passes that on. It confirms a renewal and gives a verdict
+// [Machine.Advance] after it has learned a fact, and before it passes that on. It confirms a renewal and declares a loss
 // only by a commit of that term.
 //
 // # Rules
@@ -12,7 +13,7 @@
 //	    renewal. A new term counts anew.
 //	V2  A run with an enforced timeout is lost when that and a margin have passed
 //	    since its latest possible begin, and its node has been silent for Margin.
-//	V3  So the work is dead before such a verdict, if the speeds of all clocks
+//	V3  So the work is dead before such a loss, if the speeds of all clocks
 //	    differ by at most 0.1 %.
 //	V4  Any other run is lost when its node has been silent for MaxSilence.
 //	V5  Time in which the dispatcher has stood still does not count.
@@ -170,7 +171,7 @@ func (m *Machine) Due() iter.Seq2[identity.UUID, Cause] {
 	}
 }
 
-// Checkpoint is the time that has surely passed. It has no leases, because their renewals are not stored.
+// A Checkpoint is the time that has surely passed. It has no leases, because their renewals are not stored.
 type Checkpoint struct {
 	Worked map[identity.UUID]time.Duration `cbor:"1,keyasint,omitempty"` // Since the begin of each run with a timeout.
 	Silent map[identity.UUID]time.Duration `cbor:"2,keyasint,omitempty"` // For each node.
@@ -206,7 +207,7 @@ func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 	return p
 }
 
-// Resume takes the progress of an earlier term. It comes after Watch for the stored runs, and before SetSilent.
+// Resume takes the checkpoint of an earlier term. It comes after Watch for the stored runs, and before SetSilent.
 func (m *Machine) Resume(p Checkpoint) {
 	for id, worked := range p.Worked {
 		if w := m.runs[id]; w != nil && w.BeginsWithin == 0 && w.Retry == p.Retries[id] {

@@ -111,7 +111,7 @@ func (m *Machine) promote(g *group) {
 	}
 }
 
-// demote undoes promote.
+// demote keeps the first member of g from beginning, because it is no longer its turn.
 func (m *Machine) demote(g *group) {
 	if !m.isLoading && len(g.members) > 0 && g.members[0].lane.ready.remove(g.members[0].id) {
 		g.members[0].lane.parked.add(g.members[0].id, false)

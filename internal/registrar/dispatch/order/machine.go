@@ -333,7 +333,7 @@ func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 // IsReady reports whether any run could begin now.
 func (m *Machine) IsReady() bool { return len(m.subqueues) > 0 }
 
-// HasReady is like IsReady for the runs of a subqueue.
+// HasReady reports whether a run of the subqueue could begin now.
 func (m *Machine) HasReady(subqueue Subqueue) bool { return m.subqueues[subqueue] != nil }
 
 // Ready returns roughly how many runs of a subqueue could begin now, for each endpoint that has some.

@@ -100,7 +100,8 @@ func (x *Index) countFamily(fam *family, sign int) {
 	}
 }
 
-// count is countFamily for one run of fam. It returns the roots that have no open descendant left.
+// count adds one run of fam to the counts of its ancestors if sign is 1, and subtracts it if sign is -1. It returns the
+// roots that have no open descendant left.
 func (x *Index) count(fam *family, sign int) (emptied []Root) {
 	fam.runs += sign
 	x.size += sign * runCost
