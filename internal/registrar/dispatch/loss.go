@@ -176,7 +176,7 @@ func (lm *lossMonitor) saveCheckpoint() {
 		if len(spent) > 0 {
 			old, spent = spent[0], spent[1:]
 		}
-		lm.adopt(lm.round.writeNote(old, store.NoteProgress, queue.Marshal(p)))
+		lm.adopt(lm.round.writeNote(old, store.NoteCheckpoint, queue.Marshal(p)))
 	}
 	for _, n := range spent {
 		lm.round.releaseNote(n)

@@ -108,7 +108,7 @@ func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UU
 	for _, id := range ids {
 		m.IDs = append(m.IDs, id[:]...)
 	}
-	mt.adopt(mt.round.writeNote(nil, store.NoteMark, queue.Marshal(m)))
+	mt.adopt(mt.round.writeNote(nil, store.NoteCancelMarker, queue.Marshal(m)))
 }
 
 // adopt indexes a stored marker. It ignores a damaged note, and a second one for the same cancel.

@@ -29,7 +29,7 @@ func TestNote_aDamagedCancelStopsNoOtherOwner(t *testing.T) {
 		const cancelKey = 1
 		oldCall := store.FirstID(time.Now().Add(-time.Second))
 		w.ask(cancelsAll(identity.UUID{}, "bob"))
-		w.damageNotes(store.NoteMark, cancelKey)
+		w.damageNotes(store.NoteCancelMarker, cancelKey)
 		w.add(under(oldCall))
 	})
 }
@@ -48,7 +48,7 @@ func TestNote_aRunWithADamagedRetryRequestIsNotRetried(t *testing.T) {
 	inWorld(t, func(w *world) {
 		const waitingKey = 2
 		run := w.begins(w.join("a", "job"), w.add(retries(1, 0)))
-		w.damageNotes(store.NoteOriginal, waitingKey)
+		w.damageNotes(store.NoteRetryTemplate, waitingKey)
 		w.ask(w.ends(run, journal.RunFailed))
 		w.is(journal.RunFailed, run.ID)
 	})

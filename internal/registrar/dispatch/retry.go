@@ -123,7 +123,7 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 	enforces.Apply(r, given)
 	rt.remove(r.ID)
 	if r.MayRetry() {
-		rt.adopt(rt.round.writeNote(nil, store.NoteOriginal, queue.Marshal(retryTemplate{Run: *r, Waiting: e.Waiting, Policy: policy})))
+		rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: e.Waiting, Policy: policy})))
 	}
 }
 
@@ -142,7 +142,7 @@ func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 		return
 	}
 	t.Cancel = cancelFor(run, c)
-	rt.adopt(rt.round.writeNote(t.note, store.NoteOriginal, queue.Marshal(t)))
+	rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
 	rt.assigned.cancelLater(run, t.Cancel)
 }
 

@@ -144,11 +144,11 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	switch n := e.Note; n.Kind {
 	case store.NotePart:
 		s.parts.adopt(n)
-	case store.NoteProgress:
+	case store.NoteCheckpoint:
 		s.losses.adopt(n)
-	case store.NoteOriginal:
+	case store.NoteRetryTemplate:
 		s.retries.adopt(n)
-	case store.NoteMark:
+	case store.NoteCancelMarker:
 		s.markers.adopt(n)
 	case store.NoteSchedule:
 		s.schedules.adopt(n)

@@ -189,7 +189,7 @@ func TestTree_Q18CompletesALineageFromItsNearestRun(t *testing.T) {
 func TestTree_theLastEighthOfTheMemoryIsKeptForSmallTrees(t *testing.T) {
 	inWorld(t, func(w *world) {
 		large, small := w.add(), w.add()
-		// Starts would take too long. The longest lineages fill the forest with the fewest runs.
+		// Starts would take too long. The longest lineages fill the index with the fewest runs.
 		long := journal.Lineage(strings.Repeat(string(journal.Lineage("").With(large)), 2*journal.LineageEnd-1))
 		fill := func(size int) {
 			for index := w.queueState.ancestry; index.Size() <= size; {

@@ -68,7 +68,7 @@ func TestSilence_H2_endsAfterSevenDaysOfSeveralLeaderTerms(t *testing.T) {
 		run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunRunning}
 		w.put(run, names...)
 		p := detector.Checkpoint{Silent: map[identity.UUID]time.Duration{nodeA.UUID: detector.MaxSilence - time.Minute}}
-		note := &store.Note{ID: identity.New(), Kind: store.NoteProgress, Data: queue.Marshal(p)}
+		note := &store.Note{ID: identity.New(), Kind: store.NoteCheckpoint, Data: queue.Marshal(p)}
 		w.check(w.named("r0").entries.Write(w.Context(), entries(&store.Entry{Note: note})))
 		for _, name := range names {
 			if w.named(name).isLeader() {

@@ -21,16 +21,16 @@ type NoteKind uint8
 
 // The kinds of notes.
 const (
-	NotePart     NoteKind = iota + 1 // A piece of a large request.
-	NotePool                         // A name for which runs are accepted.
-	NoteBatch                        // The limit or the pause of a batch.
-	NoteSize                         // The size of a batch. It is never released, and ages as a run that has ended does. See also call.go and links.go.
-	NoteProgress                     // How long runs have worked, and nodes have been silent.
-	NoteOriginal                     // A run as it was assigned, with the request for its next attempt.
-	NoteAttempt                      // The record of an attempt that was not the last. It ages as a size does.
-	NoteMark                         // The cancel of a tree, a batch or an owner.
-	NoteSchedule                     // A schedule.
-	NoteMachine                      // The record of a machine. Registrars write it, and the dispatcher ignores it.
+	NotePart          NoteKind = iota + 1 // A piece of a large request.
+	NotePool                              // A name for which runs are accepted.
+	NoteBatch                             // The limit or the pause of a batch.
+	NoteSize                              // The size of a batch. It is never released, and ages as a run that has ended does. See also call.go and links.go.
+	NoteCheckpoint                        // How long runs have worked, and nodes have been silent.
+	NoteRetryTemplate                     // A run as it was assigned, with the request for its next attempt.
+	NoteAttempt                           // The record of an attempt that was not the last. It ages as a size does.
+	NoteCancelMarker                      // The cancel of a tree, a batch or an owner.
+	NoteSchedule                          // A schedule.
+	NoteMachine                           // The record of a machine. Registrars write it, and the dispatcher ignores it.
 )
 
 // ages reports whether notes of this kind are removed by the limits of the history, and never released.
