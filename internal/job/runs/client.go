@@ -91,11 +91,6 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 			return none, err
 		}
 		a := answerOf(&list, id)
-		if len(a.Runs) == 0 && a.Doubt == certain { // A stray registrar before 0.4 answers lists, too, but not this question.
-			second, _ := c.askID(ctx, idQuestion{ID: id, RunOwner: c.queryFor(id).By}) // 0.4 lacks it.
-			a.Runs = second.Runs
-			inUTC(a.Runs)
-		}
 		switch {
 		case len(a.Runs) == 1:
 			return a.Runs[0], nil
