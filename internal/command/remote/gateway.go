@@ -106,7 +106,7 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	if err == nil {
 		return c.checkRun(ctx, e)
 	}
-	if unconfirmed, ok := errors.AsType[*runs.DoubtError](err); ok {
+	if unconfirmed, ok := errors.AsType[*runs.UnconfirmedError](err); ok {
 		e.ID = unconfirmed.ID
 		return cli.Errorf(cli.Unreachable, hintUnconfirmed, "%w", err)
 	}

@@ -82,7 +82,7 @@ func (c *joined) execute(ctx context.Context, e *execution) error {
 	if err == nil {
 		return e.finish(&end)
 	}
-	if unconfirmed, ok := errors.AsType[*runs.DoubtError](err); ok {
+	if unconfirmed, ok := errors.AsType[*runs.UnconfirmedError](err); ok {
 		e.ID = unconfirmed.ID
 	}
 	if errors.As(err, new(*cluster.LinkLost)) && pauses.longest() >= runner.MinLinkTimeout {

@@ -226,7 +226,7 @@ func ExplainRun(err error) error {
 		return cli.Errorf(cli.Failed, "start a node of this release with: tandem start", "%w", err)
 	case errors.As(err, &silent):
 		return cli.Errorf(cli.Unreachable, queue.HintSettle(silent.Node), "%w", err)
-	case isUnreachable(err), errors.As(err, new(*runs.DoubtError)):
+	case isUnreachable(err), errors.As(err, new(*runs.UnconfirmedError)):
 		return cli.Errorf(cli.Unreachable, hintUnconfirmed, "%w", err)
 	}
 	return err

@@ -61,7 +61,7 @@ func (e *execution) requestHash() journal.Hash {
 }
 
 // queue queues the run of e. While it is unknown whether the request has arrived, it repeats that with the same id, and
-// in the end returns a [runs.DoubtError]. A gateway that refuses the id chooses its own.
+// in the end returns a [runs.UnconfirmedError]. A gateway that refuses the id chooses its own.
 func (c viaGateway) queue(ctx context.Context, e *execution) error {
 	id := cmp.Or(e.ChosenID, e.RunID, identity.New())
 	repeating, stop := context.WithTimeout(ctx, runs.RepeatFor) // The first try counts, too.
@@ -91,7 +91,7 @@ func (c viaGateway) queueFirst(ctx context.Context, e *execution, id identity.UU
 		return runs.TryFinal, err
 	}
 	e.RunID = id
-	unconfirmed := &runs.DoubtError{ID: id, Err: err}
+	unconfirmed := &runs.UnconfirmedError{ID: id, Err: err}
 	if time.Since(begun) >= answerTimeout { // The gateway is frozen, or has itself repeated the start for so long.
 		return runs.TryFinal, unconfirmed
 	}

@@ -22,7 +22,7 @@ func TestProblemOfJob_saysWhyTheQueueHasFailed(t *testing.T) {
 		{&queue.RefusedError{Refusal: queue.Full}, 429, "busy", "fewer runs", false, true},
 		{&queue.RefusedError{Refusal: queue.NotAllowed}, 403, "not-allowed", "", false, false},
 		{queue.ErrNoDispatcher, 503, "no-dispatcher", "tandem check", false, true},
-		{&runs.DoubtError{Err: queue.ErrNoDispatcher}, 502, "link-lost", "before you start it again", true, false},
+		{&runs.UnconfirmedError{Err: queue.ErrNoDispatcher}, 502, "link-lost", "before you start it again", true, false},
 	} {
 		end := job.Ended(job.Spec{Unattended: runs.Forever}, fmt.Errorf("queue: %w", tt.err), tt.mayExist)
 		p := ProblemOfJob(t.Context(), &end)

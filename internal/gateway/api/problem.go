@@ -45,7 +45,7 @@ func Explain(err error) *web.Problem { return ProblemAt(lookup.GatewayRun, err) 
 // ExplainStart returns the problem for an error that only the start of a run can have, and other errors as they are.
 func ExplainStart(err error) error {
 	switch {
-	case errors.As(err, new(*cluster.LinkLost)), errors.As(err, new(*runs.DoubtError)):
+	case errors.As(err, new(*cluster.LinkLost)), errors.As(err, new(*runs.UnconfirmedError)):
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithHint("ask GET " + Path + "/ID before you start it again")
 	case queue.IsRefused(err, queue.Stopped):
 		return web.Problemf(http.StatusConflict, CodeParentCanceled, "%v", err).WithHint("nothing was started; let the job end")

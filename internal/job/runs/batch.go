@@ -22,9 +22,9 @@ import (
 // maxRounds ends the cancel of a batch to which a client keeps adding runs.
 const maxRounds = 8
 
-// doubtTimeout is how long a list is asked for again while runs may be missing, as they may just after a registrar has
+// incompleteTimeout is how long a list is asked for again while runs may be missing, as they may just after a registrar has
 // started.
-const doubtTimeout = 5 * time.Second
+const incompleteTimeout = 5 * time.Second
 
 // A Lister is [Client.List], or the same through a gateway.
 type Lister func(context.Context, journal.RunQuery) (journal.RunList, error)
@@ -33,7 +33,7 @@ type Lister func(context.Context, journal.RunQuery) (journal.RunList, error)
 // [cluster.ErrUnreachable].
 func ListAll(ctx context.Context, list Lister, q journal.RunQuery) (journal.RunList, error) {
 	all, err := list(ctx, q)
-	for begun := time.Now(); err == nil && all.Doubt != "" && time.Since(begun) < doubtTimeout; {
+	for begun := time.Now(); err == nil && all.Doubt != "" && time.Since(begun) < incompleteTimeout; {
 		if sleep.For(ctx, findPause) != nil {
 			break
 		}
@@ -87,18 +87,18 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
 	c.Me = "" // Its lists must have all runs that the request selects.
 	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
-	awaitQueue := c.beginCancelStored(ctx, request.kept())
+	awaitQueue := c.beginQueueCancel(ctx, request.kept())
 	var nodes []identity.NodeID
 	var queueErr error
 	silent := make(map[identity.NodeID]bool)
 	// Runs begin while others are canceled, so the rounds go on until one finds nothing new. The first needs only one page
-	// of the list, because queued runs are the newest, and does not wait until that is free of doubt.
+	// of the list, because queued runs are the newest, and does not wait until that is complete.
 	q := journal.RunQuery{Batch: batch, By: owner, Active: true, Limit: journal.MaxPage}
 	list, err := c.List(ctx, q)
 	for round := 0; ; round++ {
 		before := canceled
 		for _, run := range list.Runs {
-			if !IsStored(&run) {
+			if !IsInQueue(&run) {
 				nodes = append(nodes, run.Node)
 			}
 		}
@@ -126,7 +126,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		}
 		if list, err = ListAll(ctx, c.List, q); hasLeftovers(&list, silent) { // They have been added since, or are on their way.
 			var stored queue.Answer
-			stored, queueErr = c.cancelStored(ctx, request.kept())
+			stored, queueErr = c.sendQueueCancel(ctx, request.kept())
 			canceled += stored.Count
 			_ = sleep.For(ctx, time.Duration(round)*findPause) // The next round notices the end of ctx.
 		}
@@ -134,9 +134,9 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	err = cmp.Or(err, queueErr)
 	if len(silent) > 0 {
 		what := fmt.Sprintf("%d runs of batch %s were canceled, but others", canceled, journal.Short(batch))
-		kept := c.keep(ctx, what, request.kept(), slices.Collect(maps.Keys(silent))...)
+		kept := c.cancelLater(ctx, what, request.kept(), slices.Collect(maps.Keys(silent))...)
 		if ctx.Err() == nil {
-			kept.Doubt = err
+			kept.Incomplete = err
 			return canceled, kept
 		}
 	}

@@ -37,7 +37,7 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 		if run, queueErr = c.cancelInQueue(ctx, run, &request); run.IsOver() {
 			break
 		}
-		if IsStored(&run) { // There is no node to ask.
+		if IsInQueue(&run) { // There is no node to ask.
 			return run, queueErr
 		}
 		if run, err = c.cancelOnNode(ctx, run, request, queueErr); err != nil {
@@ -57,7 +57,7 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 	if err == nil {
 		return c.confirmEnd(ctx, now), nil
 	}
-	deliverLater := func() error { return c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
+	deliverLater := func() error { return c.cancelLater(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
 	isLinkLost := errors.As(err, new(*cluster.LinkLost))
 	if isLinkLost && queueErr != nil {
 		_ = deliverLater() // The run may still begin on another node, so the caller must cancel again in any case.
@@ -95,7 +95,7 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 		defer stop()
 	}
 	request.Wave = cmp.Or(request.Wave, identity.New())
-	a, err := c.cancelStored(ctx, request.kept())
+	a, err := c.sendQueueCancel(ctx, request.kept())
 	switch {
 	case err != nil:
 		return run, err

@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// cancelStored cancels the runs that cancel selects, as far as they have not begun.
-func (c Client) cancelStored(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
+// sendQueueCancel cancels the runs that cancel selects, as far as they have not begun.
+func (c Client) sendQueueCancel(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
 	cancel.ID, cancel.Wave = identity.New(), cmp.Or(cancel.Wave, identity.New())
 	if cancel.By.IsZero() {
 		cancel.By = c.self(ctx)
@@ -40,7 +40,7 @@ func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Can
 	}
 	cancel := request.kept()
 	cancel.Owner = s.Owner
-	if _, err := c.cancelStored(ctx, cancel); err != nil {
+	if _, err := c.sendQueueCancel(ctx, cancel); err != nil {
 		return err
 	}
 	_, err := c.cancelAssigned(c.Node.As(ctx, request.By.Name, identity.New()), s.Owner, request.Reason)
@@ -51,16 +51,16 @@ func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Can
 // the workers that it frees, but running work must not wait for a dispatcher that is away.
 const headStart = time.Second
 
-// beginCancelStored is cancelStored in a goroutine. It returns when that has ended or has had its head start. The caller
+// beginQueueCancel is sendQueueCancel in a goroutine. It returns when that has ended or has had its head start. The caller
 // must call wait, which may be called several times.
-func (c Client) beginCancelStored(ctx context.Context, cancel journal.KeptCancel) (wait func() (queue.Answer, error)) {
+func (c Client) beginQueueCancel(ctx context.Context, cancel journal.KeptCancel) (wait func() (queue.Answer, error)) {
 	var a queue.Answer
 	var err error
 	var canceling sync.WaitGroup
 	early, done := context.WithTimeout(ctx, headStart)
 	canceling.Go(func() {
 		defer done()
-		a, err = c.cancelStored(ctx, cancel)
+		a, err = c.sendQueueCancel(ctx, cancel)
 	})
 	<-early.Done()
 	return func() (queue.Answer, error) {
@@ -77,7 +77,7 @@ func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids [
 		return nil, context.Cause(ctx)
 	}
 	for _, run := range list.Runs {
-		if run.Stored && !IsStored(&run) {
+		if run.Stored && !IsInQueue(&run) {
 			if _, err := c.Cancel(ctx, run, reason); err != nil {
 				return ids, err
 			}

@@ -96,7 +96,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 			return a.Runs[0], nil
 		case len(a.Runs) > 1:
 			return none, severalRuns(id, a.Runs)
-		case a.Doubt == certain:
+		case a.Uncertainty == certain:
 			return none, &UnknownError{id, list.Oldest}
 		case time.Since(begun) >= findTimeout:
 			return none, a.err()
@@ -144,8 +144,8 @@ func (c Client) self(ctx context.Context) identity.ActorID {
 	return c.Node.ID()
 }
 
-// keepers returns some nodes that have a manager, the oldest first.
-func (c Client) keepers(ctx context.Context) ([]identity.NodeID, error) {
+// managerNodes returns some nodes that have a manager, the oldest first.
+func (c Client) managerNodes(ctx context.Context) ([]identity.NodeID, error) {
 	list, err := c.List(ctx, journal.RunQuery{Limit: 1})
 	return oldestFirst(list.Keepers), err
 }

@@ -57,7 +57,7 @@ func (f *follower) follow(ctx context.Context) (End, error) {
 			err = f.catchUp(ctx)
 		case f.run.IsOver() && !f.run.Kept:
 			err = errGone
-		case IsStored(&f.run):
+		case IsInQueue(&f.run):
 			end, err = f.inQueue(ctx)
 		default:
 			end, err = f.onNode(ctx)
@@ -92,10 +92,10 @@ func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
 		return nil, err
 	}
 	f.run, err = withIdle(ctx, &f.reader, func(ctx context.Context) (journal.Run, error) {
-		return f.awaitStored(ctx, f.run, !f.view.OnlyEnd)
+		return f.awaitDequeued(ctx, f.run, !f.view.OnlyEnd)
 	})
 	if err != nil && f.Gateway != "" && !f.view.OnlyEnd {
-		f.leaveStored(ctx, f.run.ID)
+		f.detachInQueue(ctx, f.run.ID)
 	}
 	return nil, err
 }
@@ -131,13 +131,13 @@ func (f *follower) moveTo(ctx context.Context, now journal.Run) {
 	if attemptOf(&now) <= f.attempt {
 		return
 	}
-	if stored, err := f.askStored(ctx, now.ID); err == nil {
+	if stored, err := f.askDispatcher(ctx, now.ID); err == nil {
 		f.run = stored
 	}
 }
 
-// askStored returns a run as the dispatcher has it now.
-func (a Attacher) askStored(ctx context.Context, id identity.UUID) (journal.Run, error) {
+// askDispatcher returns a run as the dispatcher has it now.
+func (a Attacher) askDispatcher(ctx context.Context, id identity.UUID) (journal.Run, error) {
 	// With Left, the answer does not wait for the run to begin.
 	answer, err := a.queueClient().Ask(ctx, &queue.Await{Run: id, Left: queue.Disconnected})
 	if err != nil || answer.Run == nil {
@@ -169,7 +169,7 @@ func (f *follower) awaitNode(ctx context.Context) (err error) {
 	return err
 }
 
-// catchUp tells the reader of the attempts that have ended, and gives it the output that it has missed.
+// fetchCancels tells the reader of the attempts that have ended, and gives it the output that it has missed.
 func (f *follower) catchUp(ctx context.Context) error {
 	if err := f.reader.Attached(f.run); err != nil {
 		return err
@@ -204,20 +204,20 @@ func (f *follower) tellRetry(failed []journal.Attempt) error {
 	return f.reader.Retried(run)
 }
 
-// awaitStored returns the state of run when it no longer waits in the queue. While there is no dispatcher, it asks the
+// awaitDequeued returns the state of run when it no longer waits in the queue. While there is no dispatcher, it asks the
 // lists. If isAttached is set, the wait keeps the run from being canceled as unattended.
-func (a Attacher) awaitStored(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
+func (a Attacher) awaitDequeued(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
 	for {
 		answer, err := a.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: a.Gateway})
 		switch {
 		case err == nil && answer.Run == nil: // The long poll has timed out, so no pause is needed.
 			continue
-		case err == nil && !IsStored(answer.Run):
+		case err == nil && !IsInQueue(answer.Run):
 			return *answer.Run, nil
 		case sleep.For(ctx, findPause) != nil: // The dispatcher has too many readers, or does not know the run yet.
 			return run, context.Cause(ctx)
 		case err != nil: // If the run waits for the registrars, so does its reader.
-			if now, err := a.Client().Find(ctx, run.ID.String()); !IsStored(&now) && !errors.Is(err, cluster.ErrUnreachable) {
+			if now, err := a.Client().Find(ctx, run.ID.String()); !IsInQueue(&now) && !errors.Is(err, cluster.ErrUnreachable) {
 				return cmp.Or(now, run), err
 			}
 		}
@@ -227,8 +227,8 @@ func (a Attacher) awaitStored(ctx context.Context, run journal.Run, isAttached b
 // leaveTimeout is how long a gateway waits for the dispatcher to confirm that a reader has left.
 const leaveTimeout = 250 * time.Millisecond
 
-// leaveStored tells the dispatcher that the client of a gateway no longer reads run.
-func (a Attacher) leaveStored(ctx context.Context, run identity.UUID) {
+// detachInQueue tells the dispatcher that the client of a gateway no longer reads run.
+func (a Attacher) detachInQueue(ctx context.Context, run identity.UUID) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer stop()
 	last := queue.Await{Run: run, Attached: true, Gateway: a.Gateway, Left: queue.Disconnected}

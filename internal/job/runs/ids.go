@@ -32,23 +32,23 @@ type idQuestion struct {
 
 // An idAnswer has up to two runs, or else up to two batches.
 type idAnswer struct {
-	Runs    []journal.Run `cbor:"1,keyasint,omitempty"`
-	Batches []journal.Run `cbor:"2,keyasint,omitempty"` // The newest run of each.
-	Doubt   doubt         `cbor:"3,keyasint,omitempty"`
-	Why     string        `cbor:"4,keyasint,omitempty"` // The doubt, for people.
-	IsOwn   bool          `cbor:"5,keyasint,omitempty"` // The answer to Owns.
+	Runs        []journal.Run `cbor:"1,keyasint,omitempty"`
+	Batches     []journal.Run `cbor:"2,keyasint,omitempty"` // The newest run of each.
+	Uncertainty uncertainty   `cbor:"3,keyasint,omitempty"`
+	Why         string        `cbor:"4,keyasint,omitempty"` // The uncertainty, for people.
+	IsOwn       bool          `cbor:"5,keyasint,omitempty"` // The answer to Owns.
 }
 
-// A doubt says what an idAnswer may lack.
-type doubt uint8
+// An uncertainty says what an idAnswer may lack.
+type uncertainty uint8
 
 const (
-	certain    doubt = iota
-	incomplete       // A node is silent, or the store cannot tell. This often passes.
-	unanswered       // No registrar has answered.
+	certain    uncertainty = iota
+	incomplete             // A node is silent, or the store cannot tell. This often passes.
+	unanswered             // No registrar has answered.
 )
 
-// err returns the doubt of a as an error.
+// err returns the uncertainty of a as an error.
 func (a *idAnswer) err() error { return uncertain.Errorf("%s", a.Why) }
 
 // A BatchFinder returns up to two batches of owner, or of anybody, whose ids end with digits, and why there may be others.
@@ -94,8 +94,8 @@ func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinde
 		a.Batches = append(a.Batches, found.Runs...)
 		why = cmp.Or(why, found.Doubt)
 	}
-	if a.Doubt == certain && len(a.Batches) == 0 && why != "" {
-		a.Doubt = incomplete
+	if a.Uncertainty == certain && len(a.Batches) == 0 && why != "" {
+		a.Uncertainty = incomplete
 		a.Why = fmt.Sprintf("%s was not found, but may be a batch: %s", q.ID, why)
 	}
 	return a, nil
@@ -104,7 +104,7 @@ func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinde
 // answerOf returns what the list of the runs with an id says.
 func answerOf(list *journal.RunList, id string) idAnswer {
 	if len(list.Runs) == 0 && list.Doubt != "" {
-		return idAnswer{Doubt: incomplete, Why: fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt)}
+		return idAnswer{Uncertainty: incomplete, Why: fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt)}
 	}
 	return idAnswer{Runs: list.Runs}
 }

@@ -7,4 +7,4 @@ type IDQuestion = idQuestion
 
 // IDRefusal returns the encoded answer that refuses an [IDQuestion]. It gives why as a doubt, so that the sender does not
 // take it for "not found".
-func IDRefusal(why string) []byte { return queue.Marshal(idAnswer{Doubt: incomplete, Why: why}) }
+func IDRefusal(why string) []byte { return queue.Marshal(idAnswer{Uncertainty: incomplete, Why: why}) }

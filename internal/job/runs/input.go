@@ -25,7 +25,7 @@ func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error
 	taken, err := SendToRun.Call(ctx, a.Node.Service(run.Node, Service), InputRequest{run.ID, in})
 	isRefused := err == nil && !taken || errors.As(err, new(*cluster.RemoteError))
 	if isRefused && run.Retries > 0 {
-		now, err := a.askStored(ctx, run.ID)
+		now, err := a.askDispatcher(ctx, run.ID)
 		if err != nil {
 			return err
 		}

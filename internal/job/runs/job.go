@@ -34,9 +34,9 @@ func (s Starter) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end
 		run, err = s.Queue(ctx, w.Actor, spec)
 		return err
 	}
-	err := w.Try(ctx, queue, func(err error) bool { return !isDoubt(err) && errors.Is(err, cluster.ErrNoEndpoint) })
+	err := w.Try(ctx, queue, func(err error) bool { return !isUnconfirmed(err) && errors.Is(err, cluster.ErrNoEndpoint) })
 	tried(err)
-	return run, job.Ended(last, err, err == nil || isDoubt(err))
+	return run, job.Ended(last, err, err == nil || isUnconfirmed(err))
 }
 
 // crossedTimeout is how long CancelStarted waits for the end of the run.

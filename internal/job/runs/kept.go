@@ -19,10 +19,10 @@ import (
 // A SilentError says that a cancel has not reached some runs, because their node does not answer. It matches
 // [cluster.ErrUnreachable].
 type SilentError struct {
-	What  string          // The runs, such as "run 3f2a91c4".
-	Node  identity.NodeID // One of the silent nodes.
-	Err   error           // Why the registrars do not keep the cancel, or nil if they do.
-	Doubt error           // Why the cancel may have missed further runs, or nil.
+	What       string          // The runs, such as "run 3f2a91c4".
+	Node       identity.NodeID // One of the silent nodes.
+	Err        error           // Why the registrars do not keep the cancel, or nil if they do.
+	Incomplete error           // Why the cancel may have missed further runs, or nil.
 }
 
 // Error says whether the cancel has to be repeated.
@@ -31,8 +31,8 @@ func (e *SilentError) Error() string {
 	if e.Err != nil {
 		return fmt.Sprintf("%s, and the cancel is not kept for it (%v); cancel again later", text, e.Err)
 	}
-	if e.Doubt != nil {
-		return fmt.Sprintf("%s, and %v; cancel again later", text, e.Doubt)
+	if e.Incomplete != nil {
+		return fmt.Sprintf("%s, and %v; cancel again later", text, e.Incomplete)
 	}
 	return text + "; the cancel is kept, and takes effect when that node is back"
 }
@@ -40,8 +40,8 @@ func (e *SilentError) Error() string {
 // Unwrap returns [cluster.ErrUnreachable].
 func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
 
-// keep leaves a cancel for each of nodes with the registrars, even if ctx is done.
-func (c Client) keep(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) *SilentError {
+// cancelLater leaves a cancel for each of nodes with the registrars, even if ctx is done.
+func (c Client) cancelLater(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) *SilentError {
 	if cancel.By.IsZero() {
 		cancel.By = c.self(ctx)
 	}
@@ -61,7 +61,7 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 		return c.Node.StopOwner(ctx, owner, nil) // It says what is wrong.
 	}
 	asked := time.Now()
-	awaitQueue := c.beginCancelStored(ctx, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill})
+	awaitQueue := c.beginQueueCancel(ctx, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill})
 	isLate := time.Since(asked) >= headStart // The jobs that end now may still queue runs, and these may begin.
 	stopped, err := c.Node.StopOwner(ctx, owner, c.cause(reason))
 	stored, failure := awaitQueue()
@@ -113,10 +113,10 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	if len(nodes) == 0 {
 		return err
 	}
-	silent := c.keep(ctx, "runs of "+owner, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill}, nodes...)
-	// A list also has a doubt for a silent node, which has just got the cancel.
+	silent := c.cancelLater(ctx, "runs of "+owner, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill}, nodes...)
+	// A list is also incomplete because of a silent node, which has just got the cancel.
 	if list.Doubt != "" && !slices.Contains(nodes, list.Silent) {
-		silent.Doubt = errors.New("runs may be missing: " + list.Doubt)
+		silent.Incomplete = errors.New("runs may be missing: " + list.Doubt)
 	}
 	return silent
 }

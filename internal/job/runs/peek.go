@@ -33,7 +33,7 @@ func (e *Excerpt) isOf(run *journal.Run) bool {
 func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow, v.Logs = true, true
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
-	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsStored(&run); {
+	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsInQueue(&run); {
 		excerpt, err := PeekLog.Call(ctx, a.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
 		if err != nil || !excerpt.isOf(&run) {
 			break

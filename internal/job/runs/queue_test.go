@@ -164,7 +164,7 @@ func TestQueue_usesItsOwnManagerIfRegistrarsNameNone(t *testing.T) {
 		_, _ = f.List(f.Context(), journal.RunQuery{ID: identity.New().String(), Limit: 1})
 		f.cluster.Heal()
 		if list, err := f.List(f.Context(), journal.RunQuery{Limit: 1}); err != nil || len(list.Keepers) > 0 {
-			f.Fatalf("the keepers are %v, %v; want none", list.Keepers, err)
+			f.Fatalf("the managers are %v, %v; want none", list.Keepers, err)
 		}
 		spec := job.Spec{Endpoint: "sleep", Arg: []byte("1"), Unattended: runs.Forever}
 		if run, err := (runs.Starter{Node: a.node}).Queue(a.node.As(f.Context(), "alice", identity.New()), "bare", spec); err != nil || f.verdict(run) != "ok" {

@@ -54,20 +54,20 @@ func RepeatStart(ctx context.Context, pause time.Duration, try func() (TryResult
 	}
 }
 
-// A DoubtError says that a run was sent to the registrars or a manager whose answer has not arrived, or that too few
+// An UnconfirmedError says that a run was sent to the registrars or a manager whose answer has not arrived, or that too few
 // registrars list it. The run may exist.
-type DoubtError struct {
+type UnconfirmedError struct {
 	ID  identity.UUID
 	Err error
 }
 
 // Error names the run.
-func (e *DoubtError) Error() string {
+func (e *UnconfirmedError) Error() string {
 	return fmt.Sprintf("run %v may exist: %v", e.ID, e.Err)
 }
 
 // Unwrap returns the reason, such as a [*cluster.LinkLost], marked so that nobody takes it for a refusal.
-func (e *DoubtError) Unwrap() error { return job.Uncertain(e.Err) }
+func (e *UnconfirmedError) Unwrap() error { return job.Uncertain(e.Err) }
 
-// isDoubt reports whether a start has failed in such a way that its run may exist.
-func isDoubt(err error) bool { return errors.As(err, new(*DoubtError)) }
+// isUnconfirmed reports whether a start has failed in such a way that its run may exist.
+func isUnconfirmed(err error) bool { return errors.As(err, new(*UnconfirmedError)) }

@@ -115,7 +115,7 @@ func (r *Reader) takeRecorded(frames Block, at Cursor, isCut, inLog bool) error 
 func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) (node identity.NodeID, ok bool) {
 	brief, stop := lag.WithTimeout(ctx, 2*logTimeout)
 	defer stop()
-	nodes, unlisted := a.Client().keepers(brief)
+	nodes, unlisted := a.Client().managerNodes(brief)
 	looking, stopLooking := context.WithTimeout(ctx, logTimeout+lag.Slack(brief))
 	defer stopLooking()
 	actors, _ := a.Node.FindAll(looking, run.Actor.Name)

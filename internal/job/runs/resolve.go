@@ -19,7 +19,7 @@ type meaning struct {
 	run     *journal.Run
 	batch   *journal.Run // The newest run of the batch.
 	targets []journal.Target
-	stored  idAnswer // After its doubt, the targets may belong to a run or a batch nevertheless.
+	stored  idAnswer // After its uncertainty, the targets may belong to a run or a batch nevertheless.
 }
 
 // briefSearch limits a search that only completes what is known already, so that it does not wait for silent nodes.
@@ -62,18 +62,18 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 // resolveMissing is called when the search for running work has failed with missing. a is from before that search, during
 // which a request may have become a run. So only a later answer can deny the id.
 func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a idAnswer) (meaning, error) {
-	if errors.Is(missing, context.DeadlineExceeded) && a.Doubt == incomplete { // A silent node has used up the time.
+	if errors.Is(missing, context.DeadlineExceeded) && a.Uncertainty == incomplete { // A silent node has used up the time.
 		missing = a.err()
 	}
 	isDenied := errors.Is(missing, cluster.ErrNotFound)
-	if !isDenied && (!errors.Is(missing, cluster.ErrUnreachable) || a.Doubt == unanswered) {
+	if !isDenied && (!errors.Is(missing, cluster.ErrUnreachable) || a.Uncertainty == unanswered) {
 		return meaning{}, missing
 	}
 	ctx = context.WithoutCancel(ctx) // The search may have used up the time. Each question has a deadline.
-	if len(a.Batches) == 0 || a.Doubt != certain {
+	if len(a.Batches) == 0 || a.Uncertainty != certain {
 		a = c.lookUp(ctx, o)
 	}
-	for begun := time.Now(); isDenied && a.Doubt == incomplete && time.Since(begun) < findTimeout && sleep.For(ctx, findPause) == nil; {
+	for begun := time.Now(); isDenied && a.Uncertainty == incomplete && time.Since(begun) < findTimeout && sleep.For(ctx, findPause) == nil; {
 		a = c.lookUp(ctx, o)
 	}
 	switch {
@@ -85,7 +85,7 @@ func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a i
 		return meaning{batch: &a.Batches[0]}, nil
 	case len(a.Batches) > 1: // Their ids may be those of other owners.
 		return meaning{}, &journal.AmbiguousError{ID: o.ID, Matches: []string{"a batch", "another batch"}}
-	case isDenied && a.Doubt != certain:
+	case isDenied && a.Uncertainty != certain:
 		return meaning{}, &refusalError{a.Why, errors.Join(cluster.ErrUnreachable, ErrMayBeRun)}
 	}
 	return meaning{}, missing
@@ -103,7 +103,7 @@ func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
 		a, err = c.lookUpInSteps(ctx, q)
 	}
 	if err != nil {
-		return idAnswer{Doubt: unanswered, Why: err.Error()}
+		return idAnswer{Uncertainty: unanswered, Why: err.Error()}
 	}
 	inUTC(a.Runs)
 	inUTC(a.Batches)

@@ -216,7 +216,7 @@ func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 		f.cluster.Fault(a.node, nil, transport.Fault{Delay: time.Minute})
 		spec := jobSpec(1)
 		spec.Batch = identity.New()
-		if _, err := f.Starter().Start(f.as("alice"), p, spec); !errors.As(err, new(*runs.DoubtError)) {
+		if _, err := f.Starter().Start(f.as("alice"), p, spec); !errors.As(err, new(*runs.UnconfirmedError)) {
 			f.Errorf("the start ends with %v", err)
 		}
 	})

@@ -38,14 +38,14 @@ func (s Starter) queueClient() *queue.Client { return queue.ClientOf(s.Node.Jour
 // the run gets the worker that a pool holds for it. Refusals of the manager count as those of p.
 //
 // If the run has started, Start returns it even if ctx is done by then. If another run has the [job.Spec.Key], Start
-// returns that one. After a [*DoubtError], the run may exist.
+// returns that one. After an [*UnconfirmedError], the run may exist.
 func (s Starter) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
 	if err := s.join(ctx, &spec); err != nil {
 		return journal.Run{}, err
 	}
 	run, err := s.startOrFind(ctx, p.ID().Name, &spec, func() (Started, error) { return s.start(ctx, p, spec) })
-	if isDoubt(err) && spec.Key != (journal.Hash{}) {
-		if run, ok, _ := s.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the doubt remains.
+	if isUnconfirmed(err) && spec.Key != (journal.Hash{}) {
+		if run, ok, _ := s.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the start stays unconfirmed.
 			return run, nil
 		}
 	}
@@ -60,9 +60,9 @@ func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (S
 	}
 	// The actor's node has no manager, so try the nodes that have one, in random order. This node comes last, and also
 	// serves if no registrar answers.
-	keepers, failure := s.client().keepers(ctx)
-	rand.Shuffle(len(keepers), func(i, j int) { keepers[i], keepers[j] = keepers[j], keepers[i] })
-	for _, node := range append(keepers, s.Node.ID().Node) {
+	managers, failure := s.client().managerNodes(ctx)
+	rand.Shuffle(len(managers), func(i, j int) { managers[i], managers[j] = managers[j], managers[i] })
+	for _, node := range append(managers, s.Node.ID().Node) {
 		switch run, err = s.startOn(ctx, node, p, spec); {
 		case errors.As(err, new(*refusalError)):
 			failure = err
@@ -87,7 +87,7 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	}
 	s.cancelUnanswered(ctx, node, me.UUID, err)
 	if errors.As(err, new(*cluster.LinkLost)) || started.Run.State == journal.RunUnknown {
-		return Started{}, &DoubtError{me.UUID, cmp.Or(err, journal.ErrNoMajority)}
+		return Started{}, &UnconfirmedError{me.UUID, cmp.Or(err, journal.ErrNoMajority)}
 	}
 	started.Run = s.client().confirmEnd(ctx, started.Run)
 	return started, asRefusal(manager, err)
@@ -114,7 +114,7 @@ func (s Starter) cancelUnanswered(ctx context.Context, node identity.NodeID, id 
 	why, isCanceled := errors.AsType[*cluster.Canceled](context.Cause(ctx))
 	if isCanceled && (errors.As(err, new(*cluster.LinkLost)) || errors.As(err, new(*cluster.TooSlow))) {
 		cancel := journal.KeptCancel{Run: id, By: why.Canceller, Reason: why.Reason(), Kill: why.Kill, Wave: why.Wave}
-		_ = s.client().keep(ctx, "run "+journal.Short(id), cancel, node) // The client learns from err that the run may exist.
+		_ = s.client().cancelLater(ctx, "run "+journal.Short(id), cancel, node) // The client learns from err that the run may exist.
 	}
 }
 

@@ -41,7 +41,7 @@ func IsInDoubt(run *journal.Run) bool {
 	return run.State == journal.RunUnknown || run.State == journal.RunLost && run.Ended.IsZero()
 }
 
-// IsStored reports whether run waits in the queue of the registrars, where no node has it.
-func IsStored(run *journal.Run) bool {
+// IsInQueue reports whether run waits in the queue of the registrars, where no node has it.
+func IsInQueue(run *journal.Run) bool {
 	return run.Stored && run.Node == identity.NodeID{} && !run.IsOver()
 }

@@ -69,7 +69,7 @@ func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
 	}
 	s, err := c.stopOne(ctx, &o)
 	if err == nil {
-		s.GoOn = c.countGoOn(ctx, &s)
+		s.GoOn = c.countSurvivors(ctx, &s)
 	}
 	return s, err
 }
@@ -83,7 +83,7 @@ func (c Client) stopOne(ctx context.Context, o *Order) (Stopped, error) {
 	m, err := c.resolve(ctx, o)
 	if err == nil && m.run == nil && m.batch == nil {
 		var stopped Stopped
-		if stopped, err = c.stopTargets(ctx, o, m.targets); m.stored.Doubt == certain || !errors.Is(err, cluster.ErrNotFound) {
+		if stopped, err = c.stopTargets(ctx, o, m.targets); m.stored.Uncertainty == certain || !errors.Is(err, cluster.ErrNotFound) {
 			return stopped, err
 		}
 		m, err = c.resolveMissing(ctx, o, err, m.stored) // The work has just ended, and may have been a run.
@@ -134,9 +134,9 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.causeOf(ctx, o))
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
-		var matter []doubt                         // A silent node does not. If the request has asked it, see [Starter.cancelUnanswered].
+		var matter []uncertainty                   // A silent node does not. If the request has asked it, see [Starter.cancelUnanswered].
 		if hasEnded && targets[0].Endpoint == "" { // A request that has opened a context starts no run.
-			matter = []doubt{unanswered}
+			matter = []uncertainty{unanswered}
 		}
 		switch run, err := c.startedRun(ctx, w.ID, matter...); {
 		case run != nil:
@@ -178,13 +178,13 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 }
 
 // startedRun returns the run that the request id has started just before its cancel arrived, or nil. It waits a moment for
-// the doubts that matter to pass, and fails if one stays.
-func (c Client) startedRun(ctx context.Context, id identity.UUID, matter ...doubt) (run *journal.Run, err error) {
+// the uncertainties that matter to pass, and fails if one stays.
+func (c Client) startedRun(ctx context.Context, id identity.UUID, matter ...uncertainty) (run *journal.Run, err error) {
 	o := &Order{ID: id.String()}
 	brief, stop := context.WithTimeout(ctx, briefSearch)
 	defer stop()
 	a := c.lookUp(brief, o)
-	for begun := time.Now(); slices.Contains(matter, a.Doubt); a = c.lookUp(ctx, o) {
+	for begun := time.Now(); slices.Contains(matter, a.Uncertainty); a = c.lookUp(ctx, o) {
 		if time.Since(begun) >= findTimeout || sleep.For(ctx, findPause) != nil {
 			return nil, fmt.Errorf("request %s has ended, but may have started a run: %w", journal.Short(id), a.err())
 		}
@@ -210,11 +210,11 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
 	now, err := c.CancelAs(ctx, run, request)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(err, new(*SilentError)) {
-		if IsStored(&now) {
-			return s, unconfirmed(fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err))
+		if IsInQueue(&now) {
+			return s, markUnreachable(fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err))
 		}
 		if !c.isEnding(ctx, o, now) {
-			return s, c.keep(ctx, "run "+journal.Short(run.ID), request.kept(), now.Node)
+			return s, c.cancelLater(ctx, "run "+journal.Short(run.ID), request.kept(), now.Node)
 		}
 		s.IsEnding = true
 	} else if err != nil {
@@ -265,7 +265,7 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 		canceled += more
 	}
 	if errors.Is(err, context.DeadlineExceeded) { // Nodes answer only when their runs have ended.
-		err = unconfirmed(fmt.Errorf("not all runs of batch %s are known to have ended: %w", journal.Short(id), err))
+		err = markUnreachable(fmt.Errorf("not all runs of batch %s are known to have ended: %w", journal.Short(id), err))
 	}
 	if err != nil {
 		return failed, err
@@ -283,8 +283,8 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 	return s, nil
 }
 
-// unconfirmed marks a timeout after which work may go on.
-func unconfirmed(err error) error {
+// markUnreachable marks a timeout after which work may go on.
+func markUnreachable(err error) error {
 	return &refusalError{err.Error(), errors.Join(err, cluster.ErrUnreachable)}
 }
 

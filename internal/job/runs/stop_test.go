@@ -320,11 +320,11 @@ func TestStop_isInDoubtIfALocalRequestMayHaveStartedARun(t *testing.T) {
 		}
 		doubt("it has just started")
 		if s, err := f.Stop(f.as("bob"), order); !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "may have started a run") {
-			f.Errorf("while the doubt lasts: %v, %v", s, err)
+			f.Errorf("while the uncertainty lasts: %v, %v", s, err)
 		}
 		time.AfterFunc(2*time.Second, func() { doubt("") })
 		if s, err := f.Stop(f.as("bob"), order); err != nil || s.Kind != runs.KindRequest {
-			f.Errorf("if the doubt passes: %v, %v", s, err)
+			f.Errorf("if the uncertainty passes: %v, %v", s, err)
 		}
 	})
 }

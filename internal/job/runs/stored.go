@@ -81,7 +81,7 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 // errNoRunInAnswer says that the dispatcher has neither refused a request about a run, nor returned that run.
 var errNoRunInAnswer = &refusalError{"the answer of the registrars lacks the run; try again later", cluster.ErrUnreachable}
 
-// Add stores a run with its key, without asking a node. After a [*DoubtError], it may exist.
+// Add stores a run with its key, without asking a node. After an [*UnconfirmedError], it may exist.
 func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	add, err := s.PrepareAdd(ctx, r)
 	if err != nil {
@@ -89,9 +89,9 @@ func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	}
 	switch a, err := s.queueClient().Ask(ctx, add); {
 	case errors.Is(err, queue.ErrUnanswered):
-		return none, &DoubtError{r.ID, err}
+		return none, &UnconfirmedError{r.ID, err}
 	case err == nil && a.Run == nil:
-		return none, &DoubtError{r.ID, errNoRunInAnswer}
+		return none, &UnconfirmedError{r.ID, errNoRunInAnswer}
 	case a.Refusal == queue.NotAllowed:
 		return none, job.Refuse(job.CodeNotAllowed, err)
 	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By): // Never show another owner's run.

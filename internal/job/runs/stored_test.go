@@ -489,7 +489,7 @@ func TestClient_failsIfAnAnswerLacksItsRun(t *testing.T) {
 		f.cluster.check(err)
 		defer stop()
 		_, err = f.Starter().Queue(f.as("alice"), "farm", jobSpec(0))
-		if !errors.As(err, new(*runs.DoubtError)) || !strings.Contains(err.Error(), "lacks the run") {
+		if !errors.As(err, new(*runs.UnconfirmedError)) || !strings.Contains(err.Error(), "lacks the run") {
 			f.Errorf("a start gets %v, want to learn that the run may exist", err)
 		}
 		_, err = f.Cancel(f.as("alice"), journal.Run{ID: identity.New(), State: journal.RunQueued, Stored: true}, "")

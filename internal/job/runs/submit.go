@@ -18,7 +18,7 @@ import (
 // [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
 // priorities, and then of their ids.
 //
-// After a [*DoubtError], the run may exist, and the same id repeats the start. After any other error it does not. It matches
+// After an [*UnconfirmedError], the run may exist, and the same id repeats the start. After any other error it does not. It matches
 // [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run has the
 // [job.Spec.Key], Queue returns that one.
 //
@@ -66,7 +66,7 @@ func (q *queuedStart) try(ctx context.Context, s Starter) (TryResult, error) {
 		return TryKeyBusy, err
 	case err == nil, isPermanent(err):
 		return TryFinal, err
-	case isDoubt(err):
+	case isUnconfirmed(err):
 		return TryUnconfirmed, err
 	}
 	return TryRefused, err
@@ -104,7 +104,7 @@ func (s Starter) queue(ctx context.Context, name string, spec job.Spec) (started
 	}
 	started.Run, err = s.queueThroughNode(ctx, name, spec)
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
-	if isKnown && !isDoubt(err) && isUnchecked {
+	if isKnown && !isUnconfirmed(err) && isUnchecked {
 		r.IsChecked = true
 		return s.Add(ctx, &r)
 	}
@@ -140,7 +140,7 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 		case job.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.
 			refusal = cmp.Or(refusal, err)
 		case errors.As(err, new(*cluster.LinkLost)), err != nil && ctx.Err() != nil:
-			err = &DoubtError{request.ID, err}
+			err = &UnconfirmedError{request.ID, err}
 			return true
 		default:
 			return true
@@ -156,10 +156,10 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 	if refusal != nil {
 		return run, refusal
 	}
-	// No actor has a manager beside it. This node comes last, because registrars leave out a keeper that
+	// No actor has a manager beside it. This node comes last, because registrars leave out a manager that
 	// has been slow to answer them.
-	keepers, failure := s.client().keepers(ctx)
-	if slices.ContainsFunc(append(keepers, s.Node.ID().Node), try) {
+	managers, failure := s.client().managerNodes(ctx)
+	if slices.ContainsFunc(append(managers, s.Node.ID().Node), try) {
 		return run, err
 	}
 	return run, cmp.Or(refusal, failure, ErrNoManager)

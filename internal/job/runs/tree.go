@@ -82,8 +82,8 @@ func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error)
 	return len(list.Runs), err
 }
 
-// countGoOn returns how many descendants outlast the plain cancel s. It is zero unless the dispatcher answers at once.
-func (c Client) countGoOn(ctx context.Context, s *Stopped) int {
+// countSurvivors returns how many descendants outlast the plain cancel s. It is zero unless the dispatcher answers at once.
+func (c Client) countSurvivors(ctx context.Context, s *Stopped) int {
 	if s.Kind != KindRun && s.Kind != KindJob {
 		return 0
 	}
@@ -130,7 +130,7 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 func mayGoOn(root identity.UUID, err error) error {
 	err = fmt.Errorf("runs of tree %s may go on: %w", journal.Short(root), err)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return unconfirmed(err)
+		return markUnreachable(err)
 	}
 	return err
 }

@@ -16,7 +16,7 @@ type actorCatalog struct {
 	enforcer   func(actor identity.UUID) enforcer   // The same as an interface, which tests replace.
 	isSpawning func(name string) bool               // Reports whether a pool is still starting. It may be nil.
 	lostAfter  time.Duration                        // The machine's default lease.
-	endpoints  declared
+	endpoints  endpointCache
 }
 
 // findEnforcer returns nil unless actor is a pool of this node.

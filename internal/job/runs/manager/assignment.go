@@ -21,11 +21,11 @@ import (
 // An assignment is what a manager needs for a run that it has taken from the queue.
 type assignment struct {
 	*reservation
-	moves     int            // Of its assignment.
+	version   int            // Of its assignment.
 	run       journal.Run    // As the queue has it.
 	after     *queue.Outcome // See [queue.Waiting].AfterEnd.
 	isPrivate bool           // See [queue.Waiting].Private.
-	client    attendance
+	client    clientState
 
 	timeout                time.Duration   // Zero if the store has none.
 	lostAfter, killedAfter time.Duration   // As the store has them.
@@ -34,109 +34,109 @@ type assignment struct {
 
 // startAssigned starts a run that req has brought, on a worker that was reserved for it. If that fails for a reason that
 // may pass, it returns the run to the queue. After any other failure, the run ends as failed.
-func (t *taker) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
+func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
 	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 { // The dispatcher will ask about the run.
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.leases.remove(a.Run.ID)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.leases.remove(a.Run.ID)
 		return
 	}
 	taken := &assignment{
-		reservation: req.reservations[a.Want][0], moves: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
+		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
-		client: attendance{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
+		client: clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
 	}
 	if limits := a.Waiting.Limits; limits != nil {
 		taken.timeout = limits.Timeout
 	}
 	req.reservations[a.Want] = req.reservations[a.Want][1:]
-	stored, err := runs.RequestOf(ctx, t.dispatcher, &a.Waiting)
-	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.seeker.actor.ID(), Spec: stored.Spec}
-	t.mu.Lock()
-	t.held[s.ID] = true
-	t.busy[taken.seeker.pool]++
-	t.lastStart = time.Now()
-	taken.seeker.reservations--
-	taken.seeker.starting++
-	signal(taken.seeker.changed)
-	t.mu.Unlock()
-	if size := s.Spec.Size(); size > t.maxArgs { // It would come back for ever.
-		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, t.maxArgs)
+	stored, err := runs.RequestOf(ctx, c.dispatcher, &a.Waiting)
+	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.reserver.actor.ID(), Spec: stored.Spec}
+	c.mu.Lock()
+	c.held[s.ID] = true
+	c.busy[taken.reserver.pool]++
+	c.lastStart = time.Now()
+	taken.reserver.reservations--
+	taken.reserver.starting++
+	signal(taken.reserver.changed)
+	c.mu.Unlock()
+	if size := s.Spec.Size(); size > c.maxArgs { // It would come back for ever.
+		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, c.maxArgs)
 	}
 	if err == nil {
-		err = t.confirmLate(ctx, s.ID, taken)
+		err = c.confirmLate(ctx, s.ID, taken)
 	}
 	if err == nil {
 		traced, span := startAttempt(stored.Context(), &a.Run)
-		if _, err = t.host.admit(traced, a.Run.By, &s, taken); err == nil { // A run that is given back gets these ids again.
+		if _, err = c.host.admit(traced, a.Run.By, &s, taken); err == nil { // A run that is given back gets these ids again.
 			span.End()
 		}
 	}
 	if err == nil {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	taken.leave()
 	isTemporary := errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
 	if isTemporary || ctx.Err() != nil {
-		t.giveBack(s.ID, taken)
+		c.giveBack(s.ID, taken)
 		return
 	}
 	run := a.Run
 	run.State = journal.RunFailed
 	run.Reason = fmt.Sprintf("never begun: %v", err)
 	run.Ended = time.Now().UTC()
-	run.Moves, run.To = taken.moves+queue.ReportVersionStep, identity.NodeID{}
-	t.noteEnd(taken, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})
+	run.Moves, run.To = taken.version+queue.ReportVersionStep, identity.NodeID{}
+	c.addEnd(taken, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})
 }
 
-// leave frees the reserved worker and wakes its seeker, because the run has begun, or never will. The manager's lock is
+// leave frees the reserved worker and wakes its reserver, because the run has begun, or never will. The manager's lock is
 // held.
 func (a *assignment) leave() {
 	if a.worker != nil {
 		a.worker.Release()
 	}
-	a.seeker.starting--
-	signal(a.seeker.changed)
+	a.reserver.starting--
+	signal(a.reserver.changed)
 }
 
-// giveBack returns a run that has certainly not begun. t.mu is held.
-func (t *taker) giveBack(id identity.UUID, taken *assignment) {
-	t.outbox.release(id)
-	t.returned = append(t.returned, queue.Return{Run: id, Version: taken.moves})
-	t.free(taken.seeker.pool)
-	taken.seeker.pause = true
-	signal(t.wake)
+// giveBack returns a run that has certainly not begun. c.mu is held.
+func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
+	c.outbox.release(id)
+	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version})
+	c.free(taken.reserver.pool)
+	taken.reserver.pause = true
+	signal(c.wake)
 }
 
-// noteEnd keeps the end of a run from the queue in the notes, and gives it to the next exchange. A large record goes
-// through the journal instead, and the exchange gets only its state, unless a retry may follow. t.mu is held.
-func (t *taker) noteEnd(taken *assignment, record journal.RunRecord) {
-	t.dispatcher.Fit(&record)
-	t.outbox.addEnd(record)
+// addEnd keeps the end of a run from the queue in the notes, and gives it to the next exchange. A large record goes
+// through the journal instead, and the exchange gets only its state, unless a retry may follow. c.mu is held.
+func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
+	c.dispatcher.Fit(&record)
+	c.outbox.addEnd(record)
 	if record.Size() > maxEnd && !record.Run.MayRetry() {
-		t.node.Journal().Report(record)
+		c.node.Journal().Report(record)
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}
-	t.ended = append(t.ended, ended{record: record, pool: taken.seeker.pool})
-	signal(t.wake)
+	c.ended = append(c.ended, ended{record: record, pool: taken.reserver.pool})
+	signal(c.wake)
 }
 
 // forbidRetry marks the unconfirmed end of an attempt as final, also on disk, because a cancel has arrived just after it.
-// t.mu is held.
-func (t *taker) forbidRetry(id identity.UUID) {
-	for i := range t.ended {
-		if end := &t.ended[i].record; end.Run.ID == id && !end.NoRetry {
+// c.mu is held.
+func (c *consumer) forbidRetry(id identity.UUID) {
+	for i := range c.ended {
+		if end := &c.ended[i].record; end.Run.ID == id && !end.NoRetry {
 			end.NoRetry = true
-			t.outbox.addEnd(*end)
+			c.outbox.addEnd(*end)
 		}
 	}
 }
 
-// appendFinalEnds appends the unconfirmed end of a run to list, unless a retry may still follow. t.mu is held.
-func (t *taker) appendFinalEnds(list []journal.Run, id identity.UUID) []journal.Run {
-	for _, e := range t.ended {
+// appendFinalEnds appends the unconfirmed end of a run to list, unless a retry may still follow. c.mu is held.
+func (c *consumer) appendFinalEnds(list []journal.Run, id identity.UUID) []journal.Run {
+	for _, e := range c.ended {
 		if e.record.Run.ID == id && !e.record.Run.MayRetry() {
 			e.record.Run.Summary, e.record.Run.Kept = "", false
 			list = append(list, e.record.Run)
@@ -148,7 +148,7 @@ func (t *taker) appendFinalEnds(list []journal.Run, id identity.UUID) []journal.
 // useWorker gives the run r, which was taken, its worker. If other work has that by now, r is refused after a moment.
 // The caller calls done when r has ended.
 func useWorker(r *run, by string) (done func()) {
-	p := r.assignment.seeker.pool
+	p := r.assignment.reserver.pool
 	if p == nil {
 		return func() {}
 	}
@@ -195,12 +195,12 @@ func isTemporaryRefusal(err error) bool {
 
 // confirmLate asks whether the run of taken may still begin, if its assignment is no longer new (R13). That is so after a slow
 // download of its request, or a sleep of the machine. After an error, the run must be returned.
-func (t *taker) confirmLate(ctx context.Context, id identity.UUID, taken *assignment) error {
-	sent := t.now()
+func (c *consumer) confirmLate(ctx context.Context, id identity.UUID, taken *assignment) error {
+	sent := c.now()
 	if sent.Sub(taken.confirmed) <= queue.AnswerTimeout {
 		return nil
 	}
-	if ok, err := t.dispatcher.MayBegin(ctx, t.node.ID().Node, id); err != nil || !ok {
+	if ok, err := c.dispatcher.MayBegin(ctx, c.node.ID().Node, id); err != nil || !ok {
 		return fmt.Errorf("%w: the registrars have not confirmed the run", cluster.ErrUnreachable)
 	}
 	taken.confirmed = sent

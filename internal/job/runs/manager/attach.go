@@ -32,7 +32,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	var broken error // Why the stream from the reader has ended.
 	m.countReader(ctx, r, a.View, +1, nil)
 	defer func() { m.countReader(ctx, r, a.View, -1, errors.Join(err, broken)) }()
-	at, state := m.newCursor(r, a.View), m.tell(r)
+	at, state := m.newCursor(r, a.View), m.stateForClient(r)
 	at.wasQueued = state.State == journal.RunQueued
 	if err := c.Started(ctx, state); err != nil {
 		return none, err
@@ -96,7 +96,7 @@ type sender struct {
 }
 
 // step sends the next message or its announcement, if there is one. Unless wait is nil, the next step is due when wait is
-// ready. The sender holds no output meanwhile, so that the store can free it.
+// ready. The sender holds no output meanwhile, so that the cache can free it.
 func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	before := s.at.At
 	next, changed := s.m.next(s.r, &s.at)
@@ -104,7 +104,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		return changed, nil
 	}
 	if next.End != nil && next.End.Run.IsOver() {
-		next.End.Run.Unconfirmed = s.m.tell(s.r).Unconfirmed
+		next.End.Run.Unconfirmed = s.m.stateForClient(s.r).Unconfirmed
 	}
 	logged := s.m.logs.findMissing(s.r.logID, &next, &s.at)
 	size := next.Size() + logged.size

@@ -38,7 +38,7 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 		r.client = t.client
 		r.Run.State, r.Run.Stored = journal.RunQueued, true
 		r.Run.Since = t.run.Since
-		r.Run.Moves = t.moves + queue.ReportVersionStep
+		r.Run.Moves = t.version + queue.ReportVersionStep
 		r.Run.Inherit(&t.run)
 		r.Run.InUTC()
 		policy.Timeout = cmp.Or(t.timeout, policy.Timeout)
@@ -82,7 +82,7 @@ func (m *Manager) cancelForGood(r *run, why error) {
 	r.isCanceled = true
 	r.stop(why)
 	if r.undecided != nil {
-		m.taker.forbidRetry(r.id)
+		m.consumer.forbidRetry(r.id)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestAttempt_R15EndsOnlyWhenTheDispatcherSaysSo(t *testing.T) {
 		d.heard()
 		w.is(d.run, "running")
 		w.manager.mu.Lock()
-		isReported := w.manager.taker.ended[0].isReported
+		isReported := w.manager.consumer.ended[0].isReported
 		w.manager.mu.Unlock()
 		if listed := w.manager.Runs()[0]; listed.IsOver() || isReported {
 			w.Errorf("the run is listed as %s, and the journal has its end: %t", listed.State, isReported)

@@ -26,7 +26,7 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	m.cancelForGood(r, why)
 	m.mu.Unlock()
 	err = m.awaitCanceled(ctx, r, why)
-	return m.tell(r), err
+	return m.stateForClient(r), err
 }
 
 // awaitCanceled returns when r, which was canceled with why, has ended or waits again.
@@ -65,7 +65,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 		causes[r] = c.Cause(ctx)
 		m.cancelForGood(r, causes[r])
 	}
-	m.taker.awaitRequest(ctx)
+	m.consumer.awaitRequest(ctx)
 	m.mu.Lock()
 	for _, r := range m.all {
 		isOpen := r.state == assigned || r.state == running || r.undecided != nil
@@ -90,8 +90,8 @@ func (r *run) isCleaningUp() bool {
 }
 
 const (
-	keepApplied    = 4 * time.Minute // How long a manager remembers a kept cancel at least.
-	catchUpTimeout = time.Second     // How long it waits for its kept cancels.
+	keepApplied         = 4 * time.Minute // How long a manager remembers a kept cancel at least.
+	fetchCancelsTimeout = time.Second     // How long it waits for its kept cancels.
 )
 
 // TakeCancels applies the cancels that the registrars have kept for this node, each only once. It implements
@@ -102,15 +102,15 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 	for _, c := range cancels {
 		// Each registrar sends it, and a repeat must not reach runs that were added since.
 		if m.applied[c.ID].IsZero() && m.stopped.Err() == nil {
-			m.apply(&c)
+			m.applyCancel(&c)
 		}
 		m.applied[c.ID] = time.Now()
 	}
 	maps.DeleteFunc(m.applied, func(_ identity.UUID, at time.Time) bool { return time.Since(at) > keepApplied })
 }
 
-// apply cancels the runs that c selects. m.mu is held.
-func (m *Manager) apply(c *journal.KeptCancel) {
+// applyCancel cancels the runs that c selects. m.mu is held.
+func (m *Manager) applyCancel(c *journal.KeptCancel) {
 	request := runs.Cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
 	why := request.Cause(m.stopped)
 	for _, r := range m.all {

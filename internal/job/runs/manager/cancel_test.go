@@ -94,7 +94,7 @@ func TestKeptCancels_areFetchedOnceForOffersInARow(t *testing.T) {
 		receipts := w.keepHistory()
 		for _, owner := range []string{"alice", "bob", "carol"} {
 			w.offerRuns(owner, 1, "count")
-			time.Sleep(catchUpTimeout / 10)
+			time.Sleep(fetchCancelsTimeout / 10)
 		}
 		if n := receipts.Load(); n != 1 {
 			w.Errorf("the node asks %d times", n)
@@ -108,7 +108,7 @@ func TestKeptCancels_areFetchedAgainAfterAFailure(t *testing.T) {
 		w.emptyQueue()
 		run := w.start("count", 100, runs.Forever)
 		w.offerRuns("bob", 1, "count")
-		time.Sleep(catchUpTimeout + 100*time.Millisecond)
+		time.Sleep(fetchCancelsTimeout + 100*time.Millisecond)
 		w.keepHistory(journal.KeptCancel{ID: identity.New(), Run: run.ID})
 		w.offerRuns("carol", 1, "count")
 		time.Sleep(100 * time.Millisecond)

@@ -33,7 +33,7 @@
 // attach.go serves readers. output.go decides which output stays in memory, log.go writes it to package runlog, and
 // pace.go bounds what is on its way to a slow reader. printed.go keeps what functions print.
 //
-// seek.go reserves workers for the runs that the queue offers, take.go asks for these runs, and assignment.go starts or
+// reserver.go reserves workers for the runs that the queue offers, consumer.go asks for these runs, and assignment.go starts or
 // returns them. declare.go tells the queue of the node's pools. standin.go lets package cluster cancel queued runs.
 //
 // attempt.go has what retries need, and progress.go what a job learns and reports.

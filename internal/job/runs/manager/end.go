@@ -57,7 +57,7 @@ func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
 		m.outbox.withdraw(r.id)
 		m.forget(r)
 	case returned:
-		m.taker.giveBack(r.id, r.assignment)
+		m.consumer.giveBack(r.id, r.assignment)
 		m.forget(r)
 		r.leaveNode()
 		if r.mayRetry() {
@@ -99,10 +99,10 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	r.End = end
 	m.report(r)
 	if r.printed != nil {
-		m.store.finish(r.printed.output, nil)
+		m.outputs.finish(r.printed.output, nil)
 	}
-	m.store.finish(r.output, end.Result)
-	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the store holds the result, so that it can free it.
+	m.outputs.finish(r.output, end.Result)
+	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the cache holds the result, so that it can free it.
 	m.resetUnattended(r)
 	if r.mayRetry() {
 		r.undecided = new(r.End)
@@ -146,9 +146,9 @@ func (m *Manager) forget(r *run) {
 	}
 	m.retried = slices.DeleteFunc(m.retried, func(other *run) bool { return other == r })
 	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })
-	m.store.remove(r.output)
+	m.outputs.remove(r.output)
 	if r.printed != nil {
-		m.store.remove(r.printed.output)
+		m.outputs.remove(r.printed.output)
 	}
 }
 

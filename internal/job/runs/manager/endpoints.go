@@ -10,12 +10,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
-// maxDeclared is how many actors a declared remembers, and how many functions. At the limit, it forgets all of them.
-const maxDeclared = 1024
+// maxCached is how many actors an endpointCache remembers, and how many functions. At the limit, it forgets all of them.
+const maxCached = 1024
 
-// A declared knows the endpoints of actors, so that a queued run for a wrong one is refused at once, and not when its
+// An endpointCache knows the endpoints of actors, so that a queued run for a wrong one is refused at once, and not when its
 // turn comes. The zero value is ready for use.
-type declared struct {
+type endpointCache struct {
 	mu        sync.Mutex // Guards what follows.
 	byActor   map[identity.UUID]runs.Endpoints
 	functions map[function]bool
@@ -28,40 +28,40 @@ type function struct {
 }
 
 // expect returns how a run asks for f. Only the first one needs a refusal to learn that f is no task.
-func (d *declared) expect(f function) job.Expect {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.functions[f] {
+func (c *endpointCache) expect(f function) job.Expect {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.functions[f] {
 		return job.CallFirst
 	}
 	return job.OpenFirst
 }
 
 // addFunction remembers f.
-func (d *declared) addFunction(f function) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.functions == nil || len(d.functions) >= maxDeclared {
-		d.functions = make(map[function]bool)
+func (c *endpointCache) addFunction(f function) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.functions == nil || len(c.functions) >= maxCached {
+		c.functions = make(map[function]bool)
 	}
-	d.functions[f] = true
+	c.functions[f] = true
 }
 
 // check returns an error that matches [cluster.ErrNoEndpoint] if the actor of p is known to lack the endpoint.
-func (d *declared) check(ctx context.Context, p *cluster.Portal, endpoint string) error {
-	d.mu.Lock()
-	names, ok := d.byActor[p.ID().UUID]
-	d.mu.Unlock()
+func (c *endpointCache) check(ctx context.Context, p *cluster.Portal, endpoint string) error {
+	c.mu.Lock()
+	names, ok := c.byActor[p.ID().UUID]
+	c.mu.Unlock()
 	if !ok {
 		if names, ok = runs.Probe(ctx, p); !ok {
 			return nil
 		}
-		d.mu.Lock()
-		if d.byActor == nil || len(d.byActor) >= maxDeclared {
-			d.byActor = make(map[identity.UUID]runs.Endpoints)
+		c.mu.Lock()
+		if c.byActor == nil || len(c.byActor) >= maxCached {
+			c.byActor = make(map[identity.UUID]runs.Endpoints)
 		}
-		d.byActor[p.ID().UUID] = names
-		d.mu.Unlock()
+		c.byActor[p.ID().UUID] = names
+		c.mu.Unlock()
 	}
 	return names.Check(p.ID().Name, endpoint)
 }

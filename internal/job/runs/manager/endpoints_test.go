@@ -13,7 +13,7 @@ import (
 
 func TestDeclared_callsOnlyTheFunctionsThatItHasSeen(t *testing.T) {
 	t.Parallel()
-	var d declared
+	var d endpointCache
 	seen := function{identity.New(), "resize"}
 	d.addFunction(seen)
 	for f, want := range map[function]job.Expect{seen: job.CallFirst, {seen.actor, "other"}: job.OpenFirst, {identity.New(), seen.name}: job.OpenFirst} {
@@ -21,10 +21,10 @@ func TestDeclared_callsOnlyTheFunctionsThatItHasSeen(t *testing.T) {
 			t.Errorf("expect(%v) = %v, want %v", f, got, want)
 		}
 	}
-	for range maxDeclared {
+	for range maxCached {
 		d.addFunction(function{identity.New(), seen.name})
 	}
-	if n := len(d.functions); n > maxDeclared {
+	if n := len(d.functions); n > maxCached {
 		t.Errorf("it remembers %d functions", n)
 	}
 }
@@ -32,7 +32,7 @@ func TestDeclared_callsOnlyTheFunctionsThatItHasSeen(t *testing.T) {
 func TestDeclared_refusesNoEndpointOfASilentActor(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		var d declared
+		var d endpointCache
 		ctx, stop := context.WithTimeout(w.Context(), time.Second)
 		defer stop()
 		w.cluster.Stall(w.far)

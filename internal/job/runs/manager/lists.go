@@ -28,8 +28,8 @@ func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 	for _, id := range ids {
 		if r := m.all[id]; r != nil && r.state != starting {
 			found = append(found, r.listed())
-		} else if m.taker.holds(id) { // The manager has forgotten it before the registrars have its end.
-			found = m.taker.appendFinalEnds(found, id)
+		} else if m.consumer.holds(id) { // The manager has forgotten it before the registrars have its end.
+			found = m.consumer.appendFinalEnds(found, id)
 		}
 	}
 	return found

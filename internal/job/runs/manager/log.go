@@ -130,7 +130,7 @@ type piece struct {
 	first, last  uint64 // The numbers of its frames.
 }
 
-// findMissing returns the piece of the log that has what the store could not put into next, or the zero piece. Frames of
+// findMissing returns the piece of the log that has what the cache could not put into next, or the zero piece. Frames of
 // the log take the place of those in next, and the cursor moves back accordingly.
 func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) piece {
 	if next.End != nil && next.End.NoResult {
@@ -176,7 +176,7 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 }
 
 // splitSegment returns the first frames in the log of a run that follow number after, up to the end of their segment.
-// Each piece is like a block of the store, so that a reader has as little on its way as with frames from there.
+// Each piece is like a block of the cache, so that a reader has as little on its way as with frames from there.
 func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
 	segments, _ := l.dir.Segments(id)
 	i, _ := slices.BinarySearch(segments, after+2) // The segment before i is the one that may have frame after+1.

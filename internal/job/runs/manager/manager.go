@@ -40,7 +40,7 @@ type Manager struct {
 	log           *slog.Logger
 	stopped       context.Context // Done after CancelAll.
 	stop          context.CancelFunc
-	working       sync.WaitGroup      // For the goroutine of each run, seeker and stand-in.
+	working       sync.WaitGroup      // For the goroutine of each run, reserver and stand-in.
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
 	stopExchanges func()              // Ends the exchanges with the queue, and its notices.
 
@@ -55,7 +55,7 @@ type Manager struct {
 	actors   actorCatalog
 	leases   *leaseTable
 	outbox   *outbox
-	taker    *taker
+	consumer *consumer
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run
@@ -64,7 +64,7 @@ type Manager struct {
 	retried   []*run                 // Those whose runs have waited again, oldest first. They are not in all.
 	stopCause error                  // That of CancelAll.
 	args      int                    // Bytes of the arguments of runs whose work has not ended.
-	store     store
+	outputs   outputCache
 	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
 	readers   int                         // The number of readers of all runs.
 }
@@ -93,7 +93,7 @@ func WithSpawning(is func(name string) bool) Option {
 // New offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
 func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
 	limits = limits.withDefaults(memlimit.Get())
-	m := &Manager{node: n, limits: limits, log: log, copies: semaphore.NewWeighted(limits.copies()), all: make(map[identity.UUID]*run), store: store{each: limits.Output, total: limits.Memory}}
+	m := &Manager{node: n, limits: limits, log: log, copies: semaphore.NewWeighted(limits.copies()), all: make(map[identity.UUID]*run), outputs: outputCache{each: limits.Output, total: limits.Memory}}
 	m.actors.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.dispatcher = queue.ClientOf(n.Journal())
@@ -120,8 +120,8 @@ func (m *Manager) createParts() {
 	}
 	m.outbox = &outbox{
 		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
-		mu: &m.mu, ends: make(map[identity.UUID]*unstored),
-		isHeld:   func(id identity.UUID) bool { return m.taker.holds(id) },
+		mu: &m.mu, ends: make(map[identity.UUID]*pendingEnd),
+		isHeld:   func(id identity.UUID) bool { return m.consumer.holds(id) },
 		argBytes: func() int { return m.args },
 	}
 	if m.successor != nil {
@@ -130,10 +130,10 @@ func (m *Manager) createParts() {
 	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
 	m.declarer = newDeclarer(n, m.dispatcher)
 	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}
-	m.taker = &taker{
+	m.consumer = &consumer{
 		host: m, node: n, dispatcher: m.dispatcher, actors: &m.actors, leases: m.leases, outbox: m.outbox, now: m.now,
 		maxArgs: min(limits.Memory, cmp.Or(limits.OwnerArgs, limits.Memory)), working: &m.working, wake: make(chan struct{}, 1),
-		mu: &m.mu, seekers: make(map[seekKey]*seeker), lacks: make(map[seekKey]queue.Want),
+		mu: &m.mu, reservers: make(map[offerKey]*reserver), declined: make(map[offerKey]queue.Want),
 		unbegun: make(map[identity.UUID]int), held: make(map[identity.UUID]bool), busy: make(map[*pool.Pool]int),
 	}
 }
@@ -156,7 +156,7 @@ func (m *Manager) serve() error {
 		return err
 	}
 	m.stopExchanges = sync.OnceFunc(func() { stop(); unsubscribe() })
-	m.working.Go(func() { m.taker.exchangeAll(exchanging) })
+	m.working.Go(func() { m.consumer.exchangeAll(exchanging) })
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
 	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
@@ -201,7 +201,7 @@ func (m *Manager) findArriving(ctx context.Context, id identity.UUID) (*run, err
 	if r, err := m.find(id); err == nil {
 		return r, nil
 	}
-	m.taker.awaitRequest(ctx)
+	m.consumer.awaitRequest(ctx)
 	return m.find(id)
 }
 

@@ -300,8 +300,8 @@ func TestLongManager_forgetsEndedRunsByNumberAndAge(t *testing.T) {
 			w.Errorf("%d runs are kept", n)
 		}
 		time.Sleep(keepEnded)
-		if n := len(w.manager.Runs()); n != 0 || w.manager.store.used != 0 {
-			w.Errorf("after an hour, %d runs are kept, with %d bytes", n, w.manager.store.used)
+		if n := len(w.manager.Runs()); n != 0 || w.manager.outputs.used != 0 {
+			w.Errorf("after an hour, %d runs are kept, with %d bytes", n, w.manager.outputs.used)
 		}
 	})
 }
@@ -427,7 +427,7 @@ func TestStart_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) { // Its registrar lists no runs.
 		spec := job.Spec{Endpoint: "count", Arg: []byte("100"), Unattended: runs.Forever, Batch: identity.New()}
-		if _, err := w.try(spec); !errors.As(err, new(*runs.DoubtError)) {
+		if _, err := w.try(spec); !errors.As(err, new(*runs.UnconfirmedError)) {
 			w.Errorf("the start ends with %v", err)
 		}
 	})

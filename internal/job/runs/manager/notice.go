@@ -8,7 +8,7 @@ import (
 // This file connects a manager with the queue of the registrars.
 
 // TakesQueued reports whether the node still takes runs from the queue. The journal tells the registrars.
-func (m *Manager) TakesQueued() bool { return m.taker.isOpen() }
+func (m *Manager) TakesQueued() bool { return m.consumer.isOpen() }
 
 // receiveNotice handles a message from the dispatcher: offers of runs, questions about assigned runs, cancels, or the
 // request for a stand-in. A stopped manager ignores it.
@@ -22,9 +22,9 @@ func (m *Manager) receiveNotice(_, reply string, data []byte) {
 	if m.stopped.Err() != nil {
 		return
 	}
-	m.taker.notify(m.stopped, &n)
+	m.consumer.notify(m.stopped, &n)
 	for i := range n.Cancels {
-		m.apply(&n.Cancels[i])
+		m.applyCancel(&n.Cancels[i])
 	}
 	if n.StandIn != nil {
 		m.standIns.open(m.stopped, *n.StandIn, reply)
@@ -32,10 +32,10 @@ func (m *Manager) receiveNotice(_, reply string, data []byte) {
 }
 
 // TakeLent asks the queue for the run of l, for which a pool of this node holds a worker. It does not wait.
-func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) { m.taker.takeLent(l, worker) }
+func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) { m.consumer.takeLent(l, worker) }
 
 // stopTaking makes the node take no more runs from the queue. m.mu is held.
 func (m *Manager) stopTaking() {
-	m.taker.close()
+	m.consumer.close()
 	m.node.Journal().KeepRuns(m) // This tells the registrars.
 }

@@ -47,17 +47,17 @@ type outbox struct {
 	changed    chan struct{} // Signals that there are ends to watch.
 
 	mu   *sync.Mutex // The manager's lock. It guards ends, and is held for calls of the two functions.
-	ends map[identity.UUID]*unstored
+	ends map[identity.UUID]*pendingEnd
 	// isHeld reports whether a run is from the queue, and the dispatcher has yet to confirm its end.
 	isHeld func(identity.UUID) bool
 	// argBytes returns the size of the arguments of all open runs.
 	argBytes func() int
 }
 
-// An unstored is the end of a run that the store may lack.
-type unstored struct {
-	record     journal.RunRecord // Empty without notes.
-	isDoubtful bool              // The journal may have dropped it.
+// A pendingEnd is the end of a run that the store may lack.
+type pendingEnd struct {
+	record       journal.RunRecord // Empty without notes.
+	mayBeDropped bool              // The journal may have dropped it.
 }
 
 // addBegin notes the new run r. o.mu is held.
@@ -101,7 +101,7 @@ func (o *outbox) addEnd(record journal.RunRecord) {
 	if o.notes == nil && !o.leases.has(record.Run.ID) {
 		return
 	}
-	end := new(unstored)
+	end := new(pendingEnd)
 	if o.notes != nil {
 		o.notes.End(&record)
 		end.record = record
@@ -138,11 +138,11 @@ func (o *outbox) watchEnds(ctx context.Context) {
 		if round%roundsPerProbe == 1 {
 			o.probeStore(ctx, &probes)
 		}
-		doubtful := o.releaseStored()
-		stored, _ := o.dispatcher.StoreEnds(ctx, o.node.ID().Node, doubtful) // The next round repeats the others.
+		resend := o.releaseStored()
+		stored, _ := o.dispatcher.StoreEnds(ctx, o.node.ID().Node, resend) // The next round repeats the others.
 		o.mu.Lock()
-		for _, end := range doubtful[:stored] {
-			if kept := o.ends[end.Run.ID]; kept != nil && kept.isDoubtful {
+		for _, end := range resend[:stored] {
+			if kept := o.ends[end.Run.ID]; kept != nil && kept.mayBeDropped {
 				o.release(end.Run.ID)
 			}
 		}
@@ -191,7 +191,7 @@ func (o *outbox) releaseUnqueued() {
 }
 
 // releaseStored releases the runs whose ends are stored. It returns the ends that the journal has either stored or dropped.
-func (o *outbox) releaseStored() (doubtful []journal.RunRecord) {
+func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	size := 0
@@ -200,17 +200,17 @@ func (o *outbox) releaseStored() (doubtful []journal.RunRecord) {
 	}
 	mayOverflow := o.notes != nil && size+o.argBytes() > maxReported // The reports of open runs have their arguments.
 	for id, end := range o.ends {
-		end.isDoubtful = end.isDoubtful || mayOverflow
+		end.mayBeDropped = end.mayBeDropped || mayOverflow
 		if o.isHeld(id) || !o.node.Journal().IsReported(id) {
 			continue // The end is still on its way.
 		}
-		if end.isDoubtful {
-			doubtful = append(doubtful, end.record)
+		if end.mayBeDropped {
+			resend = append(resend, end.record)
 		} else {
 			o.release(id)
 		}
 	}
-	return doubtful
+	return resend
 }
 
 // awaitSignal waits for a signal on c, and reports false if ctx is done first.

@@ -37,40 +37,40 @@ func (o *output) read(after uint64) (b runs.Block, last uint64) {
 	return b, o.last
 }
 
-// A store bounds the output of all runs of a node. When a run has more than its limit, it loses its
+// An outputCache bounds the output of all runs of a node. When a run has more than its limit, it loses its
 // oldest frames, but never the newest. When all together have too much, see victim.
-type store struct {
+type outputCache struct {
 	each, total int // The limits for one run and for all runs, in bytes.
 	used        int
 	all         []*output // Those that have ended are in the order of their ends.
 }
 
 // open returns a new output, which counts toward the total limit until remove is called.
-func (s *store) open() *output {
-	s.all = append(s.all, new(output))
-	return s.all[len(s.all)-1]
+func (c *outputCache) open() *output {
+	c.all = append(c.all, new(output))
+	return c.all[len(c.all)-1]
 }
 
 // copy is like open, for an output that begins with the frames of from.
-func (s *store) copy(from *output) *output {
-	o := s.open()
+func (c *outputCache) copy(from *output) *output {
+	o := c.open()
 	o.last, o.length = from.last, from.length
 	for _, b := range from.blocks {
 		o.blocks = append(o.blocks, runs.Block{First: b.First, Data: slices.Clip(b.Data)})
 	}
-	s.count(o, o.length)
+	c.count(o, o.length)
 	return o
 }
 
 // remove drops all of o.
-func (s *store) remove(o *output) {
-	s.all = slices.DeleteFunc(s.all, func(other *output) bool { return other == o })
-	s.used -= o.memory
+func (c *outputCache) remove(o *output) {
+	c.all = slices.DeleteFunc(c.all, func(other *output) bool { return other == o })
+	c.used -= o.memory
 	*o = output{last: o.last} // A reader that is still attached can then tell how many frames it has missed.
 }
 
 // add adds a copy of data to o, as its next frame.
-func (s *store) add(o *output, kind runs.Kind, data []byte) {
+func (c *outputCache) add(o *output, kind runs.Kind, data []byte) {
 	var room [1 + binary.MaxVarintLen64]byte
 	head := binary.AppendUvarint(append(room[:0], byte(kind)), uint64(len(data)))
 	size := len(head) + len(data)
@@ -82,45 +82,45 @@ func (s *store) add(o *output, kind runs.Kind, data []byte) {
 	before := cap(b.Data)
 	b.Data = append(append(slices.Grow(b.Data, size), head...), data...)
 	o.length += size
-	s.count(o, cap(b.Data)-before)
+	c.count(o, cap(b.Data)-before)
 	// Drop a block only if the rest still reaches the limit, so that a run keeps at least that much.
-	for len(o.blocks) > 1 && o.length-len(o.blocks[0].Data) >= s.each {
-		s.drop(o)
+	for len(o.blocks) > 1 && o.length-len(o.blocks[0].Data) >= c.each {
+		c.drop(o)
 	}
-	s.trim()
+	c.trim()
 }
 
 // finish gives o its result. That is dropped at once only if it is larger than the total limit.
-func (s *store) finish(o *output, result []byte) {
-	s.all = append(slices.DeleteFunc(s.all, func(other *output) bool { return other == o }), o)
+func (c *outputCache) finish(o *output, result []byte) {
+	c.all = append(slices.DeleteFunc(c.all, func(other *output) bool { return other == o }), o)
 	o.ended = true
-	if cap(result) <= s.total {
+	if cap(result) <= c.total {
 		o.result = result
-		s.count(o, cap(result))
-		s.trim()
+		c.count(o, cap(result))
+		c.trim()
 	}
 }
 
-// count adds memory, which may be negative, to the bytes that o and the store use.
-func (s *store) count(o *output, memory int) {
+// count adds memory, which may be negative, to the bytes that o and the cache use.
+func (c *outputCache) count(o *output, memory int) {
 	o.memory += memory
-	s.used += memory
+	c.used += memory
 }
 
 // trim drops output until all of it fits.
-func (s *store) trim() {
-	for s.used > s.total {
-		s.drop(s.victim())
+func (c *outputCache) trim() {
+	for c.used > c.total {
+		c.drop(c.victim())
 	}
 }
 
 // victim returns the output that loses something because all together have too much. Runs that ended long ago lose
 // first, because their readers have had the most time. But no run pushes out one that has said little, and running ones
 // push out results only to get half of the memory.
-func (s *store) victim() *output {
+func (c *outputCache) victim() *output {
 	var loudest, newest *output
 	running := 0
-	for _, o := range s.all {
+	for _, o := range c.all {
 		if o.ended {
 			newest = o
 		} else {
@@ -130,10 +130,10 @@ func (s *store) victim() *output {
 			loudest = o
 		}
 	}
-	little := s.total / (4 * len(s.all))
-	for _, o := range s.all {
+	little := c.total / (4 * len(c.all))
+	for _, o := range c.all {
 		isOld := o.ended && o != newest
-		keepsResult := len(o.blocks) == 0 && running > s.total/2 // Running work has its half already.
+		keepsResult := len(o.blocks) == 0 && running > c.total/2 // Running work has its half already.
 		if isOld && o.memory > little && !keepsResult {
 			return o
 		}
@@ -141,18 +141,18 @@ func (s *store) victim() *output {
 	if loudest != nil {
 		return loudest
 	}
-	return s.all[slices.IndexFunc(s.all, func(o *output) bool { return o.memory > 0 })] // The oldest result.
+	return c.all[slices.IndexFunc(c.all, func(o *output) bool { return o.memory > 0 })] // The oldest result.
 }
 
 // drop drops the oldest block of o or, if there is none, its result.
-func (s *store) drop(o *output) {
+func (c *outputCache) drop(o *output) {
 	if len(o.blocks) == 0 {
-		s.count(o, -cap(o.result))
+		c.count(o, -cap(o.result))
 		o.result = nil
 		return
 	}
 	o.length -= len(o.blocks[0].Data)
-	s.count(o, -cap(o.blocks[0].Data))
+	c.count(o, -cap(o.blocks[0].Data))
 	o.blocks[0] = runs.Block{} // Let the garbage collector free the data.
 	o.blocks = o.blocks[1:]
 }

@@ -26,7 +26,7 @@ func kept(o *output, after uint64) (frames []runs.Frame) {
 // Whatever runs write, memory stays within its bound, and readers get the newest frames as they were written.
 func TestStore_keepsTheNewestWithinItsBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := store{each: 64 << 10, total: rapid.SampledFrom([]int{100 << 10, 1 << 30}).Draw(t, "total")}
+		s := outputCache{each: 64 << 10, total: rapid.SampledFrom([]int{100 << 10, 1 << 30}).Draw(t, "total")}
 		outputs, written := []*output{s.open(), s.open(), s.open()}, make([][][]byte, 3)
 		for n := range rapid.IntRange(1, 100).Draw(t, "frames") {
 			i := rapid.IntRange(0, 2).Draw(t, "run")
@@ -60,7 +60,7 @@ func TestStore_keepsTheNewestWithinItsBounds(t *testing.T) {
 }
 
 func TestStore_loudRunsLeaveQuietOnesAlone(t *testing.T) {
-	s := store{each: 1 << 20, total: 1 << 20}
+	s := outputCache{each: 1 << 20, total: 1 << 20}
 	quiet := s.open()
 	s.add(quiet, runs.Value, []byte("1"))
 	s.finish(quiet, []byte("2"))
@@ -109,12 +109,12 @@ func FuzzUnsplit(f *testing.F) {
 }
 
 func TestStore_oldRunsMakeRoomForNewResults(t *testing.T) {
-	for name, fill := range map[string]func(*store, *output){
-		"results": func(s *store, o *output) { s.finish(o, make([]byte, 5<<10)) },
-		"output":  func(s *store, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)); s.finish(o, nil) },
-		"running": func(s *store, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)) },
+	for name, fill := range map[string]func(*outputCache, *output){
+		"results": func(s *outputCache, o *output) { s.finish(o, make([]byte, 5<<10)) },
+		"output":  func(s *outputCache, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)); s.finish(o, nil) },
+		"running": func(s *outputCache, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)) },
 	} {
-		s := store{each: 1 << 20, total: 1 << 20}
+		s := outputCache{each: 1 << 20, total: 1 << 20}
 		late := s.open() // It is the oldest, and ends last.
 		for range 300 {
 			fill(&s, s.open())
@@ -134,7 +134,7 @@ func TestStore_oldRunsMakeRoomForNewResults(t *testing.T) {
 // However a program's text is cut into frames, the tail is that of the command tail.
 func TestView_tailCountsLines(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := store{each: 1 << 20, total: 1 << 30}
+		s := outputCache{each: 1 << 20, total: 1 << 30}
 		o, text := s.open(), ""
 		for _, piece := range rapid.SliceOf(rapid.StringMatching(`[ab\n]{1,5}`)).Draw(t, "frames") {
 			s.add(o, runs.Stdout, []byte(piece))
@@ -159,7 +159,7 @@ func TestView_tailCountsLines(t *testing.T) {
 
 func TestStore_dropsOldResultsBeforeLiveOutput(t *testing.T) {
 	t.Parallel()
-	s := store{each: 1 << 20, total: 1 << 20}
+	s := outputCache{each: 1 << 20, total: 1 << 20}
 	old, recent := s.open(), s.open()
 	s.finish(old, make([]byte, 400<<10))
 	s.finish(recent, make([]byte, 400<<10))

@@ -17,7 +17,7 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excer
 	if r == nil {
 		return excerpt, nil
 	}
-	state := m.tell(r)
+	state := m.stateForClient(r)
 	if state.State == journal.RunQueued {
 		return excerpt, nil
 	}

@@ -62,7 +62,7 @@ func (m *Manager) openPrinted(r *run) (ok bool) {
 		m.mu.Unlock()
 		return false
 	}
-	r.printed = &printed{output: m.store.copy(r.output), written: r.written}
+	r.printed = &printed{output: m.outputs.copy(r.output), written: r.written}
 	blocks := slices.Clone(r.output.blocks)
 	m.mu.Unlock()
 	r.printed.log = m.logs.create(printedID(r.logID), blocks)

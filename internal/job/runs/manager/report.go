@@ -68,7 +68,7 @@ func (m *Manager) report(r *run) {
 	}
 	r.record = nil
 	if r.assignment != nil {
-		m.taker.noteEnd(r.assignment, record)
+		m.consumer.addEnd(r.assignment, record)
 		return
 	}
 	m.node.Journal().Report(record)
@@ -92,8 +92,8 @@ func (m *Manager) reportBegin(r *run) {
 	})
 }
 
-// tell returns the state of r for a client. If r is over, it stores that first (R9). m.mu is not held.
-func (m *Manager) tell(r *run) journal.Run {
+// stateForClient returns the state of r for a client. If r is over, it stores that first (R9). m.mu is not held.
+func (m *Manager) stateForClient(r *run) journal.Run {
 	run := m.snapshot(r)
 	run.Unconfirmed = run.IsOver() && len(m.storeEnds(r)) > 0
 	return run
@@ -103,7 +103,7 @@ func (m *Manager) tell(r *run) journal.Run {
 func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	m.mu.Lock()
 	for _, r := range all {
-		if r.Run.IsOver() && (m.taker.holds(r.id) || !m.node.Journal().IsReported(r.id)) {
+		if r.Run.IsOver() && (m.consumer.holds(r.id) || !m.node.Journal().IsReported(r.id)) {
 			ends = append(ends, r.listed())
 		}
 	}

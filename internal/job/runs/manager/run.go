@@ -55,11 +55,11 @@ type run struct {
 
 	argSize    int           // What the run adds to Manager.args.
 	unattended time.Duration // See Spec.Unattended.
-	client     attendance
+	client     clientState
 	runs.End   // What clients are told. Its Result is in output.
 	output     *output
 	progress   *journal.Progress // What readers get. It follows Run.Progress.
-	hadResult  bool              // The work returned a result, which the store may have dropped since.
+	hadResult  bool              // The work returned a result, which the cache may have dropped since.
 	fitsRecord bool              // Its last record has all of its result and output.
 	isRead     bool              // A reader has got its result and output, or it has neither.
 	changed    chan struct{}     // Closed at the next frame, or at the end; nil if no reader waits.

@@ -36,7 +36,7 @@ func (m *Manager) Drain(ctx context.Context) error {
 	}
 	returning, stop := context.WithTimeout(ctx, keepUnread) // Runs that the node does not return count as lost.
 	defer stop()
-	m.await(returning, m.taker.isDone)
+	m.await(returning, m.consumer.isDone)
 	hasWaited := false
 	m.await(ctx, func() bool {
 		isDone := !slices.ContainsFunc(m.ended, m.holdsUpDrain)
@@ -55,7 +55,7 @@ func (m *Manager) holdsUpDrain(r *run) bool {
 	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
 		return false
 	}
-	return !r.fitsRecord || !m.node.Journal().IsReported(r.id) || m.taker.holds(r.id)
+	return !r.fitsRecord || !m.node.Journal().IsReported(r.id) || m.consumer.holds(r.id)
 }
 
 // await returns when isDone, which is called with m.mu held, returns true, or when ctx is done.
@@ -141,11 +141,11 @@ func (m *Manager) Leave(ctx context.Context) {
 			m.conclude(r, runs.End{}, why)
 		}
 	}
-	m.taker.reportEnded()
+	m.consumer.reportEnded()
 	m.mu.Unlock()
 	flushing, stop := work.Transfers(m.node.Journal()).WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()
-	m.await(flushing, m.taker.isDone)
+	m.await(flushing, m.consumer.isDone)
 	m.stopExchanges()
 	_ = m.node.Journal().AwaitReports(flushing) // The node must stop even without registrars.
 }
@@ -167,7 +167,7 @@ func (m *Manager) Wait() {
 // processes of the node's pools are gone.
 func (m *Manager) CloseNotes(haveEnded bool) error {
 	m.mu.Lock()
-	isSettled := m.taker.isSettled()
+	isSettled := m.consumer.isSettled()
 	m.mu.Unlock()
 	return m.outbox.close(haveEnded, isSettled)
 }

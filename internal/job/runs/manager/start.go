@@ -39,7 +39,7 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 		case <-time.After(abandonWait):
 		}
 	}
-	run := m.tell(r)
+	run := m.stateForClient(r)
 	if !isListed {
 		run.State = journal.RunUnknown
 	}
@@ -73,7 +73,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	if err := checkLimits(limiter, s, t); err != nil {
 		return nil, err
 	}
-	isLent := t != nil && t.seeker.isLent() // A drain waits for a job that waits for the run.
+	isLent := t != nil && t.reserver.isLent() // A drain waits for a job that waits for the run.
 	leaving := m.isLeaving() && !isLent
 	private := t != nil && t.isPrivate || m.actors.isPrivate(s.Actor)
 	m.mu.Lock()
@@ -96,7 +96,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	r := &run{
 		state: starting, argSize: size, pool: limiter,
 		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
-		unattended: s.Spec.Unattended, output: m.store.open(), private: private, first: new(journal.RunRecord), assignment: t,
+		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, first: new(journal.RunRecord), assignment: t,
 	}
 	m.describe(r, s, by)
 	m.prepareAttempt(r, &s.Spec)

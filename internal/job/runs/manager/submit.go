@@ -35,7 +35,7 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	next.Pool = m.declarer.find(s.Actor.Name)
 	added, err := runs.Starter{Node: m.node}.Add(ctx, &next)
 	switch {
-	case errors.As(err, new(*runs.DoubtError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil: // The client asks the queue again.
+	case errors.As(err, new(*runs.UnconfirmedError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil: // The client asks the queue again.
 		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.

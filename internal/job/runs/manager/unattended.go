@@ -14,8 +14,8 @@ import (
 // accessEvery is how often a run without a reader checks whether its client could attach.
 const accessEvery = time.Second
 
-// An attendance is what a manager knows about the client of a run.
-type attendance struct {
+// A clientState is what a manager knows about the client of a run.
+type clientState struct {
 	gateway  string             // The node through which the client has last come; empty if it is a node itself.
 	isCut    bool               // The link to that gateway was lost.
 	promised time.Duration      // The time that the dispatcher has given a client which has not attached here yet.
@@ -46,7 +46,7 @@ func (m *Manager) resetUnattended(r *run) {
 }
 
 // countDown cancels r when its time without a reader is up, unless ctx is done first.
-func (m *Manager) countDown(ctx context.Context, r *run, client attendance) {
+func (m *Manager) countDown(ctx context.Context, r *run, client clientState) {
 	clock := unattended.Start(max(r.unattended, client.promised), client.isCut)
 	for clock.Left() > 0 {
 		begun := time.Now()

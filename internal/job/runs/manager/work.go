@@ -59,8 +59,8 @@ func (r *run) limit(s *job.Spec) (release func()) {
 	return release
 }
 
-// A keeper is the client of the job of a run. It stores the output, and passes input on.
-type keeper struct {
+// A jobClient is the client of the job of a run. It stores the output, and passes input on.
+type jobClient struct {
 	m *Manager
 	r *run
 	// pool is nil unless the actor is a pool of this node. Only these are known to say when files are stored.
@@ -73,10 +73,10 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	if err := m.outbox.awaitNote(); err != nil {
 		return end, true, err
 	}
-	k := keeper{m, r, m.actors.pool(p.ID().UUID)}
+	c := jobClient{m, r, m.actors.pool(p.ID().UUID)}
 	f := function{p.ID().UUID, spec.Endpoint}
 	trying, tried := attempts.Begin(ctx)
-	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.actors.endpoints.expect(f), Window: runs.Window, Prepare: k.prepare, Serve: k.serve})
+	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.actors.endpoints.expect(f), Window: runs.Window, Prepare: c.prepare, Serve: c.serve})
 	// A refused run goes back to its client, which may ask elsewhere, or to the queue, unless its endpoint is missing.
 	if ended.MayHaveBegun || r.assignment != nil && ended.Code == job.CodeEndpointNotFound {
 		tried(ended.Err)
@@ -86,7 +86,7 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	if ended.MayHaveBegun && r.isFunction {
 		m.begin(r)
 	}
-	if ended.Err == nil && r.isFunction && k.pool != nil { // Only for a pool can prepare tell a late refusal from a start.
+	if ended.Err == nil && r.isFunction && c.pool != nil { // Only for a pool can prepare tell a late refusal from a start.
 		m.actors.endpoints.addFunction(function{f.actor, ended.Spec.Endpoint})
 	}
 	end = runs.End{Exit: ended.Exit, Stack: ended.Stack}
@@ -105,53 +105,53 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 
 // prepare implements [job.Work].Prepare. A function does not say when it has begun, so it counts as begun after
 // refusalTimeout, if its pool has a worker for it by then.
-func (k keeper) prepare(ctx context.Context, a job.Attempt) (_ context.Context, done func(), err error) {
+func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Context, done func(), err error) {
 	if a.Kind != job.Function {
 		return ctx, func() {}, nil
 	}
-	k.r.isFunction = true
-	close(k.r.inputClosed) // A function takes no input.
-	return ctx, repeatUntilBegun(refusalTimeout, k.r, func() {
-		if k.pool == nil || k.pool.HasWorker(k.r.id) {
-			k.m.begin(k.r)
+	c.r.isFunction = true
+	close(c.r.inputClosed) // A function takes no input.
+	return ctx, repeatUntilBegun(refusalTimeout, c.r, func() {
+		if c.pool == nil || c.pool.HasWorker(c.r.id) {
+			c.m.begin(c.r)
 		}
 	}), nil
 }
 
 // serve implements [job.Work].Serve.
-func (k keeper) serve(ctx, reading context.Context, s *job.Stream) error {
-	k.m.begin(k.r)
+func (c jobClient) serve(ctx, reading context.Context, s *job.Stream) error {
+	c.m.begin(c.r)
 	if s.Spec.Program != nil {
-		return k.storeOutput(ctx, reading, s)
+		return c.storeOutput(ctx, reading, s)
 	}
-	defer feed(ctx, k.r, s, nil)()
+	defer feed(ctx, c.r, s, nil)()
 	return s.CopyJSON(reading, func(v value.JSON, isFirst bool) error {
 		if !isFirst || !job.IsEmpty(v) { // A task that only reports its start produces no frame.
-			k.m.write(k.r, runs.Value, v.OrNull())
+			c.m.write(c.r, runs.Value, v.OrNull())
 		}
 		return nil
 	})
 }
 
 // storeOutput passes the input of the run to a program, and stores what that prints.
-func (k keeper) storeOutput(ctx, reading context.Context, s *job.Stream) error {
+func (c jobClient) storeOutput(ctx, reading context.Context, s *job.Stream) error {
 	// The sender of files learns by the end of its input whether they are stored.
 	var stored chan struct{}
 	hasOutput := func() {}
-	if s.Spec.Program.Files && k.pool != nil {
+	if s.Spec.Program.Files && c.pool != nil {
 		stored = make(chan struct{})
 		hasOutput = sync.OnceFunc(func() { close(stored) })
 	}
-	defer feed(ctx, k.r, s, stored)()
+	defer feed(ctx, c.r, s, stored)()
 	var stdout, stderr job.RuneBuffer
 	err := s.Copy(reading, func(o job.Message) error {
 		hasOutput()
-		k.m.write(k.r, runs.Stdout, stdout.Next(o.Stdout))
-		k.m.write(k.r, runs.Stderr, stderr.Next(o.Stderr))
+		c.m.write(c.r, runs.Stdout, stdout.Next(o.Stdout))
+		c.m.write(c.r, runs.Stderr, stderr.Next(o.Stderr))
 		return nil
 	})
-	k.m.write(k.r, runs.Stdout, stdout) // No more bytes will come, so write any incomplete character as it is.
-	k.m.write(k.r, runs.Stderr, stderr)
+	c.m.write(c.r, runs.Stdout, stdout) // No more bytes will come, so write any incomplete character as it is.
+	c.m.write(c.r, runs.Stderr, stderr)
 	return err
 }
 
@@ -162,7 +162,7 @@ func (m *Manager) write(r *run, kind runs.Kind, data []byte) {
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	m.logs.writeFrame(r, kind, data) // First, so that a reader finds there what the store drops at once.
+	m.logs.writeFrame(r, kind, data) // First, so that a reader finds there what the cache drops at once.
 	m.addFrame(r, r.output, kind, data)
 	if r.printed != nil {
 		m.writePrinted(r, kind, data)
@@ -174,7 +174,7 @@ func (m *Manager) addFrame(r *run, o *output, kind runs.Kind, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r.state != over { // Stop ends a run before its work has ended. No frame may follow the end.
-		m.store.add(o, kind, data)
+		m.outputs.add(o, kind, data)
 		r.wakeReaders()
 	}
 }

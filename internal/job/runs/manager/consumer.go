@@ -33,7 +33,7 @@ const (
 	maxEnd = 128 << 10
 )
 
-// A runHost holds the runs that a taker gets from the queue. [Manager] implements it.
+// A runHost holds the runs that a consumer gets from the queue. [Manager] implements it.
 type runHost interface {
 	// roomFor returns how many more runs of owner the node may have. The manager's lock is held.
 	roomFor(owner string) int
@@ -43,9 +43,9 @@ type runHost interface {
 	decide(id identity.UUID, isRetried bool)
 }
 
-// A taker is a node's end of the queue. It reserves workers for the runs that the dispatcher offers, asks for these runs,
+// A consumer is a node's end of the queue. It reserves workers for the runs that the dispatcher offers, asks for these runs,
 // and hands them to its host. It is responsible for each run until the dispatcher confirms its end or its return.
-type taker struct {
+type consumer struct {
 	host       runHost
 	node       *cluster.Node
 	dispatcher *queue.Client
@@ -54,18 +54,18 @@ type taker struct {
 	outbox     *outbox
 	now        func() process.Instant
 	maxArgs    int             // A run with larger arguments can never start on this node.
-	working    *sync.WaitGroup // Waits for the goroutine of each seeker.
+	working    *sync.WaitGroup // Waits for the goroutine of each reserver.
 	wake       chan struct{}   // Signals that there is something to send.
 	isClosed   atomic.Bool     // The node takes no more runs.
 
-	mu       *sync.Mutex // The manager's lock, so that a run and its end change in one step. It guards what follows.
-	caughtUp time.Time   // When the registrars last delivered the cancels that they keep for this node.
-	isUnsure bool        // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
-	seekers  map[seekKey]*seeker
+	mu             *sync.Mutex // The manager's lock, so that a run and its end change in one step. It guards what follows.
+	cancelsFetched time.Time   // When the registrars last delivered the cancels that they keep for this node.
+	isUnsure       bool        // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
+	reservers      map[offerKey]*reserver
 
 	// These wait for the next exchange.
 	reservations []*reservation // The oldest first.
-	lacks        map[seekKey]queue.Want
+	declined     map[offerKey]queue.Want
 	ended        []ended
 	returned     []queue.Return
 	unbegun      map[identity.UUID]int // The runs that the dispatcher has asked about, and their Moves.
@@ -85,53 +85,53 @@ type ended struct {
 }
 
 // notify takes the offers of a notice, and its questions about assigned runs that have not begun. The search for workers
-// ends with ctx. t.mu is held.
-func (t *taker) notify(ctx context.Context, n *queue.Notice) {
+// ends with ctx. c.mu is held.
+func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	for _, o := range n.Offers {
-		t.takeOffer(ctx, o)
+		c.takeOffer(ctx, o)
 	}
 	for _, r := range n.Unbegun {
-		t.unbegun[r.Run] = r.Version
-		signal(t.wake)
+		c.unbegun[r.Run] = r.Version
+		signal(c.wake)
 	}
 }
 
-// close stops reserving workers. Ends and returns are still sent. t.mu is held.
-func (t *taker) close() {
-	t.isClosed.Store(true)
-	for _, s := range t.seekers {
+// close stops reserving workers. Ends and returns are still sent. c.mu is held.
+func (c *consumer) close() {
+	c.isClosed.Store(true)
+	for _, s := range c.reservers {
 		s.stop()
 	}
-	signal(t.wake)
+	signal(c.wake)
 }
 
 // isOpen reports whether the node still takes runs. It needs no lock.
-func (t *taker) isOpen() bool { return !t.isClosed.Load() }
+func (c *consumer) isOpen() bool { return !c.isClosed.Load() }
 
-// holds reports whether a run is from the queue, and the dispatcher has yet to confirm its end or return. t.mu is held.
-func (t *taker) holds(id identity.UUID) bool { return t.held[id] }
+// holds reports whether a run is from the queue, and the dispatcher has yet to confirm its end or return. c.mu is held.
+func (c *consumer) holds(id identity.UUID) bool { return c.held[id] }
 
-// addReservation makes the next request ask for a run for the reserved worker. t.mu is held.
-func (t *taker) addReservation(p *reservation) {
-	t.reservations = append(t.reservations, p)
-	signal(t.wake)
+// addReservation makes the next request ask for a run for the reserved worker. c.mu is held.
+func (c *consumer) addReservation(p *reservation) {
+	c.reservations = append(c.reservations, p)
+	signal(c.wake)
 }
 
-// decline makes the next request tell the dispatcher why an actor does not take offered runs. t.mu is held.
-func (t *taker) decline(key seekKey, why queue.Want) {
-	t.lacks[key] = why
-	signal(t.wake)
+// decline makes the next request tell the dispatcher why an actor does not take offered runs. c.mu is held.
+func (c *consumer) decline(key offerKey, why queue.Want) {
+	c.declined[key] = why
+	signal(c.wake)
 }
 
 // exchangeAll does one exchange after the other, until ctx is done.
-func (t *taker) exchangeAll(ctx context.Context) {
+func (c *consumer) exchangeAll(ctx context.Context) {
 	for {
 		select {
-		case <-t.wake:
+		case <-c.wake:
 		case <-ctx.Done():
 			return
 		}
-		for t.exchange(ctx) {
+		for c.exchange(ctx) {
 		}
 	}
 }
@@ -140,38 +140,38 @@ func (t *taker) exchangeAll(ctx context.Context) {
 type request struct {
 	queue.Exchange
 	reservations [][]*reservation // For each Want.
-	offers       []int            // For each Want, how many offers its seeker had got.
+	offers       []int            // For each Want, how many offers its reserver had got.
 	sent         process.Instant
 }
 
 // exchange does an exchange if there is anything to say, and reports whether there was.
-func (t *taker) exchange(ctx context.Context) bool {
-	q := t.dispatcher
-	t.linger(ctx)
-	t.mu.Lock()
-	req := t.nextRequest(q.Bus.MaxPayload() / 2)
-	t.mu.Unlock()
+func (c *consumer) exchange(ctx context.Context) bool {
+	q := c.dispatcher
+	c.linger(ctx)
+	c.mu.Lock()
+	req := c.nextRequest(q.Bus.MaxPayload() / 2)
+	c.mu.Unlock()
 	if req == nil {
 		return false
 	}
 	sent := time.Now()
-	req.sent = t.now()
-	a, err := q.Try(lag.Watch(ctx, work.Transfers(t.node.Journal()).Moved), &req.Exchange)
+	req.sent = c.now()
+	a, err := q.Try(lag.Watch(ctx, work.Transfers(c.node.Journal()).Moved), &req.Exchange)
 	if err == nil {
-		t.mu.Lock()
-		t.took = time.Since(sent)
-		t.settleRequest(req, &a)
-		t.mu.Unlock()
+		c.mu.Lock()
+		c.took = time.Since(sent)
+		c.settleRequest(req, &a)
+		c.mu.Unlock()
 		for i := range a.Assigned {
-			t.startAssigned(ctx, req, &a.Assigned[i])
+			c.startAssigned(ctx, req, &a.Assigned[i])
 		}
 	}
-	t.mu.Lock()
-	t.endRequest(req, err != nil)
+	c.mu.Lock()
+	c.endRequest(req, err != nil)
 	if err != nil {
-		t.reportEnded()
+		c.reportEnded()
 	}
-	t.mu.Unlock()
+	c.mu.Unlock()
 	if err != nil {
 		awaitDispatcher(ctx, q)
 	}
@@ -183,29 +183,29 @@ const maxLinger = 5 * time.Millisecond
 
 // linger waits for a moment while runs have just been started, because these may end at once. Each exchange costs a write
 // to disk, which short runs thus share. It waits no longer than three exchanges take.
-func (t *taker) linger(ctx context.Context) {
+func (c *consumer) linger(ctx context.Context) {
 	for ctx.Err() == nil {
-		t.mu.Lock()
-		left := min(3*t.took, maxLinger) - time.Since(t.lastStart)
+		c.mu.Lock()
+		left := min(3*c.took, maxLinger) - time.Since(c.lastStart)
 		// All runs have ended, and each has left a free worker.
-		isFull := len(t.ended)+len(t.returned) >= len(t.held) && len(t.reservations) >= len(t.ended)
-		t.mu.Unlock()
+		isFull := len(c.ended)+len(c.returned) >= len(c.held) && len(c.reservations) >= len(c.ended)
+		c.mu.Unlock()
 		if left <= 0 || isFull {
 			return
 		}
 		select {
-		case <-t.wake:
+		case <-c.wake:
 		case <-time.After(left):
 		}
 	}
 }
 
-// reportEnded gives the ends that wait for an exchange to the journal, too, because there may be no dispatcher. t.mu is
+// reportEnded gives the ends that wait for an exchange to the journal, too, because there may be no dispatcher. c.mu is
 // held.
-func (t *taker) reportEnded() {
-	for i := range t.ended {
-		if e := &t.ended[i]; !e.isReported && !e.record.Partial && !e.record.Run.MayRetry() {
-			t.node.Journal().Report(e.record)
+func (c *consumer) reportEnded() {
+	for i := range c.ended {
+		if e := &c.ended[i]; !e.isReported && !e.record.Partial && !e.record.Run.MayRetry() {
+			c.node.Journal().Report(e.record)
 			e.isReported = true
 		}
 	}
@@ -222,46 +222,46 @@ func awaitDispatcher(ctx context.Context, q *queue.Client) {
 }
 
 // nextRequest returns the next exchange, or nil if there is nothing to say. Its records have about room bytes at most.
-// t.mu is held.
-func (t *taker) nextRequest(room int) *request {
-	for id, moves := range t.unbegun { // No exchange is under way, so a run that is not here will never come.
-		if !t.held[id] {
-			t.held[id], t.returned = true, append(t.returned, queue.Return{Run: id, Version: moves})
+// c.mu is held.
+func (c *consumer) nextRequest(room int) *request {
+	for id, version := range c.unbegun { // No exchange is under way, so a run that is not here will never come.
+		if !c.held[id] {
+			c.held[id], c.returned = true, append(c.returned, queue.Return{Run: id, Version: version})
 		}
 	}
-	clear(t.unbegun)
-	req := &request{Exchange: queue.Exchange{Node: t.node.ID().Node, Returned: slices.Clone(t.returned), IsUnsure: t.isUnsure}}
-	busy := maps.Clone(t.busy)
-	for _, e := range t.ended {
+	clear(c.unbegun)
+	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: slices.Clone(c.returned), IsUnsure: c.isUnsure}}
+	busy := maps.Clone(c.busy)
+	for _, e := range c.ended {
 		if room -= e.record.Size(); room < 0 && len(req.Ended) > 0 {
 			break
 		}
 		req.Ended = append(req.Ended, e.record)
 		busy[e.pool]--
 	}
-	if !t.isUnsure {
-		t.addWants(req, busy)
+	if !c.isUnsure {
+		c.addWants(req, busy)
 	}
-	for _, w := range t.lacks {
+	for _, w := range c.declined {
 		req.Wants = append(req.Wants, w)
 	}
-	clear(t.lacks)
+	clear(c.declined)
 	if len(req.Wants)+len(req.Ended)+len(req.Returned) == 0 && !req.IsUnsure {
 		return nil
 	}
 	if len(req.reservations) > 0 {
-		t.pending = make(chan struct{})
+		c.pending = make(chan struct{})
 	}
 	return req
 }
 
-// addWants adds to req the reservations that can be used now. busy says how many runs each pool has after req. t.mu is held.
-func (t *taker) addWants(req *request, busy map[*pool.Pool]int) {
-	wants := make(map[*seeker]int)
-	t.reservations = slices.DeleteFunc(t.reservations, func(p *reservation) bool {
-		s := p.seeker
+// addWants adds to req the reservations that can be used now. busy says how many runs each pool has after req. c.mu is held.
+func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
+	wants := make(map[*reserver]int)
+	c.reservations = slices.DeleteFunc(c.reservations, func(p *reservation) bool {
+		s := p.reserver
 		i, isWanted := wants[s]
-		isDraining := t.isClosed.Load() && !s.isLent() // A drain still takes the runs that its own jobs wait for.
+		isDraining := c.isClosed.Load() && !s.isLent() // A drain still takes the runs that its own jobs wait for.
 		switch {
 		case isDraining || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
 			p.giveUp()
@@ -271,8 +271,8 @@ func (t *taker) addWants(req *request, busy map[*pool.Pool]int) {
 		case !isWanted:
 			i, wants[s] = len(req.Wants), len(req.Wants)
 			req.Wants = append(req.Wants, queue.Want{
-				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: t.actors.enforcement(s.key.actor, s.serves),
-				Plans: true, Defaults: t.actors.defaults(s.key.actor, s.serves),
+				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: c.actors.enforcement(s.key.actor, s.serves),
+				Plans: true, Defaults: c.actors.defaults(s.key.actor, s.serves),
 			})
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offers)
 		}
@@ -288,35 +288,35 @@ func (p *reservation) giveUp() {
 	if p.worker != nil {
 		p.worker.Release()
 	}
-	p.seeker.reservations--
-	signal(p.seeker.changed)
+	p.reserver.reservations--
+	signal(p.reserver.changed)
 }
 
-// settleRequest records that the dispatcher has committed req. t.mu is held.
-func (t *taker) settleRequest(req *request, a *queue.Answer) {
-	for _, e := range t.ended[:len(req.Ended)] {
-		delete(t.held, e.record.Run.ID)
-		t.free(e.pool)
+// settleRequest records that the dispatcher has committed req. c.mu is held.
+func (c *consumer) settleRequest(req *request, a *queue.Answer) {
+	for _, e := range c.ended[:len(req.Ended)] {
+		delete(c.held, e.record.Run.ID)
+		c.free(e.pool)
 		if !e.record.Partial {
-			t.outbox.confirm(e.record.Run.ID)
+			c.outbox.confirm(e.record.Run.ID)
 		}
-		t.host.decide(e.record.Run.ID, slices.Contains(a.Retried, e.record.Run.ID))
+		c.host.decide(e.record.Run.ID, slices.Contains(a.Retried, e.record.Run.ID))
 	}
 	for _, r := range req.Returned {
-		delete(t.held, r.Run)
+		delete(c.held, r.Run)
 	}
 	for _, r := range a.Unbegun {
-		t.unbegun[r.Run] = r.Version
+		c.unbegun[r.Run] = r.Version
 	}
 	// The node may still have an attempt that the dispatcher has called lost. It returns the next one when it is asked.
-	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool { return next.Run.Attempt > 1 && t.held[next.Run.ID] })
+	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool { return next.Run.Attempt > 1 && c.held[next.Run.ID] })
 	for i := range a.Assigned { // The download of their requests may take longer than a lease.
-		t.leases.add(&a.Assigned[i].Run, req.sent)
+		c.leases.add(&a.Assigned[i].Run, req.sent)
 	}
-	t.isUnsure = false
-	t.ended, t.returned = slices.Delete(t.ended, 0, len(req.Ended)), slices.Delete(t.returned, 0, len(req.Returned))
+	c.isUnsure = false
+	c.ended, c.returned = slices.Delete(c.ended, 0, len(req.Ended)), slices.Delete(c.returned, 0, len(req.Returned))
 	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
-		s := req.reservations[i][0].seeker
+		s := req.reservations[i][0].reserver
 		if s.offers != req.offers[i] { // A later offer may have overtaken the answer.
 			left = max(left, s.offer.Runs)
 		}
@@ -325,43 +325,43 @@ func (t *taker) settleRequest(req *request, a *queue.Answer) {
 }
 
 // free records that p has one run less. p may be nil.
-func (t *taker) free(p *pool.Pool) {
-	if t.busy[p]--; t.busy[p] == 0 {
-		delete(t.busy, p)
+func (c *consumer) free(p *pool.Pool) {
+	if c.busy[p]--; c.busy[p] == 0 {
+		delete(c.busy, p)
 	}
 }
 
-// endRequest frees the reservations of req that have got no run. t.mu is held.
-func (t *taker) endRequest(req *request, hasFailed bool) {
-	t.isUnsure = t.isUnsure || hasFailed && len(req.reservations) > 0
+// endRequest frees the reservations of req that have got no run. c.mu is held.
+func (c *consumer) endRequest(req *request, hasFailed bool) {
+	c.isUnsure = c.isUnsure || hasFailed && len(req.reservations) > 0
 	for _, reservations := range req.reservations {
 		for _, p := range reservations {
 			if hasFailed { // Until the next offer, so that other work gets the workers.
-				p.seeker.offer.Runs = 0
+				p.reserver.offer.Runs = 0
 			}
 			p.giveUp()
 		}
 	}
-	if t.pending != nil {
-		close(t.pending)
-		t.pending = nil
+	if c.pending != nil {
+		close(c.pending)
+		c.pending = nil
 	}
 }
 
 // isSettled reports whether the dispatcher has given the node no run that is neither begun nor returned. The manager's
 // lock is held.
-func (t *taker) isSettled() bool {
-	return t.pending == nil && !t.isUnsure && len(t.returned)+len(t.unbegun) == 0
+func (c *consumer) isSettled() bool {
+	return c.pending == nil && !c.isUnsure && len(c.returned)+len(c.unbegun) == 0
 }
 
 // isDone is isSettled, but also requires that the dispatcher has all ends.
-func (t *taker) isDone() bool { return t.isSettled() && len(t.ended) == 0 }
+func (c *consumer) isDone() bool { return c.isSettled() && len(c.ended) == 0 }
 
-// awaitRequest waits until the manager has the runs that the dispatcher has given it so far. t.mu is not held.
-func (t *taker) awaitRequest(ctx context.Context) {
-	t.mu.Lock()
-	pending := t.pending
-	t.mu.Unlock()
+// awaitRequest waits until the manager has the runs that the dispatcher has given it so far. c.mu is not held.
+func (c *consumer) awaitRequest(ctx context.Context) {
+	c.mu.Lock()
+	pending := c.pending
+	c.mu.Unlock()
 	if pending != nil {
 		select {
 		case <-pending:

@@ -1,0 +1,317 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/lend"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+// A manager asks for a queued run only when it has a worker for it. For each subqueue that the dispatcher offers to an
+// actor, a reserver waits in that actor's queue like any other caller. So owners take turns there, and so do queued runs and
+// other jobs.
+
+const (
+	offerLasts   = 3 * time.Second        // How long an offer holds unless it is repeated.
+	maxReservers = 4096                   // Further offers wait for their repeat.
+	retryPause   = 250 * time.Millisecond // After an actor or the dispatcher has failed a request.
+	fullEvery    = time.Second            // How often the dispatcher is told that this node is at its limit.
+	// maxStarting is how many runs may be on their way to an actor that always has room.
+	maxStarting = 32
+)
+
+// A offerKey names the runs of a subqueue at one actor.
+type offerKey struct {
+	queue.Subqueue
+	actor identity.UUID
+}
+
+// A reserver finds workers for the runs of an offer. The manager's lock guards its fields, but for the first five.
+type reserver struct {
+	consumer *consumer
+	key      offerKey
+	actor    *cluster.Portal
+	pool     *pool.Pool    // Nil unless the actor is a pool of this node.
+	only     identity.UUID // See [queue.Want].Run.
+
+	offer        queue.Offer // Its Runs is how many more this node could get.
+	offers       int         // How many offers have come.
+	offered      time.Time
+	serves       []string // The endpoints of the offer that the actor has.
+	reservations int      // Workers that it has found, and for which it has no answer yet.
+	starting     int      // Runs that it has got, and that have not begun.
+	isUnlimited  bool     // The actor has no queue, because it always has room.
+	pause        bool     // The actor has refused a run.
+	reportedFull time.Time
+
+	changed chan struct{} // Signals that the fields above have changed.
+	ctx     context.Context
+	stop    context.CancelFunc
+}
+
+// A reservation is a worker that a reserver has found.
+type reservation struct {
+	reserver *reserver
+	worker   lend.Hold // Nil at other actors, which cannot hold a worker for a caller that is not known yet.
+	since    time.Time
+}
+
+// takeOffer starts or updates the reserver for o. c.mu is held.
+func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
+	key := offerKey{o.Subqueue, o.Actor.UUID}
+	s := c.reservers[key]
+	if s == nil {
+		if c.isClosed.Load() || len(c.reservers) >= maxReservers {
+			return
+		}
+		if c.actors.isSpawning != nil && c.actors.isSpawning(o.Actor.Name) { // Its settings are not known yet.
+			return
+		}
+		s = &reserver{consumer: c, key: key, actor: c.node.Portal(o.Actor), pool: c.actors.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
+		s.ctx, s.stop = context.WithCancel(ctx)
+		c.reservers[key] = s
+		c.working.Go(func() { s.run() })
+	}
+	s.offer = o
+	s.offers++
+	s.offered = time.Now()
+	signal(s.changed)
+}
+
+// takeLent asks the queue for the run of l, for which a pool of this node holds a worker. It does not wait.
+func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
+	actor := l.Lender.Actor
+	p := c.actors.pool(actor.UUID)
+	if p == nil {
+		worker.Release()
+		return
+	}
+	s := &reserver{
+		consumer: c, key: offerKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: c.node.Portal(actor), pool: p,
+		only: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.addReservation(&reservation{reserver: s, worker: worker, since: time.Now()})
+}
+
+// isLent reports whether r stands for one loan, and not for an offer.
+func (r *reserver) isLent() bool { return r.only != identity.UUID{} }
+
+// signal wakes the receiver of c without waiting.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// run finds one worker after the other, as long as the dispatcher has runs for them.
+func (r *reserver) run() {
+	defer r.stop()
+	r.consumer.fetchCancels(r.ctx)
+	for checked := 0; r.awaitDemand(); {
+		if !r.checkOffer(&checked) {
+			continue
+		}
+		p, err := r.findWorker()
+		r.consumer.mu.Lock()
+		r.pause = r.pause || err != nil && !errors.Is(err, context.DeadlineExceeded)
+		if err == nil {
+			r.reservations++
+			r.consumer.addReservation(p)
+		}
+		r.consumer.mu.Unlock()
+	}
+}
+
+// awaitDemand waits until r should find another worker. It returns false when r has ended.
+func (r *reserver) awaitDemand() bool {
+	for {
+		r.consumer.mu.Lock()
+		if r.ctx.Err() != nil || time.Since(r.offered) > offerLasts {
+			r.offer.Runs = 0
+		}
+		mustPause, isWanted := r.pause, r.reservations < r.offer.Runs && r.hasRoom()
+		isIdle := r.offer.Runs == 0 && r.reservations+r.starting == 0
+		isDone := isIdle && !mustPause || r.ctx.Err() != nil
+		r.pause = false
+		if isDone {
+			delete(r.consumer.reservers, r.key)
+		}
+		if isWanted && r.consumer.host.roomFor(r.key.Owner) <= 0 {
+			mustPause = true
+			r.reportFull()
+		}
+		r.consumer.mu.Unlock()
+		switch {
+		case isDone:
+			return false
+		case mustPause:
+			_ = sleep.For(r.ctx, retryPause) // The next round notices the end.
+			continue
+		case isWanted:
+			return true
+		}
+		select {
+		case <-r.changed:
+		case <-time.After(offerLasts):
+		case <-r.ctx.Done():
+		}
+	}
+}
+
+// reportFull tells the dispatcher now and then that the limits of this node keep r from its runs. The manager's lock is held.
+func (r *reserver) reportFull() {
+	if _, hasLacks := r.consumer.declined[r.key]; !hasLacks && time.Since(r.reportedFull) >= fullEvery {
+		r.reportedFull = time.Now()
+		r.consumer.decline(r.key, queue.Want{Subqueue: r.key.Subqueue, Actor: r.actor.ID(), IsFull: true})
+	}
+}
+
+// hasRoom reports whether the actor of r could use another worker. The manager's lock is held.
+func (r *reserver) hasRoom() bool {
+	switch {
+	case r.pool != nil:
+		return r.reservations < r.pool.Capacity()
+	case r.isUnlimited:
+		return r.reservations+r.starting < maxStarting
+	}
+	return r.reservations+r.starting == 0
+}
+
+// checkOffer finds out which endpoints of the offer the actor of r serves, unless that offer is the one that was checked
+// last. The dispatcher is told of the others.
+func (r *reserver) checkOffer(checked *int) (servesAny bool) {
+	r.consumer.mu.Lock()
+	o, offers := r.offer, r.offers
+	r.consumer.mu.Unlock()
+	if offers == *checked {
+		return true
+	}
+	*checked = offers
+	lacking := queue.Want{Subqueue: o.Subqueue, Actor: o.Actor}
+	serves := slices.DeleteFunc(slices.Clone(o.Endpoints), func(endpoint string) bool {
+		err := r.checkServes(endpoint)
+		if err != nil {
+			lacking.Lacks, lacking.Why = append(lacking.Lacks, endpoint), err.Error()
+		}
+		return err != nil
+	})
+	r.consumer.mu.Lock()
+	defer r.consumer.mu.Unlock()
+	r.serves = serves
+	if len(lacking.Lacks) > 0 {
+		r.consumer.decline(r.key, lacking)
+	}
+	if len(serves) == 0 {
+		r.offer.Runs = 0
+	}
+	return len(serves) > 0
+}
+
+// checkServes returns why the actor of r would refuse all runs of its subqueue for an endpoint, or nil.
+func (r *reserver) checkServes(endpoint string) error {
+	if r.pool != nil {
+		if err := r.pool.Allows(r.key.Owner); err != nil {
+			return err
+		}
+	}
+	ctx, stop := context.WithTimeout(r.ctx, offerLasts)
+	defer stop()
+	return r.consumer.actors.endpoints.check(ctx, r.actor, endpoint)
+}
+
+// queueTask is the endpoint at which a pool of any release lets one caller wait.
+const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
+
+// findWorker waits until the actor of r has room for a run.
+func (r *reserver) findWorker() (_ *reservation, err error) {
+	p := &reservation{reserver: r}
+	ctx, stop := r.whileOffered()
+	defer stop()
+	if r.pool != nil {
+		p.worker, err = r.pool.Reserve(ctx, r.key.Owner)
+	} else {
+		err = r.waitInQueue(ctx)
+	}
+	p.since = time.Now()
+	return p, err
+}
+
+// whileOffered returns a ctx that is done when the offer of r has not been repeated in time.
+func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(r.ctx)
+	var timer *time.Timer
+	r.consumer.mu.Lock()
+	defer r.consumer.mu.Unlock()
+	timer = time.AfterFunc(offerLasts, func() {
+		r.consumer.mu.Lock()
+		defer r.consumer.mu.Unlock()
+		if left := offerLasts - time.Since(r.offered); left <= 0 {
+			cancel(context.DeadlineExceeded)
+		} else if ctx.Err() == nil {
+			timer.Reset(left)
+		}
+	})
+	return ctx, func() { cancel(nil); timer.Stop() }
+}
+
+// waitInQueue waits for a free worker of an actor that is no pool of this node, and leaves that free again.
+func (r *reserver) waitInQueue(ctx context.Context) error {
+	if r.isUnlimited { // Only this goroutine sets it.
+		return nil
+	}
+	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
+	isInvited := false
+	ctx = r.consumer.node.As(ctx, r.key.Owner, identity.New())
+	_, err := queueTask.Open(ctx, r.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
+		if isInvited = first.Invited; isInvited {
+			return nil
+		}
+		for next, err := range l.All(ctx) {
+			if isInvited = next.Invited; err != nil || isInvited {
+				return err
+			}
+		}
+		return nil
+	})
+	switch {
+	case isInvited, job.IsNotAllowed(err): // The start of the run says who is not allowed.
+		return nil
+	case r.actor.Refused(err, cluster.ErrNoEndpoint):
+		r.consumer.mu.Lock()
+		defer r.consumer.mu.Unlock()
+		r.isUnlimited = true
+		return nil
+	}
+	return errors.Join(err, cluster.ErrBusy)
+}
+
+// fetchCancels fetches the cancels that were kept for this node, before it takes queued runs. Otherwise an earlier cancel of a
+// batch would end the runs that were added since. No cancel is kept for a node that has just answered.
+func (c *consumer) fetchCancels(ctx context.Context) {
+	c.mu.Lock()
+	isRecent := time.Since(c.cancelsFetched) < fetchCancelsTimeout
+	c.mu.Unlock()
+	if isRecent {
+		return
+	}
+	ctx, stop := context.WithTimeout(ctx, fetchCancelsTimeout)
+	defer stop()
+	if c.node.Journal().Confirm(ctx) != nil { // The registrars also deliver the cancels by themselves.
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.cancelsFetched = time.Now()
+}
