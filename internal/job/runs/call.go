@@ -157,7 +157,8 @@ func FindCall(ctx context.Context, list Lister, id, owner string) (none journal.
 	}
 }
 
-// FindWithCalls is [Client.Find] that also finds a failed call, unless a run has the id.
+// FindWithCalls returns the run whose id ends with id, or else the failed call with that id. If it finds neither, the
+// error is that of the search for the run.
 func (c Client) FindWithCalls(ctx context.Context, id string) (journal.Run, error) {
 	run, err := c.Find(ctx, id)
 	if call, ok := CallInstead(ctx, c.List, id, c.queryFor(id).By, err); ok {

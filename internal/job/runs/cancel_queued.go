@@ -51,8 +51,9 @@ func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Can
 // the workers that it frees, but running work must not wait for a dispatcher that is away.
 const headStart = time.Second
 
-// beginQueueCancel is sendQueueCancel in a goroutine. It returns when that has ended or has had its head start. The caller
-// must call wait, which may be called several times.
+// beginQueueCancel starts to cancel the selected runs in the queue, and returns when that is done or after headStart,
+// so that the caller can go on to cancel running work. The caller must call wait for the result, and may do so several
+// times.
 func (c Client) beginQueueCancel(ctx context.Context, cancel journal.KeptCancel) (wait func() (queue.Answer, error)) {
 	var a queue.Answer
 	var err error

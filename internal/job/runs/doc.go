@@ -1,5 +1,5 @@
-// Package runs lets work go on while its client is away. It has the [Client], and the messages between that and a
-// node.
+// Package runs lets work go on while its client is away. A [Starter] creates runs, an [Attacher] reads and awaits them,
+// and a [Client] finds and cancels them. The package also has their messages to the nodes.
 //
 // A run is a context that a node holds open in the name of the client that started it. The node that does the
 // work holds it, if that node has a manager (package manager). So the run needs neither the gateway through which
@@ -30,8 +30,9 @@
 //
 // # Inside
 //
-// start.go, submit.go and key.go start runs, and stored.go talks to the queue. reader.go, peek.go and replay.go read
-// output. stop.go, batch.go and kept.go cancel, after resolve.go has asked a registrar (ids.go) what an id means.
+// start.go, submit.go and key.go start runs, repeat.go decides when a start is sent again, and stored.go encodes
+// requests for the queue. reader.go, peek.go and replay.go read output.
+// cancel.go, stop.go, batch.go and kept.go cancel, after resolve.go has asked a registrar (ids.go) what an id means.
 // follow.go takes a reader from one attempt (attempt.go) to the next. tree.go cancels and awaits descendants.
 // protocol.go, frame.go and record.go have what managers send and store. earlier.go reads records of release 0.4.
 //

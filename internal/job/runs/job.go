@@ -14,8 +14,8 @@ import (
 
 // This file makes runs of jobs. Every entrance starts its runs here.
 
-// StartJob is [job.Job.Run] for a job that becomes a run: it waits for a worker, and returns when that has taken w. The
-// run gets the id that ctx carries; see [Starter.Start].
+// StartJob turns j into a run: it waits for a free worker, and returns when that has taken w. The run gets the id that
+// ctx carries.
 func (s Starter) StartJob(ctx context.Context, j *job.Job, w job.Work) (run journal.Run, end job.End) {
 	w.Start = func(ctx context.Context, p *cluster.Portal, spec job.Spec) (err error) {
 		run, err = s.Start(ctx, p, spec)
@@ -25,7 +25,8 @@ func (s Starter) StartJob(ctx context.Context, j *job.Job, w job.Work) (run jour
 	return run, end
 }
 
-// QueueJob is [Starter.Queue] for the first endpoint of w that an actor has.
+// QueueJob queues w as a run. If w has several candidate endpoints, it tries the next one only when the actor certainly
+// lacks the last, so that no second run can start.
 func (s Starter) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end job.End) {
 	ctx, tried := attempts.Begin(ctx)
 	var last job.Spec

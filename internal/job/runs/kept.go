@@ -40,7 +40,8 @@ func (e *SilentError) Error() string {
 // Unwrap returns [cluster.ErrUnreachable].
 func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
 
-// cancelLater leaves a cancel for each of nodes with the registrars, even if ctx is done.
+// cancelLater leaves a cancel with the registrars, which deliver it to each of nodes when that is back. It does so even
+// if ctx is done. The result is the error for the user, and what names the runs in it.
 func (c Client) cancelLater(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) *SilentError {
 	if cancel.By.IsZero() {
 		cancel.By = c.self(ctx)
@@ -54,8 +55,9 @@ func (c Client) cancelLater(ctx context.Context, what string, cancel journal.Kep
 	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
 }
 
-// StopOwner is [cluster.Node.StopOwner], and also leaves the cancel with the registrars for the runs of silent nodes.
-// It also cancels the runs of owner in the queue of the registrars, and returns them as requests.
+// StopOwner cancels all work of owner, waits for its end, and returns what it has stopped. Queued runs are canceled
+// first, so that they do not take the freed workers, and are returned as requests. For nodes that do not answer, the
+// cancel is left with the registrars, and the error is a [*SilentError].
 func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {
 	if identity.CheckName(owner) != nil {
 		return c.Node.StopOwner(ctx, owner, nil) // It says what is wrong.

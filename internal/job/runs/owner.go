@@ -20,7 +20,8 @@ func (c Client) queryFor(id string) journal.RunQuery {
 	return q
 }
 
-// locate is [cluster.Node.Locate], within the work of c.Owner unless id is whole.
+// locate asks the nodes for the running work whose id ends with id. If c has an Owner, a short or ambiguous id stands
+// only for that owner's work, so that the work of others neither hides it nor shows in an error.
 func (c Client) locate(ctx context.Context, id string) ([]journal.Target, error) {
 	targets, err := c.Node.Locate(ctx, id)
 	_, isWhole := wholeID(id)

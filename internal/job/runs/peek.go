@@ -27,9 +27,11 @@ func (e *Excerpt) isOf(run *journal.Run) bool {
 	return e.Run.State != "" && checkSame(run, &e.Run) == nil && attemptOf(&e.Run) == attemptOf(run)
 }
 
-// Peek is [Attacher.Attach] with [View.NoFollow] and [View.Logs], for readers that ask again and again. Its result has only the
-// Run, and it calls only r.Frame and r.Gap. It leaves no events and does not keep an unattended run going, unless it has to
-// attach: for a large frame, or if the manager lacks the run.
+// Peek gives r the output that run has so far, including what a function has printed, and does not wait for more. It is
+// meant for readers that poll. Its result has only the Run, and it calls only r.Frame and r.Gap.
+//
+// It leaves no events and does not keep an unattended run going, unless it has to attach: for a large frame, or if the
+// manager lacks the run.
 func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow, v.Logs = true, true
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)

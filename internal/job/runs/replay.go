@@ -24,7 +24,8 @@ func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord,
 	return c.recordAt(ctx, queue.RecordID(&run), run)
 }
 
-// recordAt is Record for the id of run, or for that of an earlier attempt.
+// recordAt fetches the record that the history keeps under id, which is that of run or of an earlier attempt. A missing
+// record is no error: the result then has only run, and is Partial.
 func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run) (journal.RunRecord, error) {
 	record, err := c.Node.Journal().FindRecord(ctx, id)
 	switch {
@@ -39,8 +40,11 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 	return record, &refusalError{err.Error(), cluster.ErrUnreachable}
 }
 
-// replay is Attach for a run that its manager no longer has in memory. In the result, Run.Kept is false if the result
-// of the run, or all of its output, is gone. id is that of the record.
+// replay gives r the output and returns the end of a run that its manager no longer has in memory. It reads the record
+// with that id from the history. A record has only the last output, so if the reader wants more, replay looks for a
+// node that has the log file.
+//
+// In the result, Run.Kept is false if the result of the run, or all of its output, is gone.
 func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run, v View, r Reader) (End, error) {
 	record, err := a.Client().recordAt(ctx, id, run)
 	if err == nil {

@@ -52,7 +52,8 @@ func (s Starter) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (j
 	return run, err
 }
 
-// start is one try of Start.
+// start tries once to start the run. It prefers the manager on the actor's node, so that the run depends on no second
+// node.
 func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (Started, error) {
 	run, err := s.startOn(ctx, p.ID().Node, p, spec)
 	if !errors.Is(err, ErrNoManager) {

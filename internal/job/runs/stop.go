@@ -45,7 +45,7 @@ type LocalJob struct {
 	MayBeRun func() bool
 }
 
-// may is May with its default.
+// may returns an error unless the canceller may cancel work that was started under name.
 func (o *Order) may(name string) error {
 	if o.May == nil {
 		return nil
@@ -74,7 +74,8 @@ func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
 	return s, err
 }
 
-// stopOne is Stop without regard to descendants.
+// stopOne finds out what the id of o names, cancels that, and waits for its end. Descendants go on. A job of this
+// process is tried first, because its cancel needs no registrar.
 func (c Client) stopOne(ctx context.Context, o *Order) (Stopped, error) {
 	// A kill after a cancel or a timeout cannot be carried by the job's ctx. It must go to the node of the worker.
 	if j := o.localJob(); j != nil && (!c.Kill || !j.IsCanceled) {
@@ -195,7 +196,8 @@ func (c Client) startedRun(ctx context.Context, id identity.UUID, matter ...unce
 	return run, nil
 }
 
-// stopStarted is stopRun for the run of a request that o has just canceled, and which may have ended by that cancel.
+// stopStarted cancels the run that a request started just before o canceled that request. The request may have passed
+// the cancel on, so a run that is canceled already still counts as stopped by o.
 func (c Client) stopStarted(ctx context.Context, o *Order, run journal.Run) (Stopped, error) {
 	s, err := c.stopRun(ctx, o, run)
 	s.HadEnded = s.HadEnded && s.Run.State != journal.RunCanceled
@@ -357,7 +359,7 @@ func (s Stopped) String() string {
 	return text
 }
 
-// describe is String without the descendants.
+// describe says what was stopped and how it has ended, without its descendants.
 func (s Stopped) describe() string {
 	id := journal.Short(s.ID)
 	switch s.Kind {

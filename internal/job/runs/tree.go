@@ -94,8 +94,8 @@ func (c Client) countSurvivors(ctx context.Context, s *Stopped) int {
 	return a.Tree.Descendants
 }
 
-// stopTree is [Client.Stop] for an order with Tree. The dispatcher gets the cancel first, so that no job of the tree can
-// queue a successor as it ends.
+// stopTree cancels the run or job that o names with all its descendants, and waits for their ends. The dispatcher gets
+// the cancel first, so that no job of the tree can queue a successor as it ends.
 func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	root, err := c.findRoot(ctx, o)
 	if err != nil {

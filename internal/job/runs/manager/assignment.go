@@ -23,8 +23,8 @@ type assignment struct {
 	*reservation
 	version   int            // Of its assignment.
 	run       journal.Run    // As the queue has it.
-	after     *queue.Outcome // See [queue.Waiting].AfterEnd.
-	isPrivate bool           // See [queue.Waiting].Private.
+	after     *queue.Outcome // How the work that the run has waited for ended.
+	isPrivate bool           // Its arguments and results stay out of the history.
 	client    clientState
 
 	timeout                time.Duration   // Zero if the store has none.
@@ -193,8 +193,9 @@ func isTemporaryRefusal(err error) bool {
 	}
 }
 
-// confirmLate asks whether the run of taken may still begin, if its assignment is no longer new (R13). That is so after a slow
-// download of its request, or a sleep of the machine. After an error, the run must be returned.
+// confirmLate asks the dispatcher whether a run may still begin, if its assignment is no longer new. During a slow
+// download of its request or a sleep of the machine, the run may have been canceled or declared lost (R13). After an
+// error, the run must be returned.
 func (c *consumer) confirmLate(ctx context.Context, id identity.UUID, taken *assignment) error {
 	sent := c.now()
 	if sent.Sub(taken.confirmed) <= queue.AnswerTimeout {

@@ -150,7 +150,7 @@ func (m *Manager) countReader(ctx context.Context, r *run, v runs.View, n int, e
 // A cursor is what the manager knows of a reader.
 type cursor struct {
 	runs.Cursor
-	wantsLogs bool              // See [runs.View].Logs.
+	wantsLogs bool              // It also gets what a function has printed.
 	log       identity.UUID     // The log that has the frames of the latest message.
 	wasQueued bool              // The reader was told that the run has not begun.
 	pieces    []piece           // The unread parts of the segment of the log that was loaded last.

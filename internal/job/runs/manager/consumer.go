@@ -354,7 +354,8 @@ func (c *consumer) isSettled() bool {
 	return c.pending == nil && !c.isUnsure && len(c.returned)+len(c.unbegun) == 0
 }
 
-// isDone is isSettled, but also requires that the dispatcher has all ends.
+// isDone reports whether the node owes the dispatcher nothing: every assigned run has begun or was returned, and all
+// ends so far are confirmed. c.mu is held.
 func (c *consumer) isDone() bool { return c.isSettled() && len(c.ended) == 0 }
 
 // awaitRequest waits until the manager has the runs that the dispatcher has given it so far. c.mu is not held.

@@ -26,17 +26,20 @@
 //
 // # Inside
 //
-// state.go has the states of a run, and their transitions. manager.go starts runs, work.go calls the actor, cancel.go
-// cancels, end.go ends them, and report.go tells the registrars. Each running run has one goroutine, for which
-// [Manager.Wait] waits.
+// The [Manager] owns the runs. state.go has their states and transitions. start.go admits a run, work.go calls its actor,
+// cancel.go cancels it, end.go ends it, and report.go tells the registrars. Each running run has one goroutine, for which
+// [Manager.Wait] waits. attempt.go has what retries need, and enforce.go gives deadlines to the pools. attach.go serves
+// readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
 //
-// attach.go serves readers. output.go decides which output stays in memory, log.go writes it to package runlog, and
-// pace.go bounds what is on its way to a slow reader. printed.go keeps what functions print.
+// Four parts change together with the state of a run, and so share the manager's lock:
 //
-// reserver.go reserves workers for the runs that the queue offers, consumer.go asks for these runs, and assignment.go starts or
-// returns them. declare.go tells the queue of the node's pools. standin.go lets package cluster cancel queued runs.
+//   - The consumer (consumer.go) takes runs from the queue. It reserves workers first (reserver.go), and then starts or
+//     returns the runs that it gets (assignment.go).
+//   - The outbox (outbox.go) keeps each run on disk until the store has its end.
+//   - The leaseTable (lease.go) renews leases.
+//   - The outputCache (output.go) decides which output stays in memory.
 //
-// attempt.go has what retries need, and progress.go what a job learns and reports.
-//
-// remember.go keeps runs in package notes. enforce.go gives their deadlines to the pools, and lease.go renews them.
+// The other parts do not use that lock. log.go keeps output on disk, actors.go knows the settings of pools, declare.go
+// tells the queue of them, standin.go lets package cluster cancel queued runs, and access.go finds out whether clients
+// can reach the cluster.
 package manager

@@ -48,6 +48,7 @@ type Manager struct {
 	now       func() process.Instant
 	left      context.Context // Done after Leave.
 
+	// The parts, which the package comment describes.
 	logs     logFiles
 	standIns *standIns
 	declarer *declarer
@@ -196,7 +197,8 @@ func (m *Manager) find(id identity.UUID) (*run, error) {
 	return nil, &runs.UnknownError{ID: id.String()}
 }
 
-// findArriving is find, but also waits for a run that the queue of the registrars has just given to this node.
+// findArriving returns the run or the attempt with that id. A client may learn of an assignment before this node does,
+// so for an unknown id it first waits for the dispatcher's pending answer.
 func (m *Manager) findArriving(ctx context.Context, id identity.UUID) (*run, error) {
 	if r, err := m.find(id); err == nil {
 		return r, nil

@@ -60,7 +60,8 @@ type pendingEnd struct {
 	mayBeDropped bool              // The journal may have dropped it.
 }
 
-// addBegin notes the new run r. o.mu is held.
+// addBegin notes that the new run r is about to begin. For a run from the queue its id is enough. Of any other run the
+// store may never have heard, so the note describes it. o.mu is held.
 func (o *outbox) addBegin(r *run) {
 	delete(o.ends, r.id) // A run from a backup may be here for the second time.
 	if r.assignment != nil {
@@ -73,7 +74,8 @@ func (o *outbox) addBegin(r *run) {
 	o.notes.Begin(r.id, &record)
 }
 
-// awaitNote returns nil when the work of the runs that are noted so far may begin (R10). The error is a refusal.
+// awaitNote waits until all notes so far are written. Work must not begin sooner, because after a crash a run without a
+// note counts as never begun, and is queued again (R10). The error is a refusal.
 func (o *outbox) awaitNote() error {
 	if o.notes == nil {
 		return nil

@@ -76,8 +76,8 @@ func (m *Manager) report(r *run) {
 	m.outbox.addEnd(record)
 }
 
-// reportBegin is report for a run that has just begun. Of a run from the queue, registrars know the node already, so
-// they are spared a write if it ends at once. m.mu is held.
+// reportBegin tells the registrars that r has begun. For a run from the queue it waits a moment first: they know its
+// node already, and are spared a write if the run ends at once. m.mu is held.
 func (m *Manager) reportBegin(r *run) {
 	if r.assignment == nil {
 		m.report(r)
@@ -92,7 +92,8 @@ func (m *Manager) reportBegin(r *run) {
 	})
 }
 
-// stateForClient returns the state of r for a client. If r is over, it stores that first (R9). m.mu is not held.
+// stateForClient returns the state of r. If r is over, it first stores that end, so that no client sees an end that a
+// crash of this node could undo (R9). If that fails, Unconfirmed asks the client to store it. m.mu is not held.
 func (m *Manager) stateForClient(r *run) journal.Run {
 	run := m.snapshot(r)
 	run.Unconfirmed = run.IsOver() && len(m.storeEnds(r)) > 0

@@ -41,7 +41,7 @@ type reserver struct {
 	key      offerKey
 	actor    *cluster.Portal
 	pool     *pool.Pool    // Nil unless the actor is a pool of this node.
-	only     identity.UUID // See [queue.Want].Run.
+	only     identity.UUID // If not zero, the one run for which a waiting job lends its worker.
 
 	offer        queue.Offer // Its Runs is how many more this node could get.
 	offers       int         // How many offers have come.
@@ -65,7 +65,8 @@ type reservation struct {
 	since    time.Time
 }
 
-// takeOffer starts or updates the reserver for o. c.mu is held.
+// takeOffer records that the dispatcher has runs for an actor, and starts to reserve workers for them unless that is
+// under way. It is safe to ignore an offer, because the dispatcher repeats it. c.mu is held.
 func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 	key := offerKey{o.Subqueue, o.Actor.UUID}
 	s := c.reservers[key]

@@ -16,7 +16,7 @@ import (
 // A run is what a Manager holds of one run.
 type run struct {
 	id          identity.UUID
-	logID       identity.UUID           // See [runs.LogID].
+	logID       identity.UUID           // The id under which the output of this attempt is kept.
 	ctx         context.Context         // Of the work.
 	stop        context.CancelCauseFunc // Cancels it.
 	begun       chan struct{}           // Closed when the actor has taken the work.
@@ -38,10 +38,10 @@ type run struct {
 	decided      chan struct{} // Closed when the dispatcher has the end, or the run is returned; nil without a retry left.
 	undecided    *runs.End     // The end of the attempt until then.
 	isRetried    bool          // That end was not final.
-	noRetry      bool          // See [journal.RunRecord], also for retryIn.
+	noRetry      bool          // No attempt may follow.
 	retryIn      time.Duration
 	hadInput     atomic.Bool
-	refusesInput bool // See errInputWithRetry.
+	refusesInput bool // It is retried after a loss, which would lose its input.
 
 	private bool               // Arguments, result and output stay out of the history.
 	record  *journal.RunRecord // What all of its records have in common; nil after the last one.
@@ -54,7 +54,7 @@ type run struct {
 	hasReturned bool     // The work has returned, so what it prints is dropped.
 
 	argSize    int           // What the run adds to Manager.args.
-	unattended time.Duration // See Spec.Unattended.
+	unattended time.Duration // How long it may go on without a reader.
 	client     clientState
 	runs.End   // What clients are told. Its Result is in output.
 	output     *output

@@ -24,8 +24,8 @@ const (
 	drainPoll    = 20 * time.Millisecond // How often a drain checks whether it is done.
 )
 
-// Drain is [cluster.Node.Drain] for a node with runs. The node takes no more queued runs. Finally it gives clients a
-// minute to read results and output that the history lacks. It may be called several times.
+// Drain stops taking queued runs, and waits until the node's work has ended and the dispatcher knows that. Then it
+// gives clients a minute to read results and output that the history lacks. It may be called several times.
 func (m *Manager) Drain(ctx context.Context) error {
 	m.mu.Lock()
 	m.stopTaking()
@@ -73,7 +73,7 @@ func (m *Manager) await(ctx context.Context, isDone func() bool) {
 // errAbandoned ends a run that must be alone, if its work has outlasted its node.
 var errAbandoned = errors.New("its node has stopped, and has not seen the canceled work end")
 
-// Stop is [Manager.CancelAll] and then [Manager.Leave].
+// Stop cancels all runs with why as the cause, gives each an end, and waits briefly for the registrars to store these.
 func (m *Manager) Stop(why error) {
 	m.CancelAll(why)
 	m.Leave(context.Background())

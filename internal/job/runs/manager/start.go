@@ -46,8 +46,8 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 	return run, err
 }
 
-// startOnce is start for a run with a key. This node claims that itself, so no crash of the client leaves a key without
-// a run.
+// startOnce claims the idempotency key of a run, and starts the run if the claim holds. The node makes the claim, and
+// not the client, so that no crash of the client leaves a key without a run.
 func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Started, error) {
 	return runs.Starter{Node: m.node}.WithKey(m.node.As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
 		run, err := m.start(ctx, s)
