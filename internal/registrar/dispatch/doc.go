@@ -20,11 +20,11 @@
 //	gateway.queueRun, runs.QueueJob  send the request; the run has its id, so a start in doubt can be repeated
 //	add, commit                      store the run with its key, or answer a repeat with the earlier run
 //	announce                         tells the nodes with actors of that name that runs could begin
-//	manager.seek, manager.exchange   reserve a worker on a node, and then ask for a run
+//	reserver.run, consumer.exchange  reserve a worker on a node, and then ask for a run
 //	take, assign                     choose the next run of the subqueue, and assign it to that node
-//	manager.startAssigned            notes the run on disk, gives its pool the deadlines, and does the job
-//	manager.noteEnd, applyReports    commit the end in the node's next exchange, which can bring the next run
-//	manager.tell                     gives a client the end once it is stored
+//	consumer.startAssigned           notes the run on disk, gives its pool the deadlines, and does the job
+//	consumer.addEnd, applyReports    commit the end in the node's next exchange, which can bring the next run
+//	Manager.stateForClient           gives a client the end once it is stored
 //
 // Only its node or that node's successor returns an assigned run, and only if the work has not begun. So no attempt
 // begins twice. After a restore, some failovers of a database or the loss of most files, a waiting run may have run
