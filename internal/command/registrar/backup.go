@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"iter"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -133,13 +132,9 @@ func save(f *os.File, from io.Reader) (store.Backup, error) {
 	return store.CheckBackup(io.NewSectionReader(f, 0, n))
 }
 
-// explainBackup is [asking.Explain] for a request for a backup.
+// explainBackup gives the error of a request for a backup an exit code and a hint.
 func explainBackup(err error) error {
-	switch refusal, ok := errors.AsType[*httpapi.StatusError](err); {
-	case ok && refusal.Status == http.StatusNotFound:
-		return cli.Errorf(cli.Failed, "update the registrar; or stop it, and copy "+store.FileName+" from its --state-dir",
-			"the registrar makes no backups: it is of an earlier release, or --registrar has a wrong path")
-	case ok && refusal.Type == "urn:tandem:stale":
+	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && refusal.Type == "urn:tandem:stale" {
 		return cli.Errorf(cli.Degraded, staleHint, "%w", err)
 	}
 	return asking.Explain(err)

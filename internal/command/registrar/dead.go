@@ -51,7 +51,7 @@ func (a *asker) declareDead(ctx context.Context, d httpapi.Declaration) error {
 	})
 	switch refusal, ok := errors.AsType[*httpapi.StatusError](err); {
 	case ok && refusal.Status == http.StatusNotFound:
-		return cli.Errorf(cli.NotFound, "list the runs of silent nodes with: tandem runs --state unknown; registrars of earlier releases cannot declare nodes dead", "%v", refusal)
+		return cli.Errorf(cli.NotFound, "list the runs of silent nodes with: tandem runs --state unknown", "%v", refusal)
 	case ok && refusal.Status == http.StatusConflict:
 		return cli.Errorf(cli.Failed, "nothing was changed; stop a live node with: tandem drain NAME", "%v", refusal)
 	case err != nil:

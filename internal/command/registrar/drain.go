@@ -164,7 +164,7 @@ func drainRegistrar(cmd *cobra.Command, a *asker, force bool) error {
 
 // request returns what the flags ask for, or a usage error.
 func (d *nodeDrain) request(cmd *cobra.Command) (httpapi.NodeDrain, error) {
-	how := httpapi.NodeDrain{Reason: d.reason, By: cli.Me()}
+	how := httpapi.NodeDrain{Reason: d.reason, By: cli.Me(), Force: d.force}
 	switch {
 	case len(d.reason) > identity.MaxName:
 		return how, cli.Errorf(cli.Usage, "shorten it", "--reason: more than %d bytes", identity.MaxName)
@@ -174,16 +174,6 @@ func (d *nodeDrain) request(cmd *cobra.Command) (httpapi.NodeDrain, error) {
 		how.Grace = d.grace.String()
 	}
 	return how, nil
-}
-
-// begin makes a node drain. Only a server that has refused gets --force, because those of release 0.4 do not know it.
-func (d *nodeDrain) begin(ctx context.Context, c *httpapi.Client, node identity.UUID, how httpapi.NodeDrain) (httpapi.DrainingNode, error) {
-	result, err := c.DrainNode(ctx, node, how)
-	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Type == typeOnlyServer && d.force {
-		how.Force = true
-		return c.DrainNode(ctx, node, how)
-	}
-	return result, err
 }
 
 // run drains the node.
@@ -200,7 +190,7 @@ func (d *nodeDrain) run(cmd *cobra.Command) error {
 		if err != nil {
 			return httpapi.DrainingNode{}, err
 		}
-		return d.begin(ctx, c, id, how)
+		return c.DrainNode(ctx, id, how)
 	})
 	if err != nil {
 		return explainDrain(err)
@@ -221,8 +211,6 @@ func explainDrain(err error) error {
 		return cli.Errorf(cli.Failed, "stop it on its machine; tandem start drains after SIGTERM", "%v", e)
 	case ok && e.Status == http.StatusBadGateway:
 		return cli.Errorf(cli.Unreachable, "try again in a moment", "%v", e)
-	case ok && e.Status == http.StatusNotFound && e.Type != "urn:tandem:not-found":
-		return cli.Errorf(cli.Failed, "a registrar of an earlier release cannot drain nodes; send SIGTERM to the node", "%v", e)
 	}
 	return err
 }

@@ -2,9 +2,7 @@ package registrar
 
 import (
 	"context"
-	"errors"
 	"iter"
-	"net/http"
 	"strconv"
 	"time"
 
@@ -25,9 +23,6 @@ func leasesOf(q httpapi.LeaseQuery) func(context.Context, *httpapi.Client) (http
 // listLeases is list --leases.
 func (a *asker) listLeases(ctx context.Context, q httpapi.LeaseQuery) error {
 	list, err := askFresh(ctx, a, leasesOf(q))
-	if e, ok := errors.AsType[*httpapi.StatusError](err); ok && e.Status == http.StatusNotFound {
-		return cli.Errorf(cli.Failed, "update the registrars", "the registrar is of an earlier release, which grants no leases")
-	}
 	if err != nil {
 		return err
 	}

@@ -143,7 +143,7 @@ func (d *nodeDrain) runMachine(cmd *cobra.Command, name string) error {
 	var failure error
 	for _, n := range m.Nodes {
 		result, err := ask(cmd.Context(), d.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.DrainingNode, error) {
-			return d.begin(ctx, c, n.UUID, how)
+			return c.DrainNode(ctx, n.UUID, how)
 		})
 		if err != nil {
 			failure = cmp.Or(failure, explainServer(explainDrain(err)))
