@@ -33,7 +33,10 @@ func Quote(words ...string) string {
 func quoteBytes(word string) string {
 	var b strings.Builder
 	for i, c := range []byte(word) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' || c == ' ' && i > 0 && word[i-1] == ' ' {
+		isUnprintable := c < ' ' || c > '~'
+		isSpecial := c == '\'' || c == '\\'
+		isRepeatedSpace := c == ' ' && i > 0 && word[i-1] == ' '
+		if isUnprintable || isSpecial || isRepeatedSpace {
 			fmt.Fprintf(&b, `\%03o`, c)
 		} else {
 			b.WriteByte(c)

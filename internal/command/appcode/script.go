@@ -93,8 +93,10 @@ func (s *scanner) addFile(path string) {
 
 // addImport adds what a file in dir imports by name.
 func (s *scanner) addImport(dir, name string) {
+	if strings.HasPrefix(name, "node:") {
+		return // It is built into Node.js.
+	}
 	switch {
-	case strings.HasPrefix(name, "node:"):
 	case strings.HasPrefix(name, ".") || filepath.IsAbs(name):
 		path := resolve(dir, name)
 		s.addFile(path)
@@ -125,7 +127,9 @@ func stamp(paths []string) string {
 	for _, path := range paths {
 		root, _ := filepath.EvalSymlinks(path) // What cannot be read is left out.
 		_ = filepath.Walk(root, func(file string, info fs.FileInfo, err error) error {
-			if err == nil && !info.IsDir() && (file == root || slices.Contains(javaScript, filepath.Ext(file))) {
+			isFile := err == nil && !info.IsDir()
+			isScript := slices.Contains(javaScript, filepath.Ext(file))
+			if isFile && (file == root || isScript) {
 				fmt.Fprintln(hash, file, info.Size(), info.ModTime().UnixNano())
 			}
 			return nil

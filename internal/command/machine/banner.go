@@ -79,7 +79,7 @@ func commandFor(kind enroll.Kind, with enroll.Server, token string) string {
 	return commandAt(kind, with.At(with.API), token)
 }
 
-// commandAt is commandFor for the server at host:port.
+// commandAt returns the command that uses a token of that kind with the server at host:port.
 func commandAt(kind enroll.Kind, addr, token string) string {
 	if host, port, _ := net.SplitHostPort(addr); port == fmt.Sprint(enroll.DefaultPort) {
 		addr = host

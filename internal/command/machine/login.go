@@ -70,7 +70,9 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	find := l.atGateway
 	// Without --ca, only the token can verify a server. That has no path.
 	_, rest, isURL := strings.Cut(strings.TrimRight(args[0], "/"), "://")
-	if _, hasPin := enroll.PinIn(token); !isURL || hasPin && l.ca == "" && !strings.Contains(rest, "/") {
+	_, hasPin := enroll.PinIn(token)
+	isServerURL := hasPin && l.ca == "" && !strings.Contains(rest, "/")
+	if !isURL || isServerURL {
 		find = l.atServer
 	}
 	name, c, err := find(cmd.Context(), args[0], token)
@@ -161,7 +163,7 @@ func savedCluster(servers []enroll.Server, token, authority string) saved.Cluste
 	return c
 }
 
-// atGateway is atServer for the URL of a gateway.
+// atGateway returns the cluster to save, and a name for it, given the URL of its gateway.
 func (l *login) atGateway(_ context.Context, url, token string) (name string, c saved.Cluster, err error) {
 	c = saved.Cluster{Gateway: strings.TrimRight(url, "/"), Registrars: l.registrars, Token: token}
 	for _, text := range append([]string{url}, l.registrars...) {

@@ -148,8 +148,11 @@ func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Conte
 // it works only on this machine.
 func (s *tokenSource) address(advertised string) string {
 	u, err := url.Parse(s.addrs[0])
+	if s.local != nil || err != nil {
+		return advertised
+	}
 	switch {
-	case s.local != nil || err != nil || u.Scheme != "https" || address.IsLoopback(u.Hostname()):
+	case u.Scheme != "https" || address.IsLoopback(u.Hostname()):
 		return advertised
 	case u.Port() == "":
 		return net.JoinHostPort(u.Hostname(), "443")

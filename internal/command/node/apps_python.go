@@ -50,8 +50,9 @@ func choosePython(flag string) (python, error) {
 	return p, nil
 }
 
-// findPython is choosePython for the binary at self. A Python beside it counts only in an environment of Python or
-// conda, because /usr/bin has both programs by chance.
+// findPython returns the first of these: the interpreter in flag, the one beside this binary at self, that of the active
+// virtual environment, and python3. A Python beside the binary counts only in an environment of Python or conda,
+// because /usr/bin has both programs by chance.
 func findPython(flag, self, active string) python {
 	inside := filepath.Join("bin", "python")
 	if runtime.GOOS == "windows" {
@@ -62,10 +63,11 @@ func findPython(flag, self, active string) python {
 		_, err := os.Stat(filepath.Join(root, name))
 		return err == nil
 	}
+	isEnvironment := has("pyvenv.cfg") || has("conda-meta")
 	switch {
 	case flag != "":
 		return python{flag, "from --python"}
-	case self != "" && has(inside) && (has("pyvenv.cfg") || has("conda-meta")):
+	case self != "" && has(inside) && isEnvironment:
 		return python{filepath.Join(root, inside), "beside this command"}
 	case active != "":
 		return python{filepath.Join(active, inside), "from $VIRTUAL_ENV"}

@@ -42,8 +42,13 @@ type record struct {
 // Write prints one line of the log, or nothing. It never fails.
 func (c *childLog) Write(line []byte) (int, error) {
 	var r record
-	err := json.Unmarshal(line, &r)
-	if err == nil && r.Msg == msgReloadFailed {
+	if json.Unmarshal(line, &r) != nil {
+		if c.isUp.Load() || !c.takeFailure(strings.TrimSpace(string(line))) {
+			c.out.event(c.name, strings.TrimRight(string(line), "\n"))
+		}
+		return len(line), nil
+	}
+	if r.Msg == msgReloadFailed {
 		c.out.reloadFailure(c.name, r.Reason, r.Error)
 		return len(line), nil
 	}
@@ -52,9 +57,6 @@ func (c *childLog) Write(line []byte) (int, error) {
 	}
 	r.Actor, r.Pool = shownName(r.Actor), shownName(r.Pool)
 	switch {
-	case err != nil && !c.isUp.Load() && c.takeFailure(strings.TrimSpace(string(line))):
-	case err != nil:
-		c.out.event(c.name, strings.TrimRight(string(line), "\n"))
 	case r.Msg == "worker output":
 		c.out.event(c.name, r.Pool+" | "+r.Line)
 	case r.Level != "INFO" && r.Level != "DEBUG", r.Msg == "context canceled", r.Msg == "worker stopped",

@@ -89,7 +89,9 @@ func explainExit(err error, show func(name, output string)) error {
 // isolate checks the flags of a supervised cluster, and removes the variables that belong to another cluster.
 func (l *local) isolate(cmd *cobra.Command) error {
 	flags := cmd.Flags()
-	if flags.Changed("config") || l.watchFile || l.watchesCode || len(l.apps) > 0 {
+	usesFile := flags.Changed("config") || l.watchFile
+	usesApps := len(l.apps) > 0 || l.watchesCode
+	if usesFile || usesApps {
 		return cli.Errorf(cli.Usage, "leave out --config, --watch-config, --reload and --app", "--supervised takes its settings from standard input")
 	}
 	if !flags.Changed("nodes") {

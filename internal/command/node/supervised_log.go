@@ -43,10 +43,12 @@ func (s *scriptLog) Write(line []byte) (int, error) {
 		Worker uint64
 	}
 	_ = json.Unmarshal(line, &r) // A field of another type stays empty.
+	if r.Msg == "job failed" {   // Its caller gets the error.
+		return len(line), nil
+	}
 	switch {
 	case r.Msg == "worker output":
 		s.print(r.Line+"\n", func() bool { return !s.isFirst(r.Pool, r.Worker, r.Line) })
-	case r.Msg == "job failed": // Its caller gets the error.
 	case r.Level == "WARN", r.Level == "ERROR", r.Msg == "worker stopped":
 		lines := strings.Split(r.String(), "\n")
 		for i := range lines {

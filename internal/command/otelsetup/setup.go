@@ -100,7 +100,8 @@ type providers struct {
 // down even if there is an error.
 func build(ctx context.Context, service string, paged bool, attrs []attribute.KeyValue, env *environment) (*providers, error) {
 	p := new(providers)
-	if !asked("TRACES") && !asked("METRICS") && !asked("LOGS") && !paged {
+	hasExporter := asked("TRACES") || asked("METRICS") || asked("LOGS")
+	if !hasExporter && !paged {
 		return p, nil
 	}
 	defer env.show()

@@ -116,7 +116,8 @@ func (*secret) Type() string { return "URL" }
 func hideArgument(flag, value string) {
 	value = strings.Clone(value)
 	for i, arg := range os.Args {
-		if arg == flag+"="+value || i > 0 && os.Args[i-1] == flag && arg == value {
+		followsFlag := i > 0 && os.Args[i-1] == flag
+		if arg == flag+"="+value || followsFlag && arg == value {
 			text := unsafe.Slice(unsafe.StringData(arg), len(arg)) //nolint:gosec // Nothing reads the argument again.
 			copy(text[len(arg)-len(value):], strings.Repeat("*", len(value)))
 			return

@@ -42,14 +42,16 @@ func (a *asker) remarkOnLeases(ctx context.Context, name string) {
 	}
 	ctx, stop := context.WithTimeout(ctx, completionTime)
 	defer stop()
-	switch list, err := ask(ctx, a, leasesOf(httpapi.LeaseQuery{Name: name, Limit: 1})); {
-	case err != nil || len(list.Leases) == 0: // The list of actors is complete without the note.
-	case name == "":
+	list, err := ask(ctx, a, leasesOf(httpapi.LeaseQuery{Name: name, Limit: 1}))
+	if err != nil || len(list.Leases) == 0 {
+		return // The list of actors is complete without the note.
+	}
+	if name == "" {
 		a.remark("%s", cli.Named("see who holds the names of singletons and entities with: tandem actors --leases"))
-	default:
-		for _, line := range list.Leases[0].Lines() {
-			a.remark("%s", line)
-		}
+		return
+	}
+	for _, line := range list.Leases[0].Lines() {
+		a.remark("%s", line)
 	}
 }
 

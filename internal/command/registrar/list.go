@@ -253,7 +253,8 @@ func actorsMeant(ctx context.Context, c *httpapi.Client, q *httpapi.Query) (http
 	list, err := c.Actors(ctx, *q)
 	other := *q
 	other.Name = actorname.Meant(q.Name)
-	if err != nil || list.Total > 0 || q.Name == "" || other.Name == q.Name {
+	hasOtherMeaning := q.Name != "" && other.Name != q.Name
+	if err != nil || list.Total > 0 || !hasOtherMeaning {
 		return list, err
 	}
 	meant, err := c.Actors(ctx, other)

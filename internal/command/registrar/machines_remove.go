@@ -93,7 +93,8 @@ func (r *machineRemoval) choose(ctx context.Context, names []string) (chosen []m
 			if m.Key == machines.OwnKey && m.LastSeen.IsZero() {
 				r.warn("%s stays, because the store does not say when it was last seen", m.Name)
 			}
-			return m.Key != machines.OwnKey || m.State != machines.Absent || m.LastSeen.IsZero() || time.Since(m.LastSeen) < age
+			isLongAbsent := m.State == machines.Absent && !m.LastSeen.IsZero() && time.Since(m.LastSeen) >= age
+			return m.Key != machines.OwnKey || !isLongAbsent
 		}), nil
 	}
 	for _, name := range names {

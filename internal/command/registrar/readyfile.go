@@ -52,8 +52,14 @@ func (f *readyFile) check() error {
 
 // isReadyFile reports whether text is empty or was written by a registrar.
 func isReadyFile(text []byte) bool {
+	if len(text) == 0 {
+		return true
+	}
 	var r daemon.Ready
-	return len(text) == 0 || json.Unmarshal(text, &r) == nil && r.PID > 0 && r.HTTPURL != "" && r.GossipAddr != ""
+	if json.Unmarshal(text, &r) != nil {
+		return false
+	}
+	return r.PID > 0 && r.HTTPURL != "" && r.GossipAddr != ""
 }
 
 // write atomically writes r to the file.

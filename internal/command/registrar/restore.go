@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,12 +56,18 @@ key runs a second time, and so do such jobs of a batch that is repeated.`,
 				return err
 			}
 		}
-		if address == nil && check == (dir != "") || address != nil && (check || dir != "") || check && replace {
+		if !exactlyOne(check, dir != "", address != nil) || check && replace {
 			return cli.Errorf(cli.Usage, cli.IfTandem(hintRestore, "usage: registrar "+cmd.Use+", or: tandem restore FILE --check"), "give either --state-dir or --check, or else --database")
 		}
 		return a.restoreFile(args[0], dir, address, replace)
 	}
 	return cmd
+}
+
+// exactlyOne reports whether one of the choices is true, and no more.
+func exactlyOne(choices ...bool) bool {
+	first := slices.Index(choices, true)
+	return first >= 0 && !slices.Contains(choices[first+1:], true)
 }
 
 // restoreFile restores a file into a directory or a database. With neither, it only checks the file.

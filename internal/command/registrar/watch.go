@@ -97,9 +97,11 @@ func (w *watcher) run(ctx context.Context) error {
 		if w.lastType != "" {
 			lastEvent = time.Now()
 		}
-		// Give up if the only registrar is stopping, if the error is not a broken or silent connection, or if no
-		// registrar has sent an event for too long.
-		if last := len(w.addrs) == 1 && w.lastType == httpapi.TypeEnd; last || !ended && !silent || time.Since(lastEvent) > w.timeout || ctx.Err() != nil {
+		if !ended && !silent { // Only a broken or silent connection is worth another try.
+			return asking.Explain(err)
+		}
+		isOnlyRegistrarStopping := len(w.addrs) == 1 && w.lastType == httpapi.TypeEnd
+		if isOnlyRegistrarStopping || time.Since(lastEvent) > w.timeout || ctx.Err() != nil {
 			return asking.Explain(err)
 		}
 		if w.lastType != "" {

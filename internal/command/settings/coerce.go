@@ -26,7 +26,8 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 		t = t.Elem()
 	}
 	n = resolve(n)
-	if n.Kind == yaml.ScalarNode && (n.Tag == "!!null" || n.Value == "" && t.Kind() != reflect.String) {
+	lacksValue := n.Tag == "!!null" || n.Value == "" && t.Kind() != reflect.String
+	if n.Kind == yaml.ScalarNode && lacksValue {
 		// A key without a value counts as absent.
 		n.Tag = "!!null"
 		n.Value = ""

@@ -62,7 +62,7 @@ func readLimited(path string) ([]byte, error) {
 	return text, err
 }
 
-// decode is Read for the text of the file.
+// decode reads the keys and sections in text, which is the YAML of the file at path.
 func decode(path string, text []byte, keys []Key, sections map[string]any) (*File, error) {
 	f := &File{path: path}
 	root, err := parse(text)
@@ -134,12 +134,14 @@ func (p *parser) mapping(n *yaml.Node, prefix string) error {
 	for key, value := range pairs(n) {
 		name := prefix + key.Value
 		isGroup := slices.ContainsFunc(p.known, func(k string) bool { return strings.HasPrefix(k, name+".") })
+		if isGroup && value.Tag == "!!null" {
+			continue // An empty group counts as absent.
+		}
 		section, isSection := p.sections[name]
 		var err error
 		switch {
 		case slices.Contains(p.known, name):
 			err = p.value(name, value)
-		case isGroup && value.Tag == "!!null": // An empty group counts as absent.
 		case isGroup && value.Kind == yaml.MappingNode:
 			err = p.mapping(value, name+".")
 		case isSection:

@@ -50,6 +50,10 @@ type Value struct {
 	isFlagHidden bool // Errors then name the key.
 }
 
+func (v Value) isFromEnvOrFile() bool {
+	return v.Origin != byDefault && !strings.HasPrefix(v.Origin, "--")
+}
+
 // Apply sets each flag that the user did not give, from the environment or from
 // file, which may be nil, and returns all settings with their origins.
 func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
@@ -110,7 +114,7 @@ type List []Value
 func (l List) WithOrigin(flag string, err error) error {
 	i := slices.IndexFunc(l, func(v Value) bool { return flag != "" && v.flag == flag })
 	e, ok := errors.AsType[*cli.Error](err)
-	if !ok || i < 0 || l[i].Origin == byDefault || strings.HasPrefix(l[i].Origin, "--") {
+	if !ok || i < 0 || !l[i].isFromEnvOrFile() {
 		return err
 	}
 	if rest, ok := strings.CutPrefix(e.Error(), "--"+flag); ok && l[i].isFlagHidden {

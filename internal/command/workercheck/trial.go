@@ -288,8 +288,10 @@ func (t *Trial) finishJob(l link, id uint64) bool {
 	messages, pinged := 0, false
 	for err == nil && (end == nil || pinged) {
 		var f *worker.Frame
-		switch f, err = t.next(l, workTimeout); {
-		case err != nil:
+		if f, err = t.next(l, workTimeout); err != nil {
+			break
+		}
+		switch {
 		case f.Kind == worker.KindPong && pinged:
 			pinged = false
 			err = l.conn.Write(&worker.Frame{Kind: worker.KindCredit, ID: id, Credit: 1 << 30})

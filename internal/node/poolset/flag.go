@@ -18,8 +18,9 @@ func (c Configs) With(flags []string) (Configs, error) {
 	for _, flag := range flags {
 		name, line, ok := strings.Cut(flag, "=")
 		command, err := splitWords(line)
+		lacksCommand := !ok || err == nil && len(command) == 0
 		switch _, isTaken := c[name]; {
-		case !ok || name == "" || err == nil && len(command) == 0:
+		case name == "" || lacksCommand:
 			return c, usererr.Errorf(usererr.Usage, hint, "--pool %q: not NAME=COMMAND", flag)
 		case identity.CheckName(name) != nil:
 			return c, usererr.Errorf(usererr.Usage, hint, "--pool: %w", identity.CheckName(name))

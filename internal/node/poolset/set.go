@@ -220,12 +220,11 @@ func (s *Set) Update(ctx context.Context, configs Configs, replace ...string) (d
 	}
 	applied, err = s.apply(ctx, changes, registerTimeout+configs.StartTimeout())
 	for _, c := range changes {
-		switch {
-		case c.next == nil || c.next == c.old:
-		case c.err != nil:
+		switch hasNewPool := c.next != nil && c.next != c.old; {
+		case hasNewPool && c.err != nil:
 			c.next.end(errRetired)
 			s.leaving = append(s.leaving, c.next)
-		default:
+		case hasNewPool:
 			s.remove(c.old)
 			s.current = append(s.current, c.next)
 		}
@@ -285,13 +284,14 @@ func (s *Set) plan(configs Configs, replace []string) (changes []*change, err er
 		c := &change{name: name, cfg: configs[name]}
 		if i := slices.IndexFunc(s.current, func(p *poolActor) bool { return p.name == name }); i >= 0 {
 			c.old = s.current[i]
-			switch was := c.old.cfg; {
+			was := c.old.cfg
+			hasKeys := was.PerKey || c.cfg.PerKey // Then a new pool always takes the place of the old one.
+			switch {
 			case !slices.Contains(replace, name) && c.old.outdated == nil && reflect.DeepEqual(was, c.cfg):
 				continue
-			case was.PerKey || c.cfg.PerKey: // A new pool takes the place of the old one.
-			case (was.Protocol == pool.Lines) == (c.cfg.Protocol == pool.Lines):
+			case !hasKeys && (was.Protocol == pool.Lines) == (c.cfg.Protocol == pool.Lines):
 				c.next = c.old
-			case len(was.Slots)+len(c.cfg.Slots) > 0: // Two pools would run side by side, and share slots.
+			case !hasKeys && len(was.Slots)+len(c.cfg.Slots) > 0: // Two pools would run side by side, and share slots.
 				return nil, fmt.Errorf("pools.%s: a pool with slots cannot change to or from protocol: %s; remove it in one reload, and add it in the next", name, pool.Lines)
 			}
 		}

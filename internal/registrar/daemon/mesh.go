@@ -178,7 +178,10 @@ func others(s discovery.Status) iter.Seq2[discovery.Member, string] {
 	return func(yield func(discovery.Member, string) bool) {
 		for _, member := range s.Members {
 			addr, server, ok := strings.Cut(member.Route, " ")
-			if _, _, err := net.SplitHostPort(addr); ok && err == nil && member.ID != s.ID && !yield(member, server) {
+			if _, _, err := net.SplitHostPort(addr); !ok || err != nil {
+				continue // It has no built-in NATS.
+			}
+			if member.ID != s.ID && !yield(member, server) {
 				return
 			}
 		}

@@ -86,7 +86,9 @@ func (s *sharedNode) acquire(ctx context.Context) (_ *cluster.Node, err error) {
 	if s.isClosed {
 		return nil, errors.New("the registrar is stopping")
 	}
-	if s.node != nil && s.node.Err() != nil && (s.users == 0 || errors.Is(s.node.Err(), cluster.ErrClosed)) {
+	// A broken node is replaced, but not under its users while it may still recover.
+	isBroken := s.node != nil && s.node.Err() != nil
+	if isBroken && (s.users == 0 || errors.Is(s.node.Err(), cluster.ErrClosed)) {
 		s.closeNode()
 	}
 	if s.node == nil {
@@ -103,17 +105,19 @@ func (s *sharedNode) closeIfIdle() {
 	if s.timer != nil {
 		s.timer.Stop()
 	}
-	switch left := time.Until(s.until); {
-	case s.users > 0, s.node == nil:
-	case left <= 0:
-		s.closeNode()
-	default:
-		s.timer = time.AfterFunc(left, func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.closeIfIdle()
-		})
+	if s.users > 0 || s.node == nil {
+		return
 	}
+	left := time.Until(s.until)
+	if left <= 0 {
+		s.closeNode()
+		return
+	}
+	s.timer = time.AfterFunc(left, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.closeIfIdle()
+	})
 }
 
 // closeNode closes the node, if there is one. s.mu is held.
