@@ -18,8 +18,8 @@ const (
 	hideFlagName = "hide-keys"
 	hideVar      = "TANDEM_HIDE_KEYS"
 
-	// hideMark is the empty file of a state directory whose machine hides it by default. Earlier releases made none.
-	hideMark = "hide-keys"
+	// hideMarkerFile is the empty file of a state directory whose machine hides it by default. Earlier releases made none.
+	hideMarkerFile = "hide-keys"
 )
 
 // systemTokenFiles are the files from which the units of systemd take their tokens.
@@ -108,15 +108,15 @@ func (f *hideFlag) otherSecrets(own string) []string {
 // isOfUnit reports whether dir is the state directory of a unit of systemd.
 func isOfUnit(dir string) bool { return dir == systemJoinState || dir == systemState }
 
-// markIfNew gives a state directory that is missing or empty the mark, and reports whether dir has it. Any other is of an
+// markIfNew gives a state directory that is missing or empty the marker, and reports whether dir has it. Any other is of an
 // earlier release, or has files that jobs may need.
 func markIfNew(dir string) bool {
-	mark := filepath.Join(dir, hideMark)
+	marker := filepath.Join(dir, hideMarkerFile)
 	entries, _ := os.ReadDir(dir) // The command reports a directory that it cannot use.
 	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
-		_, err := os.Stat(mark)
+		_, err := os.Stat(marker)
 		return err == nil
 	}
-	// The mark is the first entry, so a command that starts at the same time comes to the same result.
-	return os.MkdirAll(dir, 0o700) == nil && os.WriteFile(mark, nil, 0o600) == nil
+	// The marker is the first entry, so a command that starts at the same time comes to the same result.
+	return os.MkdirAll(dir, 0o700) == nil && os.WriteFile(marker, nil, 0o600) == nil
 }

@@ -70,7 +70,7 @@ func minting(cmd *cobra.Command, kind enroll.Kind, life string) *cobra.Command {
 		return err
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		made, err := useTokens(cmd, source, func(ctx context.Context, at tokenKeeper) (httpapi.NewToken, error) { return at.MakeToken(ctx, t) })
+		made, err := useTokens(cmd, source, func(ctx context.Context, at tokenStore) (httpapi.NewToken, error) { return at.MakeToken(ctx, t) })
 		if err != nil {
 			return err
 		}
@@ -124,7 +124,7 @@ Runs that a token has started go on; "tandem cancel --by NAME" ends them.`,
 	source := addTokenSource(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		which := httpapi.Revocation{Token: strings.TrimSpace(args[0])}
-		revoked, err := useTokens(cmd, source, func(ctx context.Context, at tokenKeeper) (httpapi.Tokens, error) { return at.RevokeTokens(ctx, which) })
+		revoked, err := useTokens(cmd, source, func(ctx context.Context, at tokenStore) (httpapi.Tokens, error) { return at.RevokeTokens(ctx, which) })
 		switch {
 		case err != nil:
 			return err
@@ -147,7 +147,7 @@ func listCommand() *cobra.Command {
 	source := addTokenSource(cmd)
 	out := cli.AddOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		list, err := useTokens(cmd, source, func(ctx context.Context, at tokenKeeper) (httpapi.Tokens, error) { return at.Tokens(ctx) })
+		list, err := useTokens(cmd, source, func(ctx context.Context, at tokenStore) (httpapi.Tokens, error) { return at.Tokens(ctx) })
 		if err != nil {
 			return err
 		}

@@ -27,8 +27,8 @@ const tokenTimeout = 15 * time.Second
 
 const hintNoServer = "run this on the machine of a server, with its user and its --state-dir; or log in as an admin with: tandem login"
 
-// A tokenKeeper is the state directory of a server, or a client of one.
-type tokenKeeper interface {
+// A tokenStore is the state directory of a server, or a client of one.
+type tokenStore interface {
 	Tokens(ctx context.Context) (httpapi.Tokens, error)
 	MakeToken(ctx context.Context, r httpapi.TokenRequest) (httpapi.NewToken, error)
 	RevokeTokens(ctx context.Context, r httpapi.Revocation) (httpapi.Tokens, error)
@@ -126,7 +126,7 @@ func openServer(flag *stateFlag) (*enroll.State, error) {
 
 // useTokens calls use with the state directory of this machine's server, or else with a client of a server. It gives the
 // error an exit code and a hint.
-func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Context, tokenKeeper) (T, error)) (v T, err error) {
+func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Context, tokenStore) (T, error)) (v T, err error) {
 	if s.local != nil {
 		if v, err = use(cmd.Context(), httpapi.LocalTokens{State: s.local}); errors.Is(err, enroll.ErrNeverReady) {
 			return v, cli.Errorf(cli.Failed, "start it with: tandem server", "%w", err)

@@ -135,8 +135,8 @@ func show(cmd *cobra.Command, out *cli.Output, dir string) error {
 		if err != nil {
 			return usererr.ExplainKeys(err)
 		}
-		marks := ring.Fingerprints()
-		k.Files = append(k.Files, keyring{name, marks[0], append([]string{}, marks[1:]...)})
+		fingerprints := ring.Fingerprints()
+		k.Files = append(k.Files, keyring{name, fingerprints[0], append([]string{}, fingerprints[1:]...)})
 	}
 	return out.Print(cmd.OutOrStdout(), k)
 }

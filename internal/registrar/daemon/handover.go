@@ -92,7 +92,7 @@ func (r *registrar) handOver(ctx context.Context) {
 	if r.handover == nil {
 		return
 	}
-	r.sweeping.Wait()
+	r.retiringArchives.Wait()
 	if r.leavesOthers { // They go on with the queue, so a copy would be outdated.
 		return
 	}

@@ -65,8 +65,8 @@ func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	return err
 }
 
-// startKeeper starts to record machines.
-func (r *registrar) startKeeper() (err error) {
+// recordMachines starts to record machines.
+func (r *registrar) recordMachines() (err error) {
 	if r.cfg.Server != nil {
 		r.machines, err = machines.Start(machines.Config{
 			Service: r.cfg.Server, Broker: r.broker, Registry: r.discovery, Store: r.history, Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger,

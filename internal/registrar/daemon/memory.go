@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// calmFor is how long a registrar must be nearly idle before it returns memory.
-const calmFor = time.Minute
+// idleFor is how long a registrar must be nearly idle before it returns memory.
+const idleFor = time.Minute
 
 // returnMemory returns spare memory to the system until ctx is done. After many actors and nodes have
 // gone, the Go runtime would keep twice the memory that is still needed, in case they come back.
 func returnMemory(ctx context.Context) {
-	whenCalm(ctx, collections, debug.FreeOSMemory)
+	whenIdle(ctx, collections, debug.FreeOSMemory)
 }
 
-// whenCalm calls free after each minute with one garbage collection at most. A busier process would
+// whenIdle calls free after each minute with one garbage collection at most. A busier process would
 // need the memory again at once.
-func whenCalm(ctx context.Context, collections func() int64, free func()) {
-	ticker := time.NewTicker(calmFor)
+func whenIdle(ctx context.Context, collections func() int64, free func()) {
+	ticker := time.NewTicker(idleFor)
 	defer ticker.Stop()
 	for {
 		before := collections()

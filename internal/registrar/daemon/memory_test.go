@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-func TestWhenCalm_leavesABusyProcessAlone(t *testing.T) {
+func TestWhenIdle_leavesABusyProcessAlone(t *testing.T) {
 	t.Parallel()
 	for perMinute, want := range []int{3, 3, 0} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx, stop := context.WithTimeout(t.Context(), 3*calmFor+time.Second)
+			ctx, stop := context.WithTimeout(t.Context(), 3*idleFor+time.Second)
 			defer stop()
 			begun, got := time.Now(), 0
-			whenCalm(ctx, func() int64 { return int64(time.Since(begun)/calmFor) * int64(perMinute) }, func() { got++ })
+			whenIdle(ctx, func() int64 { return int64(time.Since(begun)/idleFor) * int64(perMinute) }, func() { got++ })
 			if got != want {
 				t.Errorf("at %d collections a minute, memory was returned %d times, want %d", perMinute, got, want)
 			}

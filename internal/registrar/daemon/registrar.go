@@ -58,12 +58,12 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	if err := cfg.Ready(r.ready()); err != nil {
 		return fmt.Errorf("announce registrar: %w", err)
 	}
-	calm, stopCalm := context.WithCancel(ctx)
-	defer stopCalm()
-	r.wg.Go(func() { returnMemory(calm) })
-	r.wg.Go(func() { r.refuseOldProcesses(calm) })
+	background, stopBackground := context.WithCancel(ctx)
+	defer stopBackground()
+	r.wg.Go(func() { returnMemory(background) })
+	r.wg.Go(func() { r.refuseOldProcesses(background) })
 	if r.handover != nil {
-		r.sweeping.Go(func() { r.handover.Sweep(calm) })
+		r.retiringArchives.Go(func() { r.handover.Sweep(background) })
 		defer func() { r.leavesOthers = len(r.group().Others) > 0 }()
 	}
 	select {
@@ -113,12 +113,12 @@ type registrar struct {
 	failed      chan error  // receives why the history cannot go on, at most once
 	wg          sync.WaitGroup
 
-	hasDefaultDir   bool
-	beganIdle       atomic.Bool      // whether a default directory had no waiting runs at the start
-	handover        *handover.Client // nil without Config.Handover
-	sweeping        sync.WaitGroup
-	leavesOthers    bool // whether other registrars were alive when the stop began
-	isHistoryClosed atomic.Bool
+	hasDefaultDir    bool
+	beganIdle        atomic.Bool      // whether a default directory had no waiting runs at the start
+	handover         *handover.Client // nil without Config.Handover
+	retiringArchives sync.WaitGroup
+	leavesOthers     bool // whether other registrars were alive when the stop began
+	isHistoryClosed  atomic.Bool
 }
 
 // start starts the parts in order. After an error, the caller stops those that have started.
@@ -226,7 +226,7 @@ func (r *registrar) dialConfig(url, name string, queued int) transport.DialConfi
 	return c
 }
 
-// startService opens the connection for events and requests, and starts what uses it: the history, the keeper of machines,
+// startService opens the connection for events and requests, and starts what uses it: the history, the records of machines,
 // the search for work, the checks of ports and clocks, and the API over NATS.
 func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err := r.dialData(ctx, url, natsapi.Name+" "+r.cfg.Name); err != nil {
@@ -235,7 +235,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err := r.startHistory(); err != nil {
 		return err
 	}
-	if err := r.startKeeper(); err != nil {
+	if err := r.recordMachines(); err != nil {
 		return err
 	}
 	locator := &journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.doubt, Collector: r.journal}
