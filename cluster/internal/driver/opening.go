@@ -117,3 +117,14 @@ func (s *Side) retryOpening(ctx context.Context, try func() (again <-chan struct
 	}
 	return context.Cause(ctx)
 }
+
+// SetLink replaces the link to the peer, because an idle link may be retired before the side is added to it. It must
+// be called before the context is opened.
+func (s *Side) SetLink(l link) { s.link = l }
+
+// ReadLate makes a parent accept what the child sends after the parent's cancel, and a result that crossed the
+// cancel in transit. It must be called before the context is opened.
+func (s *Side) ReadLate() {
+	s.isLate = true
+	s.m.ReadLate()
+}
