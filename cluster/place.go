@@ -193,7 +193,7 @@ func (nu *Nursery) on(ctx context.Context, host *Portal, name string, kind Kind,
 		grow := func(d time.Duration) {
 			needs = max(needs, shutdown.Clamp(d))
 			d = needs + nu.node.cfg.CancelGrace
-			c.s.Raise(d)
+			c.s.AsParent().Raise(d)
 			nu.scope.Needs.Raise(d + more)
 		}
 		grow(a.Needs)

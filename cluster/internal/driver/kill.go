@@ -35,7 +35,7 @@ func isKill(cause error) bool {
 // Killed returns a channel that is closed when the endpoint that runs in ctx is killed, or nil if
 // ctx is not that of an endpoint.
 func Killed(ctx context.Context) <-chan struct{} {
-	s, ok := ctx.Value(endpointKey{}).(*Side)
+	s, ok := ctx.Value(endpointKey{}).(*Child)
 	if !ok {
 		return nil
 	}
@@ -49,14 +49,14 @@ func Killed(ctx context.Context) <-chan struct{} {
 
 // Kill tells a canceled endpoint to stop without cleaning up; see [Killed]. It reports false if the endpoint
 // has ended or was killed before.
-func (s *Side) Kill() bool {
+func (s *Child) Kill() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.settled && s.kill()
 }
 
 // kill closes the channel of [Killed], and reports whether it was open. s.mu is held.
-func (s *Side) kill() bool {
+func (s *Child) kill() bool {
 	if s.killed == nil {
 		s.killed = make(chan struct{})
 	}
@@ -70,7 +70,7 @@ func (s *Side) kill() bool {
 }
 
 // IsRunning reports whether the endpoint has neither returned nor been abandoned.
-func (s *Side) IsRunning() bool {
+func (s *Child) IsRunning() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.settled

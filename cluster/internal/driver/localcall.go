@@ -31,7 +31,7 @@ type LocalCall struct {
 	origin   string        // See package work. The endpoint finds it once the call has expanded.
 	turn     *mailbox.Turn // nil if the endpoint needs none.
 	deadline time.Time     // The caller's deadline, or zero.
-	mark     atomic.Uint64 // See Side.mark.
+	mark     atomic.Uint64 // The [stacks.Mark] of the endpoint's goroutine.
 	keeps    atomic.Bool   // See KeepResult.
 
 	// changed is what the caller waits on; it is nil if the call is inline. It receives a token when the call
@@ -39,10 +39,10 @@ type LocalCall struct {
 	changed chan struct{}
 
 	// These fields are written with host.localCalls.mu held.
-	child    atomic.Pointer[Side] // nil until it expands.
-	result   []byte               // Once it has returned, this belongs to the caller.
-	index    int32                // Index in host.localCalls.all.
-	returned atomic.Bool          // It has ended without sides.
+	child    atomic.Pointer[Child] // nil until it expands.
+	result   []byte                // Once it has returned, this belongs to the caller.
+	index    int32                 // Index in host.localCalls.all.
+	returned atomic.Bool           // It has ended without sides.
 }
 
 // localCalls are the calls of a node that have neither returned nor expanded. MaxTasks bounds them.
@@ -90,7 +90,7 @@ func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox
 	return c
 }
 
-// Run is like [Side.Run].
+// Run is like [Child.Run].
 func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, t *mailbox.Turn, arg []byte) {
 	c.mark.Store(uint64(m))
 	// If the call has expanded already, makeSides may have found no mark to copy.
@@ -146,7 +146,7 @@ func Clone(b []byte) []byte {
 	return c
 }
 
-// Leave waits for the call's result, like [Side.Leave].
+// Leave waits for the call's result, like [Parent.Leave].
 func (c *LocalCall) Leave(ctx context.Context) (result []byte, err error) {
 	var gotToken bool
 	switch {
@@ -170,7 +170,7 @@ func (c *LocalCall) Leave(ctx context.Context) (result []byte, err error) {
 		result, c.result = c.result, nil // The endpoint may keep c alive as its ctx.
 		return result, nil
 	}
-	return c.expand().localPeer.Leave(ctx, ctx, nil)
+	return c.expand().localPeer.parent.Leave(ctx, ctx, nil)
 }
 
 // ExpandAll expands all running local calls. Call it before iterating over the sides of the node or of an
@@ -184,7 +184,7 @@ func (h *Host) ExpandAll() {
 }
 
 // expand creates the call's sides if it has none, and returns the child.
-func (c *LocalCall) expand() *Side {
+func (c *LocalCall) expand() *Child {
 	if s := c.child.Load(); s != nil {
 		return s
 	}
@@ -199,7 +199,7 @@ func (c *LocalCall) expand() *Side {
 // makeSides creates a parent and a child in the call's current state. host.localCalls.mu is held.
 func (c *LocalCall) makeSides() {
 	h := c.host
-	parent := New(h, h.Here, actorcontext.Call, actorcontext.About{
+	parent := NewParent(h, h.Here, actorcontext.Call, actorcontext.About{
 		Side: actorcontext.Parent, Me: *c.caller, Peer: *c.owner.Self(), Context: identity.New(), Endpoint: c.endpoint.Name,
 	}, h.Cfg.Buffer)
 	msg := parent.Opening(c, actorcontext.Call, nil, work.AppendDescent("", "", c.origin))
@@ -212,7 +212,7 @@ func (c *LocalCall) makeSides() {
 		// The sides take over the channel on which the caller waits, and the slot that NewLocalCall acquired.
 		parent.changed, child.counted = c.changed, true
 		h.localCalls.remove(c)
-		h.Here.Enter(parent, child)
+		h.Here.Enter(&parent.Side, &child.Side)
 		child.Begin() // It cannot fail, see owner.IsEnding.
 	}
 	c.child.Store(child)
@@ -223,7 +223,7 @@ func (c *LocalCall) makeSides() {
 	c.turn.SetLazy(false)
 }
 
-// KeepResult is like [Side.KeepResult].
+// KeepResult is like [Child.KeepResult].
 func (c *LocalCall) KeepResult() {
 	c.keeps.Store(true)
 	if s := c.child.Load(); s != nil { // Otherwise makeSides finds the flag.
@@ -234,7 +234,7 @@ func (c *LocalCall) KeepResult() {
 // Peer returns the caller.
 func (c *LocalCall) Peer() identity.ActorID { return *c.caller }
 
-// LeaveForCaller is like [Side.LeaveForCaller].
+// LeaveForCaller is like [Child.LeaveForCaller].
 func (c *LocalCall) LeaveForCaller() { c.expand().LeaveForCaller() }
 
 // IsLocal returns true, because the caller is on this node. See [Side.IsLocal].

@@ -92,10 +92,10 @@ func (s *Side) trySend(kind actorcontext.Kind, payload []byte) (again <-chan str
 		}
 		msg.Ahead, payload = true, nil // The peer has the value, so the message only claims it.
 	}
-	// A Return is the child's last message; see releaseSlot.
+	// A Return is the child's last message, so its slot is free once the port has taken it.
 	var accepted func()
 	if kind == actorcontext.Return {
-		accepted = s.releaseSlot
+		accepted = s.child.releaseSlot
 	}
 	var buf [64]byte
 	again, err = s.host.Port.OfferThen(s.Peer().Node.UUID, transport.Data, actorcontext.AppendHead(buf[:0], &msg), payload, accepted)
@@ -146,7 +146,7 @@ func (s *Side) deliverLocal(msg *actorcontext.Message, payload []byte) (again <-
 	case len(payload) > large:
 		// cloneLarge has copied it already.
 		msg.Payload = payload
-	case msg.Kind == actorcontext.Return && s.ownsResult:
+	case msg.Kind == actorcontext.Return && s.child.ownsResult:
 		msg.Payload = payload
 	case isYield:
 		msg.Payload = t.box.copy(payload)
@@ -154,7 +154,7 @@ func (s *Side) deliverLocal(msg *actorcontext.Message, payload []byte) (again <-
 		msg.Payload = slices.Clone(payload)
 	}
 	if msg.Kind == actorcontext.Return {
-		s.releaseSlot()
+		s.child.releaseSlot()
 	}
 	s.sent(msg.Kind)
 	t.receive(msg)
@@ -207,17 +207,8 @@ func (s *Side) applyMessage(msg *actorcontext.Message) (do actorcontext.Do, brok
 			s.box.put(msg.Payload)
 		}
 	}
-	if do&actorcontext.Enter != 0 {
-		s.first, s.entered = msg.Payload, true
-	}
-	if do&actorcontext.Finish != 0 && broken == nil {
-		switch msg.Kind {
-		case actorcontext.Return:
-			s.result = msg.Payload
-		case actorcontext.Error:
-			s.result = msg.Late
-		default: // Lost.
-		}
+	if do&(actorcontext.Enter|actorcontext.Finish) != 0 && broken == nil && s.parent != nil {
+		s.parent.keepPayload(msg, do)
 	}
 	return do, broken
 }
@@ -253,8 +244,8 @@ func (s *Side) ReceiveControl(msg *actorcontext.Message) {
 		}
 	}
 	s.Receive(msg)
-	if msg.Kind == actorcontext.Cancel && isKill(msg.Err) { // The machine ignores a kill after another cancel.
-		s.Kill()
+	if msg.Kind == actorcontext.Cancel && s.child != nil && isKill(msg.Err) { // The machine ignores a kill after another cancel.
+		s.child.Kill()
 	}
 }
 
@@ -309,15 +300,20 @@ func (s *Side) sendControl(msg actorcontext.Message) {
 	}
 }
 
-// sendControlWait is like sendControl, but may wait for room. A child uses it only for its last message, so it
-// also releases the task's slot.
+// sendControlWait sends a control message, and waits for room if the port is full. A child uses it only for its last
+// message, so its slot is released before the opener can see that message.
 func (s *Side) sendControlWait(msg actorcontext.Message) {
-	if s.localPeer != nil {
-		s.releaseSlot()
+	if s.child != nil && s.localPeer != nil {
+		s.child.releaseSlot()
 	}
-	if !s.deliverControlLocal(&msg) {
-		s.link.SendControlWait(&msg, s.releaseSlot)
+	if s.deliverControlLocal(&msg) {
+		return
 	}
+	var accepted func()
+	if s.child != nil {
+		accepted = s.child.releaseSlot
+	}
+	s.link.SendControlWait(&msg, accepted)
 }
 
 // deliverControlLocal fills in the context and sender of msg. If there is a local peer, it delivers msg and

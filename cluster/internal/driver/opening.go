@@ -24,7 +24,7 @@ func remaining(ctx context.Context) time.Duration {
 // Opening returns the Open or Call message of the context. The machine counts it as sent, so the caller must send it.
 // The message carries the deadline and the span of ctx, the encoded argument arg, and baggage in W3C form. Opening
 // takes no lock, so it must be called before the side is shared.
-func (s *Side) Opening(ctx context.Context, kind actorcontext.Kind, arg []byte, baggage string) actorcontext.Message {
+func (s *Parent) Opening(ctx context.Context, kind actorcontext.Kind, arg []byte, baggage string) actorcontext.Message {
 	msg := actorcontext.Message{
 		Kind: kind, Context: s.ID(), Target: s.Peer().UUID, Caller: s.Me(), Endpoint: s.Endpoint(), Payload: arg, Credit: s.m.Credit(),
 		Timeout: remaining(ctx), Baggage: baggage,
@@ -45,7 +45,7 @@ type SendFunc func() (room <-chan struct{}, err error)
 
 // OpenChunked sends the argument in msg in chunks, and then msg itself, which opens the context, with send. If
 // OpenChunked returns an error, the context was not opened.
-func (s *Side) OpenChunked(ctx context.Context, msg *actorcontext.Message, send SendFunc) error {
+func (s *Parent) OpenChunked(ctx context.Context, msg *actorcontext.Message, send SendFunc) error {
 	arg := msg.Payload
 	defer s.withdraw(arg) // This does nothing once the transfer is complete.
 	return s.retryOpening(ctx, func() (again <-chan struct{}, err error) {
@@ -63,7 +63,7 @@ func (s *Side) OpenChunked(ctx context.Context, msg *actorcontext.Message, send 
 // OpenInTurn sends msg, which opens the context, when the port has room for it. turn has room for one
 // token. Only the opener whose token is in it waits for the port, so openers keep their order and a
 // little room does not wake them all.
-func (s *Side) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcontext.Message, send SendFunc) error {
+func (s *Parent) OpenInTurn(ctx context.Context, turn chan struct{}, msg *actorcontext.Message, send SendFunc) error {
 	for {
 		s.mu.Lock()
 		cause, changed := s.m.Cause(), s.nextChange()
@@ -95,7 +95,7 @@ func trySendAnew(ctx context.Context, msg *actorcontext.Message, send SendFunc) 
 
 // retryOpening calls try, with s.mu held, until that returns nothing to wait for. It gives up when ctx is
 // done, the link is lost or the node closes.
-func (s *Side) retryOpening(ctx context.Context, try func() (again <-chan struct{}, err error)) error {
+func (s *Parent) retryOpening(ctx context.Context, try func() (again <-chan struct{}, err error)) error {
 	for ctx.Err() == nil {
 		s.mu.Lock()
 		var again <-chan struct{}
@@ -120,11 +120,11 @@ func (s *Side) retryOpening(ctx context.Context, try func() (again <-chan struct
 
 // SetLink replaces the link to the peer, because an idle link may be retired before the side is added to it. It must
 // be called before the context is opened.
-func (s *Side) SetLink(l link) { s.link = l }
+func (s *Parent) SetLink(l link) { s.link = l }
 
 // ReadLate makes a parent accept what the child sends after the parent's cancel, and a result that crossed the
 // cancel in transit. It must be called before the context is opened.
-func (s *Side) ReadLate() {
+func (s *Parent) ReadLate() {
 	s.isLate = true
 	s.m.ReadLate()
 }

@@ -16,7 +16,8 @@ func TestGrace_ofAnEndpointBeginsAnewAfterAFreeze(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := &Host{Cfg: Config{CancelGrace: time.Minute}, Closing: t.Context(), Hard: t.Context()}
-		s := New(h, nowhere{}, actorcontext.Call, actorcontext.About{Side: actorcontext.Child}, actorcontext.Buffer{})
+		s := &Child{}
+		s.init(h, nowhere{}, actorcontext.Call, actorcontext.About{Side: actorcontext.Child}, actorcontext.Buffer{})
 		s.abandonOverdue(time.Now().Add(-time.Hour))
 		time.Sleep(time.Minute - time.Second)
 		s.mu.Lock()

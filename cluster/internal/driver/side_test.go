@@ -18,8 +18,8 @@ func (nowhere) Remove(*Side)                                  {}
 func (nowhere) SendControl(*actorcontext.Message)             {}
 func (nowhere) SendControlWait(*actorcontext.Message, func()) {}
 
-func newParent() *Side {
-	return New(&Host{}, nowhere{}, actorcontext.Open, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{})
+func newParent() *Parent {
+	return NewParent(&Host{}, nowhere{}, actorcontext.Open, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{})
 }
 
 // When a context ends, so does the ctx of its block. A goroutine that waits for the end in that ctx must
@@ -62,7 +62,7 @@ func TestSubscribe_wakesAReaderThatIsAboutToWait(t *testing.T) {
 
 // A call has no stream, whatever its peer sends.
 func TestSide_callSurvivesMessagesOfAStream(t *testing.T) {
-	s := New(&Host{}, nowhere{}, actorcontext.Call, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{Size: 1, Overrun: actorcontext.OverrunDrops})
+	s := NewParent(&Host{}, nowhere{}, actorcontext.Call, actorcontext.About{Side: actorcontext.Parent}, actorcontext.Buffer{Size: 1, Overrun: actorcontext.OverrunDrops})
 	s.m.Sent(actorcontext.Call)
 	if s.Postpone(&actorcontext.Message{For: actorcontext.Yield, Seq: 1}, 2*large, nil) {
 		t.Error("a value waits for a reader")

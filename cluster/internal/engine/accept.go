@@ -51,7 +51,7 @@ func (n *Node) accept(l *Link, msg *actorcontext.Message) error {
 
 // prepare finds the endpoint that msg opens and creates the child's side. localPeer is the opener's side if
 // that is on this node, and otherwise nil.
-func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Side) (*Actor, *driver.Side, *driver.Endpoint, error) {
+func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Parent) (*Actor, *driver.Child, *driver.Endpoint, error) {
 	a, e, err := n.target(msg)
 	// Local openers are exempt, because running work may go on during a drain. ErrDraining replaces any error of
 	// target, so that the opener tries another actor.
@@ -69,16 +69,16 @@ func (n *Node) prepare(l *Link, msg *actorcontext.Message, localPeer *driver.Sid
 // launch enters the child's side s into the tables and starts the endpoint e with arg. It fails if the node is full or
 // closed, if l does not take s, or if the actor a has ended. It then releases s, and the caller must tell
 // the opener or try again. chain holds the turns that wait for the opener, and may be nil.
-func (n *Node) launch(l *Link, a *Actor, s *driver.Side, e *driver.Endpoint, chain *mailbox.Turn, arg []byte) error {
+func (n *Node) launch(l *Link, a *Actor, s *driver.Child, e *driver.Endpoint, chain *mailbox.Turn, arg []byte) error {
 	var err error
 	// The slot is taken before the check, so that concurrent openings cannot all get the last one.
 	if tasks := n.acquireSlot(a, s); tasks > int64(n.Cfg.MaxTasks) && !n.hasReserve(s.Me(), tasks) {
 		err = fmt.Errorf("%w: node %v runs %d tasks", fault.ErrBusy, n.ID, tasks-1)
 	} else {
-		err = n.add(l, s, nil)
+		err = n.add(l, &s.Side, nil)
 	}
 	if err == nil && !s.Begin() { // The actor was canceled after prepare found it.
-		l.remove(s)
+		l.remove(&s.Side)
 		err = actorNotFound(s.Me().UUID)
 	}
 	if err != nil {

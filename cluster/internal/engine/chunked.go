@@ -224,7 +224,7 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 
 // beginChunked is begin for an argument that is sent in chunks. isKnown says whether the peer's version is known; if
 // not, the peer has not answered and the opening fails. The error then says why SupportsV3 has stopped waiting.
-func (n *Node) beginChunked(ctx context.Context, l *Link, s *driver.Side, msg *actorcontext.Message, isKnown bool) error {
+func (n *Node) beginChunked(ctx context.Context, l *Link, s *driver.Parent, msg *actorcontext.Message, isKnown bool) error {
 	switch {
 	case isKnown:
 	case ctx.Err() != nil:
@@ -239,7 +239,7 @@ func (n *Node) beginChunked(ctx context.Context, l *Link, s *driver.Side, msg *a
 		return err
 	}
 	if err = s.OpenChunked(ctx, msg, func() (<-chan struct{}, error) { return n.trySendControl(l.id.UUID, msg) }); err != nil {
-		l.remove(s)
+		l.remove(&s.Side)
 	}
 	return err
 }

@@ -12,7 +12,7 @@ import (
 
 // This file passes the work of a term through its gate.
 
-// A child is the side on which an endpoint runs: a [*driver.Side] or a [*driver.LocalCall].
+// A child is the side on which an endpoint runs: a [*driver.Child] or a [*driver.LocalCall].
 type child interface {
 	Peer() identity.ActorID
 	KeepResult()

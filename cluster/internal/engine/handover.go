@@ -24,7 +24,7 @@ const (
 // An ending is the state of a term that ends when its calls have finished. The mutex of the term guards it.
 type ending struct {
 	isAtOnce  bool          // The term has been shut, whatever its running work may need.
-	by        *driver.Side  // The call that has ended the term, or nil.
+	by        *driver.Child // The call that has ended the term, or nil.
 	changed   chan struct{} // Gets a token when the gate changes.
 	nextRound chan struct{} // Closed when the calls that are held back should ask again.
 	over      chan struct{} // Closed when the name has been given back.

@@ -51,10 +51,10 @@ func (c *peerClock) isLate(now time.Time, msg *actorcontext.Message, limit time.
 }
 
 // withConfirmation wraps e in an endpoint that runs it only if the opener of s still waits.
-func (n *Node) withConfirmation(l *Link, s *driver.Side, e *driver.Endpoint) *driver.Endpoint {
+func (n *Node) withConfirmation(l *Link, s *driver.Child, e *driver.Endpoint) *driver.Endpoint {
 	late := *e // A copy, because other openings share e.
 	if e.Task != nil {
-		late.Task = func(ctx context.Context, s *driver.Side, arg []byte) ([]byte, error) {
+		late.Task = func(ctx context.Context, s *driver.Child, arg []byte) ([]byte, error) {
 			if err := n.confirm(ctx, l, s); err != nil {
 				return nil, err
 			}
@@ -73,7 +73,7 @@ func (n *Node) withConfirmation(l *Link, s *driver.Side, e *driver.Endpoint) *dr
 
 // confirm returns nil if the opener of s still waits, and otherwise the cause of ctx, which is that of the
 // endpoint. If the opener's node does not answer, the loss of the link ends the wait.
-func (n *Node) confirm(ctx context.Context, l *Link, s *driver.Side) error {
+func (n *Node) confirm(ctx context.Context, l *Link, s *driver.Child) error {
 	for ctx.Err() == nil {
 		began := time.Now()
 		// A slower answer may itself be out of date, so it proves nothing.

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -59,9 +58,9 @@ func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID
 // runningRequests returns an event for each request that can be canceled on this node, with the context that it has
 // open, if any. It implements [journal.Node].Requests.
 func (n *Node) runningRequests() []journal.Event {
-	opened := make(map[identity.UUID]*driver.Side) // By opener.
-	for _, s := range n.allSides() {
-		if s.Which() == actorcontext.Parent && !s.Trail().IsQuiet() {
+	opened := make(map[identity.UUID]*driver.Parent) // By opener.
+	for _, s := range n.allParents() {
+		if !s.Trail().IsQuiet() {
 			opened[s.Me().UUID] = s
 		}
 	}
@@ -101,8 +100,8 @@ func (n *Node) isUnlisted(a identity.ActorID) bool {
 // callees implements [journal.Node].Callees.
 func (n *Node) callees(id identity.UUID) []identity.UUID {
 	nodes := make(map[identity.UUID]bool)
-	for _, s := range n.allSides() {
-		if s.Which() == actorcontext.Parent && (s.ID() == id || s.Me().UUID == id) {
+	for _, s := range n.allParents() {
+		if s.ID() == id || s.Me().UUID == id {
 			nodes[s.Peer().Node.UUID] = true
 		}
 	}

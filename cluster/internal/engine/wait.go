@@ -116,9 +116,9 @@ func (n *Node) closeMonitor() {
 	n.monitor.AwaitIdle()
 }
 
-// acquireSlot is [driver.Side.AcquireSlot] for a task of a. The calls of the monitor take no slot away from work; they
+// acquireSlot is [driver.Child.AcquireSlot] for a task of a. The calls of the monitor take no slot away from work; they
 // have a limit of their own.
-func (n *Node) acquireSlot(a *Actor, s *driver.Side) (tasks int64) {
+func (n *Node) acquireSlot(a *Actor, s *driver.Child) (tasks int64) {
 	if a == n.monitor {
 		return 0
 	}
