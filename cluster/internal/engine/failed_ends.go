@@ -146,11 +146,6 @@ func (n *Node) confirmDrain() {
 	}
 }
 
-// hasEntities reports whether entities run on the node.
-func (n *Node) hasEntities() bool {
-	return slices.ContainsFunc(n.allTerms(), func(t *Term) bool { return t.Owner() != nil })
-}
-
 // reportSlow adds slow, which is not nil, to the error of Close.
 func (n *Node) reportSlow(slow error) {
 	n.endReport.mu.Lock()

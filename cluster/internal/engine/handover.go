@@ -2,10 +2,6 @@ package engine
 
 import (
 	"context"
-	"log/slog"
-	"maps"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
@@ -140,71 +136,3 @@ func (t *Term) hasCalls() bool {
 
 // Drain ends the term in the name of its node, at its pace and when its calls have finished.
 func (t *Term) Drain() { t.EndAtPace(func() { t.cancel(errDrained) }) }
-
-// allTerms returns the terms whose names have not been given back.
-func (n *Node) allTerms() []*Term {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return slices.Collect(maps.Values(n.terms))
-}
-
-// countTerms is len(allTerms()).
-func (n *Node) countTerms() int {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return len(n.terms)
-}
-
-// handOver drains all terms. Each goes on serving until its turn comes. That goes on if [Node.Drain] returns early.
-func (n *Node) handOver(context.Context) {
-	terms := make(chan *Term)
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	defer close(terms)
-	all := drainPaced(n.allTerms())
-	for i, t := range all {
-		if i < maxLeaving {
-			workers.Go(func() {
-				for t := range terms {
-					n.giveUp(t)
-				}
-			})
-		}
-		terms <- t
-		all[i] = nil // Otherwise all that has ended would stay in memory until the last one has.
-	}
-}
-
-// giveUp drains t. If that is idle, giveUp waits a moment for its end.
-func (n *Node) giveUp(t *Term) {
-	if n.closed.Load() {
-		return
-	}
-	isIdle := t.IsIdle()
-	t.Drain()
-	t.mu.Lock()
-	ending := t.ending
-	t.mu.Unlock()
-	if isIdle && ending != nil {
-		select {
-		case <-ending.over:
-		case <-time.After(firstPatience):
-		case <-n.running.Done():
-		}
-	}
-}
-
-// releaseNames waits until the canceled terms have given their names back, or deadline has passed, and then until the
-// registrars know it. The other names stay taken until their leases expire.
-func (n *Node) releaseNames(deadline time.Time) {
-	ending, stop := context.WithDeadline(n.Hard, deadline)
-	defer stop()
-	if !pollUntil(ending, func() bool { return n.countTerms() == 0 }) {
-		// Log: The function of a singleton, or a goroutine of its term, ignores its cancel. The names move when their
-		// leases expire.
-		n.Cfg.Logger.Warn("left without giving back names, because work under them still runs", slog.Int("names", n.countTerms()))
-	}
-	telling, stop := context.WithTimeout(n.Hard, n.Cfg.CancelGrace)
-	defer stop()
-	n.Leases.Close(telling)
-}

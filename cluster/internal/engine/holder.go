@@ -47,18 +47,6 @@ func (n *Node) serveHolder(_ context.Context, _ driver.Peer, name []byte) ([]byt
 	return []byte{0}, nil
 }
 
-// termNamed returns the term of name, or nil. Only cancels need it, so there is no index.
-func (n *Node) termNamed(name string) *Term {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	for _, t := range n.terms {
-		if t.id.Name == name {
-			return t
-		}
-	}
-	return nil
-}
-
 // dismiss cancels all that runs in t with c. It returns errEnded if t was canceled before.
 func (t *Term) dismiss(c *fault.Canceled) error {
 	t.mu.Lock()

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 )
@@ -166,30 +165,4 @@ func drainPaced(terms []*Term) (others []*Term) {
 		t.Drain()
 	}
 	return others
-}
-
-// cancelTerms cancels the terms of a closed node because of why. It returns those that have a Pace: they refuse calls from
-// now on, and are canceled when they get their permit.
-func (n *Node) cancelTerms(why error) (paced []*Term) {
-	for _, t := range n.allTerms() {
-		if t.pace() == nil {
-			t.cancel(why)
-			continue
-		}
-		t.Shut()
-		t.Drain()
-		paced = append(paced, t)
-	}
-	return paced
-}
-
-// awaitPaced waits for the terms from cancelTerms, each of which holds its permit for its grace period at most. After
-// [Node.Abort], it cancels the rest at once.
-func (n *Node) awaitPaced(paced []*Term, why error) {
-	pollUntil(n.Hard, func() bool {
-		return !slices.ContainsFunc(paced, func(t *Term) bool { return !t.pace().isIdle() })
-	})
-	for _, t := range paced {
-		t.cancel(why)
-	}
 }

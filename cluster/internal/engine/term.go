@@ -126,17 +126,6 @@ func (n *Node) beginTerm(parent context.Context, id *identity.ActorID, isNeeded 
 	return t, nil
 }
 
-// takesNoNames returns why the node begins no more terms, or nil.
-func (n *Node) takesNoNames(isNeeded bool) error {
-	switch {
-	case n.closed.Load():
-		return fault.ErrClosed
-	case n.IsDraining() && !isNeeded:
-		return fault.ErrDraining
-	}
-	return nil
-}
-
 // Context returns a ctx that is done when the term is canceled. Its cause is a [*fault.Canceled] that names this node.
 func (t *Term) Context() context.Context { return t.ctx }
 

@@ -52,44 +52,6 @@ type sideKey struct {
 	which   actorcontext.Side // This node's side of the context: parent or child.
 }
 
-// Link returns the link with a node, and creates it if there is none.
-func (n *Node) Link(id identity.NodeID) *Link {
-	if id.UUID == n.ID.UUID {
-		return n.here
-	}
-	if l := n.LinkTo(id.UUID); l != nil {
-		return l
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	l := n.links[id.UUID] // Another goroutine may have created it meanwhile.
-	if l == nil {
-		l = &Link{node: n, id: id, turn: make(chan struct{}, 1), sides: make(map[sideKey]*driver.Side)}
-		n.links[id.UUID] = l
-	}
-	return l
-}
-
-// LinkTo returns the link with a node, nil if there is none.
-func (n *Node) LinkTo(node identity.UUID) *Link {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return n.links[node]
-}
-
-// AllLinks returns every link, the local one first. It expands all local calls, so that their sides are on that
-// link.
-func (n *Node) AllLinks() []*Link {
-	n.ExpandAll()
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	all := []*Link{n.here}
-	for _, l := range n.links {
-		all = append(all, l)
-	}
-	return all
-}
-
 // errStale says that the link was taken out of the table meanwhile.
 var errStale = errors.New("stale link")
 
