@@ -72,13 +72,10 @@ func (n *Node) CloseFailures() (failed FailedEnds, slow error) {
 // ExpectEnd makes [Node.CloseFailures] wait until done is first called. It is for an actor with a nursery, whose grace period
 // bounds that wait.
 func (n *Node) ExpectEnd() (done func()) {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	if n.closed.Load() {
+	r := &n.endReport
+	if !n.ifOpen(func() { r.pending.Add(1) }) {
 		return func() {}
 	}
-	r := &n.endReport
-	r.pending.Add(1)
 	return sync.OnceFunc(func() {
 		r.pending.Add(-1)
 		if n.closed.Load() && r.pending.Load() == 0 { // In this order, because the count can rise until the node closes.
