@@ -105,7 +105,7 @@ func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name string,
 	if isUnanswered := failure == nil && errors.As(err, new(*TooSlow)); !isLost && !isUnanswered {
 		return err
 	}
-	if !n.engine.HasExited(node.UUID) {
+	if !n.engine.Links.HasExited(node.UUID) {
 		left.Fence = shutdown.Clamp(cmp.Or(host.Lease, n.lease())) + max(needs, n.cfg.CancelGrace)
 	}
 	return left

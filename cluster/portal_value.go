@@ -151,7 +151,7 @@ type callee Portal
 // SupportsV3 implements [driver.Peer]. It reports false for a node that does not answer, because every node
 // can read the older encoding.
 func (c *callee) SupportsV3(ctx context.Context) bool {
-	isV3, _ := c.node.engine.SupportsV3(ctx, c.id.Node)
+	isV3, _ := c.node.engine.Links.SupportsV3(ctx, c.id.Node)
 	return isV3
 }
 

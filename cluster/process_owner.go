@@ -104,11 +104,11 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 	})
 	why := "its process has ended: " + exit.String()
 	clean := exit.Code == 0 && exit.Signal == 0
-	if l := n.engine.LinkTo(p.host.Node.UUID); l != nil {
+	if l := n.engine.Links.LinkTo(p.host.Node.UUID); l != nil {
 		if leftInOrder(exit) {
 			n.awaitContexts(l)
 		}
-		n.engine.Lose(l, why) // Contexts of other actors here with that node end at once, too.
+		n.engine.Links.Lose(l, why) // Contexts of other actors here with that node end at once, too.
 	}
 	endTalk(&LinkLost{Peer: p.host.Node, Why: why})
 	talking.Wait()

@@ -41,7 +41,7 @@ func (g *spreadState) enter(n *Node, name string) *dispatch {
 			maps.DeleteFunc(g.names, func(_ string, d *dispatch) bool { return d.users == 0 && time.Since(d.leftAt) >= keepName })
 			g.kept = len(g.names)
 		}
-		d = &dispatch{node: n, name: name, machine: spread.Dispatcher{Node: n.ID().Node.UUID, IsSilent: n.engine.IsSilent}}
+		d = &dispatch{node: n, name: name, machine: spread.Dispatcher{Node: n.ID().Node.UUID, IsSilent: n.engine.Links.IsSilent}}
 		g.names[name] = d
 	}
 	d.users++

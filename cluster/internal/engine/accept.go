@@ -20,7 +20,7 @@ var errRepeated = errors.New("opened before")
 func (n *Node) handleOpening(from identity.UUID, msg *actorcontext.Message) {
 	err := checkCaller(from, msg.Caller)
 	for err == nil {
-		l := n.Link(msg.Caller.Node)
+		l := n.Links.Link(msg.Caller.Node)
 		l.recordFrame()
 		if err = n.accept(l, msg); !errors.Is(err, errStale) {
 			break
@@ -44,7 +44,7 @@ func (n *Node) accept(l *Link, msg *actorcontext.Message) error {
 	}
 	// The opener of a late opening may have given up; see late.go. Born is the time of arrival.
 	if l.clock.isLate(s.Trail().Born, msg, n.lateAfter) {
-		e = n.withConfirmation(l, s, e)
+		e = n.Links.withConfirmation(l, s, e)
 	}
 	return n.launch(l, a, s, e, mailbox.FromWire(msg.Turns), msg.Payload)
 }
@@ -75,7 +75,7 @@ func (n *Node) launch(l *Link, a *Actor, s *driver.Child, e *driver.Endpoint, ch
 	if tasks := n.acquireSlot(a, s); tasks > int64(n.Cfg.MaxTasks) && !n.hasReserve(s.Me(), tasks) {
 		err = fmt.Errorf("%w: node %v runs %d tasks", fault.ErrBusy, n.ID, tasks-1)
 	} else {
-		err = n.add(l, &s.Side, nil)
+		err = n.Links.add(l, &s.Side, nil)
 	}
 	if err == nil && !s.Begin() { // The actor was canceled after prepare found it.
 		l.remove(&s.Side)

@@ -17,6 +17,8 @@ import (
 // arrivals are the chunked values that this node is receiving. The lock is held only briefly, and may be taken
 // while that of a link is held.
 type arrivals struct {
+	links *LinkTable // Carries the answers to the senders.
+
 	mu sync.Mutex // Guards what follows.
 	*chunks.Arrivals
 }
@@ -40,6 +42,21 @@ func (a *arrivals) lose(node identity.UUID) []actorcontext.Message {
 	return a.Lose(node)
 }
 
+// withdraw drops the value that its sender has given up with msg, and requests those that fit into its room.
+func (a *arrivals) withdraw(from identity.UUID, msg *actorcontext.Message) {
+	a.mu.Lock()
+	a.Withdraw(source(from, msg), msg.Seq)
+	a.mu.Unlock()
+	a.takeValues()
+}
+
+// claim removes and returns the complete value that has arrived ahead of msg. ok is false if there is none.
+func (a *arrivals) claim(from identity.UUID, msg *actorcontext.Message) (value []byte, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.Claim(source(from, msg))
+}
+
 // source identifies the side that sent msg.
 func source(from identity.UUID, msg *actorcontext.Message) chunks.Source {
 	return chunks.Source{Node: from, Context: msg.Context, Side: msg.From}
@@ -53,18 +70,15 @@ func (n *Node) handleChunkMessage(from identity.UUID, msg *actorcontext.Message)
 	case actorcontext.Announce:
 		return n.handleAnnounce(from, *msg)
 	case actorcontext.Withdraw:
-		if l := n.LinkTo(from); l != nil {
+		if l := n.Links.LinkTo(from); l != nil {
 			if s := l.find(sideKey{msg.Context, msg.From.Peer()}); s != nil {
 				s.Withdrawn(msg.Seq)
 			}
 		}
-		n.arrivals.mu.Lock()
-		n.arrivals.Withdraw(source(from, msg), msg.Seq)
-		n.arrivals.mu.Unlock()
-		n.takeValues()
+		n.Links.arrivals.withdraw(from, msg)
 		return nil
 	default:
-		return n.handlePart(from, msg)
+		return n.Links.arrivals.handlePart(from, msg)
 	}
 }
 
@@ -76,7 +90,7 @@ func (n *Node) handleAnnounce(from identity.UUID, msg actorcontext.Message) erro
 		return err
 	}
 	for {
-		l := n.Link(msg.Caller.Node)
+		l := n.Links.Link(msg.Caller.Node)
 		s := l.find(sideKey{msg.Context, msg.From.Peer()})
 		// Only the argument of an opening has a Target. Its side is created when the opening itself arrives.
 		if s == nil && msg.Target != (identity.UUID{}) {
@@ -94,11 +108,11 @@ func (n *Node) handleAnnounce(from identity.UUID, msg actorcontext.Message) erro
 		case errors.Is(err, errStale): // The link was retired meanwhile.
 			continue
 		case refused: // The answer tells the sender this node's limit.
-			n.SendControl(from, &actorcontext.Message{
+			n.Links.SendControl(from, &actorcontext.Message{
 				Kind: actorcontext.Refuse, From: msg.From.Peer(), Context: msg.Context, Seq: msg.Seq, Size: uint64(n.Cfg.MaxMessage),
 			})
 		default:
-			n.takeValues()
+			n.Links.arrivals.takeValues()
 		}
 		return err
 	}
@@ -137,7 +151,7 @@ func (l *Link) expect(from chunks.Source, msg *actorcontext.Message) (refused bo
 	case l.isIdle(): // An idle link is not pinged, so the silence until now must not count.
 		l.liveness, l.idle = actorcontext.NewLink(time.Now()), 0
 	}
-	arrivals := &l.node.arrivals
+	arrivals := &l.table.arrivals
 	arrivals.mu.Lock()
 	defer arrivals.mu.Unlock()
 	return arrivals.Announce(from, msg.Seq, msg.Size)
@@ -145,20 +159,20 @@ func (l *Link) expect(from chunks.Source, msg *actorcontext.Message) (refused bo
 
 // takeValues requests the announced values for which there is room now. Allocating a large value takes
 // milliseconds, which would stall the reader of a link, so that is done on another goroutine.
-func (n *Node) takeValues() {
+func (a *arrivals) takeValues() {
 	for {
-		n.arrivals.mu.Lock()
-		reserved, ok := n.arrivals.Next()
-		n.arrivals.mu.Unlock()
+		a.mu.Lock()
+		reserved, ok := a.Next()
+		a.mu.Unlock()
 		if !ok {
 			return
 		}
 		if reserved.Size() <= chunks.Window {
-			n.takeValue(reserved)
+			a.takeValue(reserved)
 		} else {
-			n.workers.running.Go(func() {
-				if !n.takeValue(reserved) { // Its room is free again.
-					n.takeValues()
+			a.links.background.Go(func() {
+				if !a.takeValue(reserved) { // Its room is free again.
+					a.takeValues()
 				}
 			})
 		}
@@ -167,31 +181,31 @@ func (n *Node) takeValues() {
 
 // takeValue allocates memory for a value and requests its chunks. It reports false if the value was withdrawn, replaced
 // or lost meanwhile. The reserved room is then free.
-func (n *Node) takeValue(reserved chunks.Reservation) bool {
+func (a *arrivals) takeValue(reserved chunks.Reservation) bool {
 	memory := make([]byte, 0, reserved.Size())
-	n.arrivals.mu.Lock()
-	answer, ok := n.arrivals.Begin(reserved, memory)
-	n.arrivals.mu.Unlock()
+	a.mu.Lock()
+	answer, ok := a.Begin(reserved, memory)
+	a.mu.Unlock()
 	if ok {
-		n.SendControl(reserved.Node(), &answer)
+		a.links.SendControl(reserved.Node(), &answer)
 	}
 	return ok
 }
 
 // handlePart adds a chunk to its value, and sends the answer that is due, if any. When the value is complete, it
 // requests the next ones. It returns an error if the chunk was not requested.
-func (n *Node) handlePart(from identity.UUID, msg *actorcontext.Message) error {
-	n.arrivals.mu.Lock()
-	answer, known, err := n.arrivals.Part(source(from, msg), msg.Seq, msg.Payload)
-	n.arrivals.mu.Unlock()
+func (a *arrivals) handlePart(from identity.UUID, msg *actorcontext.Message) error {
+	a.mu.Lock()
+	answer, known, err := a.Part(source(from, msg), msg.Seq, msg.Payload)
+	a.mu.Unlock()
 	if !known { // The value was withdrawn, or lost with its link.
-		n.Count.Late.Add(1)
+		a.links.host.Count.Late.Add(1)
 	}
 	if answer.Kind != 0 {
-		n.SendControl(from, &answer)
+		a.links.SendControl(from, &answer)
 	}
 	if answer.Kind == actorcontext.Got {
-		n.takeValues()
+		a.takeValues()
 	}
 	return err
 }
@@ -202,10 +216,7 @@ var errMissing = errors.New("its value is missing")
 // claim sets the payload of msg to the value that arrived in chunks before it. If the value is missing, claim
 // ends the message's context and returns false.
 func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
-	n.arrivals.mu.Lock()
-	value, ok := n.arrivals.Claim(source(from, msg))
-	n.arrivals.mu.Unlock()
-	if ok {
+	if value, ok := n.Links.arrivals.claim(from, msg); ok {
 		msg.Payload = value
 		return true
 	}
@@ -213,7 +224,7 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 	// An opening has no side yet, so it is refused. Any other context ends on this side, and the peer is told.
 	if msg.Kind == actorcontext.Open || msg.Kind == actorcontext.Call {
 		n.refuseOpening(from, msg, errMissing)
-	} else if l := n.LinkTo(from); l != nil {
+	} else if l := n.Links.LinkTo(from); l != nil {
 		if s := l.find(sideKey{msg.Context, msg.From.Peer()}); s != nil {
 			s.Lose(s.Lost(errMissing.Error()))
 			s.GiveUp(errMissing)
@@ -224,21 +235,21 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 
 // beginChunked is begin for an argument that is sent in chunks. isKnown says whether the peer's version is known; if
 // not, the peer has not answered and the opening fails. The error then says why SupportsV3 has stopped waiting.
-func (n *Node) beginChunked(ctx context.Context, l *Link, s *driver.Parent, msg *actorcontext.Message, isKnown bool) error {
+func (t *LinkTable) beginChunked(ctx context.Context, l *Link, s *driver.Parent, msg *actorcontext.Message, isKnown bool) error {
 	switch {
 	case isKnown:
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case n.Closing.Err() != nil:
+	case t.host.Closing.Err() != nil:
 		return fault.ErrClosed
 	default:
 		return fmt.Errorf("node %v does not answer: %w", l.id, fault.ErrUnreachable)
 	}
-	l, err := n.addWaiting(l, s)
+	l, err := t.addWaiting(l, s)
 	if err != nil {
 		return err
 	}
-	if err = s.OpenChunked(ctx, msg, func() (<-chan struct{}, error) { return n.trySendControl(l.id.UUID, msg) }); err != nil {
+	if err = s.OpenChunked(ctx, msg, func() (<-chan struct{}, error) { return t.trySendControl(l.id.UUID, msg) }); err != nil {
 		l.remove(&s.Side)
 	}
 	return err

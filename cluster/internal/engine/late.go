@@ -51,11 +51,11 @@ func (c *peerClock) isLate(now time.Time, msg *actorcontext.Message, limit time.
 }
 
 // withConfirmation wraps e in an endpoint that runs it only if the opener of s still waits.
-func (n *Node) withConfirmation(l *Link, s *driver.Child, e *driver.Endpoint) *driver.Endpoint {
+func (t *LinkTable) withConfirmation(l *Link, s *driver.Child, e *driver.Endpoint) *driver.Endpoint {
 	late := *e // A copy, because other openings share e.
 	if e.Task != nil {
 		late.Task = func(ctx context.Context, s *driver.Child, arg []byte) ([]byte, error) {
-			if err := n.confirm(ctx, l, s); err != nil {
+			if err := t.confirm(ctx, l, s); err != nil {
 				return nil, err
 			}
 			return e.Task(ctx, s, arg)
@@ -63,7 +63,7 @@ func (n *Node) withConfirmation(l *Link, s *driver.Child, e *driver.Endpoint) *d
 		return &late
 	}
 	late.Func = func(ctx context.Context, caller driver.Peer, arg []byte) ([]byte, error) {
-		if err := n.confirm(ctx, l, s); err != nil {
+		if err := t.confirm(ctx, l, s); err != nil {
 			return nil, err
 		}
 		return e.Func(ctx, caller, arg)
@@ -73,18 +73,18 @@ func (n *Node) withConfirmation(l *Link, s *driver.Child, e *driver.Endpoint) *d
 
 // confirm returns nil if the opener of s still waits, and otherwise the cause of ctx, which is that of the
 // endpoint. If the opener's node does not answer, the loss of the link ends the wait.
-func (n *Node) confirm(ctx context.Context, l *Link, s *driver.Child) error {
+func (t *LinkTable) confirm(ctx context.Context, l *Link, s *driver.Child) error {
 	for ctx.Err() == nil {
 		began := time.Now()
 		// A slower answer may itself be out of date, so it proves nothing.
-		if n.roundTrip(ctx, l) && time.Since(began) < n.Cfg.LinkTimeout {
+		if t.roundTrip(ctx, l) && time.Since(began) < t.host.Cfg.LinkTimeout {
 			l.clock.asked.Store(began.UnixMilli())
 			// A cancel may have arrived without having ended ctx yet. The loop then waits for that.
 			if !s.IsReceivingError() && s.Cause() == nil {
 				break
 			}
 		}
-		_ = sleep.For(ctx, n.Cfg.Heartbeat) // The loop ends if ctx is done.
+		_ = sleep.For(ctx, t.host.Cfg.Heartbeat) // The loop ends if ctx is done.
 	}
 	return context.Cause(ctx)
 }
@@ -95,13 +95,13 @@ const roundTripSeq = 2
 // roundTrip sends a request to the peer and reports whether it was answered. The request is a Cancel of a
 // context that does not exist, which nodes of all releases acknowledge with its ID (rule R6). A Ping would not
 // do, because a Pong could be the answer to an earlier one.
-func (n *Node) roundTrip(ctx context.Context, l *Link) bool {
+func (t *LinkTable) roundTrip(ctx context.Context, l *Link) bool {
 	msg, answer := actorcontext.Message{Kind: actorcontext.Cancel, Context: identity.New(), Seq: roundTripSeq}, make(chan error, 1)
-	l, err := n.ask(ctx, l.id, &msg, answer)
+	l, err := t.ask(ctx, l.id, &msg, answer)
 	if err != nil {
 		return false
 	}
-	n.Port.Push()
+	t.host.Port.Push()
 	select {
 	case err = <-answer:
 		return err == nil
@@ -112,7 +112,7 @@ func (n *Node) roundTrip(ctx context.Context, l *Link) bool {
 }
 
 // endRoundTrip reports whether msg, an Ack, is the answer that a roundTrip waits for, and hands it over.
-func (n *Node) endRoundTrip(from identity.UUID, msg *actorcontext.Message) bool {
-	l := n.LinkTo(from)
+func (t *LinkTable) endRoundTrip(from identity.UUID, msg *actorcontext.Message) bool {
+	l := t.LinkTo(from)
 	return l != nil && l.resolveRequest(msg.Context, nil)
 }

@@ -16,11 +16,11 @@ import (
 // alive. A working connection to a broker says nothing about the peer; only its Pong or its acknowledgment
 // does. Nodes ping each other only while they share a context.
 type Link struct {
-	node  *Node
+	table *LinkTable
 	id    identity.NodeID // The peer.
 	local bool            // The peer is this node.
 
-	lastFrame atomic.Uint32 // Node.beats when the peer's last frame arrived; 0 if unknown.
+	lastFrame atomic.Uint32 // LinkTable.beats when the peer's last frame arrived; 0 if unknown.
 	exited    atomic.Bool   // The peer's process is known to be gone.
 	retired   atomic.Bool   // A copy of gone for receiver, which caches links without mu.
 
@@ -40,7 +40,7 @@ type Link struct {
 
 // isIdle reports whether the link has no context, no pending request and no incoming value. l.mu is held.
 func (l *Link) isIdle() bool {
-	return l.all.Len() == 0 && len(l.pending) == 0 && !l.node.arrivals.has(l.id.UUID)
+	return l.all.Len() == 0 && len(l.pending) == 0 && !l.table.arrivals.has(l.id.UUID)
 }
 
 // idleBeats is how many heartbeats a link without contexts is kept.
@@ -155,7 +155,7 @@ func (l *Link) beat(now time.Time, connected, reconnected bool, limits actorcont
 	}
 	l.liveness.Connected(now, connected)
 	// A peer that has been silent since this node's outage may still be reconnecting to the same broker.
-	if o := l.node.outage; now.Sub(o.began) < limits.Grace && l.lastFrame.Load() < o.lastBeat {
+	if o := l.table.outage; now.Sub(o.began) < limits.Grace && l.lastFrame.Load() < o.lastBeat {
 		l.liveness.WasAway(o.began)
 	}
 	if why = l.liveness.Lost(now, limits); why != "" {
@@ -186,17 +186,17 @@ func (l *Link) Enter(parent, child *driver.Side) {
 
 // Remove takes s out of the tables, and passes its message counts to the meter. A second call does nothing.
 func (l *Link) Remove(s *driver.Side) {
-	if meter := l.node.Observer.Meter; l.remove(s) && meter != nil { // Traffic takes a lock, so skip it if possible.
+	if meter := l.table.host.Observer.Meter; l.remove(s) && meter != nil { // Traffic takes a lock, so skip it if possible.
 		sent, received, _ := s.Traffic()
 		meter.Moved(sent, received)
 	}
 }
 
 // SendControl sends a control message to the peer. It never waits.
-func (l *Link) SendControl(msg *actorcontext.Message) { l.node.SendControl(l.id.UUID, msg) }
+func (l *Link) SendControl(msg *actorcontext.Message) { l.table.SendControl(l.id.UUID, msg) }
 
 // SendControlWait is like SendControl, but may wait for room. It calls accepted when the port takes the
 // message.
 func (l *Link) SendControlWait(msg *actorcontext.Message, accepted func()) {
-	l.node.sendControlWait(l, msg, accepted)
+	l.table.sendControlWait(l, msg, accepted)
 }

@@ -14,29 +14,29 @@ import (
 )
 
 // heartbeat checks the links until the node closes. It does so every Heartbeat, and also limits.Refusal after a
-// message found no subscriber, which is when that peer may count as lost.
-func (n *Node) heartbeat() {
-	ticker := time.NewTicker(n.Cfg.Heartbeat)
+// message found no subscriber, which is when that peer may count as lost. It calls onBeat after each regular check.
+func (t *LinkTable) heartbeat(onBeat func(now time.Time)) {
+	ticker := time.NewTicker(t.host.Cfg.Heartbeat)
 	defer ticker.Stop()
-	soon := time.NewTimer(n.limits.Refusal)
+	soon := time.NewTimer(t.limits.Refusal)
 	soon.Stop()
 	defer soon.Stop()
 	armed := false // soon is set. Further refusals do not postpone it.
 	for {
 		select {
 		case now := <-ticker.C:
-			n.beats.Add(1) // Only regular beats count, because beats serves as a clock.
-			n.beat(now)
-			n.ends.expire(now)
+			t.beats.Add(1) // Only regular beats count, because beats serves as a clock.
+			t.beat(now)
+			onBeat(now)
 		case now := <-soon.C:
 			armed = false
-			n.beat(now)
-		case <-n.checkSoon:
+			t.beat(now)
+		case <-t.checkSoon:
 			if !armed {
-				soon.Reset(n.limits.Refusal)
+				soon.Reset(t.limits.Refusal)
 			}
 			armed = true
-		case <-n.Closing.Done():
+		case <-t.host.Closing.Done():
 			return
 		}
 	}
@@ -46,66 +46,66 @@ func (n *Node) heartbeat() {
 // back seconds later than this node.
 type outage struct {
 	began    time.Time
-	lastBeat uint32 // Node.beats at the last beat without a connection.
+	lastBeat uint32 // LinkTable.beats at the last beat without a connection.
 	lasts    bool   // The outage is not over.
 }
 
 // beat pings the peers of all links in use, ends the contexts with peers that are lost, and removes links that
 // have long been idle.
-func (n *Node) beat(now time.Time) {
-	connection := n.Bus.Err()
+func (t *LinkTable) beat(now time.Time) {
+	connection := t.bus.Err()
 	connected := !errors.Is(connection, transport.ErrDisconnected)
-	restored := n.Port.Restored()
-	reconnected := restored != n.restored
-	n.restored = restored
+	restored := t.host.Port.Restored()
+	reconnected := restored != t.restored
+	t.restored = restored
 	if !connected {
-		if !n.outage.lasts {
-			n.outage.began = now
+		if !t.outage.lasts {
+			t.outage.began = now
 		}
-		n.outage.lastBeat = n.beats.Load()
+		t.outage.lastBeat = t.beats.Load()
 	}
-	n.outage.lasts = !connected
-	for _, l := range n.AllLinks() {
+	t.outage.lasts = !connected
+	for _, l := range t.AllLinks() {
 		if l.local {
 			continue
 		}
-		l.acknowledged(n.Port.Acknowledged(l.id.UUID)) // A Pong may be delayed behind data.
-		limits := n.limits
-		limits.Silence += n.Port.Slack(l.id.UUID)
+		l.acknowledged(t.host.Port.Acknowledged(l.id.UUID)) // A Pong may be delayed behind data.
+		limits := t.limits
+		limits.Silence += t.host.Port.Slack(l.id.UUID)
 		why, idle := l.beat(now, connected, reconnected, limits)
 		if idle == 0 && errors.Is(connection, fault.ErrClosed) { // No reconnect will come, so do not wait.
 			why = "this node's connection is closed for good"
 		}
 		switch {
 		case why != "":
-			n.Lose(l, why)
+			t.Lose(l, why)
 			if connected { // Otherwise the fault is this node's, not the peer's.
-				n.Registry.Suspect(l.id.UUID, why)
+				t.registry().Suspect(l.id.UUID, why)
 			}
 		case idle == 0:
-			n.SendControl(l.id.UUID, &actorcontext.Message{Kind: actorcontext.Ping})
+			t.SendControl(l.id.UUID, &actorcontext.Message{Kind: actorcontext.Ping})
 		case idle > idleBeats:
-			n.mu.Lock()
+			t.mu.Lock()
 			if l.retire() {
-				delete(n.links, l.id.UUID)
+				delete(t.byPeer, l.id.UUID)
 			}
-			n.mu.Unlock()
+			t.mu.Unlock()
 		}
 	}
 }
 
 // Lose ends every context with the peer of l, and every request to it. If the peer can still receive from this node,
 // the transport informs it. why is the reason that the [*fault.LinkLost] gives. l stays usable for new contexts.
-func (n *Node) Lose(l *Link, why string) {
+func (t *LinkTable) Lose(l *Link, why string) {
 	lost := &fault.LinkLost{Peer: l.id, Why: why}
 	l.mu.Lock()
 	// The lock is held until after Forget, which would drop the opening of a context that was added in between.
 	ended := endLost(slices.Collect(l.all.All()), lost)
-	_ = n.arrivals.lose(l.id.UUID) // Forget informs the peer, so the Refuse messages are not needed.
-	n.Port.Forget(l.id.UUID)
+	_ = t.arrivals.lose(l.id.UUID) // Forget informs the peer, so the Refuse messages are not needed.
+	t.host.Port.Forget(l.id.UUID)
 	l.mu.Unlock()
-	n.takeValues()
-	n.report(l, ended, lost)
+	t.arrivals.takeValues()
+	t.report(l, ended, lost)
 }
 
 // A lostSide is a side that was ended by the loss of its link. notify interrupts its task.
@@ -126,10 +126,10 @@ func endLost(sides []*driver.Side, err error) (ended []lostSide) {
 }
 
 // report records the loss of a link, interrupts the tasks of the ended sides, and fails the pending requests.
-func (n *Node) report(l *Link, ended []lostSide, lost *fault.LinkLost) {
+func (t *LinkTable) report(l *Link, ended []lostSide, lost *fault.LinkLost) {
 	if len(ended) > 0 { // A loss that ends no context is not worth an event.
-		n.Count.LostLinks.Add(1)
-		n.Observer.RecordLost(lost, len(ended))
+		t.host.Count.LostLinks.Add(1)
+		t.host.Observer.RecordLost(lost, len(ended))
 	}
 	for _, s := range ended {
 		s.notify()
@@ -139,8 +139,8 @@ func (n *Node) report(l *Link, ended []lostSide, lost *fault.LinkLost) {
 
 // broken is called by the port when frames from or to a node are permanently lost. The node may be alive and
 // still hold its sides of the contexts, so broken tells it that they have ended.
-func (n *Node) broken(node identity.UUID, err error) {
-	l := n.LinkTo(node)
+func (t *LinkTable) broken(node identity.UUID, err error) {
+	l := t.LinkTo(node)
 	if l == nil {
 		return
 	}
@@ -149,41 +149,41 @@ func (n *Node) broken(node identity.UUID, err error) {
 	// The node speaks an incompatible protocol. Nothing has run there, and it could not read a message about
 	// the loss.
 	if _, foreign := errors.AsType[*fault.Incompatible](err); foreign {
-		n.report(l, endLost(l.Contexts(), fmt.Errorf("node %v: %w", l.id, err)), lost)
+		t.report(l, endLost(l.Contexts(), fmt.Errorf("node %v: %w", l.id, err)), lost)
 		return
 	}
 	l.exited.Store(l.exited.Load() || errors.Is(err, transport.ErrGone)) // A later loss must not clear it.
 	ended := endLost(l.Contexts(), lost)
-	n.report(l, ended, lost)
+	t.report(l, ended, lost)
 	if errors.Is(err, transport.ErrGone) && len(ended) > 0 {
-		n.Registry.Suspect(node, lost.Why)
+		t.registry().Suspect(node, lost.Why)
 	}
 	for _, s := range ended {
 		s.GiveUp(err)
 	}
-	for _, answer := range n.arrivals.lose(node) { // Tell the senders of incomplete values, too.
-		n.SendControl(node, &answer)
+	for _, answer := range t.arrivals.lose(node) { // Tell the senders of incomplete values, too.
+		t.SendControl(node, &answer)
 	}
-	n.takeValues()
+	t.arrivals.takeValues()
 }
 
 // unreachable is called by the port when a control message found no subscriber. If the registrars say that the
 // node is gone, contexts that are being opened there fail at once (scenario H-23). Otherwise the node may only
 // be moving to another broker, and the next heartbeats decide.
-func (n *Node) unreachable(node identity.UUID) {
-	l := n.LinkTo(node)
+func (t *LinkTable) unreachable(node identity.UUID) {
+	l := t.LinkTo(node)
 	if l == nil {
 		return
 	}
 	heardSince := l.refused(time.Now())
 	l.notifyActivity()
 	select {
-	case n.checkSoon <- struct{}{}:
+	case t.checkSoon <- struct{}{}:
 	default: // The token is there already.
 	}
-	isGone, lastFrame := n.Registry.IsGone(node), l.lastFrame.Load()
+	isGone, lastFrame := t.registry().IsGone(node), l.lastFrame.Load()
 	// Pending requests fail at once if the node is gone or has not sent anything lately.
-	if isGone || lastFrame == 0 || n.beats.Load()-lastFrame > idleBeats {
+	if isGone || lastFrame == 0 || t.beats.Load()-lastFrame > idleBeats {
 		l.resolveRequests(fault.ErrUnreachable)
 	}
 	if !isGone {
@@ -200,7 +200,7 @@ func (n *Node) unreachable(node identity.UUID) {
 		}
 	}
 	if gone {
-		n.Registry.Suspect(node, fault.ErrUnreachable.Error())
+		t.registry().Suspect(node, fault.ErrUnreachable.Error())
 	}
 }
 
@@ -213,12 +213,12 @@ const (
 // IsLinked reports whether the actor is known to be alive: this node shares a context with it in which both
 // sides run, and has received a frame from its node within the last heartbeats. A context with another actor of
 // that node is no proof, because the notice of this actor's end may have been lost.
-func (n *Node) IsLinked(id identity.ActorID) bool {
-	l := n.LinkTo(id.Node.UUID)
+func (t *LinkTable) IsLinked(id identity.ActorID) bool {
+	l := t.LinkTo(id.Node.UUID)
 	if l == nil {
 		return false
 	}
-	if h := l.lastFrame.Load(); h == 0 || n.beats.Load()-h > provenBeats {
+	if h := l.lastFrame.Load(); h == 0 || t.beats.Load()-h > provenBeats {
 		return false
 	}
 	l.mu.Lock()
@@ -236,31 +236,31 @@ func (n *Node) IsLinked(id identity.ActorID) bool {
 }
 
 // HasHeard reports whether node is this one, or has sent a frame within the last heartbeats and has not exited since.
-func (n *Node) HasHeard(node identity.NodeID) bool {
-	l := n.LinkTo(node.UUID)
+func (t *LinkTable) HasHeard(node identity.NodeID) bool {
+	l := t.LinkTo(node.UUID)
 	if l == nil {
-		return node.UUID == n.ID.UUID
+		return node.UUID == t.host.ID.UUID
 	}
 	h := l.lastFrame.Load()
-	return h != 0 && n.beats.Load()-h <= provenBeats && !l.exited.Load()
+	return h != 0 && t.beats.Load()-h <= provenBeats && !l.exited.Load()
 }
 
 // IsSilent reports whether this node shares a context with the actor's node, and that node has not answered for
 // two heartbeats. It may be gone.
-func (n *Node) IsSilent(id identity.ActorID) bool {
-	l := n.LinkTo(id.Node.UUID)
+func (t *LinkTable) IsSilent(id identity.ActorID) bool {
+	l := t.LinkTo(id.Node.UUID)
 	if l == nil {
 		return false
 	}
-	slack := n.Port.Slack(id.Node.UUID)
+	slack := t.host.Port.Slack(id.Node.UUID)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.isIdle() && !l.liveness.HeardSince(time.Now().Add(-2*n.Cfg.Heartbeat-slack))
+	return !l.isIdle() && !l.liveness.HeardSince(time.Now().Add(-2*t.host.Cfg.Heartbeat-slack))
 }
 
 // HasExited reports whether the link with a node was lost because its process is gone. After any other
 // loss, the node may be alive.
-func (n *Node) HasExited(node identity.UUID) bool {
-	l := n.LinkTo(node)
+func (t *LinkTable) HasExited(node identity.UUID) bool {
+	l := t.LinkTo(node)
 	return l != nil && l.exited.Load()
 }

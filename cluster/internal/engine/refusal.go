@@ -14,7 +14,7 @@ import (
 
 // refuseOpening answers the opening msg from the node to with the error err.
 func (n *Node) refuseOpening(to identity.UUID, msg *actorcontext.Message, err error) {
-	n.SendControl(to, &actorcontext.Message{
+	n.Links.SendControl(to, &actorcontext.Message{
 		Kind: actorcontext.Error, From: actorcontext.Child, Context: msg.Context, Payload: n.refusal(msg, err),
 	})
 }

@@ -59,7 +59,7 @@ func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID
 // open, if any. It implements [journal.Node].Requests.
 func (n *Node) runningRequests() []journal.Event {
 	opened := make(map[identity.UUID]*driver.Parent) // By opener.
-	for _, s := range n.allParents() {
+	for _, s := range n.Links.allParents() {
 		if !s.Trail().IsQuiet() {
 			opened[s.Me().UUID] = s
 		}
@@ -100,7 +100,7 @@ func (n *Node) isUnlisted(a identity.ActorID) bool {
 // callees implements [journal.Node].Callees.
 func (n *Node) callees(id identity.UUID) []identity.UUID {
 	nodes := make(map[identity.UUID]bool)
-	for _, s := range n.allParents() {
+	for _, s := range n.Links.allParents() {
 		if s.ID() == id || s.Me().UUID == id {
 			nodes[s.Peer().Node.UUID] = true
 		}

@@ -13,35 +13,35 @@ import (
 
 // SendControl sends a control message to a node. It never blocks. If the port has no room, it ends every
 // context with the node, which could otherwise wait forever for the message.
-func (n *Node) SendControl(to identity.UUID, msg *actorcontext.Message) {
-	if _, err := n.trySendControl(to, msg); err != nil {
-		if l := n.LinkTo(to); l != nil {
-			n.Lose(l, "messages were not sent: "+err.Error())
+func (t *LinkTable) SendControl(to identity.UUID, msg *actorcontext.Message) {
+	if _, err := t.trySendControl(to, msg); err != nil {
+		if l := t.LinkTo(to); l != nil {
+			t.Lose(l, "messages were not sent: "+err.Error())
 		}
 		return
 	}
-	n.Port.Wake() // Push could block.
+	t.host.Port.Wake() // Push could block.
 }
 
 // sendControlWait is like SendControl, but waits up to CancelGrace for room, so that canceling very many contexts at
 // once does not end the link. accepted, which may be nil, is called when the port takes the message.
-func (n *Node) sendControlWait(l *Link, msg *actorcontext.Message, accepted func()) {
+func (t *LinkTable) sendControlWait(l *Link, msg *actorcontext.Message, accepted func()) {
 	var buf [256]byte
 	head := actorcontext.AppendHead(buf[:0], msg)
 	var ctx context.Context // Bounds the wait. nil until there is one.
 	for {
-		room, err := n.Port.OfferThen(l.id.UUID, transport.Control, head, msg.Payload, accepted)
+		room, err := t.host.Port.OfferThen(l.id.UUID, transport.Control, head, msg.Payload, accepted)
 		if err == nil {
-			n.Port.Push()
+			t.host.Port.Push()
 			return
 		}
 		if room != nil && ctx == nil {
-			limited, stop := context.WithTimeout(n.Closing, n.Cfg.CancelGrace)
+			limited, stop := context.WithTimeout(t.host.Closing, t.host.Cfg.CancelGrace)
 			defer stop()
 			ctx = limited
 		}
 		if room == nil || driver.AwaitRoom(ctx, room) != nil { // Without room, waiting cannot cure err.
-			n.Lose(l, "messages were not sent: "+err.Error())
+			t.Lose(l, "messages were not sent: "+err.Error())
 			return
 		}
 	}
@@ -51,24 +51,24 @@ func (n *Node) sendControlWait(l *Link, msg *actorcontext.Message, accepted func
 // is reserved for replies and cancels, and a drain does not wait for the acknowledgment of heartbeats. The caller must
 // call Push or Wake of the port to send the message. If the port is full, the error matches [fault.ErrBusy], and room
 // is closed when it is worth another try.
-func (n *Node) trySendControl(to identity.UUID, msg *actorcontext.Message) (room <-chan struct{}, err error) {
+func (t *LinkTable) trySendControl(to identity.UUID, msg *actorcontext.Message) (room <-chan struct{}, err error) {
 	var buf [256]byte
 	switch msg.Kind {
 	case actorcontext.Open, actorcontext.Call, actorcontext.Kill:
-		return n.Port.Ask(to, actorcontext.AppendHead(buf[:0], msg), msg.Payload)
+		return t.host.Port.Ask(to, actorcontext.AppendHead(buf[:0], msg), msg.Payload)
 	case actorcontext.Ping, actorcontext.Pong:
-		return n.Port.Beat(to, actorcontext.AppendHead(buf[:0], msg))
+		return t.host.Port.Beat(to, actorcontext.AppendHead(buf[:0], msg))
 	default: // All other kinds are replies, or end something.
 	}
-	return n.Port.Offer(to, transport.Control, actorcontext.AppendHead(buf[:0], msg), msg.Payload)
+	return t.host.Port.Offer(to, transport.Control, actorcontext.AppendHead(buf[:0], msg), msg.Payload)
 }
 
 // ask sends a request to a node and registers it as pending, under the ID msg.Context. It waits for room until ctx is
 // done. answer later receives the reply, or the reason why there will be none. ask returns the link that holds the
 // request, so that the caller can withdraw it. The caller must call Port.Push.
-func (n *Node) ask(ctx context.Context, node identity.NodeID, msg *actorcontext.Message, answer chan<- error) (*Link, error) {
+func (t *LinkTable) ask(ctx context.Context, node identity.NodeID, msg *actorcontext.Message, answer chan<- error) (*Link, error) {
 	for {
-		l := n.Link(node)
+		l := t.Link(node)
 		l.mu.Lock()
 		if l.gone { // The link was retired meanwhile; Link makes a new one.
 			l.mu.Unlock()
@@ -80,8 +80,8 @@ func (n *Node) ask(ctx context.Context, node identity.NodeID, msg *actorcontext.
 		// The request is offered and registered under one lock, so that the reply cannot arrive in between.
 		var room <-chan struct{}
 		err := fault.ErrClosed
-		if !n.closed.Load() {
-			room, err = n.trySendControl(node.UUID, msg)
+		if !t.life.closed.Load() {
+			room, err = t.trySendControl(node.UUID, msg)
 		}
 		if err == nil {
 			if l.pending == nil {
@@ -94,7 +94,7 @@ func (n *Node) ask(ctx context.Context, node identity.NodeID, msg *actorcontext.
 			return l, err
 		}
 		// The port is full. Send what it holds, and wait for room.
-		n.Port.Push()
+		t.host.Port.Push()
 		if driver.AwaitRoom(ctx, room) != nil {
 			return l, err
 		}

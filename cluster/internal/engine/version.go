@@ -13,23 +13,23 @@ import (
 // and waits. A Ping that finds no subscriber does not end the wait, because the node may have just started or
 // be moving to another broker. known is false if no answer arrives within LinkTimeout or before ctx is done, or
 // if the registrars say that the node is gone.
-func (n *Node) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, known bool) {
-	if isV3, known = n.Host.SupportsV3(id.UUID); known {
+func (t *LinkTable) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, known bool) {
+	if isV3, known = t.host.SupportsV3(id.UUID); known {
 		return isV3, true
 	}
-	ctx, stop := context.WithTimeout(ctx, n.Cfg.LinkTimeout)
+	ctx, stop := context.WithTimeout(ctx, t.host.Cfg.LinkTimeout)
 	defer stop()
-	activity := n.Link(id).awaitActivity()
-	n.SendControl(id.UUID, &actorcontext.Message{Kind: actorcontext.Ping}) // The port repeats it.
+	activity := t.Link(id).awaitActivity()
+	t.SendControl(id.UUID, &actorcontext.Message{Kind: actorcontext.Ping}) // The port repeats it.
 	for {
 		select {
 		case <-activity:
 		case <-ctx.Done():
-		case <-n.Closing.Done():
+		case <-t.host.Closing.Done():
 		}
-		activity = n.Link(id).awaitActivity() // Before the check, so that no frame is missed.
-		isV3, known = n.Host.SupportsV3(id.UUID)
-		if known || ctx.Err() != nil || n.Closing.Err() != nil || n.Registry.IsGone(id.UUID) {
+		activity = t.Link(id).awaitActivity() // Before the check, so that no frame is missed.
+		isV3, known = t.host.SupportsV3(id.UUID)
+		if known || ctx.Err() != nil || t.host.Closing.Err() != nil || t.registry().IsGone(id.UUID) {
 			return isV3, known
 		}
 	}
@@ -37,13 +37,13 @@ func (n *Node) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, known 
 
 // baggageFor returns the baggage, the lineage and the origin of ctx, encoded, if the node id can read them. It may block as
 // SupportsV3 does. Baggage must never make a call fail, so it is left out if it would take more than half a frame.
-func (n *Node) baggageFor(ctx context.Context, id identity.NodeID) string {
+func (t *LinkTable) baggageFor(ctx context.Context, id identity.NodeID) string {
 	lineage, origin := work.Sends(ctx)
 	baggage := work.AppendDescent(telemetry.InjectBaggage(ctx), lineage, origin)
-	if baggage == "" || len(baggage) > n.Port.MaxFrame()/2 {
+	if baggage == "" || len(baggage) > t.host.Port.MaxFrame()/2 {
 		return ""
 	}
-	if isV3, _ := n.SupportsV3(ctx, id); !isV3 {
+	if isV3, _ := t.SupportsV3(ctx, id); !isV3 {
 		return ""
 	}
 	return baggage
@@ -64,7 +64,7 @@ func (l *Link) awaitActivity() <-chan struct{} {
 // recordFrame records that a frame of the peer has arrived. It runs for every frame, so it takes the lock only if
 // lastFrame was 0, as awaitActivity leaves it. For that reason it stores at least 1.
 func (l *Link) recordFrame() {
-	if l.lastFrame.Swap(max(1, l.node.beats.Load())) == 0 {
+	if l.lastFrame.Swap(max(1, l.table.beats.Load())) == 0 {
 		l.notifyActivity()
 	}
 }

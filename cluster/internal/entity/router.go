@@ -88,7 +88,7 @@ func (s *search) known(ctx context.Context) (id identity.ActorID, ok bool) {
 		return id, false
 	}
 	id, err := s.node.Registry.Query(ctx, s.route.Name)
-	return id, err == nil && s.node.HasHeard(id.Node)
+	return id, err == nil && s.node.Links.HasHeard(id.Node)
 }
 
 // resolve returns the actor to try next, which it starts or waits for.
@@ -124,7 +124,7 @@ func (s *search) recall(ctx context.Context) (id identity.ActorID, ok bool) {
 	s.mu.Lock()
 	p, ok := s.locations[s.route.Name]
 	s.mu.Unlock()
-	if !ok || s.isRepeat || !s.node.HasHeard(p.actor.Node) {
+	if !ok || s.isRepeat || !s.node.Links.HasHeard(p.actor.Node) {
 		return id, false
 	}
 	if !p.isAtHost {
