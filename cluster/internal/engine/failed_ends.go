@@ -133,7 +133,7 @@ func (n *Node) recordStop(outcome, reason string) {
 // confirmDrain records that the drained node of a command has ended all its terms without a failure, if that is so.
 func (n *Node) confirmDrain() {
 	r := &n.endReport
-	if !r.hasBegun.Load() || !n.IsDraining() || n.countTerms() > 0 {
+	if !r.hasBegun.Load() || !n.IsDraining() || n.terms.count() > 0 {
 		return
 	}
 	r.mu.Lock()

@@ -15,7 +15,7 @@ import (
 
 // Holder returns the identity under which a node holds name. The error matches [fault.ErrNotFound] if none is known to.
 func (n *Node) Holder(ctx context.Context, name string) (id identity.ActorID, err error) {
-	if t := n.termNamed(name); t != nil {
+	if t := n.terms.named(name); t != nil {
 		return *t.id, nil
 	}
 	holding, err := n.Leases.Ask(ctx, name)
@@ -40,8 +40,8 @@ func (n *Node) Holder(ctx context.Context, name string) (id identity.ActorID, er
 }
 
 // serveHolder is the endpoint [observe.HolderEndpoint].
-func (n *Node) serveHolder(_ context.Context, _ driver.Peer, name []byte) ([]byte, error) {
-	if t := n.termNamed(string(name)); t != nil {
+func (tt *termTable) serveHolder(_ context.Context, _ driver.Peer, name []byte) ([]byte, error) {
+	if t := tt.named(string(name)); t != nil {
 		return t.id.UUID[:], nil
 	}
 	return []byte{0}, nil

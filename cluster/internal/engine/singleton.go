@@ -169,7 +169,7 @@ func (t *Term) bodyFailure(err error) error {
 
 // reportSlowSingletons reports the singletons that still run when their node has closed, and has waited for grace.
 func (n *Node) reportSlowSingletons(grace time.Duration) {
-	for _, t := range n.allTerms() {
+	for _, t := range n.terms.all() {
 		if t.Owner() == nil { // An entity reports its own end.
 			n.reportEnd(*t.id, new(bool), &fault.TooSlow{Actor: *t.id, Grace: grace.String()})
 		}

@@ -98,7 +98,7 @@ func (n *Node) beginTerm(parent context.Context, id *identity.ActorID, isNeeded 
 	if err := identity.CheckName(id.Name); err != nil {
 		return nil, err
 	}
-	if err := n.takesNoNames(isNeeded); err != nil {
+	if err := n.terms.checkOpen(isNeeded); err != nil {
 		return nil, err
 	}
 	t = &Term{node: n, id: id, outer: TermOf(parent), users: 1, isNeeded: isNeeded}
@@ -113,13 +113,7 @@ func (n *Node) beginTerm(parent context.Context, id *identity.ActorID, isNeeded 
 		t.hold.Release("its node no longer wanted it")
 		return nil, err
 	}
-	n.mu.Lock()
-	// Drain and End list the terms under the same lock, so they either see t, or it is refused.
-	if err = n.takesNoNames(isNeeded); err == nil {
-		n.terms[id.UUID] = t
-	}
-	n.mu.Unlock()
-	if err != nil {
+	if err := n.terms.add(t); err != nil {
 		t.End(err)
 		return nil, err
 	}
@@ -232,9 +226,7 @@ func (t *Term) Leave() {
 		return
 	}
 	t.hold.Release(t.reason())
-	t.node.mu.Lock()
-	delete(t.node.terms, t.id.UUID)
-	t.node.mu.Unlock()
+	t.node.terms.remove(t)
 	if ending != nil {
 		close(ending.over)
 	}

@@ -8,39 +8,78 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 )
 
-// takesNoNames returns why the node begins no more terms, or nil.
-func (n *Node) takesNoNames(isNeeded bool) error {
+// A termTable holds the terms of a node until they have given their names back. It ends them when the node drains or
+// closes.
+type termTable struct {
+	host *driver.Host
+	life *lifecycle
+
+	mu   sync.RWMutex // Guards byID. No other lock is taken while it is held.
+	byID map[identity.UUID]*Term
+}
+
+// add enters t into the table, or returns why the node begins no more terms.
+func (tt *termTable) add(t *Term) error {
+	tt.mu.Lock()
+	defer tt.mu.Unlock()
+	// Drain and End list the terms under the same lock, so they either see t, or it is refused.
+	if err := tt.checkOpen(t.isNeeded); err != nil {
+		return err
+	}
+	tt.byID[t.id.UUID] = t
+	return nil
+}
+
+// remove forgets a term that has given its name back.
+func (tt *termTable) remove(t *Term) {
+	tt.mu.Lock()
+	defer tt.mu.Unlock()
+	delete(tt.byID, t.id.UUID)
+}
+
+// find returns the term with that id, or nil.
+func (tt *termTable) find(id identity.UUID) *Term {
+	tt.mu.RLock()
+	defer tt.mu.RUnlock()
+	return tt.byID[id]
+}
+
+// checkOpen returns why the node begins no more terms, or nil.
+func (tt *termTable) checkOpen(isNeeded bool) error {
 	switch {
-	case n.closed.Load():
+	case tt.life.closed.Load():
 		return fault.ErrClosed
-	case n.IsDraining() && !isNeeded:
+	case tt.life.IsDraining() && !isNeeded:
 		return fault.ErrDraining
 	}
 	return nil
 }
 
-// allTerms returns the terms whose names have not been given back.
-func (n *Node) allTerms() []*Term {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return slices.Collect(maps.Values(n.terms))
+// all returns the terms whose names have not been given back.
+func (tt *termTable) all() []*Term {
+	tt.mu.RLock()
+	defer tt.mu.RUnlock()
+	return slices.Collect(maps.Values(tt.byID))
 }
 
-// countTerms is len(allTerms()).
-func (n *Node) countTerms() int {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return len(n.terms)
+// count returns how many terms have not given their names back.
+func (tt *termTable) count() int {
+	tt.mu.RLock()
+	defer tt.mu.RUnlock()
+	return len(tt.byID)
 }
 
-// termNamed returns the term of name, or nil. Only cancels need it, so there is no index.
-func (n *Node) termNamed(name string) *Term {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	for _, t := range n.terms {
+// named returns the term of name, or nil. Only cancels need it, so there is no index.
+func (tt *termTable) named(name string) *Term {
+	tt.mu.RLock()
+	defer tt.mu.RUnlock()
+	for _, t := range tt.byID {
 		if t.id.Name == name {
 			return t
 		}
@@ -49,22 +88,22 @@ func (n *Node) termNamed(name string) *Term {
 }
 
 // hasEntities reports whether entities run on the node.
-func (n *Node) hasEntities() bool {
-	return slices.ContainsFunc(n.allTerms(), func(t *Term) bool { return t.Owner() != nil })
+func (tt *termTable) hasEntities() bool {
+	return slices.ContainsFunc(tt.all(), func(t *Term) bool { return t.Owner() != nil })
 }
 
 // handOver drains all terms. Each goes on serving until its turn comes. That goes on if [Node.Drain] returns early.
-func (n *Node) handOver(context.Context) {
+func (tt *termTable) handOver(context.Context) {
 	terms := make(chan *Term)
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	defer close(terms)
-	all := drainPaced(n.allTerms())
+	all := drainPaced(tt.all())
 	for i, t := range all {
 		if i < maxLeaving {
 			workers.Go(func() {
 				for t := range terms {
-					n.giveUp(t)
+					tt.giveUp(t)
 				}
 			})
 		}
@@ -74,8 +113,8 @@ func (n *Node) handOver(context.Context) {
 }
 
 // giveUp drains t. If that is idle, giveUp waits a moment for its end.
-func (n *Node) giveUp(t *Term) {
-	if n.closed.Load() {
+func (tt *termTable) giveUp(t *Term) {
+	if tt.life.closed.Load() {
 		return
 	}
 	isIdle := t.IsIdle()
@@ -87,15 +126,15 @@ func (n *Node) giveUp(t *Term) {
 		select {
 		case <-ending.over:
 		case <-time.After(firstPatience):
-		case <-n.running.Done():
+		case <-tt.life.running.Done():
 		}
 	}
 }
 
-// cancelTerms cancels the terms of a closed node because of why. It returns those that have a Pace: they refuse calls from
+// cancelAll cancels the terms of a closed node because of why. It returns those that have a Pace: they refuse calls from
 // now on, and are canceled when they get their permit.
-func (n *Node) cancelTerms(why error) (paced []*Term) {
-	for _, t := range n.allTerms() {
+func (tt *termTable) cancelAll(why error) (paced []*Term) {
+	for _, t := range tt.all() {
 		if t.pace() == nil {
 			t.cancel(why)
 			continue
@@ -107,10 +146,10 @@ func (n *Node) cancelTerms(why error) (paced []*Term) {
 	return paced
 }
 
-// awaitPaced waits for the terms from cancelTerms, each of which holds its permit for its grace period at most. After
+// awaitPaced waits for the terms from cancelAll, each of which holds its permit for its grace period at most. After
 // [Node.Abort], it cancels the rest at once.
-func (n *Node) awaitPaced(paced []*Term, why error) {
-	pollUntil(n.Hard, func() bool {
+func (tt *termTable) awaitPaced(paced []*Term, why error) {
+	pollUntil(tt.host.Hard, func() bool {
 		return !slices.ContainsFunc(paced, func(t *Term) bool { return !t.pace().isIdle() })
 	})
 	for _, t := range paced {
@@ -120,15 +159,15 @@ func (n *Node) awaitPaced(paced []*Term, why error) {
 
 // releaseNames waits until the canceled terms have given their names back, or deadline has passed, and then until the
 // registrars know it. The other names stay taken until their leases expire.
-func (n *Node) releaseNames(deadline time.Time) {
-	ending, stop := context.WithDeadline(n.Hard, deadline)
+func (tt *termTable) releaseNames(leases *lease.Client, deadline time.Time) {
+	ending, stop := context.WithDeadline(tt.host.Hard, deadline)
 	defer stop()
-	if !pollUntil(ending, func() bool { return n.countTerms() == 0 }) {
+	if !pollUntil(ending, func() bool { return tt.count() == 0 }) {
 		// Log: The function of a singleton, or a goroutine of its term, ignores its cancel. The names move when their
 		// leases expire.
-		n.Cfg.Logger.Warn("left without giving back names, because work under them still runs", slog.Int("names", n.countTerms()))
+		tt.host.Cfg.Logger.Warn("left without giving back names, because work under them still runs", slog.Int("names", tt.count()))
 	}
-	telling, stop := context.WithTimeout(n.Hard, n.Cfg.CancelGrace)
+	telling, stop := context.WithTimeout(tt.host.Hard, tt.host.Cfg.CancelGrace)
 	defer stop()
-	n.Leases.Close(telling)
+	leases.Close(telling)
 }

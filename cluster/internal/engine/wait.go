@@ -106,7 +106,7 @@ func (n *Node) openMonitor() {
 	n.monitor = n.NewActor(n.ID.Name, "")
 	n.monitor.isService = true
 	n.monitor.grace.Init(&n.EndLimits, nil)
-	n.monitor.endpoints = []driver.Endpoint{{Name: observe.WaitEndpoint, Func: n.serveWait}, {Name: observe.HolderEndpoint, Func: n.serveHolder}}
+	n.monitor.endpoints = []driver.Endpoint{{Name: observe.WaitEndpoint, Func: n.serveWait}, {Name: observe.HolderEndpoint, Func: n.terms.serveHolder}}
 }
 
 // closeMonitor answers all who still wait, and returns when the answers are in the port. All actors are canceled.
