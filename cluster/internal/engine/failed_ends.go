@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
@@ -30,12 +31,15 @@ func (f *FailedEnds) add(err error, isNewActor bool) {
 	}
 }
 
-// An endReport collects what fails at the ends of actors while their node drains or closes.
-type endReport struct {
-	pending  atomic.Int64 // See [Node.ExpectEnd].
-	settled  latch        // Closed by [Node.StopExpectingEnds].
+// An EndReport collects what fails at the ends of actors while their node drains or closes.
+type EndReport struct {
+	host *driver.Host
+	life *lifecycle
+
+	pending  atomic.Int64 // How many actors with a nursery have yet to report their end.
+	settled  latch        // Closed by [EndReport.StopExpectingEnds].
 	settle   sync.Once    // Closes settled.
-	hasBegun atomic.Bool  // See [Node.BeginStop].
+	hasBegun atomic.Bool  // The command that runs the node has begun to stop it.
 
 	mu         sync.Mutex // Guards what follows, and hasFailed of each actor.
 	all        FailedEnds
@@ -43,15 +47,15 @@ type endReport struct {
 	slow       shutdown.Failures // The [*fault.TooSlow] of Close: one for each actor with an abandoned goroutine.
 }
 
-// BeginStop implements [work.BeginStop].
-func (n *Node) BeginStop() { n.endReport.hasBegun.Store(true) }
+// BeginStop makes failures count from now on. A command calls it when it begins to stop its node, which may be before
+// the drain.
+func (r *EndReport) BeginStop() { r.hasBegun.Store(true) }
 
 // DrainFailures returns all failures since the drain began, so that a repeated Drain does not report success.
-func (n *Node) DrainFailures() FailedEnds {
-	r := &n.endReport
+func (r *EndReport) DrainFailures() FailedEnds {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !n.closed.Load() { // Otherwise Close has caused some of them, and must return them, too.
+	if !r.life.closed.Load() { // Otherwise Close has caused some of them, and must return them, too.
 		r.unreported = FailedEnds{}
 	}
 	return FailedEnds{r.all.Count, slices.Clone(r.all.Errors)}
@@ -59,8 +63,7 @@ func (n *Node) DrainFailures() FailedEnds {
 
 // CloseFailures follows [Node.End], and waits for the expected ends. It returns the failures that no drain has returned, and
 // an error that names the actors that did not end in time.
-func (n *Node) CloseFailures() (failed FailedEnds, slow error) {
-	r := &n.endReport
+func (r *EndReport) CloseFailures() (failed FailedEnds, slow error) {
 	if r.pending.Load() > 0 {
 		<-r.settled.get()
 	}
@@ -69,24 +72,22 @@ func (n *Node) CloseFailures() (failed FailedEnds, slow error) {
 	return FailedEnds{r.unreported.Count, slices.Clone(r.unreported.Errors)}, shutdown.Abridge(r.slow.Join())
 }
 
-// ExpectEnd makes [Node.CloseFailures] wait until done is first called. It is for an actor with a nursery, whose grace period
+// ExpectEnd makes [EndReport.CloseFailures] wait until done is first called. It is for an actor with a nursery, whose grace period
 // bounds that wait.
-func (n *Node) ExpectEnd() (done func()) {
-	r := &n.endReport
-	if !n.ifOpen(func() { r.pending.Add(1) }) {
+func (r *EndReport) ExpectEnd() (done func()) {
+	if !r.life.ifOpen(func() { r.pending.Add(1) }) {
 		return func() {}
 	}
 	return sync.OnceFunc(func() {
 		r.pending.Add(-1)
-		if n.closed.Load() && r.pending.Load() == 0 { // In this order, because the count can rise until the node closes.
-			n.StopExpectingEnds()
+		if r.life.closed.Load() && r.pending.Load() == 0 { // In this order, because the count can rise until the node closes.
+			r.StopExpectingEnds()
 		}
 	})
 }
 
-// StopExpectingEnds ends the wait of [Node.CloseFailures], also one that has not begun.
-func (n *Node) StopExpectingEnds() {
-	r := &n.endReport
+// StopExpectingEnds ends the wait of [EndReport.CloseFailures], also one that has not begun.
+func (r *EndReport) StopExpectingEnds() {
 	r.settle.Do(func() { close(r.settled.get()) })
 }
 
@@ -96,26 +97,25 @@ func (a *Actor) ReportEnd(err error) {
 	var failures []error
 	for _, part := range shutdown.Split(err) {
 		if _, isSlow := part.(*fault.TooSlow); isSlow && n.closed.Load() { //nolint:errorlint // A wrapper adds information.
-			n.reportSlow(part)
+			n.EndReport.addSlow(part)
 		} else {
 			failures = append(failures, part)
 		}
 	}
-	n.reportEnd(a.ID, &a.hasFailed, shutdown.Join(failures...))
+	n.EndReport.addFailure(a.ID, &a.hasFailed, shutdown.Join(failures...))
 }
 
-// reportEnd records err, which may be nil, if the node drains or closes. hasFailed keeps it from counting id twice.
-func (n *Node) reportEnd(id identity.ActorID, hasFailed *bool, err error) {
-	isStopping := n.IsDraining() || n.closed.Load() || n.endReport.hasBegun.Load()
+// addFailure records err, which may be nil, if the node drains or closes. hasFailed keeps it from counting id twice.
+func (r *EndReport) addFailure(id identity.ActorID, hasFailed *bool, err error) {
+	isStopping := r.life.IsDraining() || r.life.closed.Load() || r.hasBegun.Load()
 	if err == nil || !isStopping {
 		return
 	}
 	err = fmt.Errorf("%s: %w", id.Name, err)
-	r := &n.endReport
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.all.Count == 0 {
-		n.recordStop(work.StopFailed, "actors failed at their end") // Not err, which may hold an owner's data.
+		r.recordStop(work.StopFailed, "actors failed at their end") // Not err, which may hold an owner's data.
 	}
 	r.all.add(err, !*hasFailed)
 	r.unreported.add(err, !*hasFailed)
@@ -123,31 +123,31 @@ func (n *Node) reportEnd(id identity.ActorID, hasFailed *bool, err error) {
 }
 
 // recordStop tells "tandem drain" how the actors have ended.
-func (n *Node) recordStop(outcome, reason string) {
-	n.Observer.Record(&journal.Event{
-		Kind: journal.ContextEnded, Context: work.StopID(n.ID.UUID), Actor: n.ID, Peer: n.ID, Endpoint: "stop",
+func (r *EndReport) recordStop(outcome, reason string) {
+	r.host.Observer.Record(&journal.Event{
+		Kind: journal.ContextEnded, Context: work.StopID(r.host.ID.UUID), Actor: r.host.ID, Peer: r.host.ID, Endpoint: "stop",
 		Outcome: outcome, Reason: reason,
 	})
 }
 
-// confirmDrain records that the drained node of a command has ended all its terms without a failure, if that is so.
-func (n *Node) confirmDrain() {
-	r := &n.endReport
-	if !r.hasBegun.Load() || !n.IsDraining() || n.terms.count() > 0 {
+// confirmDrain records that the drained node of a command has stopped without a failure, if that is so. All its terms
+// must have ended.
+func (r *EndReport) confirmDrain() {
+	if !r.hasBegun.Load() || !r.life.IsDraining() {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.all.Count == 0 && r.slow.Join() == nil {
-		n.recordStop(work.StopClean, "")
+		r.recordStop(work.StopClean, "")
 	}
 }
 
-// reportSlow adds slow, which is not nil, to the error of Close.
-func (n *Node) reportSlow(slow error) {
-	n.endReport.mu.Lock()
-	defer n.endReport.mu.Unlock()
-	n.endReport.slow.Add(slow)
+// addSlow adds slow, which is not nil, to the error of Close.
+func (r *EndReport) addSlow(slow error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.slow.Add(slow)
 }
 
 // TaskFailed reports err, which an endpoint of a has returned after it was canceled with cause, if a is ending.

@@ -171,7 +171,7 @@ func (t *Term) bodyFailure(err error) error {
 func (n *Node) reportSlowSingletons(grace time.Duration) {
 	for _, t := range n.terms.all() {
 		if t.Owner() == nil { // An entity reports its own end.
-			n.reportEnd(*t.id, new(bool), &fault.TooSlow{Actor: *t.id, Grace: grace.String()})
+			n.EndReport.addFailure(*t.id, new(bool), &fault.TooSlow{Actor: *t.id, Grace: grace.String()})
 		}
 	}
 }
@@ -186,7 +186,7 @@ func (t *Term) run(outer context.Context, body func(context.Context) error) (was
 	failure := errPanicked
 	defer func() {
 		if t.IsShut() || t.ctx.Err() != nil { // Otherwise body has ended by itself, which concerns only its caller.
-			t.node.reportEnd(*t.id, new(bool), failure)
+			t.node.EndReport.addFailure(*t.id, new(bool), failure)
 		}
 		t.End(why)
 		// Log: The function of the [singleton](actors.md) has returned. `reason` says why.
