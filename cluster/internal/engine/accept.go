@@ -112,8 +112,8 @@ func (n *Node) refuses(l *Link, msg *actorcontext.Message, a *Actor) bool {
 // target returns the actor and the endpoint that msg opens. Openers recognize its errors by their texts, which must not
 // change; see nodeRefusal. If only the endpoint is missing or of the wrong kind, a is nil, too.
 func (n *Node) target(msg *actorcontext.Message) (a *Actor, e *driver.Endpoint, err error) {
-	if e = n.monitor.endpoint(msg.Endpoint); e != nil && msg.Kind == actorcontext.Call {
-		return n.monitor, e, nil
+	if e = n.monitor.actor.endpoint(msg.Endpoint); e != nil && msg.Kind == actorcontext.Call {
+		return n.monitor.actor, e, nil
 	}
 	if a = n.Actor(msg.Target); a == nil {
 		return nil, e, actorNotFound(msg.Target)

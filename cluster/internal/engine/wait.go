@@ -37,11 +37,8 @@ type end struct {
 	at      time.Time
 }
 
-// ends holds the latest ends of a node's actors, and the state of those who wait for one.
+// ends holds the latest ends of a node's actors.
 type ends struct {
-	waiting atomic.Int64  // The calls that the monitor runs.
-	closed  chan struct{} // Closed when the node has stopped waiting for its actors.
-
 	mu      sync.Mutex // Guards what follows.
 	byActor map[identity.UUID]*end
 	byAge   []*end // The oldest first.
@@ -100,68 +97,82 @@ func (a *Actor) cleanedUp() <-chan struct{} {
 	return a.cleanup.get()
 }
 
-// openMonitor creates the monitor.
-func (n *Node) openMonitor() {
-	n.ends.closed = make(chan struct{})
-	n.monitor = n.NewActor(n.ID.Name, "")
-	n.monitor.isService = true
-	n.monitor.grace.Init(&n.EndLimits, nil)
-	n.monitor.endpoints = []driver.Endpoint{{Name: observe.WaitEndpoint, Func: n.serveWait}, {Name: observe.HolderEndpoint, Func: n.terms.serveHolder}}
+// A monitor tells those who wait for an actor of this node why it has ended.
+type monitor struct {
+	host      *driver.Host
+	findActor func(identity.UUID) *Actor // Returns nil once the actor has ended.
+	actor     *Actor                     // Runs the calls of other nodes. It is not among the node's actors.
+	ends      ends
+	waiting   atomic.Int64  // How many of those calls wait.
+	closed    chan struct{} // Closed when the node has stopped waiting for its actors.
 }
 
-// closeMonitor answers all who still wait, and returns when the answers are in the port. All actors are canceled.
-func (n *Node) closeMonitor() {
-	close(n.ends.closed)
-	n.stopTasks(n.monitor)
-	n.monitor.AwaitIdle()
+// newMonitor returns the monitor of n. Its actor also tells other nodes which term holds a name.
+func newMonitor(n *Node) *monitor {
+	m := &monitor{host: n.Host, findActor: n.Actor, actor: n.NewActor(n.ID.Name, ""), closed: make(chan struct{})}
+	m.actor.isService = true
+	m.actor.grace.Init(&n.EndLimits, nil)
+	m.actor.endpoints = []driver.Endpoint{
+		{Name: observe.WaitEndpoint, Func: m.serveWait},
+		{Name: observe.HolderEndpoint, Func: n.terms.serveHolder},
+	}
+	return m
+}
+
+// close answers all who still wait, and returns when the answers are in the port. All actors are canceled.
+func (m *monitor) close() {
+	close(m.closed)
+	m.actor.stopTasks()
+	m.actor.AwaitIdle()
 }
 
 // acquireSlot is [driver.Child.AcquireSlot] for a task of a. The calls of the monitor take no slot away from work; they
 // have a limit of their own.
 func (n *Node) acquireSlot(a *Actor, s *driver.Child) (tasks int64) {
-	if a == n.monitor {
+	if a == n.monitor.actor {
 		return 0
 	}
 	return s.AcquireSlot()
 }
 
 // serveWait is the endpoint of the monitor. arg is the UUID of an actor.
-func (n *Node) serveWait(ctx context.Context, _ driver.Peer, arg []byte) ([]byte, error) {
-	defer n.ends.waiting.Add(-1)
-	if n.ends.waiting.Add(1) > int64(n.Cfg.MaxTasks) {
-		return nil, fmt.Errorf("%w: %d others wait for actors of node %v", fault.ErrBusy, n.Cfg.MaxTasks, n.ID)
+func (m *monitor) serveWait(ctx context.Context, _ driver.Peer, arg []byte) ([]byte, error) {
+	defer m.waiting.Add(-1)
+	if m.waiting.Add(1) > int64(m.host.Cfg.MaxTasks) {
+		return nil, fmt.Errorf("%w: %d others wait for actors of node %v", fault.ErrBusy, m.host.Cfg.MaxTasks, m.host.ID)
 	}
 	if len(arg) != len(identity.UUID{}) {
 		return nil, fmt.Errorf("%w: %q is only for Portal.Wait", fault.ErrMisuse, observe.WaitEndpoint)
 	}
-	why := n.waitHere(ctx, identity.UUID(arg))
-	if c, ok := why.(*fault.Canceled); ok { //nolint:errorlint // waitHere does not wrap it.
-		return n.Marshal(c, c.Source), nil
+	why := m.wait(ctx, identity.UUID(arg))
+	if c, ok := why.(*fault.Canceled); ok { //nolint:errorlint // wait does not wrap it.
+		return m.host.Marshal(c, c.Source), nil
 	}
-	return n.Marshal(why, n.ID), nil
+	return m.host.Marshal(why, m.host.ID), nil
 }
 
-// waitHere is Wait for an actor of this node.
-func (n *Node) waitHere(ctx context.Context, actor identity.UUID) error {
+// wait waits until an actor of this node has ended and cleaned up, and returns the cancel that has ended it. It returns
+// the cause of ctx if that is done first, and [fault.ErrNotFound] if the node does not remember the actor.
+func (m *monitor) wait(ctx context.Context, actor identity.UUID) error {
 	var known *end
-	if a := n.Actor(actor); a != nil {
-		if err := n.ends.await(ctx, a.Canceled()); err != nil {
+	if a := m.findActor(actor); a != nil {
+		if err := m.await(ctx, a.Canceled()); err != nil {
 			return err
 		}
-		if err := n.ends.await(ctx, a.ended.get()); err != nil { // Tasks that ignore the cancel are abandoned in time.
+		if err := m.await(ctx, a.ended.get()); err != nil { // Tasks that ignore the cancel are abandoned in time.
 			return err
 		}
 		if c, ok := a.CanceledBy(); ok {
 			known = &end{cancel: c, cleanup: a.cleanedUp()}
 		}
 	} else {
-		known = n.ends.find(actor)
+		known = m.ends.find(actor)
 	}
 	if known == nil {
-		return fmt.Errorf("%w: node %v does not remember the actor %v, or why it has ended", fault.ErrNotFound, n.ID, actor)
+		return fmt.Errorf("%w: node %v does not remember the actor %v, or why it has ended", fault.ErrNotFound, m.host.ID, actor)
 	}
 	if known.cleanup != nil {
-		if err := n.ends.await(ctx, known.cleanup); err != nil {
+		if err := m.await(ctx, known.cleanup); err != nil {
 			return err
 		}
 	}
@@ -170,10 +181,10 @@ func (n *Node) waitHere(ctx context.Context, actor identity.UUID) error {
 }
 
 // await waits until done is closed or the node has closed. If ctx is done before, it returns its cause.
-func (e *ends) await(ctx context.Context, done <-chan struct{}) error {
+func (m *monitor) await(ctx context.Context, done <-chan struct{}) error {
 	select {
 	case <-done:
-	case <-e.closed:
+	case <-m.closed:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -186,7 +197,7 @@ func (n *Node) Wait(ctx context.Context, id identity.ActorID) error {
 		return context.Cause(ctx)
 	}
 	if id.Node.UUID == n.ID.UUID {
-		return n.waitHere(ctx, id.UUID)
+		return n.monitor.wait(ctx, id.UUID)
 	}
 	for {
 		box, err := n.callMonitor(ctx, id)
