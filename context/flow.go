@@ -159,7 +159,10 @@ const unbounded = 1 << 62
 // therefore lifts the limit and switches to [OverrunFails].
 func (m *Machine) Awaits() Do {
 	f := &m.flow
-	if f.buffer.Overrun != OverrunAdapts || f.granted == 0 || m.closed || sends[m.state][Grant] == illegal {
+	if f.buffer.Overrun != OverrunAdapts || f.granted == 0 {
+		return 0
+	}
+	if m.closed || sends[m.state][Grant] == illegal { // More credit would be of no use, or cannot be sent.
 		return 0
 	}
 	f.awaits = true

@@ -90,7 +90,8 @@ func (m *Machine) ReadLate() { m.readsLate = true }
 
 // maySendLate reports whether this is a canceled child whose parent still reads (R13).
 func (m *Machine) maySendLate() bool {
-	return m.readsLate && m.about.Side == Child && m.state == Ending && m.sent > 0
+	isCanceledChild := m.about.Side == Child && m.state == Ending
+	return isCanceledChild && m.readsLate && m.sent > 0
 }
 
 // ErrNoCredit says that a Yield must wait until the peer grants more. Only the driver sees it.
@@ -111,7 +112,8 @@ func (m *Machine) MaySend(kind Kind) (seq uint64, err error) {
 	if (kind == Yield || kind == Stop) && m.stopped {
 		return 0, fmt.Errorf("send %v: %w", kind, fault.ErrClosed)
 	}
-	if says[m.about.Side][kind] && sends[m.state][kind] != illegal || kind == Yield && m.maySendLate() {
+	isLegal := says[m.about.Side][kind] && sends[m.state][kind] != illegal
+	if isLegal || kind == Yield && m.maySendLate() {
 		if kind == Yield && m.flow.isSpent() {
 			return 0, ErrNoCredit
 		}
@@ -232,7 +234,8 @@ func (m *Machine) apply(msg *Message, from State) (do Do) {
 		m.flow.allow(msg.Credit)
 	case Started:
 		m.flow.allow(msg.Credit)
-		if from == Opening || m.readsLate || from == Draining && !m.asked {
+		isOvertakenByError := from == Draining && !m.asked
+		if from == Opening || m.readsLate || isOvertakenByError {
 			do = Enter // Even if an Error overtook this message, or a Cancel crossed it (R13), the child did start.
 		}
 	case Yield:
@@ -278,8 +281,9 @@ func (m *Machine) yielded(from State, size int) Do {
 	full := m.flow.isFull()
 	m.flow.got++
 	m.flow.size, m.flow.sized = m.flow.size+uint64(size), m.flow.sized+1
+	isCanceled := from == Ending || m.asked
 	switch {
-	case (from == Ending || m.asked) && (m.about.Side == Child || !m.readsLate):
+	case isCanceled && (m.about.Side == Child || !m.readsLate):
 		m.flow.dropped++
 		return 0
 	case full && m.flow.buffer.Overrun == OverrunDrops:

@@ -52,7 +52,14 @@ func (k Kind) String() string {
 }
 
 // ordered reports whether k is numbered (R2).
-func (k Kind) ordered() bool { return k == Started || k == Yield || k == Stop || k == Return }
+func (k Kind) ordered() bool {
+	switch k {
+	case Started, Yield, Stop, Return:
+		return true
+	default:
+		return false
+	}
+}
 
 // Data reports whether k travels with the data, behind what was sent before
 // it. All others are control messages and overtake data.

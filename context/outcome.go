@@ -17,7 +17,8 @@ func (m *Machine) Ended() (ended bool, failure error) {
 // StartsLate reports whether the child's Error has overtaken its Started (R5). The Started will still arrive
 // and open the context.
 func (m *Machine) StartsLate() bool {
-	return m.about.Side == Parent && m.state == Draining && m.got == 0 && (!m.asked || m.readsLate)
+	isOvertaken := m.about.Side == Parent && m.state == Draining && m.got == 0
+	return isOvertaken && (!m.asked || m.readsLate)
 }
 
 // AtEnd returns what a reader gets after it has taken every received message. If ended is false, more
@@ -70,7 +71,11 @@ func (m *Machine) EndedBy() identity.ActorID {
 // asked for (R9).
 func (m *Machine) Absorbed() bool {
 	c, ok := m.failure.(*fault.Canceled) //nolint:errorlint // A wrapped cancel counts as a failure.
-	return ok && m.asked && c.Canceller.Equal(m.about.Me) && len(c.Path) == 1 && c.Path[0].Equal(m.about.Peer)
+	if !ok || !m.asked {
+		return false
+	}
+	isStraightFromPeer := len(c.Path) == 1 && c.Path[0].Equal(m.about.Peer)
+	return c.Canceller.Equal(m.about.Me) && isStraightFromPeer
 }
 
 // isSelfInflicted reports whether the child's buffer overran with messages that this side sent before it

@@ -129,7 +129,7 @@ func (msg *Message) Parse(frame []byte) error {
 	kind := Kind(frame[0] &^ (fromChild | isAhead | hasBaggage))
 	ahead := frame[0]&isAhead != 0
 	baggage := frame[0]&hasBaggage != 0
-	if kind == 0 || kind >= numKinds || ahead && !mayAhead[kind] || baggage && !hasCall[kind] {
+	if kind == 0 || kind >= numKinds || !kind.allowsFlags(ahead, baggage) {
 		return fmt.Errorf("parse frame: unknown kind %d", frame[0]&^fromChild)
 	}
 	if len(frame) < prefix {
@@ -182,6 +182,14 @@ func (msg *Message) Parse(frame []byte) error {
 	}
 	msg.Payload = r.b
 	return r.err
+}
+
+// allowsFlags reports whether a frame of kind k may say that its value was sent ahead, and that it has baggage.
+func (k Kind) allowsFlags(ahead, baggage bool) bool {
+	if ahead && !mayAhead[k] {
+		return false
+	}
+	return !baggage || hasCall[k]
 }
 
 // A reader reads the fields of a frame in order. After an error it returns zero values.
