@@ -34,7 +34,8 @@ func hasAddedText(err error, depth int) bool {
 		return false
 	}
 	inner := parts(err)
-	if reflect.TypeOf(err) != plainJoin && (len(inner) != 1 || err.Error() != inner[0].Error()) || depth > maxDeep {
+	addsText := reflect.TypeOf(err) != plainJoin && (len(inner) != 1 || err.Error() != inner[0].Error())
+	if addsText || depth > maxDeep {
 		return true
 	}
 	return slices.ContainsFunc(inner, func(part error) bool { return hasAddedText(part, depth+1) })

@@ -48,7 +48,8 @@ type unpacker struct {
 
 func (u *unpacker) unpack(b *box, depth int) (error, error) {
 	u.room -= len(b.Members)
-	if depth > maxDepth || len(b.Path) > maxPath || len(b.Notes) > maxNotes || len(b.Marks) > maxMarks || u.room < 0 {
+	hasOverlongList := len(b.Path) > maxPath || len(b.Notes) > maxNotes || len(b.Marks) > maxMarks
+	if depth > maxDepth || hasOverlongList || u.room < 0 {
 		return nil, errors.New("decode error: nested too deep, relayed too often or too many members")
 	}
 	if b.Canceller != nil || b.Wave != (identity.UUID{}) || b.Hop != 0 {
