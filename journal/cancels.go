@@ -43,7 +43,8 @@ func (e *Event) isPlainClose() bool {
 		opener = e.Actor
 	}
 	_, why := e.Asked()
-	return e.Origin.IsZero() && e.Context != (identity.UUID{}) && why == "requested" && e.Canceller.Equal(opener)
+	isByOpener := e.Context != (identity.UUID{}) && e.Canceller.Equal(opener)
+	return isByOpener && e.Origin.IsZero() && why == "requested"
 }
 
 // reasonIdle is the reason with which a node ends an entity that is not used.
@@ -58,7 +59,11 @@ func (e *Event) IsRoutineEnd() bool {
 	if isNode && why == reasonIdle {
 		return true
 	}
-	return e.Kind == ActorCanceled && e.Count == 0 && (who.Equal(e.Actor) || isNode && who.Node == e.Actor.Node && why == "requested")
+	if e.Kind != ActorCanceled || e.Count != 0 {
+		return false
+	}
+	isOwnNode := isNode && who.Node == e.Actor.Node
+	return who.Equal(e.Actor) || isOwnNode && why == "requested"
 }
 
 // add records e if it belongs to a cancel that has fewer than maxCancelEvents events. A new cancel evicts the

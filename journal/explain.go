@@ -161,10 +161,11 @@ func requestContext(events []Event, of subject) (context string) {
 		if e.Opener {
 			opener, callee = callee, opener
 		}
+		isOfContext := e.Kind == ContextOpened || e.Kind == ContextEnded
 		switch {
 		case callee.UUID.String() == of.id:
 			return ""
-		case (e.Kind == ContextOpened || e.Kind == ContextEnded) && opener.UUID.String() == of.id && opener.UUID != opener.Node.UUID:
+		case isOfContext && opener.UUID.String() == of.id && opener.UUID != opener.Node.UUID:
 			context = e.Context.String()
 		}
 	}
@@ -260,7 +261,8 @@ func (x *Explanation) concerns(e *Event) bool {
 	case "trace":
 		return e.Trace.String() == x.ID
 	}
-	if x.process != (identity.UUID{}) && e.Peer.Node.UUID == x.process && (e.isOwnProcess() || e.Kind == CancelRequested) {
+	isPeerInProcess := x.process != (identity.UUID{}) && e.Peer.Node.UUID == x.process
+	if isPeerInProcess && (e.isOwnProcess() || e.Kind == CancelRequested) {
 		return true
 	}
 	return e.Actor.UUID.String() == x.ID

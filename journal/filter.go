@@ -26,7 +26,10 @@ func (f Filter) Selects(e *Event) bool {
 		f.Trace != "" && f.Trace != e.Trace.String():
 		return false
 	}
-	return f.Actor == "" || is(e.Actor, f.Actor) || is(e.Peer, f.Actor) || is(e.Canceller, f.Actor)
+	if f.Actor == "" {
+		return true
+	}
+	return is(e.Actor, f.Actor) || is(e.Peer, f.Actor) || is(e.Canceller, f.Actor)
 }
 
 // is reports whether who is the name or uuid of a.

@@ -50,7 +50,8 @@ func (c *Collector) remember(e *Event) {
 	if e.isOfRun() {
 		h.AddRun(e.run())
 	}
-	if e.Wave != (identity.UUID{}) && !e.isPlainClose() || e.Kind == ProcessStep || e.Kind == ContextAbandoned {
+	isOfCancel := e.Wave != (identity.UUID{}) && !e.isPlainClose()
+	if isOfCancel || e.Kind == ProcessStep || e.Kind == ContextAbandoned {
 		h.AddEvent(e)
 	}
 }
@@ -58,14 +59,18 @@ func (c *Collector) remember(e *Event) {
 // receiveReport passes a report of node to the history, and sends the answer when there is one. The node repeats a
 // report whose answer is lost.
 func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string) {
-	giver, givesReceipts := c.cfg.History.(ReceiptGiver)
-	switch h := c.cfg.History; {
-	case h == nil && len(r.Ends) > 0 && reply != "":
-		for _, end := range r.Ends {
-			c.runs.put(end)
+	h := c.cfg.History
+	if h == nil { // Without a history, the collector keeps only the ends of runs.
+		if len(r.Ends) > 0 && reply != "" {
+			for _, end := range r.Ends {
+				c.runs.put(end)
+			}
+			_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion})
 		}
-		_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion})
-	case h == nil:
+		return
+	}
+	giver, givesReceipts := h.(ReceiptGiver)
+	switch {
 	case r.Receipt && givesReceipts && reply != "":
 		giver.GiveReceipt(node, r, func(receipt Receipt) { _ = c.cfg.Bus.Publish(reply, "", must(encoder.Marshal(receipt))) })
 	case r.Claim != nil:
@@ -201,7 +206,10 @@ func (n *Node) askAndRetry(ctx context.Context, subject string, question, answer
 		}
 		// The wait begins with the first failure, because it takes seconds to notice that a broker is frozen.
 		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
-		if isUnserved(err) || errors.Is(err, fault.ErrClosed) || time.Now().After(giveUp) || sleep.For(ctx, fetchPause) != nil {
+		if isUnserved(err) || errors.Is(err, fault.ErrClosed) {
+			return err // Asking again cannot help.
+		}
+		if time.Now().After(giveUp) || sleep.For(ctx, fetchPause) != nil {
 			return err
 		}
 	}
@@ -255,19 +263,25 @@ func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 // matches [fault.ErrNotFound] if the history has none, and [ErrNoHistory] if no registrar keeps one.
 func (n *Node) FindRecord(ctx context.Context, id identity.UUID) (RunRecord, error) {
 	a, err := n.askHistory(ctx, historyQuestion{Record: id})
-	switch {
-	case err != nil:
-	case a.Record != nil:
-		if err = a.Record.Run.check(a.Record.Run.Node); err == nil {
-			a.Record.HideStdin()
-			return *a.Record, nil
-		}
-	case a.Runs.Doubt != "":
-		err = fmt.Errorf("%w: %s", fault.ErrUnreachable, a.Runs.Doubt)
-	default:
-		err = fault.ErrNotFound
+	if err == nil {
+		err = a.checkRecord()
 	}
-	return RunRecord{}, fmt.Errorf("ask a registrar for the record of run %v: %w", id, err)
+	if err != nil {
+		return RunRecord{}, fmt.Errorf("ask a registrar for the record of run %v: %w", id, err)
+	}
+	a.Record.HideStdin()
+	return *a.Record, nil
+}
+
+// checkRecord returns nil if a has a valid record. A missing record counts as not found only if the registrar is sure.
+func (a *historyAnswer) checkRecord() error {
+	switch {
+	case a.Record != nil:
+		return a.Record.Run.check(a.Record.Run.Node)
+	case a.Runs.Doubt != "":
+		return fmt.Errorf("%w: %s", fault.ErrUnreachable, a.Runs.Doubt)
+	}
+	return fault.ErrNotFound
 }
 
 // FindKey asks one registrar for a claim of key, and returns nil if that one knows none. The answer may be out of date:

@@ -48,18 +48,19 @@ func (n *Node) answerRuns(q *question, b *batch) {
 	b.Reports, b.Takes = true, n.takes.Load()
 	_, b.TakesCancels = k.(CancelTaker)
 	b.RingAddr, _ = n.ringAddr.Load().(string)
-	switch {
-	case k == nil:
-	case q.Runs == nil:
+	if k == nil {
+		return
+	}
+	if q.Runs == nil {
 		b.Output = k.Output(q.Output, min(maxOutput, n.bus.MaxPayload()/2))
-	default:
-		b.Runs = new(q.Runs.Page(n.runsFor(k, q)))
-		for i := range b.Runs.Runs {
-			b.Runs.Runs[i].Reason = clip(b.Runs.Runs[i].Reason)
-		}
-		if !q.Queued {
-			b.Runs.hideQueued()
-		}
+		return
+	}
+	b.Runs = new(q.Runs.Page(n.runsFor(k, q)))
+	for i := range b.Runs.Runs {
+		b.Runs.Runs[i].Reason = clip(b.Runs.Runs[i].Reason)
+	}
+	if !q.Queued {
+		b.Runs.hideQueued()
 	}
 }
 

@@ -163,8 +163,12 @@ func (l *Locator) find(id string) (found Located) {
 		found.Targets = append(found.Targets, targets...)
 		found.More = found.More || len(targets) == len(b.Events) && b.Running > len(targets)
 		for i := range b.Events {
+			e := &b.Events[i]
+			if !e.isCall() || !e.matchesID(id) {
+				continue
+			}
 			// If the node that does a request's work has answered, no other node can have that work.
-			if e := &b.Events[i]; e.isCall() && e.matchesID(id) && slices.Contains(nodes, e.Peer.Node) && !slices.Contains(found.Silent, e.Peer.Node) {
+			if slices.Contains(nodes, e.Peer.Node) && !slices.Contains(found.Silent, e.Peer.Node) {
 				found.Silent, found.Doubt = nil, "" // The result is complete.
 			}
 		}
@@ -188,8 +192,11 @@ func (b *batch) targets(id string) (targets []Target) {
 // matchesID reports whether id matches the running context of e, or the request for which that context runs.
 // A gateway opens contexts under a separate id for each request, so that id is the opener's.
 func (e *Event) matchesID(id string) bool {
+	if e.Context != (identity.UUID{}) && matches(e.Context, id) {
+		return true
+	}
 	by := e.opener()
-	return e.Context != (identity.UUID{}) && matches(e.Context, id) || by.UUID != by.Node.UUID && matches(by.UUID, id)
+	return by.UUID != by.Node.UUID && matches(by.UUID, id)
 }
 
 // isCall reports whether e describes a request that has a context open; see [Node].Requests.
@@ -232,8 +239,10 @@ func choose(targets []Target, id string) ([]Target, error) {
 	}
 	subjects := make(map[thing][]Target) // The keys are the things that id may refer to.
 	for _, t := range targets {
+		if t.IsRequest() {
+			continue
+		}
 		switch {
-		case t.IsRequest():
 		case t.Context == (identity.UUID{}):
 			key := thing{"actor", t.Actor.UUID}
 			subjects[key] = append(subjects[key], t)
@@ -284,11 +293,13 @@ func (c *Collector) NodesOf(id string) []identity.UUID { return c.hints.Nodes(wh
 // noteHints records where the context of e runs, under its own id and under that of its opener.
 func (c *Collector) noteHints(e *Event) {
 	for _, id := range [...]identity.UUID{e.Context, e.Peer.UUID} {
-		switch {
-		case e.Opener, id == identity.UUID{}:
-		case e.Kind == ContextOpened:
+		if e.Opener || id == (identity.UUID{}) {
+			continue
+		}
+		if e.Kind == ContextOpened {
 			c.hints.Add(id, e.Node.UUID, e.Peer.Node.UUID)
-		case e.Kind == ContextEnded:
+		}
+		if e.Kind == ContextEnded {
 			c.hints.Remove(id)
 		}
 	}

@@ -122,7 +122,8 @@ func checkPoolWork(w *work.Pool) error {
 	}
 	for i := range w.Jobs {
 		j := &w.Jobs[i]
-		if !isJSONTime(j.Since) || j.Memory < 0 || j.CPU != nil && *j.CPU < 0 {
+		hasNegativeUsage := j.Memory < 0 || j.CPU != nil && *j.CPU < 0
+		if !isJSONTime(j.Since) || hasNegativeUsage {
 			return fmt.Errorf("job %v has an impossible time or size", j.Context)
 		}
 		j.Since = j.Since.UTC()

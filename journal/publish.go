@@ -243,11 +243,12 @@ func (n *Node) answerRunning(q *question, b *batch) {
 		// everything.
 		var canceling []Event
 		for _, e := range all {
-			switch {
-			case !e.matchesID(q.ID):
-			case e.Canceller.IsZero():
+			if !e.matchesID(q.ID) {
+				continue
+			}
+			if e.Canceller.IsZero() {
 				b.Events = append(b.Events, e)
-			default:
+			} else {
 				canceling = append(canceling, e)
 			}
 		}

@@ -37,8 +37,16 @@ const MaxCancels = 64
 // Selects reports whether c applies to r.
 func (c *KeptCancel) Selects(r *Run) bool {
 	var none identity.UUID
-	return (c.Run != none || c.Batch != none || c.Owner != "") &&
-		(c.Run == none || c.Run == r.ID) && (c.Batch == none || c.Batch == r.Batch) && (c.Owner == "" || IsOwnedBy(r.By, c.Owner))
+	if c.Run == none && c.Batch == none && c.Owner == "" {
+		return false // A cancel that names nothing must not select everything.
+	}
+	if c.Run != none && c.Run != r.ID {
+		return false
+	}
+	if c.Batch != none && c.Batch != r.Batch {
+		return false
+	}
+	return c.Owner == "" || IsOwnedBy(r.By, c.Owner)
 }
 
 // trim shortens the texts of c.

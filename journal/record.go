@@ -100,7 +100,10 @@ func (r *RunRecord) trim() {
 	var kept []RunFrame
 	room := MaxRecordOutput
 	for _, f := range slices.Backward(r.Output) {
-		if len(kept) == MaxRecordFrames || room == 0 || len(f.Data) > room && f.Kind == FrameValue {
+		if len(kept) == MaxRecordFrames || room == 0 {
+			break
+		}
+		if len(f.Data) > room && f.Kind == FrameValue { // Unlike text, a value cannot be cut.
 			break
 		}
 		if len(f.Data) > room {
@@ -129,16 +132,19 @@ func (r *RunRecord) Fit(size int) {
 // Text returns the output and the result for people. A value becomes a line: a string as it is, others as JSON.
 func (r *RunRecord) Text() (text []byte) {
 	for _, f := range slices.Concat(r.Output, []RunFrame{{Kind: FrameValue, Data: r.Result}}) {
-		var line string
-		switch data := string(f.Data); {
-		case f.Kind != FrameValue:
-			text = append(text, data...)
-		case data == "" || data == "null" || data == "{}":
-		case json.Unmarshal(f.Data, &line) == nil:
-			text = append(text, line+"\n"...)
-		default:
-			text = append(text, data+"\n"...)
+		if f.Kind != FrameValue {
+			text = append(text, f.Data...)
+			continue
 		}
+		data := string(f.Data)
+		if data == "" || data == "null" || data == "{}" {
+			continue
+		}
+		var line string
+		if json.Unmarshal(f.Data, &line) != nil {
+			line = data
+		}
+		text = append(text, line+"\n"...)
 	}
 	return text[max(0, len(text)-maxOutput):]
 }

@@ -74,7 +74,9 @@ func (n *Node) deliver(ctx context.Context) {
 	for isAnswered := false; ; {
 		greeting := n.greeting.Swap(false)
 		data, letters := n.encodeReport(n.outbox.Next(maxBatch, min(maxReport, n.bus.MaxPayload())), Report{})
-		if len(letters) > 0 && ctx.Err() != nil || len(letters) == 0 && greeting {
+		isLastReport := len(letters) > 0 && ctx.Err() != nil
+		isOnlyGreeting := len(letters) == 0 && greeting
+		if isLastReport || isOnlyGreeting {
 			_ = n.bus.Publish(subject, "", data) // A registrar that misses a greeting asks the node.
 		}
 		if ctx.Err() != nil {

@@ -133,8 +133,11 @@ func (x *RunIndex) page(q RunQuery) RunList {
 func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID, doubt string) RunList {
 	all := make(map[identity.UUID]Run)
 	for _, r := range past {
+		if r.IsOver() {
+			all[r.ID] = r
+			continue
+		}
 		switch {
-		case r.IsOver():
 		case slices.ContainsFunc(answers, func(b *batch) bool { return b.Node.UUID == r.Node.UUID }):
 			continue // The node's answer replaces the stored state.
 		case doubt != "" || slices.Contains(silent, r.Node):

@@ -52,21 +52,51 @@ func (q *RunQuery) Check() error {
 
 // isNew reports whether q has filters that a [RunIndex] may ignore.
 func (q *RunQuery) isNew() bool {
-	return q.States != "" || q.Label != "" || q.Batch != identity.UUID{} || !q.Since.IsZero() || !q.Until.IsZero()
+	byField := q.States != "" || q.Label != "" || q.Batch != identity.UUID{}
+	byTime := !q.Since.IsZero() || !q.Until.IsZero()
+	return byField || byTime
 }
 
 // Selects reports whether r passes all filters of q.
 func (q *RunQuery) Selects(r *Run) bool {
-	return (q.ID == "" || matches(r.ID, q.ID)) &&
-		(q.By == "" || IsOwnedBy(r.By, q.By)) &&
-		(!q.Active || !r.IsOver()) &&
-		(q.States == "" || strings.Contains(","+q.States+",", ","+r.State+",")) &&
-		(q.Label == "" || r.Label == q.Label) &&
-		(q.Batch == identity.UUID{} || r.Batch == q.Batch) &&
-		(q.Tree == identity.UUID{} || r.ID == q.Tree || r.Ancestors.Has(q.Tree)) &&
-		(q.Since.IsZero() || !identity.Born(r.ID).Before(q.Since.Truncate(time.Millisecond))) &&
-		(q.Until.IsZero() || identity.Born(r.ID).Before(q.Until)) &&
-		(q.Before == identity.UUID{} || isOlder(r.ID, q.Before))
+	if q.ID != "" && !matches(r.ID, q.ID) {
+		return false
+	}
+	if q.By != "" && !IsOwnedBy(r.By, q.By) {
+		return false
+	}
+	if q.Label != "" && r.Label != q.Label {
+		return false
+	}
+	if q.Batch != (identity.UUID{}) && r.Batch != q.Batch {
+		return false
+	}
+	return q.selectsState(r) && q.selectsTree(r) && q.selectsAge(r.ID)
+}
+
+// selectsState reports whether r passes the filters Active and States.
+func (q *RunQuery) selectsState(r *Run) bool {
+	if q.Active && r.IsOver() {
+		return false
+	}
+	return q.States == "" || strings.Contains(","+q.States+",", ","+r.State+",")
+}
+
+// selectsTree reports whether r passes the filter Tree, which selects a run and its descendants.
+func (q *RunQuery) selectsTree(r *Run) bool {
+	return q.Tree == identity.UUID{} || r.ID == q.Tree || r.Ancestors.Has(q.Tree)
+}
+
+// selectsAge reports whether the run with that id passes the filters Since, Until and Before. An id begins with the time
+// of its creation, in whole milliseconds.
+func (q *RunQuery) selectsAge(id identity.UUID) bool {
+	if !q.Since.IsZero() && identity.Born(id).Before(q.Since.Truncate(time.Millisecond)) {
+		return false
+	}
+	if !q.Until.IsZero() && !identity.Born(id).Before(q.Until) {
+		return false
+	}
+	return q.Before == identity.UUID{} || isOlder(id, q.Before)
 }
 
 // isOlder reports whether a was made before b. Ids begin with the time.
@@ -84,7 +114,10 @@ func (q *RunQuery) Page(all []Run) (page RunList) {
 // more.
 func (q *RunQuery) List(next func(RunQuery) (RunList, error)) (RunList, error) {
 	all, err := next(*q)
-	for rest, page := *q, all; err == nil && page.More && len(page.Runs) > 0 && len(all.Runs) < q.Limit; {
+	for rest, page := *q, all; err == nil && page.More && len(all.Runs) < q.Limit; {
+		if len(page.Runs) == 0 { // There is no run at which the next page could begin.
+			break
+		}
 		rest.Before, rest.Limit = page.Runs[len(page.Runs)-1].ID, q.Limit-len(all.Runs)
 		page, err = next(rest)
 		all.Runs = append(all.Runs, page.Runs...)

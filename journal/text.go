@@ -34,10 +34,9 @@ func (x *Explanation) lines() []string {
 	switch {
 	case x.isPassedOn():
 		lines = append(lines, "passed on by "+x.Canceller.String())
-	case x.Cause == "" || x.Cause == x.Reason || x.Wave == (identity.UUID{}) && strings.HasSuffix(x.Reason, x.Cause):
-	case x.Origin.IsZero():
+	case x.causeAddsToReason() && x.Origin.IsZero():
 		lines = append(lines, "since "+x.Cause)
-	default:
+	case x.causeAddsToReason():
 		lines = append(lines, "begun by "+x.Origin.String()+": "+x.Cause)
 	}
 	lines = append(lines, x.cancelLines()...)
@@ -89,9 +88,10 @@ func (x *Explanation) cancelLines() (lines []string) {
 
 // title says what is explained.
 func (x *Explanation) title() string {
-	title := noun(x.Of) + " " + x.ID
+	var title string
 	switch {
 	case x.Job == identity.UUID{}:
+		title = noun(x.Of) + " " + x.ID
 	case x.Of == "context":
 		title = "job " + x.Job.String()
 	default:
@@ -121,7 +121,17 @@ func noun(of string) string {
 // isPassedOn reports whether the canceller only passed on that it was canceled by Origin. Its reason is
 // then the text of that cancel.
 func (x *Explanation) isPassedOn() bool {
-	return !x.Origin.IsZero() && !x.Origin.Equal(x.Canceller) && x.Outcome != outcomeAsked && strings.HasPrefix(x.Reason, "canceled by ")
+	isBegunByAnother := !x.Origin.IsZero() && !x.Origin.Equal(x.Canceller)
+	return isBegunByAnother && x.Outcome != outcomeAsked && strings.HasPrefix(x.Reason, "canceled by ")
+}
+
+// causeAddsToReason reports whether x.Cause says anything that x.Reason does not. The reason of a failure, unlike that of a
+// cancel, may end with its cause.
+func (x *Explanation) causeAddsToReason() bool {
+	if x.Cause == "" || x.Cause == x.Reason {
+		return false
+	}
+	return x.Wave != (identity.UUID{}) || !strings.HasSuffix(x.Reason, x.Cause)
 }
 
 // summary returns the line that says how the subject ended, who caused that, and why.

@@ -49,7 +49,8 @@ type asker struct{ name, why string }
 // passed a cancel on.
 func (e *Event) asker() (_ asker, ok bool) {
 	who, why := e.Asked()
-	isPassedOn := e.Origin.IsZero() && (e.Cause != "" || e.Hop > 1 && (why == "" || strings.HasPrefix(why, "canceled by ")))
+	looksRelayed := e.Hop > 1 && (why == "" || strings.HasPrefix(why, "canceled by "))
+	isPassedOn := e.Origin.IsZero() && (e.Cause != "" || looksRelayed)
 	return asker{who.Name, why}, !who.IsZero() && !isPassedOn
 }
 

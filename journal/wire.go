@@ -173,12 +173,13 @@ func must[T any](v T, err error) T {
 // check returns an error unless b is valid: the events must be in order, and about actors of the node with
 // that uuid. It also fills in each event's Node, converts times to UTC and shortens long texts.
 func (b *batch) check(node string) error {
+	isTooLarge := len(b.Events) > maxBatch || len(b.Pools) > maxPools
 	switch {
 	case b.Version != wireVersion:
 		return fmt.Errorf("version %d of events, want %d", b.Version, wireVersion)
 	case b.Node.UUID.String() != node:
 		return errors.New("events of another node")
-	case b.After > b.To || len(b.Events) > maxBatch || b.Running < 0 || len(b.Pools) > maxPools:
+	case b.After > b.To || b.Running < 0 || isTooLarge:
 		return errors.New("a batch that no node makes")
 	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return p.Actor.Node.UUID != b.Node.UUID }):
 		return errors.New("a pool of another node")
@@ -220,7 +221,7 @@ func (b *batch) check(node string) error {
 		case e.Actor.Node.UUID != b.Node.UUID, e.Kind == CancelRequested && e.Canceller.Node.UUID != b.Node.UUID:
 			return fmt.Errorf("%s of an actor of another node", e.Kind)
 		// One such value would break every JSON response that includes the event.
-		case math.IsNaN(e.TookMS) || math.IsInf(e.TookMS, 0) || !isJSONTime(e.Time) || e.isOfRun() && !isJSONTime(e.run().Since):
+		case !e.fitsJSON():
 			return errors.New("a number or time that JSON cannot represent")
 		}
 		last = e.Seq
@@ -236,6 +237,14 @@ func (b *batch) check(node string) error {
 		}
 	}
 	return nil
+}
+
+// fitsJSON reports whether JSON can represent the numbers and times of e, and those of the run that e describes.
+func (e *Event) fitsJSON() bool {
+	if math.IsNaN(e.TookMS) || math.IsInf(e.TookMS, 0) || !isJSONTime(e.Time) {
+		return false
+	}
+	return !e.isOfRun() || isJSONTime(e.run().Since)
 }
 
 // isJSONTime reports whether JSON can represent t.

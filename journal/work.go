@@ -157,7 +157,9 @@ func workOf(answers []*batch, owner string, isActor map[identity.UUID]bool) *wor
 		for i := range b.Events {
 			e := &b.Events[i]
 			// Nodes of earlier releases also answer with requests, the contexts of services, and everyone's work.
-			if e.Context == (identity.UUID{}) || !isSelected(e.Peer, owner) || isOld && !isActor[e.Actor.UUID] {
+			isRequest := e.Context == identity.UUID{}
+			isOfService := isOld && !isActor[e.Actor.UUID]
+			if isRequest || isOfService || !isSelected(e.Peer, owner) {
 				continue
 			}
 			items = append(items, work.Item{
