@@ -122,8 +122,9 @@ func (nu *Nursery) inProcess(ctx context.Context, name string, kind Kind, place 
 	}
 	_, lost := errors.AsType[*LinkLost](err)
 	_, slow := errors.AsType[*TooSlow](err)
+	hasOwnError := err != nil && !lost && !slow
 	switch {
-	case ctx.Err() != nil && (lost || slow || err == nil): // The owner asked the process to end, and it has.
+	case ctx.Err() != nil && !hasOwnError: // The owner asked the process to end, and it has.
 		return context.Cause(ctx)
 	case lost || err == nil && !clean:
 		return p.exited(id, exit)

@@ -52,10 +52,13 @@ func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error
 		}
 	}
 	isFound, err := n.spread(ctx, name, do)
-	if !isFound && (errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoEndpoint)) && n.isStarting(ctx, name) {
+	if isFound {
+		return err
+	}
+	if (errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoEndpoint)) && n.isStarting(ctx, name) {
 		return startingError{name, err}
 	}
-	if !isFound && errors.Is(err, ErrNotFound) {
+	if errors.Is(err, ErrNotFound) {
 		if holding, _ := n.engine.Leases.Ask(ctx, name); holding.IsTaken { // Without an answer, err is all that is known.
 			return startingError{name, err}
 		}

@@ -64,14 +64,12 @@ func (h *Host) maxPayload() int { return h.Port.MaxFrame() - actorcontext.Overhe
 // it and call again. If again and err are nil, the peer has the whole value, and the caller must send the
 // message of the given kind. s.mu is held.
 func (s *Side) sendChunks(kind actorcontext.Kind, value []byte) (again <-chan struct{}, err error) {
-	switch {
-	case s.sending == nil:
+	if !s.isSending(value) {
+		// Only one value is in transit at a time, but a result replaces a value that may never be read.
+		if s.sending != nil && kind != actorcontext.Return {
+			return s.nextChange(), nil
+		}
 		return s.announceValue(kind, value)
-	case s.sending.Is(value): // The transfer of this value goes on below.
-	case kind == actorcontext.Return: // A result replaces a value that may never be read.
-		return s.announceValue(kind, value)
-	default:
-		return s.nextChange(), nil // Only one value is in transit at a time.
 	}
 	if limit, refused := s.sending.Refused(); refused {
 		s.endChunked()
@@ -94,6 +92,9 @@ func (s *Side) sendChunks(kind actorcontext.Kind, value []byte) (again <-chan st
 	}
 	return nil, nil
 }
+
+// isSending reports whether value is on its way in chunks. s.mu is held.
+func (s *Side) isSending(value []byte) bool { return s.sending != nil && s.sending.Is(value) }
 
 // announceValue sends the Announce message that starts the transfer of value. Its results are those of
 // sendChunks: the caller waits for again, here until the port has room or the peer answers. s.mu is held.

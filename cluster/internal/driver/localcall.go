@@ -148,17 +148,26 @@ func Clone(b []byte) []byte {
 
 // Leave waits for the call's result, like [Parent.Leave].
 func (c *LocalCall) Leave(ctx context.Context) (result []byte, err error) {
+	if c.changed != nil { // An inline call has ended already.
+		c.awaitChange(ctx)
+	}
+	if c.returned.Load() {
+		result, c.result = c.result, nil // The endpoint may keep c alive as its ctx.
+		return result, nil
+	}
+	return c.expand().localPeer.parent.Leave(ctx, ctx, nil)
+}
+
+// awaitChange waits until the call has returned, or its sides have changed. If ctx is done first, it expands the call,
+// because only sides can cancel the endpoint.
+func (c *LocalCall) awaitChange(ctx context.Context) {
 	var gotToken bool
-	switch {
-	// An inline call has ended already, so there is nothing to wait for.
-	case c.changed == nil:
-	case ctx.Done() == nil: // ctx cannot end, and a plain receive is cheaper than a select.
+	if ctx.Done() == nil { // ctx cannot end, and a plain receive is cheaper than a select.
 		_, gotToken = <-c.changed
-	default:
+	} else {
 		select {
 		case _, gotToken = <-c.changed:
 		case <-ctx.Done():
-			// Only sides can cancel the endpoint. The parent's Leave below does that.
 			c.expand()
 		}
 	}
@@ -166,11 +175,6 @@ func (c *LocalCall) Leave(ctx context.Context) (result []byte, err error) {
 	if gotToken {
 		c.host.localCalls.channels.Put(c.changed)
 	}
-	if c.returned.Load() {
-		result, c.result = c.result, nil // The endpoint may keep c alive as its ctx.
-		return result, nil
-	}
-	return c.expand().localPeer.parent.Leave(ctx, ctx, nil)
 }
 
 // ExpandAll expands all running local calls. Call it before iterating over the sides of the node or of an

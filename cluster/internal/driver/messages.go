@@ -64,11 +64,10 @@ func (s *Side) trySend(kind actorcontext.Kind, payload []byte) (again <-chan str
 	switch {
 	// The chunks go on without credit, because an incomplete value occupies memory at the peer. Only the
 	// message that follows them waits.
-	case needsCredit && s.sending != nil && s.sending.Is(payload):
-	case needsCredit:
+	case needsCredit && !s.isSending(payload):
 		defer s.mu.Unlock()
 		return s.nextChange(), nil
-	case err != nil:
+	case !needsCredit && err != nil:
 		s.mu.Unlock()
 		return nil, err
 	}
@@ -106,15 +105,16 @@ func (s *Side) trySend(kind actorcontext.Kind, payload []byte) (again <-chan str
 		}
 	}
 	s.mu.Unlock()
-	switch {
-	case again != nil || err != nil: // The port has not taken the message.
-	// Started and Stop are not pushed at once, because they often share a batch with the next message.
-	case kind != actorcontext.Started && kind != actorcontext.Stop:
-		s.host.Port.Push()
-	default:
-		s.host.Port.Wake()
+	if again != nil || err != nil { // The port has not taken the message.
+		return again, err
 	}
-	return again, err
+	// Started and Stop are not pushed at once, because they often share a batch with the next message.
+	if kind == actorcontext.Started || kind == actorcontext.Stop {
+		s.host.Port.Wake()
+	} else {
+		s.host.Port.Push()
+	}
+	return nil, nil
 }
 
 // sent records that an ordered message is on its way. s.mu is held.

@@ -93,8 +93,7 @@ func (n *Node) launch(l *Link, a *Actor, s *driver.Child, e *driver.Endpoint, ch
 // refuses reports whether msg, from another node, may not open anything on a: because this node
 // drains or closes, or because a is reserved for its owner. a may be nil.
 func (n *Node) refuses(l *Link, msg *actorcontext.Message, a *Actor) bool {
-	// Services stay reachable during a drain, because other nodes may need them to end work. A term has its own gate.
-	if a != nil && (a.isService || a.term != nil && a.only.Load() == nil) && !n.closed.Load() {
+	if a != nil && a.servesDuringDrain() && !n.closed.Load() {
 		return false
 	}
 	if !n.isLeaving() {
@@ -107,6 +106,12 @@ func (n *Node) refuses(l *Link, msg *actorcontext.Message, a *Actor) bool {
 	}
 	// If the side exists, msg is a duplicate. A refusal would end the context that was opened first.
 	return l.find(sideKey{msg.Context, actorcontext.Child}) == nil
+}
+
+// servesDuringDrain reports whether other nodes may open a while its node drains. They may need a service to end work.
+// For an actor of a term, the gate of that term decides, unless the actor is reserved for its owner.
+func (a *Actor) servesDuringDrain() bool {
+	return a.isService || a.term != nil && a.only.Load() == nil
 }
 
 // target returns the actor and the endpoint that msg opens. Openers recognize its errors by their texts, which must not

@@ -233,17 +233,18 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 	return false
 }
 
-// beginChunked is begin for an argument that is sent in chunks. isKnown says whether the peer's version is known; if
-// not, the peer has not answered and the opening fails. The error then says why SupportsV3 has stopped waiting.
+// beginChunked enters s into the tables, sends the argument of msg in chunks, and then opens the context. isKnown says
+// whether the peer has revealed its version. If not, the opening fails with the reason why the wait for that has ended.
 func (t *LinkTable) beginChunked(ctx context.Context, l *Link, s *driver.Parent, msg *actorcontext.Message, isKnown bool) error {
-	switch {
-	case isKnown:
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case t.host.Closing.Err() != nil:
-		return fault.ErrClosed
-	default:
-		return fmt.Errorf("node %v does not answer: %w", l.id, fault.ErrUnreachable)
+	if !isKnown {
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case t.host.Closing.Err() != nil:
+			return fault.ErrClosed
+		default:
+			return fmt.Errorf("node %v does not answer: %w", l.id, fault.ErrUnreachable)
+		}
 	}
 	l, err := t.addWaiting(l, s)
 	if err != nil {

@@ -79,8 +79,7 @@ func (t *Term) pass(ctx context.Context, e entrant, a *Actor, caller identity.Ac
 		answer := t.gate.enter(e, isNeeded)
 		round := t.gate.round
 		ending := t.ending
-		// The work of a term that is shut may still need its actors. Only an entity that has ended takes no call at all.
-		if answer == refused && t.users > 0 && ending != nil && (!ending.isAtOnce || a.ID.UUID != t.id.UUID) && t.isOwn(caller) {
+		if answer == refused && t.admitsWhileShut(a, caller) {
 			answer = admitted
 			t.gate.add(e)
 		}
@@ -115,6 +114,16 @@ func (t *Term) pass(ctx context.Context, e entrant, a *Actor, caller identity.Ac
 	}
 }
 
+// admitsWhileShut reports whether caller may call a although the gate is shut. The term's own work may still need its
+// actors. Only an entity that has ended takes no call at all. t.mu is held.
+func (t *Term) admitsWhileShut(a *Actor, caller identity.ActorID) bool {
+	if t.users == 0 || t.ending == nil {
+		return false
+	}
+	isEndedEntity := t.ending.isAtOnce && a.ID.UUID == t.id.UUID
+	return !isEndedEntity && t.isOwn(caller)
+}
+
 // isOwn reports whether caller belongs to the term. t.mu is held.
 func (t *Term) isOwn(caller identity.ActorID) bool {
 	for _, a := range t.actors {
@@ -141,7 +150,8 @@ func (t *Term) tick(ctx context.Context, f func(context.Context) error) error {
 		return f(ctx)
 	}
 	t.mu.Lock()
-	isAdmitted := (!t.isNeeded || t.owner == nil || t.gate.isUsed()) && t.gate.enter(aTick, false) == admitted
+	isOnlyForCalls := t.isNeeded && t.owner != nil
+	isAdmitted := (!isOnlyForCalls || t.gate.isUsed()) && t.gate.enter(aTick, false) == admitted
 	round := t.gate.round
 	if isAdmitted {
 		t.users++

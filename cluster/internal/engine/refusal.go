@@ -71,8 +71,10 @@ func IsRefusal(err, why error, actor identity.ActorID) bool {
 func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
 	// Path begins with the source. If actor appears again, it has passed on the refusal of a call to itself, so one of
 	// its endpoints has run.
-	switch hasRelayed := len(e.Path) > 1 && slices.ContainsFunc(e.Path[1:], actor.Equal); {
-	case !e.Source.Equal(actor) || hasRelayed || e.AfterStart || !errors.Is(e, why):
+	hasRelayed := len(e.Path) > 1 && slices.ContainsFunc(e.Path[1:], actor.Equal)
+	isOwn := e.Source.Equal(actor) && !hasRelayed
+	switch {
+	case !isOwn || e.AfterStart || !errors.Is(e, why):
 		return false
 	// Endpoints may refuse with ErrBusy or ErrDraining. Only the node may refuse with the others.
 	case !errors.Is(why, fault.ErrBusy) && !errors.Is(why, fault.ErrDraining):
@@ -116,7 +118,10 @@ func (e ranError) Unwrap() error { return e.error }
 // returned it. If ctx is done, it may be the cause of ctx. outcome wraps such an error in a ranError, which IsRefusal
 // rejects. hasStarted says whether the child has sent Started; it is false for a call.
 func outcome(ctx context.Context, err error, hasStarted bool) error {
-	if err == nil || !hasStarted && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))) {
+	if err == nil {
+		return nil
+	}
+	if !hasStarted && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))) {
 		return err
 	}
 	// Wrap err only if it would pass as the refusal of some actor. Any other error keeps its identity.

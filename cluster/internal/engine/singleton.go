@@ -113,7 +113,8 @@ func (n *Node) hasOwnWork() bool {
 	actors := slices.Collect(maps.Values(n.actors))
 	n.mu.RUnlock()
 	return slices.ContainsFunc(actors, func(a *Actor) bool {
-		return !a.isService && (a.term == nil || !a.term.isNeeded) && a.servesOthers(identity.UUID{})
+		isOfNeededTerm := a.term != nil && a.term.isNeeded
+		return !a.isService && !isOfNeededTerm && a.servesOthers(identity.UUID{})
 	})
 }
 

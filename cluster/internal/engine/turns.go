@@ -84,13 +84,16 @@ func Do(ctx context.Context, b *mailbox.Box, name string, f func(context.Context
 		hasRun = true
 		return f(ctx)
 	})
+	if hasRun || ctx.Err() != nil {
+		return hasRun, err
+	}
 	// An endpoint that has run must not seem to refuse its call when it returns this error.
-	if !hasRun && ctx.Err() == nil && (isRefused(err) || errors.Is(err, fault.ErrMisuse)) {
+	if isRefused(err) || errors.Is(err, fault.ErrMisuse) {
 		if s, ok := ctx.Value(driver.CurrentKey{}).(*driver.Side); ok {
 			err = s.AsNode(err)
 		}
 	}
-	return hasRun, err
+	return false, err
 }
 
 // isRefused reports whether err, of a turn that did not begin, says that the mailbox is busy or the term is over.

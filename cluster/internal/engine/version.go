@@ -29,8 +29,11 @@ func (t *LinkTable) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, k
 		}
 		activity = t.Link(id).awaitActivity() // Before the check, so that no frame is missed.
 		isV3, known = t.host.SupportsV3(id.UUID)
-		if known || ctx.Err() != nil || t.host.Closing.Err() != nil || t.registry().IsGone(id.UUID) {
-			return isV3, known
+		if known {
+			return isV3, true
+		}
+		if ctx.Err() != nil || t.host.Closing.Err() != nil || t.registry().IsGone(id.UUID) {
+			return false, false
 		}
 	}
 }

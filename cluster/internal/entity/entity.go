@@ -208,11 +208,12 @@ func (e *entity) stopped() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.kind.host.alarms.clear(e)
-	switch {
-	case e.isCanceled:
-	case e.hasStarted:
+	if e.isCanceled {
+		return
+	}
+	if e.hasStarted {
 		e.kind.host.alive.Go(func() { _ = e.end(true) }) // It reports the failure itself.
-	default:
+	} else {
 		close(e.start.Load().canceled)
 	}
 	e.isCanceled = true

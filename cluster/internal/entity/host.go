@@ -181,7 +181,7 @@ func (h *Host) add(k *hosted, r *Route, isNeeded bool) (_ *entity, isNew bool, _
 	switch e := h.entities[r.Name]; {
 	case e != nil:
 		return e, false, nil
-	case h.node.IsClosed() || h.node.IsDraining() && !isNeeded || h.kinds[k.Name] != k:
+	case h.refusesStarts(isNeeded) || h.kinds[k.Name] != k:
 		return nil, false, fmt.Errorf("node %v drains", h.node.ID)
 	case len(h.entities) >= maxEntities:
 		return nil, false, fmt.Errorf("node %v has %d entities", h.node.ID, maxEntities)
@@ -196,6 +196,11 @@ func (h *Host) add(k *hosted, r *Route, isNeeded bool) (_ *entity, isNew bool, _
 	k.count++
 	h.alive.Add(1)
 	return e, true, nil
+}
+
+// refusesStarts reports whether the node starts no entity. While it drains, it starts only those that its work needs.
+func (h *Host) refusesStarts(isNeeded bool) bool {
+	return h.node.IsClosed() || h.node.IsDraining() && !isNeeded
 }
 
 // remove undoes add.

@@ -56,7 +56,7 @@ func (r *Router) MoveAll(ctx context.Context) {
 	for sleep.For(ctx, moveEvery-rand.N(moveEvery/5)) == nil && !h.node.IsDraining() {
 		h.mu.RLock()
 		kinds := slices.Collect(maps.Values(h.kinds))
-		kinds = slices.DeleteFunc(kinds, func(k *hosted) bool { return k.Allow == nil || !k.Rebalance || k.Idle < 0 || k.count == 0 })
+		kinds = slices.DeleteFunc(kinds, func(k *hosted) bool { return !k.rebalances() || k.count == 0 })
 		h.mu.RUnlock()
 		for _, k := range kinds {
 			if hosts, _ := r.hostsOf(ctx, k.Name); len(hosts) > 0 { // After an error, there are none.
@@ -66,6 +66,10 @@ func (r *Router) MoveAll(ctx context.Context) {
 		}
 	}
 }
+
+// rebalances reports whether idle entities of k move to hosts that join. That needs a kind that other nodes may call,
+// and whose entities may end while they are idle.
+func (k *hosted) rebalances() bool { return k.Allow != nil && k.Rebalance && k.Idle >= 0 }
 
 // plan adds the entities to the plan that belong to hosts that have lately arrived.
 func (k *hosted) plan(hosts []identity.ActorID) {
@@ -125,7 +129,9 @@ func (r *Router) restart(ctx context.Context, e *entity, host identity.ActorID) 
 	ctx, stop := context.WithTimeout(ctx, maxPause)
 	defer stop()
 	for {
-		if a, err := s.ask(ctx, host); err != nil || a.Verdict != held || a.Holder != n.ID.Node || sleep.For(ctx, firstPause) != nil {
+		a, err := s.ask(ctx, host)
+		isStillHeldHere := err == nil && a.Verdict == held && a.Holder == n.ID.Node
+		if !isStillHeldHere || sleep.For(ctx, firstPause) != nil {
 			return
 		}
 	}

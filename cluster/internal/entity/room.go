@@ -79,7 +79,11 @@ func (k *hosted) shutLongestIdle(owner string) *entity {
 func (k *hosted) listLongestIdle(owner string) (idle []candidate) {
 	now := k.host.now()
 	for _, e := range k.host.entities {
-		if used := e.lastUsed(); e.kind == k && e.isUp() && used <= now && k.mayReplace(owner, e) && e.term.IsIdle() {
+		used := e.lastUsed()
+		if e.kind != k || !e.isUp() {
+			continue
+		}
+		if used <= now && k.mayReplace(owner, e) && e.term.IsIdle() {
 			idle = append(idle, candidate{e, used, k.owned[e.owner()]})
 		}
 	}

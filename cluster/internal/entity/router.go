@@ -243,7 +243,8 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 func (s *search) askAfter(ctx context.Context, host identity.ActorID, passed []identity.NodeID) (answer, error) {
 	for pause := firstPause; ; pause *= 2 {
 		a, err := s.ask(ctx, host)
-		if err != nil || a.Verdict != held || !slices.Contains(passed, a.Holder) || pause > maxPause || sleep.For(ctx, pause) != nil {
+		isHeldByUnableHost := err == nil && a.Verdict == held && slices.Contains(passed, a.Holder)
+		if !isHeldByUnableHost || pause > maxPause || sleep.For(ctx, pause) != nil {
 			return a, err
 		}
 	}
@@ -285,7 +286,10 @@ func (s *search) withoutHost(ctx context.Context, hosts []identity.ActorID, obst
 		return s.remember(location{actor: id}), nil
 	}
 	isHost := slices.ContainsFunc(hosts, func(h identity.ActorID) bool { return h.Node == s.node.ID.Node })
-	if !isHost || !s.node.IsDraining() || engine.TermOf(ctx) == nil && !s.node.IsWorking() {
+	if !isHost || !s.node.IsDraining() {
+		return id, obstacle
+	}
+	if engine.TermOf(ctx) == nil && !s.node.IsWorking() { // The drain waits for no work that could need the entity.
 		return id, obstacle
 	}
 	a, err := s.askHere(ctx, true)

@@ -54,5 +54,8 @@ func (k *hosted) freeSlot(e *entity) {
 
 // mayReplace reports whether a start of owner may end e while that is idle. The mutex of the host is held.
 func (k *hosted) mayReplace(owner string, e *entity) bool {
-	return e.hasSlot && (e.owner() == owner || k.owned[e.owner()] > k.owned[owner] || k.hasFew(owner))
+	if !e.hasSlot {
+		return false
+	}
+	return e.owner() == owner || k.owned[e.owner()] > k.owned[owner] || k.hasFew(owner)
 }

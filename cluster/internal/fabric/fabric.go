@@ -111,7 +111,9 @@ func (f *Fabric) Keyring() (*keys.Keyring, error) {
 
 // LogsInWithKeys reports whether a broker checks the keys of each node. One that others run has its own logins.
 func (f *Fabric) LogsInWithKeys() bool {
-	return f.Bus == nil && f.Join != "" && f.Keys != "" && f.Credentials == "" && !strings.Contains(f.Join, "@")
+	dialsBroker := f.Bus == nil && f.Join != ""
+	hasOtherLogin := f.Credentials != "" || strings.Contains(f.Join, "@")
+	return dialsBroker && f.Keys != "" && !hasOtherLogin
 }
 
 // Attach opens a node's connections for data and for the registry. Over NATS they are separate, so that heartbeats and

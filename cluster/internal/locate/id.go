@@ -48,11 +48,15 @@ func (l Client) StopID(ctx context.Context, id string, cause error) (stopped []j
 	}
 	stopped = slices.Concat(c.canceled, c.ending)
 	for _, t := range stopped {
-		switch err := l.Engine.AwaitEnd(ctx, t); {
-		case ctx.Err() != nil && err != nil:
+		err := l.Engine.AwaitEnd(ctx, t)
+		if err == nil {
+			continue
+		}
+		if ctx.Err() != nil {
 			return stopped, context.Cause(ctx)
-		case err != nil && t.IsRequest() && l.isGone(ctx, id): // A command exits as soon as its request has ended.
-		case err != nil:
+		}
+		hasExited := t.IsRequest() && l.isGone(ctx, id) // A command exits as soon as its request has ended.
+		if !hasExited {
 			return nil, inDoubt{id, noAnswer(t.Actor.Node)} // The node has stopped answering.
 		}
 	}
@@ -99,8 +103,12 @@ func (c *cancellation) run(ctx context.Context) error {
 			return inDoubt{c.id, c.doubt}
 		case err != nil:
 			return err
+		}
 		// Go on with the next round at once. The deadline applies only as long as nothing has been found.
-		case more && (found || time.Now().Before(deadline)):
+		if more && (found || time.Now().Before(deadline)) {
+			continue
+		}
+		switch {
 		// An id names one piece of work, so other silent nodes do not matter once its targets have answered. The
 		// exception is a request whose context is on such a node; see StopID.
 		case found && !unanswered:
@@ -187,7 +195,11 @@ func ask(ctx context.Context, linkTimeout time.Duration, search func(context.Con
 	defer stop()
 	for giveUp := (time.Time{}); ; {
 		found, err := search(limited)
-		if err == nil || ctx.Err() != nil || limited.Err() == nil && !errors.Is(err, transport.ErrDisconnected) {
+		if err == nil || ctx.Err() != nil {
+			return found, err
+		}
+		isUnanswered := limited.Err() != nil || errors.Is(err, transport.ErrDisconnected)
+		if !isUnanswered {
 			return found, err
 		}
 		if giveUp.IsZero() {

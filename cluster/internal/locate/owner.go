@@ -78,10 +78,13 @@ func (c *ownerCancellation) run(ctx context.Context) error {
 		}
 		before := len(c.notified)
 		doubt, err := c.cancel(ctx, found)
-		switch isNew := len(c.notified) > before; {
-		case err != nil:
+		if err != nil {
 			return err
-		case isNew && found.More: // The answer was truncated and this round made progress, so ask for the rest.
+		}
+		if found.More && len(c.notified) > before {
+			continue // The answer was truncated and this round made progress, so ask for the rest.
+		}
+		switch {
 		// Work may have moved between the nodes while they were asked, so search once more.
 		case len(found.Targets) > 0 && !isRepeat:
 			isRepeat = true
@@ -99,11 +102,12 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 	doubt = doubtOf(found)
 	var waiting, running []journal.Target
 	for _, t := range found.Targets {
-		switch {
-		case c.seen[t]:
-		case isWaiting(t):
+		if c.seen[t] {
+			continue
+		}
+		if isWaiting(t) {
 			waiting = append(waiting, t)
-		default:
+		} else {
 			running = append(running, t)
 		}
 	}
@@ -118,10 +122,9 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 			c.notified, c.seen[t] = append(c.notified, t), true
 		case errors.Is(failure, engine.ErrUnknown): // Its node cannot cancel contexts, so it may still run.
 			doubt = failure.Error()
-		case errors.Is(failure, fault.ErrNotFound): // It has just ended.
 		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):
 			doubt = noAnswer(t.Actor.Node)
-		default:
+		case !errors.Is(failure, fault.ErrNotFound): // Work that has just ended needs no cancel.
 			err = errors.Join(err, failure)
 		}
 	}

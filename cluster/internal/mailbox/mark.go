@@ -29,13 +29,16 @@ const begin = "Begin"
 // result until end is called.
 func KeepStart(ctx, from context.Context) (_ context.Context, end func()) {
 	t := Chain(from)
-	if t == nil || t == Chain(ctx) || t.actor != nil || t.name != Start && t.name != begin {
+	if t == nil || t == Chain(ctx) || !t.isOfStart() {
 		return ctx, func() {}
 	}
 	mark := New(nil, t, nil, t.caller, begin)
 	mark.Context = ctx
 	return mark, mark.End
 }
+
+// isOfStart reports whether t stands for the start of an entity, or for a task for which that start waits.
+func (t *Turn) isOfStart() bool { return t.actor == nil && (t.name == Start || t.name == begin) }
 
 // End says that the work of a mark has returned.
 func (t *Turn) End() {

@@ -70,7 +70,9 @@ func (f *Failures) Add(err error) {
 func (f *Failures) Join() error {
 	var left []error
 	for _, err := range f.errs {
-		if c, ok := fault.Cancellation(err); ok && c != nil && c.Cause != nil && f.seen[keyOf(root(c))] {
+		c, ok := fault.Cancellation(err)
+		isCancelWithCause := ok && c != nil && c.Cause != nil
+		if isCancelWithCause && f.seen[keyOf(root(c))] {
 			continue
 		}
 		left = append(left, err)

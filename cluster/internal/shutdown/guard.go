@@ -45,13 +45,13 @@ func Because(ctx context.Context, err error) error {
 func Join(errs ...error) error {
 	var one error
 	for _, err := range errs {
-		switch {
-		case err == nil:
-		case one == nil:
-			one = err
-		default:
+		if err == nil {
+			continue
+		}
+		if one != nil {
 			return errors.Join(errs...)
 		}
+		one = err
 	}
 	return one
 }

@@ -58,7 +58,9 @@ type Policy struct {
 
 // IsValid reports whether all fields are in range.
 func (p Policy) IsValid() bool {
-	return p.Strategy < strategies && p.Max >= 0 && p.Within > 0 && p.Backoff >= 0 && p.MaxBackoff >= p.Backoff
+	hasValidRate := p.Max >= 0 && p.Within > 0
+	hasValidBackoff := p.Backoff >= 0 && p.MaxBackoff >= p.Backoff
+	return p.Strategy < strategies && hasValidRate && hasValidBackoff
 }
 
 // IsValid reports whether w is one of those declared here.
