@@ -159,6 +159,6 @@ func (n *Node) addKind(ctx context.Context, kind Kind, more []Endpoint) (remove 
 	if err != nil {
 		return nil, fmt.Errorf("kind %q: %w", kind.Name, err)
 	}
-	n.beginMoves.Do(func() { n.engine.Go(n.router.MoveAll) })
+	n.beginRebalancing.Do(func() { n.engine.Go(n.router.MoveAll) })
 	return remove, nil
 }

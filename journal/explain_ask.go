@@ -19,8 +19,8 @@ type explainAnswer struct {
 	Failure     string `cbor:"2,keyasint,omitempty"`
 	IsAmbiguous bool   `cbor:"3,keyasint,omitempty"`
 	// Registrars of earlier releases send neither of these.
-	Matches   []string `cbor:"4,keyasint,omitempty"` // The first of an [AmbiguousError].
-	IsInDoubt bool     `cbor:"5,keyasint,omitempty"` // The id is unknown, but may exist.
+	Matches     []string `cbor:"4,keyasint,omitempty"` // The first of an [AmbiguousError].
+	IsUncertain bool     `cbor:"5,keyasint,omitempty"` // The id is unknown, but may exist.
 }
 
 // maxMatches is how many things an answer names that an id may stand for.
@@ -28,7 +28,7 @@ const maxMatches = 8
 
 // failureOf returns the answer for an error of an explanation.
 func failureOf(err error) explainAnswer {
-	a := explainAnswer{Failure: err.Error(), IsAmbiguous: errors.Is(err, fault.ErrMisuse), IsInDoubt: errors.Is(err, fault.ErrUnreachable)}
+	a := explainAnswer{Failure: err.Error(), IsAmbiguous: errors.Is(err, fault.ErrMisuse), IsUncertain: errors.Is(err, fault.ErrUnreachable)}
 	if several, ok := errors.AsType[*AmbiguousError](err); ok {
 		a.Matches = several.Matches[:min(len(several.Matches), maxMatches)]
 	}
@@ -115,7 +115,7 @@ func (n *Node) explain(ctx context.Context, id, subject string, question any) (*
 		return nil, &answerError{a.Failure, errors.Join(fault.ErrMisuse, &AmbiguousError{ID: id, Matches: a.Matches})}
 	case a.IsAmbiguous:
 		return nil, &answerError{a.Failure, fault.ErrMisuse}
-	case a.IsInDoubt:
+	case a.IsUncertain:
 		return nil, &answerError{a.Failure, errors.Join(fault.ErrNotFound, fault.ErrUnreachable)}
 	case a.Failure != "":
 		return nil, &answerError{a.Failure, fault.ErrNotFound}

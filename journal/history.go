@@ -33,7 +33,7 @@ type Finder interface {
 	// Page returns the first runs that q selects, at most [MaxPage].
 	Page(q RunQuery) RunList
 	// Record returns the record of a run, or nil and why it may exist nevertheless.
-	Record(id identity.UUID) (r *RunRecord, doubt string)
+	Record(id identity.UUID) (r *RunRecord, uncertainty string)
 	// Holder returns a claim of key, or nil.
 	Holder(key Hash) *Claim
 }
@@ -166,7 +166,7 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 		case q.Key != Hash{}:
 			var failure error
 			if a.Holder, failure = holderOf(f, q.Key); failure != nil {
-				return nil // Another registrar may know. Nodes of earlier releases would ignore a doubt.
+				return nil // Another registrar may know. Nodes of earlier releases would ignore an uncertainty.
 			}
 		}
 		return fit(&a, &a.Runs)

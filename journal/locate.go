@@ -72,9 +72,9 @@ func (l *Locator) Serve() (stop func(), err error) {
 		if !IsID(string(id)) {
 			return nil
 		}
-		doubt := l.standIn(string(id), "")
+		uncertainty := l.standIn(string(id), "")
 		found := l.find(string(id))
-		found.Doubt = cmp.Or(found.Doubt, doubt)
+		found.Doubt = cmp.Or(found.Doubt, uncertainty)
 		return l.encode(found)
 	})
 	if err != nil {
@@ -84,9 +84,9 @@ func (l *Locator) Serve() (stop func(), err error) {
 		if identity.CheckName(string(owner)) != nil {
 			return nil
 		}
-		doubt := l.standIn("", string(owner))
+		uncertainty := l.standIn("", string(owner))
 		found := l.findOwned(string(owner))
-		found.Doubt = cmp.Or(found.Doubt, doubt)
+		found.Doubt = cmp.Or(found.Doubt, uncertainty)
 		return l.encode(found)
 	})
 	if err != nil {
@@ -104,7 +104,7 @@ func (l *Locator) Serve() (stop func(), err error) {
 
 // standIn has the history put a request on a node for the queued runs with an id or an owner, so that the search finds
 // them. It returns why that has failed, or "".
-func (l *Locator) standIn(id, owner string) (doubt string) {
+func (l *Locator) standIn(id, owner string) (uncertainty string) {
 	if l.Collector == nil {
 		return ""
 	}
@@ -118,16 +118,16 @@ func (l *Locator) standIn(id, owner string) (doubt string) {
 
 // match returns the nodes to ask, the actors that satisfy the predicate, and the reason why the list of nodes
 // may be incomplete, if there is one.
-func (l *Locator) match(is func(identity.ActorID) bool) (nodes []identity.NodeID, actors []identity.ActorID, doubt string) {
+func (l *Locator) match(is func(identity.ActorID) bool) (nodes []identity.NodeID, actors []identity.ActorID, uncertainty string) {
 	if l.Doubt != nil {
-		doubt = clip(l.Doubt())
+		uncertainty = clip(l.Doubt())
 	}
 	if l.Match != nil {
 		nodes, actors = l.Match(is)
-		return nodes, actors, doubt
+		return nodes, actors, uncertainty
 	}
 	nodes, actors = l.Known()
-	return nodes, slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return !is(a) }), doubt
+	return nodes, slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return !is(a) }), uncertainty
 }
 
 // encode encodes found, or as much of it as fits into a message.
@@ -145,7 +145,7 @@ func (l *Locator) encode(found Located) []byte {
 // find returns everything whose id ends with id.
 func (l *Locator) find(id string) (found Located) {
 	whole := wholeID(id)
-	nodes, actors, doubt := l.match(func(a identity.ActorID) bool {
+	nodes, actors, uncertainty := l.match(func(a identity.ActorID) bool {
 		return a.UUID == whole || whole == identity.UUID{} && matches(a.UUID, id)
 	})
 	for _, a := range actors[:min(len(actors), maxBatch)] {
@@ -156,7 +156,7 @@ func (l *Locator) find(id string) (found Located) {
 	}
 	answers, silent, isComplete := l.askFor(id, nodes)
 	if !isComplete {
-		found.Silent, found.Doubt = silent, doubt
+		found.Silent, found.Doubt = silent, uncertainty
 	}
 	for _, b := range answers {
 		targets := b.targets(id)

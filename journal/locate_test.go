@@ -11,7 +11,7 @@ import (
 )
 
 // The context of a request may not have reached its node yet. Only that node's silence is a reason for doubt.
-func TestLocate_aRequestIsInDoubtOnlyIfItsWorkerIsSilent(t *testing.T) {
+func TestLocate_aRequestIsUncertainOnlyIfItsWorkerIsSilent(t *testing.T) {
 	for _, callee := range []string{"awake", "silent"} {
 		synctest.Test(t, func(t *testing.T) {
 			fabric := transport.NewMemory()

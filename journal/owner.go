@@ -32,13 +32,13 @@ func LocateOwned(ctx context.Context, bus Bus, realm, owner string) (found Locat
 
 // findOwned answers [LocateOwned].
 func (l *Locator) findOwned(owner string) (found Located) {
-	nodes, actors, doubt := l.match(func(a identity.ActorID) bool { return IsOwnedBy(a.Name, owner) })
+	nodes, actors, uncertainty := l.match(func(a identity.ActorID) bool { return IsOwnedBy(a.Name, owner) })
 	isActor := make(map[identity.UUID]bool, len(actors))
 	for _, a := range actors {
 		isActor[a.UUID] = true
 	}
 	answers, silent := askAll(l.Bus, newSubjects(l.Realm), nodes, question{Running: true, Owner: owner}, len(nodes))
-	found.Doubt, found.Silent = doubt, silent[:min(len(silent), maxBatch)]
+	found.Doubt, found.Silent = uncertainty, silent[:min(len(silent), maxBatch)]
 	var work []Event
 	hasContext := make(map[identity.UUID]bool) // By opener.
 	for _, b := range answers {

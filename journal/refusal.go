@@ -8,6 +8,6 @@ func init() {
 		return must(encoder.Marshal(historyAnswer{Runs: RunList{Doubt: why}}))
 	}
 	work.ExplainRefusal = func(why string) []byte {
-		return must(encoder.Marshal(explainAnswer{Failure: why, IsInDoubt: true}))
+		return must(encoder.Marshal(explainAnswer{Failure: why, IsUncertain: true}))
 	}
 }

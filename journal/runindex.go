@@ -68,7 +68,7 @@ func (p *pastRuns) find(q *RunQuery) (found []Run) {
 type RunIndex struct {
 	Collector *Collector
 	// Nodes returns the nodes that may be alive, and why some may be missing, or "".
-	Nodes func() (alive []identity.NodeID, doubt string)
+	Nodes func() (alive []identity.NodeID, uncertainty string)
 }
 
 // Serve answers nodes until stop is called.
@@ -112,7 +112,7 @@ func (x *RunIndex) page(q RunQuery) RunList {
 	c := x.Collector
 	// Read the stored runs first, so that none of them is newer than its node's answer.
 	past := c.runs.find(&q)
-	nodes, doubt := x.Nodes()
+	nodes, uncertainty := x.Nodes()
 	// A full id names one run, so only the node of that run needs to be asked.
 	if len(past) == 1 && digits(q.ID) == digits(past[0].ID.String()) {
 		nodes = slices.DeleteFunc(nodes, func(n identity.NodeID) bool { return n.UUID != past[0].Node.UUID })
@@ -125,12 +125,12 @@ func (x *RunIndex) page(q RunQuery) RunList {
 			}
 		}
 	}
-	return q.merge(past, answers, silent, doubt)
+	return q.merge(past, answers, silent, uncertainty)
 }
 
 // merge combines the nodes' answers and the stored runs into one page. A stored run that has not ended
 // becomes unknown if its node may be alive but did not answer, and lost if its node is gone.
-func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID, doubt string) RunList {
+func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID, uncertainty string) RunList {
 	all := make(map[identity.UUID]Run)
 	for _, r := range past {
 		if r.IsOver() {
@@ -140,7 +140,7 @@ func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID,
 		switch {
 		case slices.ContainsFunc(answers, func(b *batch) bool { return b.Node.UUID == r.Node.UUID }):
 			continue // The node's answer replaces the stored state.
-		case doubt != "" || slices.Contains(silent, r.Node):
+		case uncertainty != "" || slices.Contains(silent, r.Node):
 			r.State, r.Reason = RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
 		default:
 			r.State, r.Reason = RunLost, fmt.Sprintf("its node %v has died or was cut off", r.Node)
@@ -165,7 +165,7 @@ func (q *RunQuery) merge(past []Run, answers []*batch, silent []identity.NodeID,
 	maps.DeleteFunc(all, func(id identity.UUID, _ Run) bool { return isOlder(id, end) })
 	page := q.Page(slices.Collect(maps.Values(all)))
 	page.More = page.More || end != identity.UUID{}
-	page.Keepers, page.Doubt = keepers[:min(len(keepers), maxKeepers)], doubt
+	page.Keepers, page.Doubt = keepers[:min(len(keepers), maxKeepers)], uncertainty
 	if len(silent) > 0 {
 		page.Doubt = fmt.Sprintf("node %v does not answer", silent[0])
 		page.Silent = silent[0]

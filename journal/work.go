@@ -109,14 +109,14 @@ func (l *Locator) serveWork(request []byte) []byte {
 	if decoder.Unmarshal(request, &owner) != nil || len(owner) > identity.MaxName {
 		return nil
 	}
-	nodes, _, doubt := l.match(func(identity.ActorID) bool { return false })
+	nodes, _, uncertainty := l.match(func(identity.ActorID) bool { return false })
 	answers, silent := askAll(l.Bus, newSubjects(l.Realm), nodes, question{Running: true, Owner: owner, Work: true}, len(nodes))
 	list := workOf(answers, owner, l.actorsAmong(answers))
 	switch {
 	case len(silent) > 0:
 		list.Doubt = "no answer from " + someNodes(silent)
-	case doubt != "":
-		list.Doubt = doubt
+	case uncertainty != "":
+		list.Doubt = uncertainty
 	}
 	for {
 		data := must(encoder.Marshal(list))

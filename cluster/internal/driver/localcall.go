@@ -31,7 +31,7 @@ type LocalCall struct {
 	origin   string        // See package work. The endpoint finds it once the call has expanded.
 	turn     *mailbox.Turn // nil if the endpoint needs none.
 	deadline time.Time     // The caller's deadline, or zero.
-	mark     atomic.Uint64 // The [stacks.Mark] of the endpoint's goroutine.
+	label    atomic.Uint64 // The [stacks.Label] of the endpoint's goroutine.
 	keeps    atomic.Bool   // See KeepResult.
 
 	// changed is what the caller waits on; it is nil if the call is inline. It receives a token when the call
@@ -91,11 +91,11 @@ func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox
 }
 
 // Run is like [Child.Run].
-func (c *LocalCall) Run(m stacks.Mark, e *Endpoint, t *mailbox.Turn, arg []byte) {
-	c.mark.Store(uint64(m))
-	// If the call has expanded already, makeSides may have found no mark to copy.
+func (c *LocalCall) Run(label stacks.Label, e *Endpoint, t *mailbox.Turn, arg []byte) {
+	c.label.Store(uint64(label))
+	// If the call has expanded already, makeSides may have found no label to copy.
 	if s := c.child.Load(); s != nil {
-		s.mark.Store(uint64(m))
+		s.label.Store(uint64(label))
 	}
 	var result []byte
 	shutdown.Guard(func() (err error) {
@@ -220,7 +220,7 @@ func (c *LocalCall) makeSides() {
 		child.Begin() // It cannot fail, see owner.IsEnding.
 	}
 	c.child.Store(child)
-	child.mark.CompareAndSwap(0, c.mark.Load()) // Run may have stored the mark since the line above.
+	child.label.CompareAndSwap(0, c.label.Load()) // Run may have stored the label since the line above.
 	if c.keeps.Load() {
 		child.KeepResult()
 	}

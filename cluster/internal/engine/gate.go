@@ -4,8 +4,8 @@ package engine
 //
 // A term that is to end cannot just refuse new calls, because those that run may need them, as when a worker reports to
 // the singleton that waits for it. Nor can it take them all, or it would never end. So a closing gate works in rounds.
-// It is open while calls of earlier rounds run. Then it holds back new calls, until the rest has ended or its user loses
-// patience and begins another round. When nothing runs, it is shut for good.
+// It is open while calls of earlier rounds run. Then it holds back new calls, until the rest has ended or a timeout
+// begins another round. When nothing runs, it is shut for good.
 //
 // So a gate never admits a call after it has refused one, and calls keep their order on their way to the next holder.
 type gate struct {

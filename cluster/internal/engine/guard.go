@@ -47,9 +47,9 @@ func guard[P driver.Peer](a *Actor, e entrant, endpoint func(context.Context, P,
 			return nil, err
 		}
 		if round > 0 { // The calls that it makes say that the term waits for them.
-			mark := mailbox.NewMark(ctx, t.token(), &a.ID, "the drain")
-			defer mark.End()
-			ctx = mark
+			tag := mailbox.NewTag(ctx, t.token(), &a.ID, "the drain")
+			defer tag.End()
+			ctx = tag
 		}
 		hasReturned := false
 		defer func() {

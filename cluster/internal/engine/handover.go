@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// firstPatience is how long a closing term holds back new calls in its first round. It is short, because running work
+	// firstHoldback is how long a closing term holds back new calls in its first round. It is short, because running work
 	// may need them. It doubles with each round, and then also grows with the calls, so that it outlasts any of them.
-	firstPatience = time.Second
+	firstHoldback = time.Second
 	// maxLeaving is how many idle terms of a draining node end at a time, unless they have a [Pace]. Each needs goroutines
-	// for that. One that takes longer than firstPatience no longer counts.
+	// for that. One that takes longer than firstHoldback no longer counts.
 	maxLeaving = 512
 	forever    = time.Duration(1<<63 - 1)
 )
@@ -64,13 +64,13 @@ func (t *Term) beginEnding() bool {
 // awaitShut returns when the gate is shut, or the term is canceled.
 func (t *Term) awaitShut() {
 	g := &t.gate
-	for patience := firstPatience; ; patience *= 2 {
+	for holdback := firstHoldback; ; holdback *= 2 {
 		began := time.Now()
 		t.await(forever, func() bool { return g.old == 0 || g.isShut })
-		if patience > firstPatience {
-			patience = max(patience, 2*time.Since(began))
+		if holdback > firstHoldback {
+			holdback = max(holdback, 2*time.Since(began))
 		}
-		isShut := t.await(patience, func() bool { return g.isShut })
+		isShut := t.await(holdback, func() bool { return g.isShut })
 		t.mu.Lock()
 		g.nextRound()
 		close(t.ending.nextRound)

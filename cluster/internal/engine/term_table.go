@@ -125,7 +125,7 @@ func (tt *termTable) giveUp(t *Term) {
 	if isIdle && ending != nil {
 		select {
 		case <-ending.over:
-		case <-time.After(firstPatience):
+		case <-time.After(firstHoldback):
 		case <-tt.life.running.Done():
 		}
 	}

@@ -14,9 +14,9 @@ import (
 // A remoteRun stands for the side of an opening from another node. Its endpoint is the function itself.
 type remoteRun func()
 
-func (f remoteRun) Run(stacks.Mark, *driver.Endpoint, *mailbox.Turn, []byte) { f() }
-func (remoteRun) LeaveForCaller()                                            {}
-func (remoteRun) IsLocal() bool                                              { return false }
+func (f remoteRun) Run(stacks.Label, *driver.Endpoint, *mailbox.Turn, []byte) { f() }
+func (remoteRun) LeaveForCaller()                                             {}
+func (remoteRun) IsLocal() bool                                               { return false }
 
 // Every queued job begins once, whether those before it return, stay or end their worker, and also while the
 // workers close.

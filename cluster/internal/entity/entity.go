@@ -155,10 +155,10 @@ func (e *entity) serve(s *start) (isEntered bool, obstacle error) {
 	n, own := e.kind.host.node, e.own
 	var endpoints []driver.Endpoint
 	served := make(chan struct{})
-	s.mark.Context = own.Ctx
+	s.tag.Context = own.Ctx
 	own.Run(false, func() (err error) {
-		defer s.mark.End()
-		endpoints, err = e.kind.Serve(s.mark, own, s.route.Arg)
+		defer s.tag.End()
+		endpoints, err = e.kind.Serve(s.tag, own, s.route.Arg)
 		return shutdown.Because(own.Ctx, err)
 	}, func(err error) {
 		own.Fail(err)

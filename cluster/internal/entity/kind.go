@@ -38,9 +38,9 @@ type Kind struct {
 // A hosted is a kind on one node.
 type hosted struct {
 	Kind
-	host  *Host
-	pace  *engine.Pace // nil without MaxEnding.
-	moves moves        // It belongs to the goroutine that moves entities.
+	host      *Host
+	pace      *engine.Pace  // nil without MaxEnding.
+	rebalance rebalancePlan // It belongs to the goroutine that moves entities.
 
 	// The mutex of the host guards these fields.
 	count   int                    // Its entities, from the claim to the end.

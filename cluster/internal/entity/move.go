@@ -26,15 +26,15 @@ const (
 
 var errMoves = errors.New("it moves to a node that has joined")
 
-// moves is the state of the moves of one kind.
-type moves struct {
+// A rebalancePlan says which entities of one kind are to move to hosts that have joined.
+type rebalancePlan struct {
 	seen    map[identity.UUID]time.Time // When each host was first seen, or zero once its share has been planned.
 	planned []*entity
 	pace    int // How many of them move in a round.
 }
 
 // arrivals takes the present hosts, and returns those whose share is to be planned now.
-func (m *moves) arrivals(now time.Time, hosts []identity.ActorID) (due []identity.ActorID) {
+func (m *rebalancePlan) arrivals(now time.Time, hosts []identity.ActorID) (due []identity.ActorID) {
 	seen := make(map[identity.UUID]time.Time, len(hosts))
 	for _, h := range hosts {
 		since, isKnown := m.seen[h.UUID]
@@ -73,7 +73,7 @@ func (k *hosted) rebalances() bool { return k.Allow != nil && k.Rebalance && k.I
 
 // plan adds the entities to the plan that belong to hosts that have lately arrived.
 func (k *hosted) plan(hosts []identity.ActorID) {
-	m := &k.moves
+	m := &k.rebalance
 	due := slices.DeleteFunc(m.arrivals(time.Now(), hosts), func(h identity.ActorID) bool { return h.Node == k.host.node.ID.Node })
 	if len(due) == 0 {
 		return
@@ -88,7 +88,7 @@ func (k *hosted) plan(hosts []identity.ActorID) {
 
 // moveSome moves the next idle entities of the plan.
 func (r *Router) moveSome(ctx context.Context, k *hosted, hosts []identity.ActorID) {
-	n, m := r.Host.node, &k.moves
+	n, m := r.Host.node, &k.rebalance
 	var moving []*entity
 	left := m.pace
 	restart := func() {

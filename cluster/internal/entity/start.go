@@ -23,7 +23,7 @@ const stillStarting = "it is still starting"
 type start struct {
 	route    *Route
 	isNeeded bool          // The node drains, and its work needs the entity.
-	mark     *mailbox.Turn // Is in the chain of each call that Serve makes.
+	tag      *mailbox.Turn // Is in the chain of each call that Serve makes.
 	canceled chan struct{} // Closed if the nursery is canceled first.
 	done     chan struct{}
 	answer   answer // Set before done is closed.
@@ -34,7 +34,7 @@ type start struct {
 
 func newStart(e *entity, r *Route, isNeeded bool) *start {
 	return &start{
-		route: r, isNeeded: isNeeded, mark: mailbox.NewMark(context.Background(), rand.Uint64(), &e.actor.ID, mailbox.Start),
+		route: r, isNeeded: isNeeded, tag: mailbox.NewTag(context.Background(), rand.Uint64(), &e.actor.ID, mailbox.Start),
 		canceled: make(chan struct{}), done: make(chan struct{}),
 	}
 }
@@ -48,13 +48,13 @@ func (s *start) addWaiter(chain *mailbox.Turn) (remove func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiters = append(s.waiters, text)
-	s.mark.SetWaiters(s.waiters)
+	s.tag.SetWaiters(s.waiters)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		at := slices.Index(s.waiters, text)
 		s.waiters = slices.Delete(s.waiters, at, at+1)
-		s.mark.SetWaiters(s.waiters)
+		s.tag.SetWaiters(s.waiters)
 	}
 }
 
@@ -71,7 +71,7 @@ func (s *start) await(ctx context.Context, e *entity, chain *mailbox.Turn) (answ
 		return answer{}, context.Cause(ctx)
 	case <-check:
 	}
-	if cycle := chain.CycleThrough(s.mark); cycle != "" {
+	if cycle := chain.CycleThrough(s.tag); cycle != "" {
 		return e.kind.host.failure(e.actor.ID, fmt.Errorf("%w: deadlock: the start would wait for itself: %s -> %s", fault.ErrMisuse, cycle, s.route.Name)), nil
 	}
 	return answer{Why: stillStarting}, nil

@@ -1,7 +1,7 @@
 // Package locate finds running work anywhere in the cluster, by its id or its owner, and cancels it.
 //
 // A registrar asks the nodes for matching work. Its answer can be incomplete, for example because a node is silent.
-// The reason for that is called a doubt, and the search is repeated while there is one, up to a deadline.
+// The search is repeated while its result is uncertain, up to a deadline.
 package locate
 
 import (
@@ -57,12 +57,12 @@ func (l Client) StopID(ctx context.Context, id string, cause error) (stopped []j
 		}
 		hasExited := t.IsRequest() && l.isGone(ctx, id) // A command exits as soon as its request has ended.
 		if !hasExited {
-			return nil, inDoubt{id, noAnswer(t.Actor.Node)} // The node has stopped answering.
+			return nil, uncertainError{id, noAnswer(t.Actor.Node)} // The node has stopped answering.
 		}
 	}
 	// A request is a target only if none of its contexts was found. If it has an Endpoint, it has opened one, which may
 	// run on a node that was silent. Search again for that context.
-	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && c.doubt != "" {
+	if first := stopped[0]; first.IsRequest() && first.Endpoint != "" && c.uncertainty != "" {
 		if _, err := l.StopID(ctx, id, cause); err != nil && !errors.Is(err, fault.ErrNotFound) {
 			return nil, err
 		}
@@ -76,8 +76,8 @@ func (l Client) isGone(ctx context.Context, id string) bool {
 	return errors.Is(err, fault.ErrNotFound)
 }
 
-// doubtPause is how long a cancel waits before it asks again for a node that did not answer.
-const doubtPause = 200 * time.Millisecond
+// retryPause is how long a cancel waits before it asks again for a node that did not answer.
+const retryPause = 200 * time.Millisecond
 
 // A cancellation cancels the work that has an id. It works in rounds, each of which asks a registrar and cancels the
 // targets in the answer.
@@ -86,21 +86,21 @@ type cancellation struct {
 	id     string // A whole id, or its last digits.
 	cause  error  // The canceller's reason; it may be nil.
 
-	canceled []journal.Target // Targets that this cancellation has canceled, in all rounds.
-	ending   []journal.Target // Targets of the last round that were already canceled before.
-	doubt    string           // Why the last round may have missed something, or empty.
+	canceled    []journal.Target // Targets that this cancellation has canceled, in all rounds.
+	ending      []journal.Target // Targets of the last round that were already canceled before.
+	uncertainty string           // Why the last round may have missed something, or empty.
 }
 
 // run repeats rounds until it has found targets and all of them have received the cancel. It returns an error if
 // there are none, or if a node stays silent.
 func (c *cancellation) run(ctx context.Context) error {
-	for deadline := c.client.doubtDeadline(); ; {
+	for deadline := c.client.retryDeadline(); ; {
 		more, unanswered, err := c.round(ctx)
 		found := len(c.canceled)+len(c.ending) > 0
 		switch {
-		// The caller gave up while a node was silent. The doubt tells it more than the error of ctx.
-		case err != nil && ctx.Err() != nil && c.doubt != "":
-			return inDoubt{c.id, c.doubt}
+		// The caller gave up while a node was silent. The uncertainty tells it more than the error of ctx.
+		case err != nil && ctx.Err() != nil && c.uncertainty != "":
+			return uncertainError{c.id, c.uncertainty}
 		case err != nil:
 			return err
 		}
@@ -113,10 +113,10 @@ func (c *cancellation) run(ctx context.Context) error {
 		// exception is a request whose context is on such a node; see StopID.
 		case found && !unanswered:
 			return nil
-		case c.doubt == "": // All nodes have answered, and none has the id.
+		case c.uncertainty == "": // All nodes have answered, and none has the id.
 			return unknownID(c.id)
-		case time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil:
-			return inDoubt{c.id, c.doubt}
+		case time.Now().After(deadline) || sleep.For(ctx, retryPause) != nil:
+			return uncertainError{c.id, c.uncertainty}
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 	if err != nil {
 		return false, false, err
 	}
-	c.doubt, c.ending = doubtOf(found), nil
+	c.uncertainty, c.ending = uncertaintyOf(found), nil
 	before := len(c.canceled)
 	for i, failure := range c.client.Engine.CancelAll(ctx, found.Targets, c.cause) {
 		t := found.Targets[i]
@@ -143,7 +143,7 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 		case errors.Is(failure, fault.ErrNotFound): // It has just ended. A request may have become a run.
 			more = more || t.IsRequest()
 		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):
-			c.doubt, unanswered = noAnswer(t.Actor.Node), true
+			c.uncertainty, unanswered = noAnswer(t.Actor.Node), true
 		default:
 			err = errors.Join(err, failure)
 		}
@@ -152,36 +152,36 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 	return more || found.More && len(c.canceled) > before, unanswered, err
 }
 
-// Locate returns the work with the given id. If it finds none while there is a doubt, it searches again until
-// doubtDeadline.
+// Locate returns the work with the given id. If it finds none while there is an uncertainty, it searches again until
+// retryDeadline.
 func (l Client) Locate(ctx context.Context, id string) ([]journal.Target, error) {
-	return settle(ctx, id, l.doubtDeadline(), l.locate)
+	return settle(ctx, id, l.retryDeadline(), l.locate)
 }
 
 // settle is Locate with the function that asks a registrar.
 func settle(ctx context.Context, id string, deadline time.Time, locate func(context.Context, string) (journal.Located, error)) ([]journal.Target, error) {
-	for doubt := ""; ; {
+	for uncertainty := ""; ; {
 		found, err := locate(ctx, id)
 		switch {
-		case err != nil && ctx.Err() != nil && doubt != "": // As in [cancellation.run].
-			return nil, inDoubt{id, doubt}
+		case err != nil && ctx.Err() != nil && uncertainty != "": // As in [cancellation.run].
+			return nil, uncertainError{id, uncertainty}
 		case err != nil:
 			return nil, err
 		case len(found.Targets) > 0:
 			return found.Targets, nil
 		}
-		if doubt = doubtOf(found); doubt == "" {
+		if uncertainty = uncertaintyOf(found); uncertainty == "" {
 			return nil, unknownID(id)
 		}
-		if time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil {
-			return nil, inDoubt{id, doubt}
+		if time.Now().After(deadline) || sleep.For(ctx, retryPause) != nil {
+			return nil, uncertainError{id, uncertainty}
 		}
 	}
 }
 
-// doubtDeadline returns the time until which a search that starts now waits for silent nodes. That lets them
+// retryDeadline returns the time until which a search that starts now waits for silent nodes. That lets them
 // give up a silent broker, and connect to another.
-func (l Client) doubtDeadline() time.Time {
+func (l Client) retryDeadline() time.Time {
 	return time.Now().Add(2*l.Engine.Cfg.LinkTimeout + time.Second)
 }
 
@@ -205,7 +205,7 @@ func ask(ctx context.Context, linkTimeout time.Duration, search func(context.Con
 		if giveUp.IsZero() {
 			giveUp = time.Now().Add(linkTimeout)
 		}
-		if time.Now().After(giveUp) || sleep.For(limited, doubtPause) != nil {
+		if time.Now().After(giveUp) || sleep.For(limited, retryPause) != nil {
 			return found, errNoAnswer
 		}
 	}
@@ -241,26 +241,26 @@ func (e unknownID) Error() string {
 // Is reports whether target is [fault.ErrNotFound].
 func (unknownID) Is(target error) bool { return target == fault.ErrNotFound }
 
-// An inDoubt is the error for work that may still run on a node that does not answer. It matches
+// An uncertainError is the error for work that may still run on a node that does not answer. It matches
 // [fault.ErrUnreachable].
-type inDoubt struct{ id, why string }
+type uncertainError struct{ id, why string }
 
-func (e inDoubt) Error() string {
+func (e uncertainError) Error() string {
 	return fmt.Sprintf("what has the id %s may still run: %s", e.id, e.why)
 }
 
 // Is reports whether target is [fault.ErrUnreachable].
-func (inDoubt) Is(target error) bool { return target == fault.ErrUnreachable }
+func (uncertainError) Is(target error) bool { return target == fault.ErrUnreachable }
 
-// doubtOf returns why a registrar's search may have missed something, or "".
-func doubtOf(found journal.Located) string {
+// uncertaintyOf returns why a registrar's search may have missed something, or "".
+func uncertaintyOf(found journal.Located) string {
 	if len(found.Silent) > 0 {
 		return noAnswer(found.Silent...)
 	}
 	return found.Doubt
 }
 
-// noAnswer names the first few nodes that did not answer. Its result is the text of a doubt.
+// noAnswer names the first few nodes that did not answer. Its result is the text of an uncertainty.
 func noAnswer(nodes ...identity.NodeID) string {
 	var names []string
 	for _, n := range nodes[:min(3, len(nodes))] {

@@ -48,7 +48,7 @@ func (l Client) StopOwner(ctx context.Context, owner string, cause error) (stopp
 		case err != nil && ctx.Err() != nil:
 			return c.distinct(), context.Cause(ctx)
 		case err != nil:
-			return c.distinct(), c.inDoubt(noAnswer(t.Actor.Node))
+			return c.distinct(), c.uncertain(noAnswer(t.Actor.Node))
 		}
 	}
 	return c.distinct(), nil
@@ -68,16 +68,16 @@ type ownerCancellation struct {
 }
 
 // run returns nil when all of the owner's work has received the cancel. Unlike an id, an owner may have work on any
-// node, so run fails if a doubt lasts until the deadline.
+// node, so run fails if an uncertainty lasts until the deadline.
 func (c *ownerCancellation) run(ctx context.Context) error {
-	deadline, isRepeat := c.client.doubtDeadline(), false
+	deadline, isRepeat := c.client.retryDeadline(), false
 	for {
 		found, err := c.client.LocateOwner(ctx, c.owner)
 		if err != nil {
 			return err
 		}
 		before := len(c.notified)
-		doubt, err := c.cancel(ctx, found)
+		uncertainty, err := c.cancel(ctx, found)
 		if err != nil {
 			return err
 		}
@@ -88,18 +88,18 @@ func (c *ownerCancellation) run(ctx context.Context) error {
 		// Work may have moved between the nodes while they were asked, so search once more.
 		case len(found.Targets) > 0 && !isRepeat:
 			isRepeat = true
-		case doubt == "":
+		case uncertainty == "":
 			return nil
-		case time.Now().After(deadline) || sleep.For(ctx, doubtPause) != nil:
-			return c.inDoubt(doubt)
+		case time.Now().After(deadline) || sleep.For(ctx, retryPause) != nil:
+			return c.uncertain(uncertainty)
 		}
 	}
 }
 
-// cancel cancels the targets that earlier rounds have not. doubt is the reason why some work may have been missed, or
+// cancel cancels the targets that earlier rounds have not. uncertainty is the reason why some work may have been missed, or
 // "". err joins the failures that another round would not cure.
-func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (doubt string, err error) {
-	doubt = doubtOf(found)
+func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (uncertainty string, err error) {
+	uncertainty = uncertaintyOf(found)
 	var waiting, running []journal.Target
 	for _, t := range found.Targets {
 		if c.seen[t] {
@@ -121,14 +121,14 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 		case failure == nil, errors.Is(failure, engine.ErrEnding):
 			c.notified, c.seen[t] = append(c.notified, t), true
 		case errors.Is(failure, engine.ErrUnknown): // Its node cannot cancel contexts, so it may still run.
-			doubt = failure.Error()
+			uncertainty = failure.Error()
 		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):
-			doubt = noAnswer(t.Actor.Node)
+			uncertainty = noAnswer(t.Actor.Node)
 		case !errors.Is(failure, fault.ErrNotFound): // Work that has just ended needs no cancel.
 			err = errors.Join(err, failure)
 		}
 	}
-	return doubt, err
+	return uncertainty, err
 }
 
 // distinct returns the canceled targets. A request that was also found with its context appears only once.
@@ -147,7 +147,7 @@ func (c *ownerCancellation) distinct() (targets []journal.Target) {
 	return targets
 }
 
-// inDoubt returns the error for work of the owner that may still run. why is the doubt.
-func (c *ownerCancellation) inDoubt(why string) error {
+// uncertain returns the error for work of the owner that may still run. why is the uncertainty.
+func (c *ownerCancellation) uncertain(why string) error {
 	return fmt.Errorf("work of %q may still run: %s: %w", c.owner, why, fault.ErrUnreachable)
 }

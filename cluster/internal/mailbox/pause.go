@@ -10,7 +10,7 @@ import (
 // but the work that it waits for may pass. The holder of the box is the paused turn while no such work runs.
 type pause struct {
 	turn   *Turn
-	token  uint64        // Calls pass if their chain has this mark. So do turns that are no calls.
+	token  uint64        // Calls pass if their chain has this tag. So do turns that are no calls.
 	isOver bool          // Nothing passes any more.
 	back   chan struct{} // Closed when the turn has the box again.
 }
@@ -20,7 +20,7 @@ func (p *pause) lets(t *Turn) bool { return !p.isOver && (t.actor == nil || t.In
 // isFreeFor reports whether t may take the box from holder. p may be nil.
 func (p *pause) isFreeFor(holder, t *Turn) bool { return p != nil && holder == p.turn && p.lets(t) }
 
-// Pause lets turns that are no calls, and calls whose chain has the mark with that token, have the box until Resume. t has
+// Pause lets turns that are no calls, and calls whose chain has the tag with that token, have the box until Resume. t has
 // the turn. Pause returns false, and does nothing, if t has itself passed a paused turn. t may be nil, or have no box.
 func (t *Turn) Pause(token uint64) bool {
 	if t == nil || t.box == nil {

@@ -22,7 +22,7 @@ import (
 // observer returns an observer of a node that has sent three messages.
 func observer(t *testing.T, spans trace.TracerProvider, metrics metric.MeterProvider) *Observer {
 	t.Helper()
-	read := func() (Totals, Census) { return Totals{Sent: 3}, Census{} }
+	read := func() (Totals, Gauges) { return Totals{Sent: 3}, Gauges{} }
 	o, err := New(identity.ActorID{Name: "n", UUID: identity.New()}, slog.New(slog.DiscardHandler), spans, time.Minute, metrics, read)
 	if err != nil {
 		t.Fatal(err)

@@ -16,14 +16,14 @@ type Abandoned struct {
 	log   *slog.Logger
 	every time.Duration // How long Report collects goroutines before it logs them.
 
-	mu       sync.Mutex                     // Guards what follows.
-	left     map[stacks.Mark]*fault.TooSlow // The goroutines that still run, each with the error that reports it.
-	unlogged []Goroutine                    // Those that are not logged yet.
+	mu       sync.Mutex                      // Guards what follows.
+	left     map[stacks.Label]*fault.TooSlow // The goroutines that still run, each with the error that reports it.
+	unlogged []Goroutine                     // Those that are not logged yet.
 }
 
 // A Goroutine describes an abandoned goroutine for the log.
 type Goroutine struct {
-	Mark     stacks.Mark    // Finds its stack.
+	Label    stacks.Label   // Finds its stack.
 	Slow     *fault.TooSlow // Names its actor and the grace period that it exceeded.
 	Endpoint string         // Empty if it is a task of a nursery.
 }
@@ -31,22 +31,22 @@ type Goroutine struct {
 // Init sets where abandoned goroutines are logged, and how soon.
 func (a *Abandoned) Init(log *slog.Logger, every time.Duration) { a.log, a.every = log, every }
 
-// Add records that the goroutine with the mark m was abandoned. slow is what Errors returns for it. Add logs nothing;
+// Add records that the goroutine with that label was abandoned. slow is what Errors returns for it. Add logs nothing;
 // see Report.
-func (a *Abandoned) Add(m stacks.Mark, slow *fault.TooSlow) {
+func (a *Abandoned) Add(label stacks.Label, slow *fault.TooSlow) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.left == nil {
-		a.left = make(map[stacks.Mark]*fault.TooSlow)
+		a.left = make(map[stacks.Label]*fault.TooSlow)
 	}
-	a.left[m] = slow
+	a.left[label] = slow
 }
 
 // Remove records that an abandoned goroutine has ended after all.
-func (a *Abandoned) Remove(m stacks.Mark) {
+func (a *Abandoned) Remove(label stacks.Label) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.left, m)
+	delete(a.left, label)
 }
 
 // Errors returns the errors of the abandoned goroutines that still run. Those with the same actor and grace period
@@ -96,7 +96,7 @@ func (a *Abandoned) Log(all []Goroutine) {
 	if len(all) == 0 {
 		return
 	}
-	var where map[stacks.Mark]string
+	var where map[stacks.Label]string
 	unknown := "not taken: too many tasks were abandoned" // It is logged in place of a missing stack.
 	if max(len(all), a.Len()) <= maxStacks {
 		var err error
@@ -110,7 +110,7 @@ func (a *Abandoned) Log(all []Goroutine) {
 	for _, t := range all {
 		// Log: A bug in the endpoint: it must return when its `ctx` is done. It keeps its memory until then.
 		a.log.Error("task ignores its cancel and was abandoned", slog.String("actor", t.Slow.Actor.String()),
-			slog.String("endpoint", t.Endpoint), slog.String("grace", t.Slow.Grace), slog.String("stack", cmp.Or(where[t.Mark], unknown)))
+			slog.String("endpoint", t.Endpoint), slog.String("grace", t.Slow.Grace), slog.String("stack", cmp.Or(where[t.Label], unknown)))
 	}
 }
 

@@ -13,39 +13,39 @@ import (
 	"sync/atomic"
 )
 
-// A Mark identifies a goroutine in a goroutine profile.
-type Mark uint64
+// A Label identifies a goroutine in a goroutine profile.
+type Label uint64
 
-// label is the name of the profiler label that is a Mark.
-const label = "tandem"
+// labelKey is the name of the profiler label whose value is a Label.
+const labelKey = "tandem"
 
-// marks is the last mark that NewMark returned. Marks start at 1, so zero means none.
-var marks atomic.Uint64
+// lastLabel is the last label that NewLabel returned. Labels start at 1, so zero means none.
+var lastLabel atomic.Uint64
 
-// NewMark returns a unique mark.
-func NewMark() Mark { return Mark(marks.Add(1)) }
+// NewLabel returns a unique label.
+func NewLabel() Label { return Label(lastLabel.Add(1)) }
 
-// Set marks the calling goroutine, replacing its other profiler labels. Goroutines that it starts inherit the mark.
-func (m Mark) Set() {
-	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels(label, strconv.FormatUint(uint64(m), 10))))
+// Set labels the calling goroutine, replacing its other profiler labels. Goroutines that it starts inherit the label.
+func (label Label) Set() {
+	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels(labelKey, strconv.FormatUint(uint64(label), 10))))
 }
 
-// found finds the mark of a goroutine in a dump.
-var found = regexp.MustCompile(`"` + label + `":"(\d+)"`)
+// found finds the label of a goroutine in a dump.
+var found = regexp.MustCompile(`"` + labelKey + `":"(\d+)"`)
 
-// Find returns the stack of each marked goroutine whose stack contains the text within. That filter excludes
-// goroutines that only inherited the mark. Find takes about 20 microseconds for every goroutine of the process.
-func Find(within string) (map[Mark]string, error) {
+// Find returns the stack of each labeled goroutine whose stack contains the text within. That filter excludes
+// goroutines that only inherited the label. Find takes about 20 microseconds for every goroutine of the process.
+func Find(within string) (map[Label]string, error) {
 	var b bytes.Buffer
 	// Format 1 prints the labels, and separates the stacks by blank lines.
 	if err := pprof.Lookup("goroutine").WriteTo(&b, 1); err != nil {
 		return nil, fmt.Errorf("dump goroutines: %w", err)
 	}
-	all := make(map[Mark]string)
+	all := make(map[Label]string)
 	for g := range strings.SplitSeq(b.String(), "\n\n") {
 		if m := found.FindStringSubmatch(g); m != nil && strings.Contains(g, within) {
-			if mark, err := strconv.ParseUint(m[1], 10, 64); err == nil {
-				all[Mark(mark)] = g
+			if label, err := strconv.ParseUint(m[1], 10, 64); err == nil {
+				all[Label(label)] = g
 			}
 		}
 	}

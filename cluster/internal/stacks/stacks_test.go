@@ -12,28 +12,28 @@ func wait(up *sync.WaitGroup, release <-chan struct{}) {
 	<-release
 }
 
-// J-22: each of those who wait at the same point is found by its mark, and not
+// J-22: each of those who wait at the same point is found by its label, and not
 // what it has started.
 func TestFind_J22_findsTheMarked(t *testing.T) {
 	var up, over sync.WaitGroup
 	release := make(chan struct{})
-	marks := []Mark{NewMark(), NewMark()}
+	marks := []Label{NewLabel(), NewLabel()}
 	for _, m := range marks {
 		up.Add(2)
 		over.Go(func() {
 			m.Set()
 			over.Go(func() { wait(&up, release) })
-			marked(&up, release)
+			labeled(&up, release)
 		})
 	}
 	up.Wait()
-	stacks, err := Find("stacks.marked")
+	stacks, err := Find("stacks.labeled")
 	if err != nil || len(stacks) != 2 {
 		t.Fatalf("%d stacks, %v; want 2", len(stacks), err)
 	}
 	for _, m := range marks {
 		if !strings.Contains(stacks[m], "stacks.wait") {
-			t.Errorf("mark %d is at %q", m, stacks[m])
+			t.Errorf("label %d is at %q", m, stacks[m])
 		}
 	}
 	path, err := Write()
@@ -49,4 +49,4 @@ func TestFind_J22_findsTheMarked(t *testing.T) {
 }
 
 //go:noinline
-func marked(up *sync.WaitGroup, release <-chan struct{}) { wait(up, release) }
+func labeled(up *sync.WaitGroup, release <-chan struct{}) { wait(up, release) }

@@ -8,21 +8,21 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A mark is a Turn without a box, whose token its maker chooses. So that maker can recognize the calls for which its
-// work waits.
+// A tag is an entry in a chain of calls that holds no mailbox. Its maker chooses the token, and every call that the
+// tagged work makes carries it. So the maker can recognize the calls for which that work waits.
 
-// NewMark returns a ctx that adds a mark to the chain of ctx, until End is called. name and of say what the work is.
-func NewMark(ctx context.Context, token uint64, of *identity.ActorID, name string) *Turn {
+// NewTag returns a ctx that adds a tag to the chain of ctx, until End is called. name and of say what the work is.
+func NewTag(ctx context.Context, token uint64, of *identity.ActorID, name string) *Turn {
 	t := &Turn{Context: ctx, caller: of, name: name}
 	t.token.Store(token | 1)
 	t.up.Store(Chain(ctx))
 	return t
 }
 
-// Start is the name of the mark of an entity's start.
+// Start is the name of the tag of an entity's start.
 const Start = "the start"
 
-// begin is the name of the mark of a task for which a start waits.
+// begin is the name of the tag of a task for which a start waits.
 const begin = "Begin"
 
 // KeepStart returns ctx, with the chain of from if that is the start of an entity. The start waits for the work in the
@@ -32,21 +32,21 @@ func KeepStart(ctx, from context.Context) (_ context.Context, end func()) {
 	if t == nil || t == Chain(ctx) || !t.isOfStart() {
 		return ctx, func() {}
 	}
-	mark := New(nil, t, nil, t.caller, begin)
-	mark.Context = ctx
-	return mark, mark.End
+	tag := New(nil, t, nil, t.caller, begin)
+	tag.Context = ctx
+	return tag, tag.End
 }
 
 // isOfStart reports whether t stands for the start of an entity, or for a task for which that start waits.
 func (t *Turn) isOfStart() bool { return t.actor == nil && (t.name == Start || t.name == begin) }
 
-// End says that the work of a mark has returned.
+// End says that the work of a tag has returned.
 func (t *Turn) End() {
 	t.isOver.Store(true)
 	t.up.Store(nil)
 }
 
-// SetWaiters makes chains, which are results of [Turn.Wire], the turns that wait for a mark.
+// SetWaiters makes chains, which are results of [Turn.Wire], the turns that wait for a tag.
 func (t *Turn) SetWaiters(chains []string) {
 	var lines []string
 	size := 0
@@ -60,13 +60,13 @@ func (t *Turn) SetWaiters(chains []string) {
 	t.up.Store(FromWire(strings.Join(lines, "")))
 }
 
-// Includes reports whether the chain that begins with t has the mark with that token. t may be nil.
+// Includes reports whether the chain that begins with t has the tag with that token. t may be nil.
 func (t *Turn) Includes(token uint64) bool { return t != nil && t.path(token|1) != "" }
 
-// CycleThrough names the calls from mark to t if mark waits for t, and is otherwise empty. t may be nil.
-func (t *Turn) CycleThrough(mark *Turn) string {
+// CycleThrough names the calls from tag to t if tag waits for t, and is otherwise empty. t may be nil.
+func (t *Turn) CycleThrough(tag *Turn) string {
 	if t == nil {
 		return ""
 	}
-	return t.path(mark.token.Load())
+	return t.path(tag.token.Load())
 }
