@@ -72,29 +72,8 @@
 // that ignore their cancel, which the error of Close names, and connections to other members that
 // take longer to end than CancelGrace, which the log names.
 //
-// # Methods for Tandem's own commands
+// # Deprecated names
 //
-// Some methods of [Node] exist for the gateways, pools, registrars and commands that come with Tandem. They
-// keep working in later releases, but other programs should not need them:
-//
-//   - [Node.As] and [Node.BeginRequest] act for clients that are not actors.
-//   - [Node.Offer] and [Node.Service] add and call endpoints of a node itself.
-//   - [Node.Locate], [Node.LocateOwner] and [Node.StopOwner] find work by its id or owner, and stop an owner's.
-//   - [Node.Starting] and [Node.DrainActor] start and replace pools.
-//   - [Node.Journal], [Node.Names] and [Node.Waiting] supply what commands show.
-//
-// # Inside
-//
-// This section is for readers who change Tandem. endpoint.go encodes the argument of a call, and all code below it is
-// untyped. The files that follow are in the directory internal.
-//
-//   - engine/open.go creates the parent's side. It waits while the link is full (driver/opening.go).
-//   - On the actor's node, engine/dispatch.go reads the frame, and engine/accept.go checks it and runs the endpoint.
-//     An opening that arrives late, as after a freeze, first waits for a round trip (engine/late.go).
-//   - A call within a node gets its sides only on demand, as for a cancel, a list or a trace (driver/localcall.go).
-//   - An argument or a result over 64 KiB travels in chunks, and so does any value that exceeds a message of NATS.
-//   - A cancel by id or owner asks a registrar for the node (locate). It repeats its Kill until nothing is left there.
-//   - An actor that passes on an error adds itself to the error's Path, and changes nothing else.
-//   - A peer that breaks the protocol ends its context. An unreadable frame ends all contexts with that peer.
-//   - An event, its log line and its span are made from the same data (observe), so they agree.
+// The deprecated names of this package serve the gateways, pools and commands that come with Tandem. They keep working
+// in later releases, but other programs do not need them.
 package cluster

@@ -108,7 +108,7 @@ func (p *Portal) current(ctx context.Context) (identity.ActorID, error) {
 // still starts, or a singleton without an actor. That portal takes no calls. The name of an entity stands for that of
 // the caller's owner, if each owner has its own keys.
 //
-// FindHolder exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) FindHolder(ctx context.Context, name string) (*Portal, error) {
 	p, err := n.Find(ctx, name)
 	if errors.Is(err, ErrNotFound) {
@@ -138,7 +138,7 @@ func (n *Node) unlisted(ctx context.Context, name string, missing error) (*Porta
 // nurseries. remove starts no more of them, and ends each when its calls have finished. It waits for that until ctx is
 // done. A kind of the same name may be added as soon as remove has been called.
 //
-// AddKind exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) AddKind(ctx context.Context, kind Kind) (remove func(ctx context.Context) error, err error) {
 	if err := checkKinds([]Kind{kind}); err != nil {
 		return nil, err

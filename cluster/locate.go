@@ -40,7 +40,7 @@ func (n *Node) StopID(ctx context.Context, id string, cause error) (stopped []jo
 
 // Locate returns what [Node.CancelID] would cancel now. It waits as long for silent nodes, and has the same errors.
 //
-// Locate exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) Locate(ctx context.Context, id string) ([]journal.Target, error) {
 	return n.locator().Locate(ctx, id)
 }
@@ -51,7 +51,7 @@ func (n *Node) Locate(ctx context.Context, id string) ([]journal.Target, error) 
 //
 // The error matches [ErrUnreachable] if no registrar answers that knows owners; those of earlier releases do not.
 //
-// LocateOwner exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) LocateOwner(ctx context.Context, owner string) (journal.Located, error) {
 	return n.locator().LocateOwner(ctx, owner)
 }
@@ -64,7 +64,7 @@ func (n *Node) LocateOwner(ctx context.Context, owner string) (journal.Located, 
 // still run. If ctx is done while the work ends, the error is the cause of ctx. In both cases StopOwner also returns
 // what it has canceled.
 //
-// StopOwner exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) StopOwner(ctx context.Context, owner string, cause error) (stopped []journal.Target, err error) {
 	return n.locator().StopOwner(ctx, owner, cause)
 }
@@ -78,7 +78,7 @@ func (n *Node) locator() locate.Client {
 // the [*Canceled] as its cause. The caller calls end when the work has ended, which ends that ctx, too.
 // The error is [ErrMisuse] if uuid is in use on this node.
 //
-// BeginRequest exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID) (_ context.Context, end func(), err error) {
 	return n.engine.BeginRequest(ctx, name, uuid)
 }
@@ -87,7 +87,7 @@ func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID
 // for people who have misspelled one: it fails if there are more than fit into one message, and in a cluster
 // in memory.
 //
-// Names exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) Names(ctx context.Context) ([]string, error) {
 	answer, err := n.control.Request(ctx, namespace.Of(n.cfg.Realm)+"api.list", nil)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // call it by its name. It cannot be canceled, and it still answers while the node drains or is full.
 // It ends when the node closes. A node has at most one service of a name.
 //
-// Offer exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) Offer(name string, endpoints ...Endpoint) error {
 	if err := n.engine.Provide(name, plain(endpoints)); err != nil {
 		return fmt.Errorf("offer %q: %w", name, err)
@@ -23,7 +23,7 @@ func (n *Node) Offer(name string, endpoints ...Endpoint) error {
 // Service returns a handle on the service of that name on a node, see [Node.Offer]. If the node has
 // no such service, calls fail with [ErrNotFound].
 //
-// Service exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) Service(node identity.NodeID, name string) *Portal {
 	return n.Portal(engine.ServiceID(node, name))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// ErrStarting says that a node is about to start an actor of the name that was asked for, see
-// [Node.Starting]. Nothing has run, and the caller should try again soon.
+// ErrStarting says that a node is about to start an actor of the name that was asked for, such as a pool whose
+// workers load a model. Nothing has run, and the caller should try again soon.
 var ErrStarting = errors.New("it is still starting")
 
 // Starting tells the cluster that this node is about to spawn an actor of that name, until done is
@@ -19,7 +19,7 @@ var ErrStarting = errors.New("it is still starting")
 // a model. Meanwhile the registry has an entry with the name "starting:NAME", and errors of [Node.Spread]
 // match [ErrStarting].
 //
-// Starting exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) Starting(ctx context.Context, name string) (done func(), err error) {
 	id := identity.ActorID{Name: startingName(name), UUID: identity.New(), Node: n.ID().Node}
 	if err := n.engine.Registry.Register(ctx, id, nil); err != nil {
@@ -31,7 +31,7 @@ func (n *Node) Starting(ctx context.Context, name string) (done func(), err erro
 // Expects reports whether an actor of that name has gone with its node within the last minute, and so may be restarting.
 // For the name of an entity, it is about the nodes that have its kind.
 //
-// Expects exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) Expects(ctx context.Context, name string) (bool, error) {
 	if route := entity.Parse(name); route != nil {
 		name = entity.HostName(route.Kind)

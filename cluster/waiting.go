@@ -12,6 +12,8 @@ import (
 )
 
 // Waiting says how jobs of one name wait, see [Node.Waiting].
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Waiting struct {
 	Name    string // Of the actors that they wait for.
 	Jobs    int    // How many wait on this node.
@@ -23,7 +25,7 @@ type Waiting struct {
 // Waiting returns how the jobs of this node wait for a free worker, sorted by name. It counts calls
 // of [Node.Spread] that wait. Jobs of other nodes are counted there.
 //
-// Waiting exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) Waiting() []Waiting {
 	all := []Waiting{}
 	for _, d := range n.spreading.all() {
@@ -65,7 +67,7 @@ func (n *Node) waitingItem(ctx context.Context, name string, since time.Time) wo
 
 // ListWaiting makes lists of work show that the job of ctx waits for an actor of that name, until done is called.
 //
-// ListWaiting exists for Tandem's own commands. Other programs should not need it.
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) ListWaiting(ctx context.Context, name string) (done func()) {
 	item := n.waitingItem(ctx, name, time.Now())
 	n.spreading.listed.Store(&item, nil)
@@ -81,6 +83,8 @@ type waitingKey struct{}
 
 // OnWaiting returns a ctx for [Node.Spread], which then calls f once if its job has to wait for a
 // worker. f gets the position of that job. It runs on the goroutine of Spread, and must not take long.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func OnWaiting(ctx context.Context, f func(Waiting)) context.Context {
 	return context.WithValue(ctx, waitingKey{}, f)
 }

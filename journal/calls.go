@@ -34,6 +34,8 @@ type callReport struct {
 }
 
 // A CallKeeper is a [History] that keeps failed calls.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type CallKeeper interface {
 	// AddCall gets the record of a failed call, possibly twice. source is the same for the calls of one owner and
 	// function. The record may have what its pool keeps out of the history; see [Collector.PublicActors].
@@ -137,6 +139,8 @@ func (c *Collector) receiveCalls(r *callReport, reply string) {
 
 // PublicActors asks a node which of its actors let the history keep the arguments, errors and output of their jobs. Nodes of
 // earlier releases name none.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) PublicActors(ctx context.Context, node identity.UUID, actors []identity.ActorID) ([]identity.UUID, error) {
 	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Public: actors})))
 	if err != nil {

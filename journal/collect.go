@@ -287,6 +287,8 @@ func ask(ctx context.Context, bus Bus, subjects subjects, node identity.UUID, qu
 }
 
 // A Load is what runs on a node at one moment.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Load struct {
 	Contexts []Event // The oldest contexts, each described by the event of its start.
 	Total    int     // How many contexts there are.
@@ -295,6 +297,8 @@ type Load struct {
 }
 
 // Running asks a node what runs on it now.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) Running(ctx context.Context, node identity.UUID) (Load, error) {
 	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Running: true})))
 	if err != nil {

@@ -2,7 +2,7 @@
 // and what else the cancel reached. Most programs need only package cluster, whose nodes keep a journal by
 // themselves. This package is for programs that collect or display events.
 //
-// Every node keeps its events in a [Ring] and publishes them in small batches ([Node.Publish]). Each
+// Every node keeps its events in a [Ring] and publishes them in small batches. Each
 // registrar collects the events of all nodes in a ring of its own ([Collector]), and asks nodes for batches
 // that it missed, so the nodes are the source of truth. [Explain] builds an explanation from a list of
 // events. The command line, the HTTP API and the dashboard all show its result.
@@ -11,7 +11,12 @@
 // them separately, so that they cannot evict a cancel or a lost link. A node with very many routine events
 // publishes only some of them.
 //
-// Registrars also search the nodes on behalf of one node: for the work that has a given id or owner
+// # Deprecated names
+//
+// The deprecated names are the protocol between Tandem's own nodes and registrars. They keep working in later releases,
+// but other programs should list and read runs through the HTTP API. The rest of this comment is about that protocol.
+//
+// Registrars search the nodes on behalf of one node: for the work that has a given id or owner
 // ([Locator]). A [RunIndex] finds runs in the same way, for programs that keep no history.
 //
 // For a whole id, the search tries the nodes that events point to before it asks all (internal/hints).

@@ -2,6 +2,7 @@ package journal_test
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
@@ -13,12 +14,12 @@ func ExampleExplain() {
 	crawler := identity.ActorID{Name: "crawler", UUID: identity.New(), Node: node}
 
 	// In a cluster, the node records this event when the actor is canceled.
-	j := journal.NewNode(node)
-	j.Add(&journal.Event{
+	events := []journal.Event{{ // A Collector gathers these from all nodes.
+		Node: node, Time: time.Now(),
 		Kind: journal.ActorCanceled, Actor: crawler, Canceller: operator, Reason: "wrong site", Wave: identity.New(),
-	})
+	}}
 
-	x, err := journal.Explain(j.Events(), crawler.UUID.String())
+	x, err := journal.Explain(events, crawler.UUID.String())
 	if err != nil {
 		fmt.Println(err)
 		return

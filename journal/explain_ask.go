@@ -38,6 +38,8 @@ func failureOf(err error) explainAnswer {
 // ServeExplanations answers the questions of [Node.Explain] with explain until stop is called. An error of explain that
 // matches [fault.ErrMisuse] says that the id is ambiguous, and any other that it is unknown. One that matches
 // [fault.ErrUnreachable] adds that the id may exist nevertheless.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, error)) (stop func(), err error) {
 	return hedge.Serve(c.cfg.Bus, c.subjects.explain(), maxExplains, func(data []byte) []byte {
 		var id string
@@ -55,6 +57,8 @@ type ownerQuestion struct {
 }
 
 // ServeExplanationsFor is [Collector.ServeExplanations] for the questions of [Node.ExplainFor].
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) ServeExplanationsFor(explain func(id, owner string) (*Explanation, error)) (stop func(), err error) {
 	return hedge.Serve(c.cfg.Bus, c.subjects.explainFor(), maxExplains, func(data []byte) []byte {
 		var q ownerQuestion

@@ -17,6 +17,8 @@ import (
 )
 
 // A History keeps runs and cancels for a [Collector], beyond the life of their nodes. Its methods must not block.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type History interface {
 	// AddEvent gets each event that is about a cancel, or about the end of a process.
 	AddEvent(e *Event)
@@ -29,6 +31,8 @@ type History interface {
 }
 
 // A Finder answers the questions of nodes about the history. Each answer takes two seconds at most.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Finder interface {
 	// Page returns the first runs that q selects, at most [MaxPage].
 	Page(q RunQuery) RunList
@@ -85,6 +89,8 @@ func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string)
 }
 
 // NodeRuns is what a node says about its runs.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type NodeRuns struct {
 	RunList
 	Keeps    bool   // The node can keep runs.
@@ -96,6 +102,8 @@ type NodeRuns struct {
 }
 
 // RunsOf asks a node for the first runs that q selects. With ids, the answer may leave out all others.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, ids []identity.UUID) (NodeRuns, error) {
 	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Runs: &q, IDs: ids, Queued: true})))
 	switch {
@@ -108,6 +116,8 @@ func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, 
 }
 
 // IsRunning asks a node whether the context with that id runs there.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) IsRunning(ctx context.Context, node, id identity.UUID) (bool, error) {
 	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Running: true, ID: id.String()})))
 	if err != nil {
@@ -130,6 +140,8 @@ type historyAnswer struct {
 const maxLookups = 512
 
 // ServeHistory answers the nodes' questions from f until stop is called. It takes the place of [RunIndex.Serve].
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 	bus := c.cfg.Bus
 	fit := func(answer any, page *RunList) []byte {

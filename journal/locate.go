@@ -40,6 +40,8 @@ func (t Target) IsRequest() bool { return t.Context == (identity.UUID{}) && !t.O
 
 // A Locator finds running work by its id or its owner, on behalf of the nodes of a realm. Each registrar has
 // one.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Locator struct {
 	Bus   Bus
 	Realm string
@@ -55,6 +57,8 @@ type Locator struct {
 }
 
 // Located is the result of [Locate] or [LocateOwned].
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Located struct {
 	// Targets is the work that was found. One id has several targets if they do the work of one request.
 	Targets []Target `cbor:"1,keyasint,omitempty"`
@@ -218,6 +222,8 @@ func matches(full identity.UUID, id string) bool {
 
 // Locate asks the registrars of a realm for the work whose id is id or ends with id. If several things match,
 // the error is an [*AmbiguousError]. If nothing matches, there are no targets and the error is nil.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func Locate(ctx context.Context, bus Bus, realm, id string) (found Located, err error) {
 	answer, err := hedge.Ask(ctx, bus, newSubjects(realm).locate(), []byte(id), slowSearch)
 	if err != nil {
@@ -288,6 +294,8 @@ func wholeID(id string) (whole identity.UUID) {
 
 // NodesOf returns the nodes on which running work with that whole id was seen, and those that started it. It returns
 // none if the collector has no event about that work.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) NodesOf(id string) []identity.UUID { return c.hints.Nodes(wholeID(id)) }
 
 // noteHints records where the context of e runs, under its own id and under that of its opener.

@@ -12,6 +12,8 @@ import (
 )
 
 // A Pool describes the worker processes of an actor.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Pool struct {
 	Actor    identity.ActorID `json:"actor" cbor:"1,keyasint"`
 	Workers  int              `json:"workers" cbor:"2,keyasint" doc:"How many workers the pool can have."`

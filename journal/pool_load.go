@@ -23,6 +23,8 @@ const (
 // A PoolLoad is a pool with the work that waits and runs there.
 //
 // PoolLoad exists for Tandem's own registrars. The type of Work is internal.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type PoolLoad struct {
 	Pool
 	Work work.Pool
@@ -32,6 +34,8 @@ type PoolLoad struct {
 }
 
 // Pools asks a node for its pools. Those with the name jobsOf also list and measure their running jobs.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) Pools(ctx context.Context, node identity.UUID, jobsOf string) ([]PoolLoad, error) {
 	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Running: true, Pools: true, JobsOf: jobsOf})))
 	if err != nil {

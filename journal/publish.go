@@ -30,6 +30,8 @@ const (
 )
 
 // A Node is the journal of one node.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Node struct {
 	// Direct returns the nodes to which this one has a direct connection. It may be nil, and must be set
 	// before Serve is called.
@@ -78,6 +80,8 @@ type Node struct {
 }
 
 // NewNode returns the empty journal of a node.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func NewNode(id identity.NodeID) *Node {
 	return &Node{
 		id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1),

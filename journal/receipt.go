@@ -15,6 +15,8 @@ import (
 
 // A KeptCancel is a cancel of runs whose node could not be reached. Registrars keep it until that node has it. It
 // applies to the runs that the node has at that moment.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type KeptCancel struct {
 	ID   identity.UUID   `cbor:"1,keyasint"`
 	Node identity.NodeID `cbor:"2,keyasint"`
@@ -32,6 +34,8 @@ type KeptCancel struct {
 }
 
 // MaxCancels is the most kept cancels in one message.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const MaxCancels = 64
 
 // Selects reports whether c applies to r.
@@ -57,12 +61,16 @@ func (c *KeptCancel) trim() {
 }
 
 // A CancelTaker is a [RunKeeper] that takes kept cancels.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type CancelTaker interface {
 	// TakeCancels cancels runs, and does not wait for their end. It may get the same cancel several times.
 	TakeCancels([]KeptCancel)
 }
 
 // A Receipt says that a registrar has a [Report].
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Receipt struct {
 	Registrar identity.UUID `cbor:"1,keyasint"`
 	Voters    int           `cbor:"2,keyasint"`           // How many registrars the cluster has.
@@ -70,12 +78,16 @@ type Receipt struct {
 }
 
 // A ReceiptGiver is a [History] that keeps cancels, and gives receipts.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type ReceiptGiver interface {
 	// GiveReceipt gets a report that asks for a receipt. It calls send, unless the history cannot give one now.
 	GiveReceipt(node identity.NodeID, r *Report, send func(Receipt))
 }
 
 // ErrCancelsNotKept is the error of [Node.KeepCancels] if the [Collector] that answers has no [ReceiptGiver].
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 var ErrCancelsNotKept = errors.New("the registrars keep no cancels")
 
 // Confirm returns nil when at least half of the registrars list these records. By then, the keeper of the node has got
@@ -189,6 +201,8 @@ func (n *Node) takeCancels(cancels []KeptCancel) bool {
 }
 
 // DeliverCancels gives a node at most [MaxCancels] cancels. isTaken is false if the node has no [CancelTaker].
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) (isTaken bool, err error) {
 	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Cancels: cancels})))
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 )
 
 // A RunRecord is a run with what only its owner and admins may read. Registrars keep it after the node is gone.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type RunRecord struct {
 	Run    Run    `cbor:"1,keyasint"`
 	Args   []byte `cbor:"2,keyasint,omitempty"` // JSON.
@@ -45,9 +47,13 @@ type RunRecord struct {
 }
 
 // A Hash is a SHA-256 sum.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Hash = [32]byte
 
 // A RunFrame is a piece of the output of a run.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type RunFrame struct {
 	_    struct{} `cbor:",toarray"`
 	Kind byte     // FrameValue, or another number for the bytes of a program.
@@ -55,9 +61,13 @@ type RunFrame struct {
 }
 
 // FrameValue is the Kind of a [RunFrame] whose Data is JSON.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const FrameValue = 1
 
 // Limits of a [RunRecord]. [Node.Report] leaves out what exceeds them.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const (
 	// Limit (history): Arguments and result of a run: {bytes} and {MaxRecordResult bytes}. Larger ones are left out.
 	MaxRecordArgs   = 64 << 10
@@ -166,6 +176,8 @@ func oneLine(text string) string {
 }
 
 // A Report is what a node asks all registrars to store. An empty one only says that the node keeps runs.
+//
+// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Report struct {
 	Records []RunRecord `cbor:"1,keyasint,omitempty"`
 	// Released are claims whose runs have not begun, and never will.
