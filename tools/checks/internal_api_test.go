@@ -1,0 +1,145 @@
+package checks
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// internalNotice begins the paragraph that marks a released name which only Tandem's own programs need.
+const internalNotice = "Deprecated: Internal to Tandem."
+
+// Most of journal is the wire format of our own processes, and each exported name must be kept forever. A count is
+// enough to notice a new one, because .ci/apidiff lets none be removed.
+func TestAPI_journalGainsNoExport(t *testing.T) {
+	t.Parallel()
+	const released = 487
+	got := 0
+	for _, f := range parseWithComments(t, "journal") {
+		got += countExports(f)
+	}
+	if got != released {
+		t.Errorf("journal exports %d names, methods and fields, want %d: declare new ones in an internal package", got, released)
+	}
+}
+
+// The linter lets our own code use what has the notice, so the notice must not become a way to export more.
+func TestAPI_noMoreNamesAreInternal(t *testing.T) {
+	t.Parallel()
+	released := map[string]int{"cluster": 19, "journal": 55}
+	for _, pkg := range public {
+		got := 0
+		for _, f := range parseWithComments(t, pkg) {
+			for _, comment := range f.Comments {
+				got += strings.Count(comment.Text(), internalNotice)
+			}
+		}
+		if got != released[pkg] {
+			t.Errorf("%s marks %d declarations as internal, want %d: export nothing that only Tandem needs", pkg, got, released[pkg])
+		}
+	}
+}
+
+// A function that neither the manual nor an example shows is likely to serve only our commands.
+func TestAPI_functionsOfClusterAreShownToUsers(t *testing.T) {
+	t.Parallel()
+	// These were released with only their doc comments. Add none.
+	unshown := []string{
+		"CancelAll", "Current", "Isolated", "LateResult", "MaxMessage", "OnEnd", "Once", "Ready", "Result", "Self", "State",
+		"Stats", "Subscribe", "Try", "UnmarshalCBOR", "UnmarshalJSON", "Unwrap", "Use", "Waiting", "WaitingSince", "WithArg",
+		"WithLateMessages",
+	}
+	shown := namesShown(t, "docs/*.md", "examples/*/*.go", "cluster/example*_test.go")
+	for _, f := range parseWithComments(t, "cluster") {
+		for _, decl := range f.Decls {
+			fn, ok := decl.(*ast.FuncDecl)
+			if !ok || !isPublicFunc(fn) || strings.Contains(fn.Doc.Text(), internalNotice) {
+				continue
+			}
+			if name := fn.Name.Name; !shown[name] && !slices.Contains(unshown, name) {
+				t.Errorf("cluster exports %s, which no page or example shows: show it, or move it to an internal package", name)
+			}
+		}
+	}
+}
+
+// namesShown returns the capitalized names that follow a dot or a backquote in the files that match the patterns.
+func namesShown(t *testing.T, patterns ...string) map[string]bool {
+	t.Helper()
+	name := regexp.MustCompile("[.`][A-Z][[:word:]]*")
+	shown := make(map[string]bool)
+	for _, pattern := range patterns {
+		paths, _ := filepath.Glob(pattern) // The patterns are valid.
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, match := range name.FindAll(text, -1) {
+				shown[string(match[1:])] = true
+			}
+		}
+	}
+	return shown
+}
+
+// parseWithComments parses the files of pkg, without its tests.
+func parseWithComments(t *testing.T, pkg string) (files []*ast.File) {
+	t.Helper()
+	paths, _ := filepath.Glob(filepath.Join(pkg, "*.go")) // The pattern is valid.
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments|parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, f)
+	}
+	return files
+}
+
+// countExports counts the constants, variables, types, functions, methods and fields that f exports. It removes all
+// others from f.
+func countExports(f *ast.File) (count int) {
+	ast.FileExports(f)
+	ast.Inspect(f, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.FuncDecl:
+			if isPublicFunc(n) {
+				count++
+			}
+			return false
+		case *ast.ValueSpec:
+			count += len(n.Names)
+			return false
+		case *ast.TypeSpec:
+			count++
+		case *ast.StructType:
+			count += n.Fields.NumFields()
+		case *ast.InterfaceType:
+			count += n.Methods.NumFields()
+		}
+		return true
+	})
+	return count
+}
+
+// isPublicFunc reports whether fn is exported, and also its receiver's type if it is a method.
+func isPublicFunc(fn *ast.FuncDecl) bool {
+	if fn.Recv != nil {
+		for n := range ast.Preorder(fn.Recv.List[0].Type) {
+			if typeName, ok := n.(*ast.Ident); ok {
+				return typeName.IsExported() && fn.Name.IsExported()
+			}
+		}
+	}
+	return fn.Name.IsExported()
+}
