@@ -32,7 +32,7 @@ type LocalCall struct {
 	turn     *mailbox.Turn // nil if the endpoint needs none.
 	deadline time.Time     // The caller's deadline, or zero.
 	label    atomic.Uint64 // The [stacks.Label] of the endpoint's goroutine.
-	keeps    atomic.Bool   // See KeepResult.
+	keeps    atomic.Bool   // The endpoint has returned, so a cancel must not replace its result.
 
 	// changed is what the caller waits on; it is nil if the call is inline. It receives a token when the call
 	// returns. If the call expands instead, it becomes Side.changed of the parent, which closes it.
@@ -90,7 +90,8 @@ func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox
 	return c
 }
 
-// Run is like [Child.Run].
+// Run runs the endpoint, and gives the caller its outcome. label identifies the goroutine, in case the endpoint is
+// abandoned.
 func (c *LocalCall) Run(label stacks.Label, e *Endpoint, t *mailbox.Turn, arg []byte) {
 	c.label.Store(uint64(label))
 	// If the call has expanded already, makeSides may have found no label to copy.
@@ -227,7 +228,7 @@ func (c *LocalCall) makeSides() {
 	c.turn.SetLazy(false)
 }
 
-// KeepResult is like [Child.KeepResult].
+// KeepResult says that the endpoint has returned, so that a cancel of its actor no longer replaces its result.
 func (c *LocalCall) KeepResult() {
 	c.keeps.Store(true)
 	if s := c.child.Load(); s != nil { // Otherwise makeSides finds the flag.
@@ -238,7 +239,8 @@ func (c *LocalCall) KeepResult() {
 // Peer returns the caller.
 func (c *LocalCall) Peer() identity.ActorID { return *c.caller }
 
-// LeaveForCaller is like [Child.LeaveForCaller].
+// LeaveForCaller ends the call after an inline endpoint has called runtime.Goexit, which also ends the caller's
+// goroutine.
 func (c *LocalCall) LeaveForCaller() { c.expand().LeaveForCaller() }
 
 // IsLocal returns true, because the caller is on this node. See [Side.IsLocal].

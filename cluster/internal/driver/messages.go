@@ -168,7 +168,7 @@ func (s *Side) Receive(msg *actorcontext.Message) {
 	s.receive(msg)
 }
 
-// receive is Receive with s.mu held, which it unlocks.
+// receive applies a message of the peer's. s.mu is held, and receive unlocks it before it carries out the effects.
 func (s *Side) receive(msg *actorcontext.Message) {
 	do, broken := s.applyMessage(msg)
 	pending := s.applyLocked(do)
@@ -213,9 +213,9 @@ func (s *Side) applyMessage(msg *actorcontext.Message) (do actorcontext.Do, brok
 	return do, broken
 }
 
-// ReceiveError is like ReceiveControl for a message that carries an error. Decoding the error may run user
-// code, such as error types and observers of cancels, which must not block the reader of the link. So
-// ReceiveError passes the work to run, which starts a goroutine.
+// ReceiveError applies a control message that carries an error. Decoding the error may run user code, such as error
+// types and observers of cancels, which must not block the reader of the link. So ReceiveError passes the work to run,
+// which starts a goroutine.
 //
 // A second error that arrives meanwhile is dropped. The peer sends one before the first is answered only if it
 // gives up, and then the first already ends the context.

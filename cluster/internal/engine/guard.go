@@ -208,7 +208,8 @@ func (t *Term) ShutIfIdle() bool {
 	return isIdle
 }
 
-// ShutIfUnused is [Term.ShutIfIdle], but does not count ticks.
+// ShutIfUnused shuts the term if nothing but ticks runs in it, and reports whether it did. The caller must then end the
+// term.
 func (t *Term) ShutIfUnused() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -217,7 +218,8 @@ func (t *Term) ShutIfUnused() bool {
 	return isUnused
 }
 
-// EndAfterTurn is [Term.EndAfterCalls], but until end is called, only the call in which ctx runs begins further turns.
+// EndAfterTurn shuts the term, and calls end when its running calls have finished. Until then, only the call in which
+// ctx runs begins further turns.
 func (t *Term) EndAfterTurn(ctx context.Context, end func()) {
 	call := driver.Running(ctx)
 	t.Shut()

@@ -25,7 +25,7 @@ type Link struct {
 	retired   atomic.Bool   // A copy of gone for receiver, which caches links without mu.
 
 	queued atomic.Int32  // Openers that wait for room. New ones wait behind them.
-	turn   chan struct{} // See [driver.Parent.OpenInTurn].
+	turn   chan struct{} // Holds the token of the one opener that may wait for the port.
 	clock  peerClock     // Detects late openings; see late.go.
 
 	mu       sync.Mutex                     // Guards what follows. Nothing waits while holding it.
@@ -33,7 +33,7 @@ type Link struct {
 	all      driver.List                    // All sides on the link.
 	pending  map[identity.UUID]chan<- error // Unanswered Kill requests and round trips, by ID.
 	liveness actorcontext.Link              // Decides when the peer is lost. It restarts when an idle link is used.
-	activity chan struct{}                  // See awaitActivity. It is nil if no goroutine waits.
+	activity chan struct{}                  // Closed at the next frame. It is nil if no goroutine waits.
 	idle     int                            // Heartbeats without a context or a request.
 	gone     bool                           // Taken out of the node's table.
 }
@@ -195,7 +195,7 @@ func (l *Link) Remove(s *driver.Side) {
 // SendControl sends a control message to the peer. It never waits.
 func (l *Link) SendControl(msg *actorcontext.Message) { l.table.SendControl(l.id.UUID, msg) }
 
-// SendControlWait is like SendControl, but may wait for room. It calls accepted when the port takes the
+// SendControlWait sends a control message to the peer, and may wait for room. It calls accepted when the port takes the
 // message.
 func (l *Link) SendControlWait(msg *actorcontext.Message, accepted func()) {
 	l.table.sendControlWait(l, msg, accepted)

@@ -66,8 +66,8 @@ func IsRefusal(err, why error, actor identity.ActorID) bool {
 	return slices.ContainsFunc(refusals, func(known error) bool { return errors.Is(why, known) })
 }
 
-// isRefusalOf is IsRefusal for an error that has come from an actor. It is a refusal only if actor itself made it,
-// before its task had started.
+// isRefusalOf reports whether the remote error e proves that nothing has run on actor, for the reason why. It is a
+// refusal only if actor itself made it, before its task had started.
 func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
 	// Path begins with the source. If actor appears again, it has passed on the refusal of a call to itself, so one of
 	// its endpoints has run.

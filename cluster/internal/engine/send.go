@@ -23,8 +23,8 @@ func (t *LinkTable) SendControl(to identity.UUID, msg *actorcontext.Message) {
 	t.host.Port.Wake() // Push could block.
 }
 
-// sendControlWait is like SendControl, but waits up to CancelGrace for room, so that canceling very many contexts at
-// once does not end the link. accepted, which may be nil, is called when the port takes the message.
+// sendControlWait sends a control message over l. It waits up to CancelGrace for room, so that canceling very many
+// contexts at once does not end the link. accepted, which may be nil, is called when the port takes the message.
 func (t *LinkTable) sendControlWait(l *Link, msg *actorcontext.Message, accepted func()) {
 	var buf [256]byte
 	head := actorcontext.AppendHead(buf[:0], msg)

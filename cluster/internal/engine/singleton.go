@@ -28,7 +28,8 @@ var (
 	errPanicked = errors.New("its function has panicked")
 )
 
-// Singleton implements Node.Singleton of package cluster.
+// Singleton waits until this node holds name, and runs body under it. If the node loses the name or gives it up,
+// Singleton competes for it again. Otherwise it returns the result of body.
 func (n *Node) Singleton(ctx context.Context, name string, body func(context.Context) error) error {
 	if err := identity.CheckNewName(name); err != nil {
 		return fmt.Errorf("singleton: %w", err)

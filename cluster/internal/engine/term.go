@@ -33,7 +33,7 @@ type Term struct {
 	users  int32 // The owner until End, and each goroutine that runs under the name.
 
 	isDismissed    bool // Somebody has canceled it by its name.
-	hasEndedItself bool // See [Term.EndAfterTurn].
+	hasEndedItself bool // One of its own calls has asked for its end.
 	isNeeded       bool // The node drains, and has begun it for its work. It never changes.
 }
 

@@ -101,7 +101,8 @@ func isRefused(err error) bool {
 	return errors.Is(err, fault.ErrBusy) || errors.Is(err, fault.ErrDraining)
 }
 
-// Every implements Mailbox.Every of package cluster.
+// Every runs f in a turn of b once per period, until f fails or ctx is done. It skips a tick that the mailbox or the
+// term refuses.
 func Every(ctx context.Context, b *mailbox.Box, period time.Duration, f func(context.Context) error) error {
 	if period <= 0 {
 		return fmt.Errorf("%w: a timer needs a positive period, not %v", fault.ErrMisuse, period)

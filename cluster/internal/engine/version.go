@@ -9,10 +9,10 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// SupportsV3 is like [driver.Host.SupportsV3], but if the other node's version is unknown, it pings the node
-// and waits. A Ping that finds no subscriber does not end the wait, because the node may have just started or
-// be moving to another broker. known is false if no answer arrives within LinkTimeout or before ctx is done, or
-// if the registrars say that the node is gone.
+// SupportsV3 reports whether a node understands JSON values, chunked values and baggage. If its version is unknown, it
+// pings the node and waits. A Ping that finds no subscriber does not end the wait, because the node may have just
+// started or be moving to another broker. known is false if no answer arrives within LinkTimeout or before ctx is done,
+// or if the registrars say that the node is gone.
 func (t *LinkTable) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, known bool) {
 	if isV3, known = t.host.SupportsV3(id.UUID); known {
 		return isV3, true

@@ -33,7 +33,7 @@ const (
 type end struct {
 	actor   identity.UUID
 	cancel  *fault.Canceled
-	cleanup <-chan struct{} // See [Actor.BeginCleanup].
+	cleanup <-chan struct{} // Closed when its work beside the tasks has ended; nil if it had none.
 	at      time.Time
 }
 
@@ -126,8 +126,8 @@ func (m *monitor) close() {
 	m.actor.AwaitIdle()
 }
 
-// acquireSlot is [driver.Child.AcquireSlot] for a task of a. The calls of the monitor take no slot away from work; they
-// have a limit of their own.
+// acquireSlot counts s, a task of a, toward MaxTasks, and returns the node's new number of tasks. The calls of the
+// monitor take no slot away from work; they have a limit of their own.
 func (n *Node) acquireSlot(a *Actor, s *driver.Child) (tasks int64) {
 	if a == n.monitor.actor {
 		return 0
