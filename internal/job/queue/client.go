@@ -48,7 +48,8 @@ func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 
 // Errors of a [Client].
 var (
-	// ErrNoQueue says that the registrars keep no queue, like one in a user's program. Nothing has changed.
+	// ErrNoQueue says that the registrars keep no queue, like one in a user's program, or that their dispatcher is
+	// too old to be used. Nothing has changed.
 	ErrNoQueue = errors.New("registrars of earlier releases keep no queue; update all registrars")
 	// ErrNoDispatcher says that no registrar serves the queue now. Nothing has changed.
 	ErrNoDispatcher error = unreachableError("no registrar serves the queue; more than half of them must run and be able to save it, or one must reach their database")
@@ -203,7 +204,8 @@ func (c *Client) Find(ctx context.Context) error {
 	return ErrNoDispatcher
 }
 
-// hasRegistrarWithoutQueue reports whether a registrar answers, although none listens to requests about the queue.
+// hasRegistrarWithoutQueue reports whether a registrar answers, although none listens to requests about the queue. A
+// dispatcher below minLevel counts as none, because the error for its answers matches [fault.ErrUnreachable], too.
 func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 	ctx, stop := lag.WithTimeout(ctx, AnswerTimeout)
 	defer stop()

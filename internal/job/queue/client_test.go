@@ -48,7 +48,7 @@ func TestClient_neverTakesAnOldDispatcherForSuccess(t *testing.T) {
 			} {
 				bus := &script{answers: c.answers}
 				_, err := (&queue.Client{Bus: bus}).Ask(t.Context(), r)
-				if bus.sent != c.sent || errors.Is(err, queue.ErrNoDispatcher) != c.isAbsent || errors.Is(err, queue.ErrUnanswered) != c.isDoubt {
+				if bus.sent != c.sent || errors.Is(err, queue.ErrNoQueue) != c.isAbsent || errors.Is(err, queue.ErrUnanswered) != c.isDoubt {
 					t.Errorf("%s: got %v after %d requests, want %+v", name, err, bus.sent, c)
 				}
 			}
