@@ -74,6 +74,8 @@
 //
 // # Deprecated names
 //
-// The deprecated names of this package serve the gateways, pools and commands that come with Tandem. They keep working
-// in later releases, but other programs do not need them.
+// Some names serve only the gateways, pools and commands that come with Tandem. They keep working in later releases, but
+// other programs can ignore them: OnWaiting, ReportFailure, Waiting, and the [Node] methods AddKind, As, BeginRequest,
+// DrainActor, Expects, FindHolder, Journal, ListWaiting, Locate, LocateOwner, Names, Offer, Service, Starting, StopOwner
+// and Waiting.
 package cluster
