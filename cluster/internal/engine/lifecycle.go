@@ -38,7 +38,8 @@ func (l *lifecycle) setClosed() {
 	l.closed.Store(true)
 }
 
-// ifOpen calls f unless the node is closed, and keeps it from closing meanwhile. f must not block.
+// ifOpen calls f unless the node is closed, and keeps it from closing meanwhile. f must not block, nor call ifOpen,
+// because a second read lock would deadlock with a waiting setClosed.
 func (l *lifecycle) ifOpen(f func()) (isOpen bool) {
 	l.closeMu.RLock()
 	defer l.closeMu.RUnlock()
