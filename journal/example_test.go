@@ -13,8 +13,8 @@ func ExampleExplain() {
 	operator := identity.ActorID{Name: "operator", UUID: identity.New(), Node: node}
 	crawler := identity.ActorID{Name: "crawler", UUID: identity.New(), Node: node}
 
-	// In a cluster, the node records this event when the actor is canceled.
-	events := []journal.Event{{ // A Collector gathers these from all nodes.
+	// In a cluster, the node records this event when the actor is canceled, and a Collector gathers it.
+	events := []journal.Event{{
 		Node: node, Time: time.Now(),
 		Kind: journal.ActorCanceled, Actor: crawler, Canceller: operator, Reason: "wrong site", Wave: identity.New(),
 	}}

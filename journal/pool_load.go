@@ -20,9 +20,7 @@ const (
 	measureTime = 250 * time.Millisecond
 )
 
-// A PoolLoad is a pool with the work that waits and runs there.
-//
-// PoolLoad exists for Tandem's own registrars. The type of Work is internal.
+// A PoolLoad is a pool with the work that waits and runs there. The type of Work is internal.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type PoolLoad struct {
