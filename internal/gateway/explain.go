@@ -26,6 +26,8 @@ const pathExplain = "/v1/explain/"
 type Explained struct {
 	API string `json:"api" enum:"v1"`
 	journal.Explanation
+	lookup.Details
+	Detailed bool `json:"detailed,omitempty" doc:"Whether attempts, schedule, call, error and descendant_cancels were looked up. Absent if the history could not tell in time, and in release 0.5.0."`
 }
 
 type explainInput struct {
@@ -53,11 +55,28 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[Expl
 	recordError(ctx, err)
 	switch {
 	case err == nil:
-		return &output[Explained]{Explained{apiVersion, *x}}, nil
+		details, incomplete := detailReader(ctx, client).Read(ctx, x)
+		return &output[Explained]{Explained{apiVersion, *x, details, incomplete == nil}}, nil
 	case client.Owner != "" && errors.Is(err, cluster.ErrNotFound) && isOtherWork(ctx, n, in.ID, client.Owner):
 		return nil, web.Require(ctx, tokens.Observe)
 	}
 	return nil, unexplained(in.ID, err, client.Owner == "")
+}
+
+// detailReader returns a reader that asks the registrars through client, with the rights of the request of ctx.
+func detailReader(ctx context.Context, client runs.Client) *lookup.DetailReader {
+	return &lookup.DetailReader{
+		Rights: lookup.Rights{Sees: client.Owner, Viewer: viewer.Of(ctx)},
+		List:   client.List,
+		Failure: func(ctx context.Context, call journal.Run) (*runs.Failure, error) {
+			record, err := client.Record(ctx, call)
+			if err != nil {
+				return nil, err
+			}
+			end := runs.RecordedEnd(call, &record)
+			return &runs.Failure{Type: end.ErrorType, Message: end.Run.Reason, Source: end.Source, Stack: end.Stack}, nil
+		},
+	}
 }
 
 // isOtherWork reports whether id is the whole id of a run, a job or an actor that owner may not see. The cluster makes

@@ -166,3 +166,39 @@ func TestExplain_thePathOfARunBeginsAtItsCanceller(t *testing.T) {
 		}
 	}
 }
+
+func TestExplain_hasTheAttemptsOfARun(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	run := w.detach("double", "-1", as("alice"), "X-Tandem-Retries: 1", "X-Tandem-Retry-Delay: 1ms")
+	w.expect(200, `"state":"error"`, "GET "+run+"?wait=20s", "", as("alice"))
+	for _, who := range []string{"alice", "observe"} {
+		x, body := w.detailed(strings.TrimPrefix(run, pathRuns+"/"), who, func(x *Explained) bool { return x.Attempts != nil })
+		if len(x.Attempts) != 1 || !strings.Contains(x.Attempts[0].Reason, "negative") {
+			t.Errorf("%s gets %s", who, body)
+		}
+	}
+}
+
+func TestExplain_hasTheErrorOfACallOnlyForItsReaders(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	resp, _ := w.do("POST", "/v1/actors/math/double", "-1", as("alice"))
+	for who, reads := range map[string]bool{"alice": true, "admin": true, "observe": false} {
+		x, body := w.detailed(resp.Header.Get(headerContext), who, func(x *Explained) bool { return x.Call != nil })
+		if (x.Error != nil) != reads || !reads && x.Call.Summary != "" {
+			t.Errorf("%s gets %s", who, body)
+		}
+	}
+}
+
+// detailed waits until who gets an explanation of id with the details that has asks for, and returns it, also as JSON.
+func (w *world) detailed(id, who string, has func(*Explained) bool) (x Explained, body string) {
+	w.Helper()
+	testkit.Eventually(w, "the details of "+id, func() bool {
+		_, body = w.do("GET", pathExplain+id, "", as(who))
+		x = Explained{}
+		return json.Unmarshal([]byte(body), &x) == nil && has(&x) && x.Detailed
+	})
+	return x, body
+}

@@ -72,6 +72,12 @@ func levelOf(t reflect.Type, name string) level {
 	return content
 }
 
+// An Excerpt holds parts of records, such as attempts or cancels, which do not name their owner themselves.
+type Excerpt interface {
+	// OwnerOfParts returns the owner of all those records, or "" if they may have several.
+	OwnerOfParts() string
+}
+
 // ownerOf returns the name under which the work of a record was started. ok is false for a part of a record, which
 // belongs to the owner of the whole, and for an event.
 func ownerOf(record any) (name string, ok bool) {
@@ -86,6 +92,8 @@ func ownerOf(record any) (name string, ok bool) {
 		return r.Owner, true
 	case *journal.Explanation:
 		return subjectOf(r).Name, true
+	case Excerpt:
+		return r.OwnerOfParts(), true
 	}
 	return "", false
 }

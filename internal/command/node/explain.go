@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -119,7 +120,7 @@ func explainAny(cmd *cobra.Command, c *connection, a *asker, ref batches.Ref) (c
 		}
 	}
 	// The flags for other ways into a cluster may name another cluster.
-	if ref.Kind == "" && ref.By == "" && !cmd.Flags().Changed("join") && !cmd.Flags().Changed("gateway") {
+	if ref.Kind == "" && ref.By == "" && !hasClusterFlag(cmd) {
 		if l, ok := a.lease(cmd.Context(), ref.Text); ok {
 			return l, nil
 		}
@@ -128,51 +129,81 @@ func explainAny(cmd *cobra.Command, c *connection, a *asker, ref batches.Ref) (c
 	x, err := explain(cmd, c, a, topic{label: ref, notes: cmd.ErrOrStderr()})
 	switch {
 	case err == nil, errors.Is(err, batches.ErrAmbiguous):
+		return x, err
 	case missing != nil:
-		err = missing
+		return x, missing
 	case errors.Is(err, batches.ErrUnknown) && ref.Kind == "":
-		err = cli.WithHint(err, "give a label, or at least the last six digits of an id; for the name of a singleton, give a --registrar that knows it")
+		return x, cli.WithHint(err, "give a label, or at least the last six digits of an id; for the name of a singleton, give a --registrar that knows it")
 	}
 	return x, err
 }
 
 // explain gets the explanation of t in the way that the flags and variables choose.
 func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained, err error) {
-	given := cmd.Flags().Changed
-	hasFlag := given("join") || given("gateway")
-	switch {
-	case hasFlag && given("registrar"):
+	if hasClusterFlag(cmd) && cmd.Flags().Changed("registrar") {
 		return x, cli.Errorf(cli.Usage, "leave out one of them", "both --registrar and %s or --gateway", natsFlag())
-	case a.timeout <= 0, given("registrar"):
-		return a.explain(cmd.Context(), t)
-	case !hasFlag && (os.Getenv(asking.AddrVar) != "" || c.gateway == "" && (given("token-file") || os.Getenv(clusterVar) == "")):
+	}
+	if a.timeout <= 0 || prefersRegistrar(cmd, c) { // The registrar's client reports a wrong timeout.
 		return a.explain(cmd.Context(), t)
 	}
-	err = c.withCluster(cmd, "node-explain", func(ctx context.Context, to remote.Cluster) error {
-		id, err := t.idIn(ctx, to.Batches().Describe)
-		if err != nil {
-			return err
-		}
-		ctx, stop := context.WithTimeout(ctx, a.timeout)
-		defer stop()
-		found, err := to.Explain(ctx, id)
-		if err == nil {
-			x.API = cli.API
-			x.Explanation = *found
-			x.Link = c.links().Of(found.Of, found.ID)
-			x.addRun(ctx, to.Find)
-			x.addCall(c.links(), func(id string) (*journal.Run, *runs.Failure) { return remote.FailureOfCall(ctx, to, id) })
-			x.addDescendants(ctx, to.List)
+	err = c.withCluster(cmd, "node-explain", func(ctx context.Context, to remote.Cluster) (err error) {
+		if x, err = explainInCluster(ctx, to, t, a.timeout); err == nil {
+			x.setLink(c.links())
 		}
 		return err
 	})
-	// Earlier releases ignored $TANDEM_CLUSTER here, and asked the registrar on this machine. That still works.
-	if usesGateway, _ := c.usesGateway(cmd); err != nil && t.id != "" && !hasFlag && !usesGateway && cli.CodeOf(err) != cli.NotFound {
+	if err == nil || t.id == "" || cli.CodeOf(err) == cli.NotFound {
+		return x, err
+	}
+	// Earlier releases ignored $TANDEM_CLUSTER here, and asked the registrar on this machine. Scripts may rely on that.
+	if usesGateway, _ := c.usesGateway(cmd); !usesGateway && !hasClusterFlag(cmd) {
 		if x, failure := a.explain(cmd.Context(), t); failure == nil || cli.CodeOf(failure) != cli.Unreachable {
 			return x, failure
 		}
 	}
 	return x, err
+}
+
+// hasClusterFlag reports whether the command line names a NATS server or a gateway.
+func hasClusterFlag(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("join") || cmd.Flags().Changed("gateway")
+}
+
+// prefersRegistrar reports whether explain asks a registrar by HTTP. Flags decide first, and then variables.
+func prefersRegistrar(cmd *cobra.Command, c *connection) bool {
+	switch {
+	case cmd.Flags().Changed("registrar"):
+		return true
+	case hasClusterFlag(cmd):
+		return false
+	case os.Getenv(asking.AddrVar) != "":
+		return true
+	case c.gateway != "":
+		return false
+	}
+	return cmd.Flags().Changed("token-file") || os.Getenv(clusterVar) == "" // NATS takes no token.
+}
+
+// explainInCluster asks a gateway about t, which may be the command's own.
+func explainInCluster(ctx context.Context, to remote.Cluster, t topic, timeout time.Duration) (x explained, _ error) {
+	id, err := t.idIn(ctx, to.Batches().Describe)
+	if err != nil {
+		return x, err
+	}
+	ctx, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	found, err := to.Explain(ctx, id)
+	if err != nil {
+		return x, err
+	}
+	x = explained{Head: httpapi.Head{API: cli.API}, Explanation: found.Explanation, Details: found.Details}
+	if !found.Detailed { // The gateway is of release 0.5.0, or the history was too slow for it.
+		call := func(ctx context.Context, id string) (*journal.Run, *runs.Failure) {
+			return remote.FailureOfCall(ctx, to, id)
+		}
+		x.Details = lookup.Records{Run: to.Find, Call: call, List: to.List}.Details(ctx, &x.Explanation)
+	}
+	return x, nil
 }
 
 // explain asks a registrar about t.
@@ -188,12 +219,16 @@ func (a *asker) explain(ctx context.Context, t topic) (x explained, err error) {
 	}
 	ctx, stop := context.WithTimeout(ctx, a.timeout)
 	defer stop()
-	x.Explained, err = c.Explain(ctx, id)
-	x.Link = c.Links().Of(x.Of, x.ID)
-	x.addRun(ctx, c.Run)
-	x.addCall(c.Links(), func(id string) (*journal.Run, *runs.Failure) { return c.Call(ctx, id) })
-	x.addDescendants(ctx, listAt(c))
-	return x, failure(err)
+	found, err := c.Explain(ctx, id)
+	if err != nil {
+		return x, failure(err)
+	}
+	x = explained{Head: found.Head, Explanation: found.Explanation, Details: found.Details}
+	if !found.Detailed { // The registrar is of release 0.5.0, or the history was too slow for it.
+		x.Details = lookup.Records{Run: c.Run, Call: c.Call, List: listAt(c)}.Details(ctx, &x.Explanation)
+	}
+	x.setLink(c.Links())
+	return x, nil
 }
 
 // lease asks a registrar who holds name. ok is false if no registrar answers or knows the name.
@@ -230,49 +265,4 @@ func (l explainedLease) Names() iter.Seq[string] {
 		return func(func(string) bool) {}
 	}
 	return cli.One(l.Holder.Name)
-}
-
-// An explained is a registrar's explanation, with the methods that package cli needs to print it.
-type explained struct {
-	httpapi.Explained
-	Link     string            `json:"link,omitempty"`
-	Attempts []journal.Attempt `json:"attempts,omitempty"`
-	Call     *journal.Run      `json:"call,omitempty"`
-	Error    *runs.Failure     `json:"error,omitempty"` // Of Call.
-	Schedule string            `json:"schedule,omitempty"`
-
-	DescendantCancels     []journal.Cancel `json:"descendant_cancels,omitempty"`
-	MoreDescendantCancels bool             `json:"more_descendant_cancels,omitempty"` // Cancels or runs may be missing.
-}
-
-// addRun adds the schedule and the earlier attempts if x explains a run.
-func (x *explained) addRun(ctx context.Context, find func(ctx context.Context, id string) (journal.Run, error)) {
-	if x.Of == runs.KindRun {
-		run, _ := find(ctx, x.ID) // Events may explain a run that the history no longer has.
-		x.Attempts = run.Earlier()
-		x.Schedule = run.Schedule
-	}
-}
-
-// Table is the explanation in words.
-func (x explained) Table() cli.Table {
-	lines := append(x.Lines(), x.callLines()...)
-	if x.Schedule != "" {
-		lines = append(lines, "", "started by the schedule "+x.Schedule)
-	}
-	if len(x.Attempts) > 0 {
-		lines = append(lines, "", "earlier attempts; "+cli.Named("tandem logs --attempt N")+" prints their output:")
-	}
-	for _, a := range x.Attempts {
-		lines = append(lines, cli.Moment(a.Ended)+"  "+remote.DescribeAttempt(&a))
-	}
-	return cli.Table{Text: append(lines, x.descendantLines()...)}
-}
-
-// Names returns the name of the canceller, if there is one.
-func (x explained) Names() iter.Seq[string] {
-	if x.Canceller.IsZero() {
-		return func(func(string) bool) {}
-	}
-	return cli.One(x.Canceller.Name)
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -14,7 +16,7 @@ func TestExplain_namesTheSchedule(t *testing.T) {
 	run := journal.Run{ID: identity.New(), State: journal.RunOK, Schedule: "nightly"}
 	var x explained
 	x.Explanation = *run.Explain()
-	x.addRun(t.Context(), func(context.Context, string) (journal.Run, error) { return run, nil })
+	x.Details = recordsOf(run).Details(t.Context(), &x.Explanation)
 	if text := strings.Join(x.Table().Text, "\n"); !strings.Contains(text, "started by the schedule nightly") {
 		t.Errorf("got\n%s", text)
 	}
@@ -35,10 +37,19 @@ func TestExplain_saysWhoCanceledDescendants(t *testing.T) {
 		}
 		var x explained
 		x.Explanation = *root.Explain()
-		x.addDescendants(t.Context(), func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return q.Page(all), nil })
+		x.Details = recordsOf(all...).Details(t.Context(), &x.Explanation)
 		want := "\n\n2 descendants were canceled by omar@n: stop\nlist them with: node runs --state canceled --tree " + root.ID.String()
 		if text := strings.Join(x.Table().Text, "\n"); !strings.HasSuffix(text, want) {
 			t.Errorf("got\n%s", text)
 		}
+	}
+}
+
+// recordsOf returns records with these runs, of which the first is the one to explain.
+func recordsOf(all ...journal.Run) lookup.Records {
+	return lookup.Records{
+		Run:  func(context.Context, string) (journal.Run, error) { return all[0], nil },
+		Call: func(context.Context, string) (*journal.Run, *runs.Failure) { return nil, nil },
+		List: func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return q.Page(all), nil },
 	}
 }

@@ -161,7 +161,7 @@ func (c viaGateway) CancelBatch(ctx context.Context, batch identity.UUID, reason
 	return *answer.Canceled, nil
 }
 
-func (c viaGateway) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
+func (c viaGateway) Explain(ctx context.Context, id string) (*gateway.Explained, error) {
 	x, err := c.gw.Explain(ctx, id)
 	switch {
 	case errors.Is(err, cluster.ErrMisuse):

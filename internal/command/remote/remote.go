@@ -36,7 +36,7 @@ type Cluster interface {
 	// Queues counts the queued runs of each name.
 	Queues(ctx context.Context) (queue.Status, error)
 	// Explain says who has stopped what has that id.
-	Explain(ctx context.Context, id string) (*journal.Explanation, error)
+	Explain(ctx context.Context, id string) (*gateway.Explained, error)
 	// CancelActor cancels the newest actor of that name, or all of them.
 	CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (Canceled, error)
 	// CancelID cancels whatever has that id, and waits for its end.

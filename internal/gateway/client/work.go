@@ -253,8 +253,8 @@ func queryOfRuns(q *journal.RunQuery) url.Values {
 }
 
 // Explain says who has stopped what has that id.
-func (c *Client) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
-	x := new(journal.Explanation)
+func (c *Client) Explain(ctx context.Context, id string) (*gateway.Explained, error) {
+	x := new(gateway.Explained)
 	return x, c.call(ctx, request{method: http.MethodGet, path: "/v1/explain/" + segment(id)}, x)
 }
 

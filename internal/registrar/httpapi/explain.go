@@ -4,10 +4,13 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -15,6 +18,8 @@ import (
 type Explained struct {
 	Head
 	journal.Explanation
+	lookup.Details
+	Detailed bool `json:"detailed,omitempty" doc:"Whether attempts, schedule, call, error and descendant_cancels were looked up. Absent if the history could not tell in time, and in release 0.5.0."`
 }
 
 func (s *Server) explainOperation() huma.Operation {
@@ -28,14 +33,28 @@ type explainInput struct {
 	ID string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least six hex digits from its beginning or end."`
 }
 
+// detailsDeadline is how long after the start of a request its details may still be read. A read of the history cannot be
+// interrupted, so an explanation that was slow already is sent without them.
+const detailsDeadline = 1500 * time.Millisecond
+
+// explain says who stopped the work with an id, and adds what the history has about it.
 func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explained], error) {
 	v := s.view()
-	x, err := s.explainer.ExplainAmong(ctx, in.ID, s.ownerMeant(ctx, in.ID))
+	forDetails, stop := context.WithTimeout(ctx, detailsDeadline)
+	defer stop()
+	owner := s.ownerMeant(ctx, in.ID)
+	x, err := s.explainer.ExplainAmong(ctx, in.ID, owner)
 	if err != nil {
 		return nil, lookup.RegistrarExplain.Problem(err)
 	}
+	reader := lookup.DetailReader{
+		Rights:  lookup.Rights{Sees: owner, Viewer: viewer.Of(ctx)},
+		List:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return s.findRuns(q), nil },
+		Failure: func(_ context.Context, call journal.Run) (*runs.Failure, error) { return s.pages.ErrorOf(call) },
+	}
+	details, incomplete := reader.Read(forDetails, x)
 	head := v.head(0)
-	return answerWith(v, head, Explained{head, *x}), nil
+	return answerWith(v, head, Explained{head, *x, details, incomplete == nil}), nil
 }
 
 // Explain answers a node that asks who stopped the work with that id.

@@ -72,8 +72,12 @@ var (
 	logs      = about{"OK": "log", "FAILED": "log", "PROGRAM": "log stderr", "LINES": "log", "RUNNING": "log", "CALL": "log"}
 	ends      = about{"OK": "", "FAILED": "error", "LINES": "stderr", "CANCELED": "reason"}
 	explained = about{"OK": "", "FAILED": "error", "CANCELED": "reason", "QUEUED": "", "RUNNING": "", "CALL": "", "BATCH": ""}
-	waiting   = about{"WAITING": "label"}
-	yearly    = about{"yearly": ""}
+	detailed  = about{
+		"OK": "", "FAILED": "error", "RETRYING": "error", "CANCELED": "reason", "QUEUED": "", "RUNNING": "", "TICK": "schedule",
+		"CALL": "argument error type stack", "BATCH": "",
+	}
+	waiting = about{"WAITING": "label"}
+	yearly  = about{"yearly": ""}
 )
 
 // without returns a for a route that lacks these places.
@@ -122,7 +126,7 @@ var table = []row{
 	{at: atGateway, route: "GET /v1/runs/{id}/events", who: readers, about: about{"OK": "result", "FAILED": "error type stack"}, headers: asEvents},
 	{at: atGateway, route: "GET /v1/jobs", who: listers, about: about{"": "label group progress argument"}},
 	{at: atGateway, route: "GET /v1/contexts?by=alice", who: listers},
-	{at: atGateway, route: "GET /v1/explain/{id}", who: listers, about: explained},
+	{at: atGateway, route: "GET /v1/explain/{id}", who: listers, about: detailed},
 	{at: atGateway, route: "GET /v1/batches", who: listers, about: about{"": "label"}},
 	{at: atGateway, route: "GET /v1/batches/{id}", who: listers, about: about{"BATCH": "label"}},
 	{at: atGateway, route: "GET /v1/schedules", who: listers},
@@ -151,7 +155,7 @@ var table = []row{
 	{at: atRegistrar, route: "GET /v1/runs/{id}/output?calls=true", who: access{"call+observe", ""}, about: about{
 		"OK": "argument result", "FAILED": "error type stack", "PROGRAM": "log stderr", "RUNNING": "", "CALL": "log",
 	}},
-	{at: atRegistrar, route: "GET /v1/explain/{id}", who: observers, about: explained},
+	{at: atRegistrar, route: "GET /v1/explain/{id}", who: observers, about: detailed},
 	{at: atRegistrar, route: "GET /v1/events?limit=0", who: observers, about: about{"": "error reason"}},
 	{at: atRegistrar, route: "GET /v1/events?limit=0", who: observers, about: about{"": "error reason"}, headers: asEvents, until: "snapshot_end"},
 	{at: atRegistrar, route: "GET /v1/contexts", who: observers},
