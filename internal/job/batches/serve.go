@@ -22,10 +22,10 @@ type question struct {
 	Search *search       `cbor:"2,keyasint,omitempty"`
 	Census *census       `cbor:"3,keyasint,omitempty"`
 	Digits string        `cbor:"4,keyasint,omitempty"` // Asks for the batches whose ids end with these.
-	By     string        `cbor:"5,keyasint,omitempty"` // Narrows them to those of an owner. Release 0.4 ignores it.
+	By     string        `cbor:"5,keyasint,omitempty"` // Narrows them to those of an owner.
 }
 
-// A census asks for the counts of a selection. Release 0.4 has used key 2.
+// A census asks for the counts of a selection.
 type census struct {
 	Selection Selection `cbor:"1,keyasint"`
 }
@@ -39,7 +39,7 @@ type answer struct {
 
 const (
 	maxQuestions  = 128         // How many a registrar works on at a time. Further ones wait in its connection.
-	answerTimeout = time.Minute // A registrar of release 0.4 may read millions of runs.
+	answerTimeout = time.Minute // A count reads each run that works or was repeated, and there may be many.
 )
 
 var topic = runs.Topic{Name: "batches", Slow: time.Second, Timeout: answerTimeout}

@@ -20,9 +20,6 @@ import (
 func (c Client) Owns(ctx context.Context, id, owner string) (bool, error) {
 	var a idAnswer
 	err := idTopic.Ask(ctx, c.queueClient(), idQuestion{ID: id, RunOwner: owner, BatchOwner: owner, Owns: true}, &a)
-	if errors.Is(err, errUnserved) { // Release 0.4.
-		return false, nil
-	}
 	return a.IsOwn || len(a.Runs)+len(a.Batches) > 0, err
 }
 

@@ -99,9 +99,6 @@ var ErrMayBeRun = errors.New("the id may be that of a run or a batch")
 func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
 	q := idQuestion{ID: o.ID, RunOwner: c.queryFor(o.ID).By, BatchOwner: o.Owner}
 	a, err := c.askID(ctx, q)
-	if errors.Is(err, errUnserved) {
-		a, err = c.lookUpInSteps(ctx, q)
-	}
 	if err != nil {
 		return idAnswer{Uncertainty: unanswered, Why: err.Error()}
 	}

@@ -276,32 +276,27 @@ func TestStop_doesNotTakeAnEndedRunForAJobWithTheSameDigits(t *testing.T) {
 
 func TestStop_findsABatchByItsDigitsWithEitherRelease(t *testing.T) {
 	t.Parallel()
-	for _, isEarlier := range []bool{false, true} {
-		inFarm(t, manager.Limits{}, func(f *farm) {
-			if isEarlier {
-				f.cluster.stopIDs()
-			}
-			f.add("a")
-			alices, eves := identity.New(), identity.New()
-			copy(eves[12:], alices[12:])
-			f.submitAs("alice", alices)
-			f.submitAs("eve", eves)
-			if s, err := f.Stop(f.as("bob"), runs.Order{ID: journal.Short(eves)}); !errors.As(err, new(*journal.AmbiguousError)) {
-				f.Errorf("two batches: %v, %v", s, err)
-			}
-			if s, err := f.Stop(f.as("eve"), runs.Order{ID: journal.Short(eves), Owner: "eve"}); err != nil || s.ID != eves || s.Runs != 1 {
-				f.Errorf("the batch of an owner: %v, %v", s, err)
-			}
-			unknown := runs.Order{ID: "abcdef12"}
-			if _, err := f.Stop(f.as("bob"), unknown); !errors.Is(err, cluster.ErrNotFound) {
-				f.Errorf("after a denial: %v", err)
-			}
-			f.cluster.batchDoubt.Store("it has just started")
-			if _, err := f.Stop(f.as("bob"), unknown); !errors.Is(err, runs.ErrMayBeRun) || errors.Is(err, cluster.ErrNotFound) {
-				f.Errorf("after a doubt: %v", err)
-			}
-		})
-	}
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.add("a")
+		alices, eves := identity.New(), identity.New()
+		copy(eves[12:], alices[12:])
+		f.submitAs("alice", alices)
+		f.submitAs("eve", eves)
+		if s, err := f.Stop(f.as("bob"), runs.Order{ID: journal.Short(eves)}); !errors.As(err, new(*journal.AmbiguousError)) {
+			f.Errorf("two batches: %v, %v", s, err)
+		}
+		if s, err := f.Stop(f.as("eve"), runs.Order{ID: journal.Short(eves), Owner: "eve"}); err != nil || s.ID != eves || s.Runs != 1 {
+			f.Errorf("the batch of an owner: %v, %v", s, err)
+		}
+		unknown := runs.Order{ID: "abcdef12"}
+		if _, err := f.Stop(f.as("bob"), unknown); !errors.Is(err, cluster.ErrNotFound) {
+			f.Errorf("after a denial: %v", err)
+		}
+		f.cluster.batchDoubt.Store("it has just started")
+		if _, err := f.Stop(f.as("bob"), unknown); !errors.Is(err, runs.ErrMayBeRun) || errors.Is(err, cluster.ErrNotFound) {
+			f.Errorf("after a doubt: %v", err)
+		}
+	})
 }
 
 func TestStop_isInDoubtIfALocalRequestMayHaveStartedARun(t *testing.T) {
