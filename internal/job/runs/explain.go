@@ -24,8 +24,8 @@ func (c Client) WhyQueued(ctx context.Context, run journal.Run) *journal.Wait {
 	return list.Runs[0].Waits
 }
 
-// Explain is [journal.Node.Explain]. If c has an Owner, it searches only the work of that owner, and returns what
-// that owner may see.
+// Explain asks a registrar who stopped the work with that id. If c has an Owner, it searches only the work of that
+// owner, and returns what that owner may see.
 func (c Client) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
 	if c.Owner == "" {
 		return c.explainOwnFirst(ctx, id)

@@ -19,7 +19,7 @@ type meaning struct {
 	run     *journal.Run
 	batch   *journal.Run // The newest run of the batch.
 	targets []journal.Target
-	stored  idAnswer // After its uncertainty, the targets may belong to a run or a batch nevertheless.
+	stored  idAnswer // If it is incomplete, the targets may belong to a run or a batch nevertheless.
 }
 
 // briefSearch limits a search that only completes what is known already, so that it does not wait for silent nodes.
@@ -73,8 +73,8 @@ func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a i
 	if len(a.Batches) == 0 || a.Uncertainty != certain {
 		a = c.lookUp(ctx, o)
 	}
-	for begun := time.Now(); isDenied && a.Uncertainty == incomplete && time.Since(begun) < findTimeout && sleep.For(ctx, findPause) == nil; {
-		a = c.lookUp(ctx, o)
+	if isDenied {
+		a = c.awaitComplete(ctx, o, a)
 	}
 	switch {
 	case len(a.Runs) == 1:
@@ -91,8 +91,19 @@ func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a i
 	return meaning{}, missing
 }
 
-// ErrMayBeRun is matched by an error of [Client.Stop] if all nodes have denied the id, and only the list of runs leaves
-// a doubt.
+// awaitComplete repeats the lookup for a moment while its answer a may be incomplete, as it is just after the start of a
+// registrar. It returns the last answer.
+func (c Client) awaitComplete(ctx context.Context, o *Order, a idAnswer) idAnswer {
+	for begun := time.Now(); a.Uncertainty == incomplete; a = c.lookUp(ctx, o) {
+		if time.Since(begun) >= findTimeout || sleep.For(ctx, findPause) != nil {
+			break
+		}
+	}
+	return a
+}
+
+// ErrMayBeRun is matched by an error of [Client.Stop] if all nodes have denied the id, but the list of runs may be
+// incomplete.
 var ErrMayBeRun = errors.New("the id may be that of a run or a batch")
 
 // lookUp asks a registrar which runs or batches have the id of o.
