@@ -119,10 +119,19 @@ func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 		return Selection{ID: newest.Batch, OnlyBy: ref.Me}, nil
 	}
 	if isOwn, ownErr := f.Owns(ctx, ref.Text, ref.Me); !isOwn {
+		if err == nil && errors.As(ownErr, new(*uncertain.Error)) && f.warnsAbout(ctx, found) {
+			return found, nil // Operators must be able to watch a batch during an outage.
+		}
 		return found, cmp.Or(ownErr, err)
 	}
 	ref.By = ref.Me
 	return f.findID(ctx, ref)
+}
+
+// warnsAbout reports whether answers about s tell the user that runs may be missing.
+func (f Finder) warnsAbout(ctx context.Context, s Selection) bool {
+	list, err := f.List(ctx, journal.RunQuery{Batch: s.ID, Limit: 1})
+	return err == nil && list.Doubt != ""
 }
 
 // findNewest returns the newest run of the batch that has the id of ref.

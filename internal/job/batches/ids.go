@@ -1,10 +1,12 @@
 package batches
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -15,43 +17,57 @@ type History interface {
 	Scan(q journal.RunQuery) journal.RunList
 }
 
-// IDs tells whose work has an id, or its last digits. Clients choose many ids, so several owners may use one. What the
-// history cannot read counts as absent, and the lookup that follows reports that doubt.
+// IDs tells whose work has an id, or its last digits. Clients choose many ids, so several owners may use one.
 type IDs struct{ History History }
 
-// Owns reports whether owner has a run, a failed call or a batch with id. A batch exists once it has a size.
-func (x IDs) Owns(id, owner string) bool {
-	isOwn := func(by string) bool { return journal.IsOwnedBy(by, owner) }
-	if x.hasBatch(id, isOwn) {
-		return true
+// Owns reports whether owner has a run, a failed call or a batch with id. A batch exists once it has a size. If Owns finds
+// none while the history may lack records, it returns an [*uncertain.Error].
+func (x IDs) Owns(id, owner string) (bool, error) {
+	has, incomplete := x.hasBatch(id, func(by string) bool { return journal.IsOwnedBy(by, owner) })
+	if has {
+		return true, nil
 	}
 	if batch, ok := parseID(id); ok {
-		if size, _, _ := x.History.Size(batch, owner); size.Jobs > 0 {
-			return true
+		size, _, err := x.History.Size(batch, owner)
+		if size.Jobs > 0 {
+			return true, nil
 		}
+		incomplete = cmp.Or(incomplete, err)
 	}
-	return len(x.History.Scan(journal.RunQuery{ID: id, By: owner, Calls: true, Limit: 1}).Runs) > 0
+	found := x.History.Scan(journal.RunQuery{ID: id, By: owner, Calls: true, Limit: 1})
+	if len(found.Runs) > 0 {
+		return true, nil
+	}
+	return false, cmp.Or(incomplete, uncertain.Because(found.Doubt))
 }
 
 // IsContested reports whether owner and somebody else both have work with id. Either argument may be empty.
+// Work that the history cannot read counts as absent. Otherwise an outage would hide the work of others from operators.
 func (x IDs) IsContested(id, owner string) bool {
 	if owner == "" || !journal.IsID(id) {
 		return false
 	}
 	isOther := func(by string) bool { return !journal.IsOwnedBy(by, owner) }
 	found := x.History.Scan(journal.RunQuery{ID: id, Calls: true, Limit: 2}).Runs
-	hasOther := slices.ContainsFunc(found, func(r journal.Run) bool { return isOther(r.By) }) || x.hasBatch(id, isOther)
-	return hasOther && x.Owns(id, owner)
+	hasOther := slices.ContainsFunc(found, func(r journal.Run) bool { return isOther(r.By) })
+	if !hasOther {
+		hasOther, _ = x.hasBatch(id, isOther)
+	}
+	if !hasOther {
+		return false
+	}
+	isOwn, _ := x.Owns(id, owner)
+	return isOwn
 }
 
 // hasBatch reports whether a batch with id has a run whose caller selects accepts.
-func (x IDs) hasBatch(id string, selects func(by string) bool) (has bool) {
+func (x IDs) hasBatch(id string, selects func(by string) bool) (has bool, incomplete error) {
 	q := queue.TallyQuery{Digits: id}
 	if batch, ok := parseID(id); ok {
 		q = queue.TallyQuery{Batch: batch}
 	}
-	_ = x.History.Tallies(q, func(t *queue.Tally) { has = has || selects(t.By) })
-	return has
+	incomplete = x.History.Tallies(q, func(t *queue.Tally) { has = has || selects(t.By) })
+	return has, incomplete
 }
 
 // parseID reports whether text is a whole id other than zero.

@@ -37,6 +37,7 @@ type idAnswer struct {
 	Uncertainty uncertainty   `cbor:"3,keyasint,omitempty"`
 	Why         string        `cbor:"4,keyasint,omitempty"` // The uncertainty, for people.
 	IsOwn       bool          `cbor:"5,keyasint,omitempty"` // The answer to Owns.
+	MayOwn      string        `cbor:"6,keyasint,omitempty"` // Why IsOwn may be false by mistake.
 }
 
 // An uncertainty says what an idAnswer may lack.
@@ -55,14 +56,15 @@ func (a *idAnswer) err() error { return uncertain.Errorf("%s", a.Why) }
 type BatchFinder func(digits, owner string) ([]identity.UUID, error)
 
 // ServeIDs tells nodes what ids mean, until stop is called. owns answers [Client.Owns].
-func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder, owns func(id, owner string) bool) (stop func(), err error) {
+func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder, owns func(id, owner string) (bool, error)) (stop func(), err error) {
 	return hedge.Serve(bus, idTopic.Subject(realm), maxLookups, func(data []byte) []byte {
 		var q idQuestion
 		if queue.Unmarshal(data, &q) != nil || !journal.IsID(q.ID) {
 			return nil
 		}
 		if q.Owns {
-			return queue.Marshal(idAnswer{IsOwn: owns(q.ID, q.RunOwner)})
+			isOwn, err := owns(q.ID, q.RunOwner)
+			return queue.Marshal(idAnswer{IsOwn: isOwn, MayOwn: uncertain.Reason(err)})
 		}
 		ctx, stop := context.WithTimeout(context.Background(), idTopic.Timeout)
 		defer stop()

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -16,11 +17,12 @@ import (
 // prevent all of that, because calls and some runs begin without a registrar. So lookups decide: if the caller has work
 // with an id, that id means only the caller's work.
 
-// Owns reports whether owner has a run, a failed call or a batch whose id ends with id.
+// Owns reports whether owner has a run, a failed call or a batch whose id ends with id. The error is an
+// [*uncertain.Error] if the registrar found none, but could not read all of its store.
 func (c Client) Owns(ctx context.Context, id, owner string) (bool, error) {
 	var a idAnswer
 	err := idTopic.Ask(ctx, c.queueClient(), idQuestion{ID: id, RunOwner: owner, BatchOwner: owner, Owns: true}, &a)
-	return a.IsOwn || len(a.Runs)+len(a.Batches) > 0, err
+	return a.IsOwn || len(a.Runs)+len(a.Batches) > 0, cmp.Or(err, uncertain.Because(a.MayOwn))
 }
 
 // NamedID returns the id of the run, the batch or the tree that q asks for, or "".
