@@ -65,7 +65,7 @@ func (g *Gateway) readInput(to *reply, r *http.Request, in *runInput) error {
 	u.from = web.NewBody(to.w, r, web.Pace{Pause: to.pause})
 	u.messages = u.memory.messages(u.from, isLines)
 	to.body.Store(u.from)
-	to.interval = min(to.interval, maxStreamSilence) // Only a write shows that a client with unread data has died.
+	to.interval = min(to.interval, maxStreamIdle) // Only a write shows that a client with unread data has died.
 	if web.ShowsProxy(r) {
 		u.held = g.spool.Hold(to.w)
 		to.w = u.held

@@ -55,15 +55,15 @@ type reply struct {
 	body       atomic.Pointer[web.Body] // the body of the request, if the work reads it as its input
 }
 
-// maxStreamSilence is the longest silence for a client that has asked for a stream. HTTP libraries may give up
+// maxStreamIdle is the longest silence for a client that has asked for a stream. HTTP libraries may give up
 // after 5 seconds.
-const maxStreamSilence = 3 * time.Second
+const maxStreamIdle = 3 * time.Second
 
 // newReply returns the reply to a request with that Accept header.
 func (g *Gateway) newReply(w http.ResponseWriter, accept string) *reply {
 	r := &reply{w: w, kind: web.FormatOf(accept), interval: g.cfg.Heartbeat, startDelay: g.startDelay}
 	if r.kind != "" {
-		r.interval = min(r.interval, maxStreamSilence)
+		r.interval = min(r.interval, maxStreamIdle)
 	}
 	return r
 }
@@ -212,8 +212,8 @@ func (r *reply) writeStarted() error {
 	return r.write(*started)
 }
 
-// silence returns how long r may write nothing before heartbeat is due.
-func (r *reply) silence() time.Duration {
+// untilHeartbeat returns how long r may write nothing before heartbeat is due.
+func (r *reply) untilHeartbeat() time.Duration {
 	if r.started != nil {
 		return r.startDelay
 	}

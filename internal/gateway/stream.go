@@ -157,15 +157,15 @@ func relay(ctx context.Context, to *reply, s *job.Stream, started Frame, write f
 		return flush()
 	}
 	err := to.begin(started)
-	silence, breakSilence := to.silence(), to.heartbeat
+	idle, keepAlive := to.untilHeartbeat(), to.heartbeat
 	if to.mayBeShort {
-		silence, breakSilence = shortProgram, to.flush
+		idle, keepAlive = shortProgram, to.flush
 	} else if err == nil {
 		err = to.exclusively(flush)
 	}
 	// Each round lasts until the next heartbeat is due.
-	for ; err == nil; silence, breakSilence = to.silence(), to.heartbeat {
-		beat, stop := context.WithTimeoutCause(ctx, silence, errHeartbeat)
+	for ; err == nil; idle, keepAlive = to.untilHeartbeat(), to.heartbeat {
+		beat, stop := context.WithTimeoutCause(ctx, idle, errHeartbeat)
 		err = s.Receive(beat, writeAndFlush)
 		if err == nil {
 			// The endpoint may go on working after its stream has ended.
@@ -176,7 +176,7 @@ func relay(ctx context.Context, to *reply, s *job.Stream, started Frame, write f
 		}
 		stop()
 		if errors.Is(err, errHeartbeat) {
-			err = to.exclusively(breakSilence)
+			err = to.exclusively(keepAlive)
 		}
 	}
 	return err

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// treeDoubt is how long even a request without a wait asks for a tree. A registrar that has just started cannot tell.
-	treeDoubt = 5 * time.Second
+	// minTreeWait is how long even a request without a wait asks for a tree. A registrar that has just started cannot tell.
+	minTreeWait = 5 * time.Second
 	// treePause is the pause before it asks again.
 	treePause = 200 * time.Millisecond
 )
@@ -33,7 +33,7 @@ func (g *Gateway) awaitTree(ctx context.Context, n *cluster.Node, root *journal.
 	client.Waiter, _ = g.lineageOf(ctx, n, false) // It fails only for a queued run.
 	isUnsettled := func(tree runs.Tree, err error) bool {
 		if errors.Is(err, cluster.ErrUnreachable) {
-			return time.Since(begun) < max(timeout, treeDoubt) && sleep.For(j.Context(), treePause) == nil
+			return time.Since(begun) < max(timeout, minTreeWait) && sleep.For(j.Context(), treePause) == nil
 		}
 		return err == nil && !tree.Over && time.Since(begun) < timeout
 	}

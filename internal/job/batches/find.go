@@ -59,20 +59,20 @@ func (f Finder) ask(ctx context.Context, q question) (a answer, err error) {
 	return a, err
 }
 
-// A doubt often passes within doubtTimeout, as after the start of a registrar.
+// An incomplete answer often becomes complete within settleTimeout, as after the start of a registrar.
 const (
-	doubtTimeout = 3 * time.Second
-	doubtPause   = 200 * time.Millisecond
+	settleTimeout = 3 * time.Second
+	settlePause   = 200 * time.Millisecond
 )
 
-// askSure is ask, but fails if the answer may lack a batch.
+// askSure repeats q for a moment while the answer may lack a batch, and then fails. what is the name that the user gave.
 func (f Finder) askSure(ctx context.Context, q question, what string) (answer, error) {
 	for begun := time.Now(); ; {
 		a, err := f.ask(ctx, q)
 		if err != nil || a.Doubt == "" {
 			return a, err
 		}
-		if time.Since(begun) > doubtTimeout || sleep.For(ctx, doubtPause) != nil {
+		if time.Since(begun) > settleTimeout || sleep.For(ctx, settlePause) != nil {
 			return a, uncertain.Errorf("it is not known which runs %q stands for: %s", what, a.Doubt)
 		}
 	}
@@ -194,13 +194,13 @@ func (f Finder) findLabel(ctx context.Context, label, owner string) (Selection, 
 // isWholeBatch reports whether all runs that the owner of s has in its batch are known to have the label of s. While the
 // counts may lack runs, it asks again for a moment, and then reports false.
 func (f Finder) isWholeBatch(ctx context.Context, s Selection) (bool, error) {
-	all := census{Selection{ID: s.ID, OnlyBy: s.OnlyBy}}
+	all := countQuery{Selection{ID: s.ID, OnlyBy: s.OnlyBy}}
 	whole, err := f.count(ctx, all)
 	for begun := time.Now(); err == nil && whole.Label == s.OnlyLabel; whole, err = f.count(ctx, all) {
 		if whole.Doubt == "" || whole.Over {
 			return true, nil
 		}
-		if time.Since(begun) >= doubtTimeout || sleep.For(ctx, doubtPause) != nil {
+		if time.Since(begun) >= settleTimeout || sleep.For(ctx, settlePause) != nil {
 			break
 		}
 	}
@@ -223,8 +223,8 @@ func names(a answer) string {
 	return strings.Join(all, ", ")
 }
 
-func (f Finder) count(ctx context.Context, c census) (Batch, error) {
-	a, err := f.ask(ctx, question{Census: &c})
+func (f Finder) count(ctx context.Context, c countQuery) (Batch, error) {
+	a, err := f.ask(ctx, question{Count: &c})
 	b := *cmp.Or(a.Batch, new(Batch))
 	b.Since, b.Ended = b.Since.UTC(), b.Ended.UTC()
 	return b, err
@@ -236,7 +236,7 @@ const queueTimeout = 4 * time.Second
 // Describe counts the runs of s.
 func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 	queued, failure := f.askQueue(ctx, s)
-	b, err := f.count(ctx, census{s})
+	b, err := f.count(ctx, countQuery{s})
 	switch {
 	case err != nil:
 		return b, err

@@ -14,7 +14,7 @@ func FuzzQuestion_getsAReadableAnswer(f *testing.F) {
 	mustFind := make(map[string]bool)
 	for _, q := range []question{
 		{Search: &search{Label: "l", By: "alice", Active: true, Limit: 2}},
-		{Census: &census{Selection{ID: batch, OnlyLabel: "l"}}},
+		{Count: &countQuery{Selection{ID: batch, OnlyLabel: "l"}}},
 	} {
 		seed := queue.Marshal(q)
 		mustFind[string(seed)] = true

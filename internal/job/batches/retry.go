@@ -139,7 +139,7 @@ type failure struct {
 	kind      string // One of Optional, or empty.
 	hasGroup  bool
 	isDrained bool
-	doubt     string // Why it may not have ended.
+	mayGoOn   string // Why it may not have ended.
 }
 
 // findFailures reads all runs of the batch of s. It fails if some may be missing, because these may be repeats.
@@ -191,7 +191,7 @@ func failureOf(r *journal.Run) failure {
 		f.kind = AlsoCanceled
 	}
 	if runs.IsInDoubt(r) {
-		f.doubt = "it may go on: " + r.Reason
+		f.mayGoOn = "it may go on: " + r.Reason
 	}
 	return f
 }
@@ -262,8 +262,8 @@ func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 
 // repeat queues the job of f as the run id, or notes why not.
 func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error {
-	if f.doubt != "" {
-		x.skip(f, f.doubt)
+	if f.mayGoOn != "" {
+		x.skip(f, f.mayGoOn)
 		return nil
 	}
 	run, spec, err := x.queue(ctx, f.run, id)

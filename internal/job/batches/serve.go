@@ -15,18 +15,18 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A question has one of Search, Census and Digits.
+// A question has one of Search, Count and Digits.
 type question struct {
 	// ID is the same in all copies of a question, which a node sends while it waits. They share one answer.
 	ID     identity.UUID `cbor:"1,keyasint"`
 	Search *search       `cbor:"2,keyasint,omitempty"`
-	Census *census       `cbor:"3,keyasint,omitempty"`
+	Count  *countQuery   `cbor:"3,keyasint,omitempty"`
 	Digits string        `cbor:"4,keyasint,omitempty"` // Asks for the batches whose ids end with these.
 	By     string        `cbor:"5,keyasint,omitempty"` // Narrows them to those of an owner.
 }
 
-// A census asks for the counts of a selection.
-type census struct {
+// A countQuery asks for the counts of a selection.
+type countQuery struct {
 	Selection Selection `cbor:"1,keyasint"`
 }
 
@@ -82,8 +82,8 @@ func (s *Source) answer(ctx context.Context, q question) (a answer, err error) {
 	switch {
 	case q.Search != nil:
 		return s.search(ctx, *q.Search)
-	case q.Census != nil:
-		a.Batch, err = s.Count(ctx, q.Census.Selection)
+	case q.Count != nil:
+		a.Batch, err = s.Count(ctx, q.Count.Selection)
 	case !journal.IsID(q.Digits):
 		err = errors.New("an empty question about batches")
 	default:

@@ -15,8 +15,8 @@ import (
 
 const (
 	usualBatches = 20
-	// maxSurveyed is how many of the newest failed runs of a batch are grouped by their errors.
-	maxSurveyed = 20_000
+	// maxGrouped is how many of the newest failed runs of a batch are grouped by their errors.
+	maxGrouped = 20_000
 )
 
 // finder returns a finder that reads the history of this registrar.
@@ -59,7 +59,7 @@ func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 		if err != nil {
 			return details, err
 		}
-		s := &survey{history: d.cfg.History, user: u, types: make(map[string]string), isRepeated: make(map[identity.UUID]bool)}
+		s := &batchStats{history: d.cfg.History, user: u, types: make(map[string]string), isRepeated: make(map[identity.UUID]bool)}
 		f := d.finder()
 		f.Local.Repeated = func(run identity.UUID) { s.isRepeated[run] = true }
 		if details.Batch, err = f.Describe(ctx, selected); err != nil {
@@ -67,9 +67,9 @@ func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 		}
 		failed := details.Counts.Failed()
 		s.read(selected.Query(), min(details.Counts.OK, 5*recentEnds), journal.RunOK)
-		s.read(selected.Query(), min(failed, maxSurveyed), journal.RunFailed, journal.RunCanceled, journal.RunDeadline, journal.RunLost)
+		s.read(selected.Query(), min(failed, maxGrouped), journal.RunFailed, journal.RunCanceled, journal.RunDeadline, journal.RunLost)
 		details.Failures, details.MoreFailures = s.failures.largest()
-		details.Ungrouped = max(failed-maxSurveyed, 0)
+		details.Ungrouped = max(failed-maxGrouped, 0)
 		if !details.Paused {
 			details.LeftSeconds = math.Ceil(timeLeft(s.spans, details.Counts.Open()-details.Held, time.Now()).Seconds())
 		}

@@ -178,7 +178,7 @@ func (c *Client) Drain(ctx context.Context, force bool) (Drained, error) {
 func (c *Client) Watch(ctx context.Context, q Query, from string, timeout time.Duration, handle func(Event) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	alive := time.AfterFunc(silence, func() { stop(context.DeadlineExceeded) })
+	alive := time.AfterFunc(idleTimeout, func() { stop(context.DeadlineExceeded) })
 	defer alive.Stop()
 	if timeout > 0 {
 		alive.Reset(timeout)
@@ -206,7 +206,7 @@ func (c *Client) Watch(ctx context.Context, q Query, from string, timeout time.D
 		if e.Type == TypeEnd {
 			ended = errors.New(e.Reason)
 		}
-		alive.Reset(silence)
+		alive.Reset(idleTimeout)
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("watch: %w", context.Cause(ctx))

@@ -93,7 +93,7 @@ func TestClient_watchLetsTheHandlerTakeItsTime(t *testing.T) {
 			two := strings.NewReader("{\"type\":\"snapshot_end\"}\n{\"type\":\"end\",\"reason\":\"bye\"}\n")
 			return &http.Response{StatusCode: 200, Header: http.Header{"Content-Type": {web.Lines}}, Body: io.NopCloser(two)}, nil
 		})
-		err = c.Watch(t.Context(), Query{}, "", time.Second, func(Event) error { time.Sleep(2 * silence); return nil })
+		err = c.Watch(t.Context(), Query{}, "", time.Second, func(Event) error { time.Sleep(2 * idleTimeout); return nil })
 		if _, ok := errors.AsType[*UnreachableError](err); !ok || !strings.Contains(err.Error(), "bye") {
 			t.Errorf("watch: %v, want its end", err)
 		}

@@ -62,35 +62,35 @@ func (r DirectPeers) Names(all []discovery.NodeRecord) func(node identity.UUID) 
 }
 
 const (
-	censusAge         = time.Second            // how long a census is reused
-	censusWorkers     = 16                     // How many nodes are asked at the same time.
-	censusNodeTimeout = 500 * time.Millisecond // How long one node may take to answer.
-	censusTimeout     = 3 * time.Second        // How long all nodes together may take.
+	pollAge         = time.Second            // how long a poll is reused
+	pollWorkers     = 16                     // How many nodes are asked at the same time.
+	pollNodeTimeout = 500 * time.Millisecond // How long one node may take to answer.
+	pollTimeout     = 3 * time.Second        // How long all nodes together may take.
 )
 
-// A census says what runs on each node. Requests within a second share one, so that many
-// dashboards cost the nodes no more than one does. There is never more than one census at a
+// A loadCache says what runs on each node. Requests within a second share one poll, so that many
+// dashboards cost the nodes no more than one does. There is never more than one poll at a
 // time: requests for a fresh one share the next.
-type census struct {
+type loadCache struct {
 	mu    sync.Mutex // Held while nodes are asked, so that other requests wait for the answers.
 	begun time.Time
 	taken time.Time
 	nodes []nodeLoad
 }
 
-// A nodeLoad is one node's answer in a census.
+// A nodeLoad is one node's answer in a poll.
 type nodeLoad struct {
 	node identity.NodeID
 	journal.Load
 	err error
 }
 
-// take returns a census of the nodes that are up. If fresh is set, the census started after the call.
-func (c *census) take(s *Server, fresh bool) []nodeLoad {
+// take returns a poll of the nodes that are up. If fresh is set, the poll started after the call.
+func (c *loadCache) take(s *Server, fresh bool) []nodeLoad {
 	came := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.begun.After(came) || !fresh && time.Since(c.taken) < censusAge {
+	if c.begun.After(came) || !fresh && time.Since(c.taken) < pollAge {
 		return c.nodes
 	}
 	c.begun = time.Now()
@@ -100,8 +100,8 @@ func (c *census) take(s *Server, fresh bool) []nodeLoad {
 			nodes = append(nodes, nodeLoad{node: n.Node})
 		}
 	}
-	// Other requests share this census, so it must not use one request's context.
-	ctx, stop := context.WithTimeout(context.Background(), censusTimeout)
+	// Other requests share this poll, so it must not use one request's context.
+	ctx, stop := context.WithTimeout(context.Background(), pollTimeout)
 	defer stop()
 	next := make(chan *nodeLoad, len(nodes))
 	for i := range nodes {
@@ -109,10 +109,10 @@ func (c *census) take(s *Server, fresh bool) []nodeLoad {
 	}
 	close(next)
 	var asking sync.WaitGroup
-	for range min(censusWorkers, len(nodes)) {
+	for range min(pollWorkers, len(nodes)) {
 		asking.Go(func() {
 			for n := range next {
-				limited, stop := context.WithTimeout(ctx, censusNodeTimeout)
+				limited, stop := context.WithTimeout(ctx, pollNodeTimeout)
 				n.Load, n.err = s.cfg.Journal.Running(limited, n.node.UUID)
 				stop()
 			}
@@ -134,7 +134,7 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 	v := s.view()
 	list := Contexts{Head: v.head(0), Contexts: []Running{}, Direct: DirectPeers{}}
 	f := journal.Filter{Actor: in.Actor}
-	for _, n := range s.census.take(s, strings.Contains(in.Cache, noCache)) {
+	for _, n := range s.loads.take(s, strings.Contains(in.Cache, noCache)) {
 		if in.Node != "" && in.Node != n.node.Name && in.Node != n.node.UUID.String() {
 			continue
 		}

@@ -216,8 +216,8 @@ func TestContexts_areWhatNodesSay(t *testing.T) {
 	if _, err := w.client.Contexts(t.Context(), true); err != nil || d.asked.Load() != before+1 {
 		t.Errorf("for a fresh answer, the node was asked %d times, %v", d.asked.Load()-before, err)
 	}
-	shared := census{begun: time.Now().Add(time.Minute), nodes: make([]nodeLoad, 1)} // Begun after whoever comes now.
+	shared := loadCache{begun: time.Now().Add(time.Minute), nodes: make([]nodeLoad, 1)} // Begun after whoever comes now.
 	if got := shared.take(nil, true); len(got) != 1 {
-		t.Errorf("who waited for a census got %v", got)
+		t.Errorf("who waited for a poll got %v", got)
 	}
 }

@@ -93,7 +93,7 @@ func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], e
 
 // describePools asks for the pools and the queue of that name, or for all if it is empty.
 func (s *Server) describePools(name string) Pools {
-	found := s.pools.survey(name, func(ctx context.Context) (queue.Status, error) { return s.queue.look(ctx, poolTimeout) })
+	found := s.pools.collect(name, func(ctx context.Context) (queue.Status, error) { return s.queue.look(ctx, poolTimeout) })
 	list := Pools{Pools: found.byName(time.Now()), Silent: found.silent}
 	if found.queueErr != nil {
 		list.QueueError = found.queueErr.Error()
@@ -113,8 +113,8 @@ func (s *Server) describePools(name string) Pools {
 	return list
 }
 
-// A survey is what the nodes and the dispatcher have said at one moment.
-type survey struct {
+// A poolReport is what the nodes and the dispatcher have said at one moment.
+type poolReport struct {
 	pools    []journal.PoolLoad
 	silent   []identity.NodeID
 	missing  []string // The names of the pools that the silent nodes have had.
@@ -123,7 +123,7 @@ type survey struct {
 }
 
 // byName returns the sums for each name, sorted by name.
-func (s *survey) byName(now time.Time) []NamedPool {
+func (s *poolReport) byName(now time.Time) []NamedPool {
 	pools, queues := make(map[string][]journal.PoolLoad), make(map[string]*queue.Queue)
 	for _, p := range s.pools {
 		pools[p.Actor.Name] = append(pools[p.Actor.Name], p)
@@ -191,7 +191,7 @@ func wholeJobs(shares float64) int {
 }
 
 // samples returns the numbers of each name of which s knows something.
-func (s *survey) samples(now time.Time) []NamedPool {
+func (s *poolReport) samples(now time.Time) []NamedPool {
 	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrNoQueue) { // Any number of runs may wait.
 		return nil
 	}

@@ -134,7 +134,7 @@ func TestPoolWatch_asksOnlyNodesWithPoolsOrNewActors(t *testing.T) {
 				t.Errorf("in the minute after %s began: %v, want %v", c.actor, got, c.want)
 			}
 		}
-		if got := f.askedDuring(func() { f.watch.survey("pool2", f.glance) }); !maps.Equal(got, map[string]int{"b": 1}) {
+		if got := f.askedDuring(func() { f.watch.collect("pool2", f.glance) }); !maps.Equal(got, map[string]int{"b": 1}) {
 			t.Errorf("for one name: %v, want only its node", got)
 		}
 	})
@@ -173,7 +173,7 @@ func TestPoolWatch_hearsAllOf200NodesThoughHalfAreFrozen(t *testing.T) {
 			f.spawn(fmt.Sprint(i), "pool")
 			f.change(func() { f.isFrozen[fmt.Sprint(i)] = i < 100 })
 		}
-		if s := f.watch.survey("", f.glance); len(s.pools) != 100 || len(s.silent) != 100 {
+		if s := f.watch.collect("", f.glance); len(s.pools) != 100 || len(s.silent) != 100 {
 			t.Errorf("%d pools and %d silent nodes, want 100 of each", len(s.pools), len(s.silent))
 		}
 	})
@@ -186,7 +186,7 @@ func TestPoolWatch_sharesAnswersForASecond(t *testing.T) {
 		for _, name := range []string{"a", "a", "b", "a"} {
 			f.watch.shared(name, describe)
 		}
-		time.Sleep(censusAge)
+		time.Sleep(pollAge)
 		f.watch.shared("a", describe)
 		if calls != 3 {
 			t.Errorf("%d surveys, want 3", calls)

@@ -57,7 +57,7 @@ func (h *poolHost) mayHave(name string) bool {
 	return slices.Contains(h.names, name)
 }
 
-// A sharedPools is the answer for all requests that come while it is made, or within censusAge after that.
+// A sharedPools is the answer for all requests that come while it is made, or within pollAge after that.
 type sharedPools struct {
 	get  func() Pools
 	made time.Time // Zero until then.
@@ -84,7 +84,7 @@ func (w *poolWatch) sample() {
 			continue
 		}
 		now := time.Now()
-		found := w.survey("", w.cfg.GlanceAtQueue)
+		found := w.collect("", w.cfg.GlanceAtQueue)
 		samples := found.samples(time.Now())
 		if len(samples) > 0 { // Otherwise the next sample gets these jobs.
 			ended := counter.since(now, found.pools)
@@ -121,7 +121,7 @@ func (w *poolWatch) shared(name string, describe func() Pools) Pools {
 
 // dropOldAnswers removes the answers that no request may get any more. mu is held.
 func (w *poolWatch) dropOldAnswers() {
-	maps.DeleteFunc(w.answers, func(_ string, a *sharedPools) bool { return !a.made.IsZero() && time.Since(a.made) >= censusAge })
+	maps.DeleteFunc(w.answers, func(_ string, a *sharedPools) bool { return !a.made.IsZero() && time.Since(a.made) >= pollAge })
 }
 
 // withHistory returns a copy of pools with their samples. It adds name if only samples of that are left.
@@ -142,12 +142,12 @@ func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []Name
 	return pools
 }
 
-// survey calls look, and asks the nodes that may have a pool of that name for their pools and for its jobs. If name is
+// collect calls look, and asks the nodes that may have a pool of that name for their pools and for its jobs. If name is
 // empty, it asks all nodes that may have pools.
-func (w *poolWatch) survey(name string, look func(context.Context) (queue.Status, error)) *survey {
-	ctx, stop := context.WithTimeout(w.ctx, censusTimeout)
+func (w *poolWatch) collect(name string, look func(context.Context) (queue.Status, error)) *poolReport {
+	ctx, stop := context.WithTimeout(w.ctx, pollTimeout)
 	defer stop()
-	s := new(survey)
+	s := new(poolReport)
 	var asking sync.WaitGroup
 	asking.Go(func() { s.queue, s.queueErr = look(ctx) })
 	begun, nodes := time.Now(), w.nodesFor(name)

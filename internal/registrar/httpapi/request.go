@@ -74,7 +74,7 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 	var all []string
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		deadline = time.Now().Add(cmp.Or(r.timeout, silence))
+		deadline = time.Now().Add(cmp.Or(r.timeout, idleTimeout))
 	}
 	first := int(c.last.Load())
 	for i := range c.bases {

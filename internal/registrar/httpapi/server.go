@@ -159,7 +159,7 @@ type Server struct {
 	snapshots *snapshotter
 	feed      *feed
 	run       string // the RUN part of the indexes of journal events
-	census    census
+	loads     loadCache
 	queue     *queueAsker
 	pools     *poolWatch
 	metrics   *metrics

@@ -20,9 +20,9 @@ import (
 const (
 	pathWatch = "/v1/watch"
 
-	// silence is how long a client waits for the next message before it gives up: three
+	// idleTimeout is how long a client waits for the next message before it gives up: three
 	// heartbeats.
-	silence = 45 * time.Second
+	idleTimeout = 45 * time.Second
 )
 
 // Types of events that are not the registry's own.

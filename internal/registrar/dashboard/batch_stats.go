@@ -20,8 +20,8 @@ const (
 	minEnds    = 3
 )
 
-// A survey collects the failures and the times of the runs of a batch.
-type survey struct {
+// A batchStats collects the failures and the times of the runs of a batch.
+type batchStats struct {
 	history    History
 	user       user
 	failures   failures
@@ -33,7 +33,7 @@ type survey struct {
 }
 
 // read adds the newest n runs of q that are in one of the states, and that no other repeats.
-func (s *survey) read(q journal.RunQuery, n int, states ...string) {
+func (s *batchStats) read(q journal.RunQuery, n int, states ...string) {
 	q.States, q.Private = strings.Join(states, ","), true
 	for more := true; more && n > 0; {
 		q.Limit = min(n+len(s.isRepeated), scanPage)
@@ -50,7 +50,7 @@ func (s *survey) read(q journal.RunQuery, n int, states ...string) {
 }
 
 // add notes how long run has worked, and its failure if it has not succeeded.
-func (s *survey) add(run *journal.Run) {
+func (s *batchStats) add(run *journal.Run) {
 	if run.State != journal.RunCanceled && !run.Begun.IsZero() && !run.Ended.IsZero() { // A cancel says nothing about the rate.
 		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
 	}
@@ -61,7 +61,7 @@ func (s *survey) add(run *journal.Run) {
 
 // causeOf returns the cause of run, if the user may read that. pattern is its generalized message. After maxCauses
 // records, it guesses the cause from that where it can.
-func (s *survey) causeOf(run *journal.Run, pattern string) cause {
+func (s *batchStats) causeOf(run *journal.Run, pattern string) cause {
 	if !hasCause(run, s.user) {
 		return cause{}
 	}
