@@ -144,11 +144,6 @@ func (g *Gateway) findBatch(ctx context.Context, in *BatchRef, others tokens.Sco
 	return n, s, explainBatch(err)
 }
 
-// The codes of problems about batches.
-const (
-	CodeOldRegistrars = "old-registrars"
-)
-
 // explainBatch returns the problem for an error of a [batches.Client], or nil.
 func explainBatch(err error) error {
 	if err == nil {

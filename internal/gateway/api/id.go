@@ -99,13 +99,13 @@ func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
 	if grant.Of(ctx) != nil { // An id would give it access to other runs of its owner.
 		return refuseID("a job cannot choose the id of a run").WithHint(useKey)
 	}
-	if !m.Queue {
-		a, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Ping{})
-		if err != nil && !errors.Is(err, queue.ErrNoQueue) {
-			return err
+	if !m.Queue { // The dispatcher keeps ids unique, also those of runs that it does not queue.
+		_, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Ping{})
+		if errors.Is(err, queue.ErrNoQueue) {
+			return refuseID("these registrars keep no queue, so a run cannot have an id of your choice").WithHint(useKey)
 		}
-		if a.Level == 0 {
-			return refuseID("with registrars of release 0.4, only a queued run can have an id of your choice").WithHint(useKey)
+		if err != nil {
+			return err
 		}
 	}
 	born, client := identity.Born(m.Run), runs.Client{Node: n}

@@ -68,7 +68,7 @@ func (c *toolCall) runArgs() (in runArgs) {
 }
 
 // isLabeled reports whether run_status needs the tool of c to make the answer from its run. The run then has the name
-// of the tool as its label. Other runs have none, because nodes of earlier releases refuse labels.
+// of the tool as its label. Other runs have none.
 func (c *toolCall) isLabeled() bool { return c.tool.NeedsWhole() || len(c.tool.Success) > 0 }
 
 // startRun starts the job of c as a run, and gives a program its input. The run needs no reader, because an MCP client

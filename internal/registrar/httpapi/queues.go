@@ -36,7 +36,7 @@ func (s *Server) listQueues(ctx context.Context, _ *struct{}) (*answer[Queues], 
 	}
 }
 
-// Queues describes the queued runs. The error is [queue.ErrNoQueue] if a registrar is of an earlier release, and
+// Queues describes the queued runs. The error is [queue.ErrNoQueue] if the registrars keep no queue, and
 // [queue.ErrNoDispatcher] if none serves the queue.
 func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 	answer, err := get[Queues](ctx, c, "v1/queues", nil)
