@@ -8,10 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// PeekRun returns output that exists already.
-const PeekRun = cluster.Func[Attachment, Excerpt]("peek")
-
-// PeekLog is PeekRun with [View].Logs.
+// PeekLog returns the output that a run has so far, including what a function has printed.
 const PeekLog = cluster.Func[Attachment, Excerpt]("peek-log")
 
 // An Excerpt is the first frames of a view. It is empty if the manager does not have the run, or the next frame is too large.

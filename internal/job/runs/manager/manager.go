@@ -145,9 +145,9 @@ func (m *Manager) serve() error {
 	exchanging, stop := context.WithCancel(context.Background())
 	m.left, m.stopExchanges = exchanging, stop
 	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
-		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.logs.has), runs.CancelBatch.Serve(m.cancelBatch), runs.PeekRun.Serve(m.peek),
+		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.logs.has), runs.CancelBatch.Serve(m.cancelBatch),
 		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun),
-		runs.AttachLog.Serve(m.attachLog), runs.PeekLog.Serve(m.peekLog), job.WatchOutput.Serve(m.watchOutput))
+		runs.AttachLog.Serve(m.attachLog), runs.PeekLog.Serve(m.peek), job.WatchOutput.Serve(m.watchOutput))
 	if err != nil {
 		return err
 	}

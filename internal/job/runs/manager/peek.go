@@ -10,7 +10,7 @@ import (
 // maxExcerpt is how many bytes of frames an excerpt has at most.
 const maxExcerpt = 256 << 10
 
-// peek serves [runs.PeekRun]: it returns the first frames of a view that exist already, up to maxExcerpt bytes. An empty
+// peek serves [runs.PeekLog]: it returns the first frames of a view that exist already, up to maxExcerpt bytes. An empty
 // excerpt tells the reader to attach instead.
 func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excerpt, _ error) {
 	r, _ := m.find(a.ID) // Without the run, the reader attaches, and so learns more.
@@ -21,7 +21,7 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excer
 	if state.State == journal.RunQueued {
 		return excerpt, nil
 	}
-	a.View.NoFollow = true
+	a.View.NoFollow, a.View.Logs = true, true
 	at := m.newCursor(r, a.View)
 	excerpt = runs.Excerpt{At: at.At, Last: at.To, Run: state}
 	for size := 0; excerpt.At < excerpt.Last; excerpt.At = at.At {

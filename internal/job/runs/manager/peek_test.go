@@ -15,7 +15,7 @@ import (
 // peek returns the excerpt of a run that follows frame number after, and its text.
 func (w *world) peek(id identity.UUID, after uint64) (runs.Excerpt, string) {
 	w.Helper()
-	excerpt, err := runs.PeekRun.Call(w.Context(), w.service(), runs.Attachment{ID: id, View: runs.View{After: after}})
+	excerpt, err := runs.PeekLog.Call(w.Context(), w.service(), runs.Attachment{ID: id, View: runs.View{After: after}})
 	w.must(err)
 	var text strings.Builder
 	for _, update := range excerpt.Updates {

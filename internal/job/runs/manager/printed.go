@@ -108,12 +108,6 @@ func (m *Manager) attachLog(ctx context.Context, c *cluster.Child[journal.Run, c
 	return m.attach(ctx, c, a)
 }
 
-// peekLog serves [runs.PeekLog].
-func (m *Manager) peekLog(ctx context.Context, a runs.Attachment) (runs.Excerpt, error) {
-	a.View.Logs = true
-	return m.peek(ctx, a)
-}
-
 // watchOutput serves [job.WatchOutput].
 func (m *Manager) watchOutput(ctx context.Context, c *job.Watcher, actor identity.UUID) (none cluster.None, _ error) {
 	if p := m.actors.pool(actor); p != nil {
