@@ -188,7 +188,7 @@ func TestLongUpdate_needsNoNewTokenOrLogin(t *testing.T) {
 	oldTandem(late, "join --pool=late=true")
 	oldTandem(servers[0], "token login alice").prints(1, `^tandem login`)
 	works(oldTandem, "late")
-	laptop.exits(0, `removed`, "machines remove early late")
+	laptop.exits(0, `REMOVED`, "machines remove early late")
 	first.prints(1, `this machine was removed`)
 	laptop.exits(3, `late`, "registrar find late")
 }

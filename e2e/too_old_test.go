@@ -106,16 +106,15 @@ func TestLongTooOld_nodeFinishesItsRunsAndExits(t *testing.T) {
 	node.wait()
 }
 
-func TestLongTooOld_commandStartsNoRun(t *testing.T) {
+// Only nodes ask a command for its version. The queue gets the same request as from the previous release, and takes it.
+func TestLongTooOld_commandStartsNoRunAtANode(t *testing.T) {
 	t.Parallel()
 	old := refusedRelease(t)
 	c := newQueueCluster(t, bin, 1)
 	c.worker(bin, "a", gatePool)
-	for _, how := range []string{"--detach", "--queue"} {
-		_, errOut, code := c.try(old, "exec", how, "--as", "alice", "gate", "--", "job")
-		if code == 0 || !strings.Contains(errOut, release.TooOld("alice").Error()) {
-			t.Errorf("exec %s exits with %d: %s", how, code, errOut)
-		}
+	_, errOut, code := c.try(old, "exec", "--detach", "--as", "alice", "gate", "--", "job")
+	if code == 0 || !strings.Contains(errOut, release.TooOld("alice").Error()) {
+		t.Errorf("exec --detach exits with %d: %s", code, errOut)
 	}
 	if runs := c.runs(""); len(runs) > 0 {
 		t.Errorf("got the runs %v, want none", runs)
