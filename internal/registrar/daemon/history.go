@@ -21,8 +21,8 @@ const reconnectTime = 3 * time.Second
 // start. Then it goes on alone, which puts those runs on hold.
 const returnTimeout = 50 * time.Second
 
-// doubt returns why there may be nodes that the registrar does not know, or "".
-func (r *registrar) doubt() string {
+// whyNodesMayBeMissing returns why there may be nodes that the registrar does not know, or "".
+func (r *registrar) whyNodesMayBeMissing() string {
 	if err := r.isReady(); err != nil {
 		return err.Error()
 	}
@@ -54,7 +54,7 @@ func (r *registrar) startHistory() (err error) {
 
 // nodes returns whether each node in the registry may be alive, and why some may be missing.
 func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error) {
-	incomplete, isAlive = uncertain.Because(r.doubt()), make(map[identity.NodeID]bool)
+	incomplete, isAlive = uncertain.Because(r.whyNodesMayBeMissing()), make(map[identity.NodeID]bool)
 	for _, n := range r.discovery.Nodes() {
 		isAlive[n.Node] = n.State != discovery.StateEvicted
 	}

@@ -238,7 +238,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err := r.recordMachines(); err != nil {
 		return err
 	}
-	locator := &journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.doubt, Collector: r.journal}
+	locator := &journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.whyNodesMayBeMissing, Collector: r.journal}
 	if r.stopLocator, err = locator.Serve(); err != nil {
 		return err
 	}
