@@ -74,8 +74,7 @@
 // reads what programs print, and printed.go gives that to jobs. Package process ends the processes. meter.go reports metrics, and usage.go what
 // waits and runs. http.go and mcp.go start servers, for which packages httpworker and mcpworker speak the protocol.
 //
-// A worker may be forked from a parent (fork.go), or be the process that has imported an app for its settings
-// (early.go). Tags in its pipes say to which job its output belongs.
+// A worker may be forked from a parent (fork.go). Tags in its pipes say to which job its output belongs.
 //
 // # Limits
 //
