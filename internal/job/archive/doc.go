@@ -62,7 +62,9 @@ func Clean(name string) (string, error) {
 	return path.Clean(name), nil
 }
 
-// staysInside reports whether a link with that clean name may have that target.
+// staysInside reports whether a link with that clean name and that target is certain to stay inside the archive's root.
+// The target must be relative. It may have ".." only at its start, and no more often than the link has directories
+// above it.
 func staysInside(name, target string) bool {
 	above, isRising := strings.Count(name, "/"), true
 	if target == "" || path.IsAbs(target) || filepath.VolumeName(target) != "" {

@@ -66,8 +66,13 @@ func (s *selection) relative(target string) (string, error) {
 	return filepath.Rel(top, target)
 }
 
-// follow returns the target to write for the link name. If the reader would lack that, it returns the name in the root
-// whose content to write instead. isNamed says that a pattern selects the link itself, not a directory above it.
+// follow decides how the symbolic link name goes into the archive, so that it does not dangle for the reader. It
+// returns either the target to write, or content: the path whose content replaces the link. isNamed says that a pattern
+// selects the link itself, not a directory above it.
+//
+// The link is replaced if the reader neither receives its final target nor sent that target unchanged. A link into a
+// directory that is being copied points into the copy. If the original target would not work for the reader, for
+// example because it passes through links that the reader lacks, the link points directly at its final target.
 func (w walk) follow(name, target string, isNamed bool) (_, content string) {
 	link := name
 	if n := len(w.copies); n > 0 {

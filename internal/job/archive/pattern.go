@@ -37,6 +37,9 @@ func ParsePatterns(texts []string) ([]Pattern, error) {
 }
 
 // match reports whether p selects the clean name, and whether it may select something below the name.
+//
+// Because ** matches any number of elements, match tracks all possible positions in the pattern at once, and advances
+// them by one element of the name in each round.
 func (p Pattern) match(name string) (selects, leads bool) {
 	last := len(p.elements)
 	at, next := make([]bool, last+1), make([]bool, last+1) // at[i]: the first i elements match the name so far.
@@ -63,7 +66,8 @@ func (p Pattern) match(name string) (selects, leads bool) {
 	}
 }
 
-// matchAny is [Pattern.match] for several patterns.
+// matchAny reports whether any pattern selects the clean name, and whether any may select something below the name, so
+// that a walk has to descend.
 func matchAny(patterns []Pattern, name string) (selects, leads bool) {
 	for _, p := range patterns {
 		s, l := p.match(name)
@@ -84,7 +88,8 @@ func (p Pattern) Selects(name string) bool {
 	return selects
 }
 
-// excludes is [Pattern.Selects] for several patterns, of which those that end with a slash are for directories only.
+// excludes reports whether any pattern excludes the clean name. A pattern that ends with a slash matches only
+// directories, so it excludes a file only through the file's directory.
 func excludes(patterns []Pattern, name string, isDir bool) bool {
 	return slices.ContainsFunc(patterns, func(p Pattern) bool {
 		if isDir || !strings.HasSuffix(p.text, "/") {

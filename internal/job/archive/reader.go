@@ -57,7 +57,8 @@ func Read(ctx context.Context, r io.Reader, maxSize int64, each func(*Entry) err
 	return context.Cause(ctx)
 }
 
-// parse fills in e, and checks it.
+// parse fills in e from a tar header. It rejects names and link targets that may lead out of the directory, and special
+// files such as devices.
 func (e *Entry) parse(h *tar.Header) (err error) {
 	if e.Name, err = Clean(h.Name); err != nil {
 		return err
@@ -98,6 +99,8 @@ type source struct {
 	err error // Why a read has failed.
 }
 
+// Read turns the end of the stream into an error, because a complete archive ends with its own marker before that. It
+// saves the error, so that a failed stream can be told from a malformed archive.
 func (s *source) Read(p []byte) (n int, err error) {
 	switch n, err = s.Reader.Read(p); {
 	case err == nil || n > 0: // The next read gets the error again.

@@ -12,6 +12,8 @@ import (
 const noWait = syscall.O_NONBLOCK
 
 // isForeign reports whether a file has several names, and another owner than the directory top.
+//
+// Such a file may be a hard link that a job made to another user's file, so it must not be fetched.
 func isForeign(file, top fs.FileInfo) bool {
 	f, ok1 := file.Sys().(*syscall.Stat_t)
 	t, ok2 := top.Sys().(*syscall.Stat_t)

@@ -102,7 +102,8 @@ func (t *Tree) Parent(name string) (*os.Root, error) {
 	}
 }
 
-// enter opens the directory name, which is in dir. One that it has to create counts like an entry.
+// enter opens the directory name, which is in dir, and creates it if it is missing. Directories created this way are
+// counted against MaxEntries, or an archive with deep paths could evade that limit.
 func (t *Tree) enter(dir *os.Root, name string) (*os.Root, error) {
 	if t.made[name] == nil {
 		if err := t.mkdir(dir, name, fs.ModePerm); err != nil {
@@ -118,7 +119,9 @@ func (t *Tree) enter(dir *os.Root, name string) (*os.Root, error) {
 	return below, Named(name, err)
 }
 
-// mkdir makes sure that name, which is in dir, is a directory and not a link. It creates it with about that mode.
+// mkdir creates the directory name in dir, and records it for Finish. Until then the owner has full access, so that
+// entries can be written. An existing directory is accepted, but not a link, because nothing may be written through
+// one.
 func (t *Tree) mkdir(dir *os.Root, name string, mode fs.FileMode) error {
 	if err := dir.Mkdir(path.Base(name), mode.Perm()|0o700); err == nil {
 		t.made[name] = &directory{name: name}
@@ -145,7 +148,8 @@ func (t *Tree) Mkdir(e *Entry) error {
 	return err
 }
 
-// Finish gives the new directories their permissions and times.
+// Finish sets the permissions and times of the new directories, after all entries are written. Children come first,
+// because a parent may become inaccessible. Directories without an entry in the archive keep their defaults.
 func (t *Tree) Finish() error {
 	for _, d := range slices.Backward(t.inOrder) {
 		if d.modTime.IsZero() {

@@ -19,7 +19,8 @@ func Unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (Unp
 // A Gate gets each entry of an archive. It calls write to unpack it. An error ends the unpacking.
 type Gate func(e *Entry, write func(*Entry) error) error
 
-// UnpackThrough is like [Unpack], but passes each entry through gate.
+// UnpackThrough unpacks one archive from r into root, and lets gate write, skip or refuse each entry. A file or link
+// replaces an earlier one of the same name. After an error, the last file may be incomplete.
 func UnpackThrough(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate Gate) (Unpacked, error) {
 	t, all := NewTree(root), make(Unpacked)
 	defer t.Close()
@@ -43,7 +44,8 @@ func UnpackThrough(ctx context.Context, root *os.Root, r io.Reader, maxSize int6
 	return all, t.Finish()
 }
 
-// replace gives e a name that exists.
+// replace overwrites an existing name with the file or link e. It writes under a temporary name and renames, so it
+// never writes into the old file or through a link. It refuses to replace a directory.
 func (t *Tree) replace(e *Entry) error {
 	dir, temporary, err := t.Stage(e)
 	if err != nil {
@@ -88,7 +90,7 @@ func (u Unpacked) has(root *os.Root, name string) bool {
 	return ok
 }
 
-// hasAll is like has, but also for all that is below name.
+// hasAll reports whether name and everything below it are unchanged since they were unpacked.
 func (u Unpacked) hasAll(root *os.Root, name string) bool {
 	return fs.WalkDir(root.FS(), name, func(name string, _ fs.DirEntry, err error) error {
 		if err == nil && !u.has(root, name) {

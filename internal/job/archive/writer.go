@@ -127,7 +127,9 @@ func (w walk) directory(dir *os.Root, as string) error {
 	return nil
 }
 
-// entry adds the entry base of dir as name, as far as it is wanted.
+// entry adds the entry base of dir to the archive as name. It skips excluded entries, incomplete files of a transfer,
+// and files that no pattern selects. An unselected directory is still entered if a pattern may match below it. A
+// symbolic link is kept, replaced by its target's content, or skipped if it may lead out of the directory.
 func (w walk) entry(dir *os.Root, base, name string) error {
 	leads, isNamed := w.selected, !w.selected
 	if !w.selected {
@@ -167,7 +169,8 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 	return w.addEmpty(name, info, target)
 }
 
-// add adds source of dir, which is not a link, as name.
+// add adds the file or directory source of dir to the archive as name. A file that was removed meanwhile is skipped. A
+// directory that is only searched for matches gets no entry of its own.
 func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
 	onlyCounts := w.tar == nil && w.WantsSum == nil && w.selection == nil
 	switch {
@@ -200,7 +203,8 @@ func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
 	return w.directory(below, name)
 }
 
-// addFile adds f as it is now, and closes it. Its name may have changed hands since it was listed.
+// addFile adds the open file f as name, and closes it. It checks the type and the owner on the open file, because the
+// path may have been replaced since it was listed. A Writer that only counts reads the content only for a checksum.
 func (w walk) addFile(f *os.File, name string) error {
 	defer f.Close()
 	info, err := f.Stat()
@@ -228,7 +232,8 @@ func (w walk) addFile(f *os.File, name string) error {
 	return nil
 }
 
-// copy reads size bytes of the file name into the archive, if there is one.
+// copy copies size bytes of f to the archive, if there is one, and returns their checksum if wantsSum is set. The
+// header already states the size, so a file that grew is cut off, and one that shrank is an error.
 func (w walk) copy(f *os.File, name string, size int64, wantsSum bool) (sum Sum, _ error) {
 	if w.buffer == nil {
 		w.buffer, w.summer = make([]byte, 32<<10), NewSummer()
