@@ -75,7 +75,8 @@ type Callers struct {
 	allowed map[identity.UUID]bool // The nodes that have reported a recent enough version.
 }
 
-// Check returns an error if node says that it is too old.
+// Check asks node for its version, and returns an error if that is too old. A recent version is cached. A node that
+// does not answer is allowed, because silence proves nothing, and is asked again next time.
 func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	c.mu.Lock()
 	isAllowed := c.allowed[node.UUID]
