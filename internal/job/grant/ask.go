@@ -38,7 +38,9 @@ func subject(realm string) string {
 	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api.token"
 }
 
-// answer returns what tokens say to an encoded question, or nil.
+// answer returns the encoded status of the token that request asks about: Unsure if there are no tokens, or the request
+// is malformed. With OnlyValid, any status but Valid yields nil, which means no reply. Such a question goes to all
+// registrars and the first reply wins, so only those that accept the token may reply.
 func answer(tokens *keys.TokenSet, request []byte) []byte {
 	var q question
 	if tokens == nil || queue.Unmarshal(request, &q) != nil {
@@ -51,7 +53,7 @@ func answer(tokens *keys.TokenSet, request []byte) []byte {
 	return []byte{byte(s)}
 }
 
-// parseStanding returns the standing in the result of a request.
+// parseStanding decodes a reply about a token's status. A failed request or an unknown reply counts as Unsure.
 func parseStanding(data []byte, err error) keys.Standing {
 	if err != nil || len(data) != 1 || keys.Standing(data[0]) > keys.Missing {
 		return keys.Unsure
@@ -70,7 +72,7 @@ func Provide(n *cluster.Node, tokens *keys.TokenSet) error {
 	return n.Offer(service, askStanding.Serve(func(_ context.Context, request []byte) ([]byte, error) { return answer(tokens, request), nil }))
 }
 
-// A source answers questions. Its answer is [keys.Unsure] if it is away, or of release 0.4.
+// A source answers questions. Its answer is [keys.Unsure] if it cannot be reached.
 type source interface {
 	askRegistrar(ctx context.Context, q question) keys.Standing
 	askAllRegistrars(ctx context.Context, q question) keys.Standing

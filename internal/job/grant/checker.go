@@ -80,6 +80,8 @@ func (c *Checker) IsListed(ctx context.Context, n *cluster.Node, token keys.Ref)
 	return c.isListed(ctx, nodeSource{n}, Origin{Ref: token})
 }
 
+// isListed reports whether the registrars ever knew the token of o. That cannot become false again, so a cached yes
+// needs no request.
 func (c *Checker) isListed(ctx context.Context, from source, o Origin) bool {
 	c.mu.Lock()
 	isKnown := c.verdictOn(o).origin.IsListed
@@ -87,8 +89,9 @@ func (c *Checker) isListed(ctx context.Context, from source, o Origin) bool {
 	return isKnown || c.check(ctx, from, o).origin.IsListed
 }
 
-// Admit returns the ctx for a request of the job of g, whose work has the origin of that job. The error says that this
-// origin has ended.
+// Admit checks a request of the job of g. It fails if the job's origin, the client token that started the job, is
+// revoked or expired. The returned context passes that origin on to the requested work. A job without an origin is
+// always admitted.
 func (c *Checker) Admit(ctx context.Context, n *cluster.Node, g *Grant) (context.Context, error) {
 	o, ok := parseOrigin(g.Origin)
 	if !ok {
@@ -98,7 +101,8 @@ func (c *Checker) Admit(ctx context.Context, n *cluster.Node, g *Grant) (context
 	return f.origin.Attach(ctx), f.err()
 }
 
-// Watch returns a function that tells why the origin of g has ended, or nil if g has none. That function does not block.
+// Watch returns a function that reports, without blocking, whether the client token that started the job of g is
+// revoked or expired. Watch returns nil if the job has no such token.
 func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 	o, ok := parseOrigin(g.Origin)
 	if !ok {
@@ -107,7 +111,9 @@ func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 	return func() error { return c.look(nodeSource{n}, o).err() }
 }
 
-// check returns what a new request must go by. It waits unless the last question is recent.
+// check returns the status of the token o for a new request. It uses the cached result, or waits for a refresh if that
+// is older than staleTime. After an unanswered check the longer outageTime applies, so that an outage hardly slows jobs
+// down.
 func (c *Checker) check(ctx context.Context, from source, o Origin) checkResult {
 	v := c.look(from, o)
 	if age := time.Since(v.at); age >= outageTime || v.isAnswered && age >= staleTime {
@@ -129,7 +135,8 @@ func (v verdict) await(ctx context.Context) checkResult {
 	}
 }
 
-// look returns what is known about o, and asks again if that is not fresh.
+// look returns the cached status of the token o without waiting. If that is older than freshTime, look starts a refresh
+// in the background, unless one is running or c is closed.
 func (c *Checker) look(from source, o Origin) verdict {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,7 +149,8 @@ func (c *Checker) look(from source, o Origin) verdict {
 	return *v
 }
 
-// verdictOn returns the verdict on o, which may be new. c.mu is held.
+// verdictOn returns the cache entry for o, and creates it if necessary. A full cache evicts an arbitrary entry. c.mu is
+// held.
 func (c *Checker) verdictOn(o Origin) *verdict {
 	if v := c.verdicts[o]; v != nil {
 		return v
@@ -158,7 +166,7 @@ func (c *Checker) verdictOn(o Origin) *verdict {
 	return v
 }
 
-// record ends the open question of v.
+// record stores the result of a refresh in the cache entry v, and wakes the requests that wait for it.
 func (c *Checker) record(v *verdict, f checkResult) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -168,8 +176,11 @@ func (c *Checker) record(v *verdict, f checkResult) {
 	v.open = nil
 }
 
-// renew asks whether the token is still valid, and returns f with the answer. If the registrars have never had the token,
-// its gateway decides. Otherwise it ends only if no registrar says that it is valid.
+// renew asks whether the token is still valid, and returns f updated with the answer. Without a certain answer, the
+// previous status stays.
+//
+// If the registrars never knew the token, the gateway that admitted it decides. Otherwise one registrar's rejection
+// counts only if no other registrar accepts the token.
 func (f checkResult) renew(ctx context.Context, from source) checkResult {
 	q := question{Prefix: f.origin.Prefix, NeedsLabel: f.origin.NeedsLabel}
 	s := from.askRegistrar(ctx, q)
@@ -195,7 +206,8 @@ func (f checkResult) renew(ctx context.Context, from source) checkResult {
 	return f
 }
 
-// err returns why the origin has ended, or nil.
+// err returns an error if the token is revoked or expired. While nobody answers, the expiry recorded with the job
+// decides, unless the token was seen to be valid after that time.
 func (f checkResult) err() error {
 	switch {
 	case f.standing == keys.Missing:

@@ -68,7 +68,8 @@ type Grant struct {
 // Life returns a context that is done when the job has ended. Its cause is then a [*cluster.Canceled] that says so.
 func (g *Grant) Life() context.Context { return g.life }
 
-// Revoke makes the token of g invalid, because the job has ended. It does nothing if g has not been issued.
+// Revoke invalidates the token of g when its job ends, and cancels the job's open requests; hasFailed selects the
+// cause. A grant that was never issued has no token, and one whose token was never used has no requests.
 func (g *Grant) Revoke(hasFailed bool) {
 	t := g.table
 	if t == nil {
@@ -94,7 +95,8 @@ func (g *Grant) AddRun(id identity.UUID) {
 	g.add(id)
 }
 
-// AddShared is AddRun for a unique run that the job has found. Unless it has started that run, it may only read it.
+// AddShared lets the job read a unique run that already existed when the job tried to start it. If the run is recorded
+// already, the job keeps the rights that it has.
 func (g *Grant) AddShared(id identity.UUID) {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()

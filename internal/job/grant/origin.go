@@ -33,7 +33,8 @@ const originSize = 8 + 8 + 1
 // Attach returns a ctx whose calls and runs have the origin o.
 func (o Origin) Attach(ctx context.Context) context.Context { return work.WithOrigin(ctx, o.text()) }
 
-// text returns o as calls carry it. Stores keep it, so the format must stay.
+// text encodes o for calls to carry. The gateway is included only if the registrars do not know the token, because only
+// then is it asked. The text is stored, so the format must not change.
 func (o Origin) text() string {
 	var flags byte
 	if o.NeedsLabel {

@@ -74,7 +74,8 @@ func (t *Table) Issue(g *Grant) (token string) {
 	return g.token
 }
 
-// Find returns the grant of a valid token, or nil.
+// Find returns the grant of a valid token, or nil. It creates the grant's context on first use, because most jobs never
+// send a request.
 func (t *Table) Find(token string) *Grant {
 	t.mu.Lock()
 	defer t.mu.Unlock()
