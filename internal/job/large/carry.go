@@ -80,7 +80,8 @@ func (c *Carrier) all() []Callers {
 	return c.callers
 }
 
-// argument is that of [Callers], for all of them.
+// argument returns the large argument of job from whichever gateway of this node has it. It fails unless the job is
+// waiting for actor.
 func (c *Carrier) argument(job, actor identity.UUID) (*Value, error) {
 	for _, callers := range c.all() {
 		if v := callers.Argument(job, actor); v != nil {
@@ -90,7 +91,7 @@ func (c *Carrier) argument(job, actor identity.UUID) (*Value, error) {
 	return nil, errors.New("the caller has no such argument")
 }
 
-// takeResult is that of [Callers], for all of them.
+// takeResult offers v as the result of job to the gateways of this node, and reports whether one accepts it.
 func (c *Carrier) takeResult(job, actor identity.UUID, v *Value) bool {
 	return slices.ContainsFunc(c.all(), func(callers Callers) bool { return callers.TakeResult(job, actor, v) })
 }
@@ -123,8 +124,9 @@ func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byt
 	return none, v.collect(ctx, Sender{Wait: MaxWait})
 }
 
-// Fetch calls receive with the argument that the caller of the endpoint of ctx has kept. It fails if that is on another
-// node, and has more than limit bytes.
+// Fetch gets the large argument that the caller of the endpoint of ctx held back, and passes it to receive while it
+// still arrives. A caller on this node shares its buffer. From another node, the argument is streamed into a new
+// buffer, and may have at most limit bytes.
 func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Context, *Value) error) error {
 	state, _ := cluster.Current(ctx)
 	if state.Peer.Node.UUID == state.Me.Node.UUID {
@@ -151,8 +153,9 @@ func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Con
 	return err
 }
 
-// Deliver gives v as its result to the caller of the endpoint of ctx, and returns when the caller's node has got all of v.
-// If the caller does not take it, Deliver returns all of v, for the answer to the call.
+// Deliver streams the result v to the caller of the endpoint of ctx, and returns when the caller's node has all of it.
+// A caller on this node shares the buffer. If the caller declines or cannot be asked, Deliver returns the whole value,
+// to be sent as the ordinary answer to the call.
 func (c *Carrier) Deliver(ctx context.Context, v *Value) (whole []byte, err error) {
 	state, _ := cluster.Current(ctx)
 	if state.Peer.Node.UUID == state.Me.Node.UUID {
@@ -176,7 +179,7 @@ func (c *Carrier) Deliver(ctx context.Context, v *Value) (whole []byte, err erro
 	return nil, err
 }
 
-// sendPieces is Copy for a receiver on another node.
+// sendPieces sends v to another node while it arrives, in pieces that each fit into one buffer of the transport.
 func (v *Value) sendPieces(ctx context.Context, send func(context.Context, []byte) error) error {
 	return v.Copy(ctx, func(part []byte) error {
 		for piece := range slices.Chunk(part, pieceSize) {

@@ -85,8 +85,10 @@ func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
 
 var errOverrun = errors.New("the other node has sent more than it may")
 
-// collect is Fill for the messages of the stream in which ctx runs, whose buffer is inFlight. The reader of the link copies
-// them into v. They count as read only when v has room for all that the peer may then send.
+// collect fills v from the messages of the stream in which ctx runs, and returns when v is complete or has failed.
+//
+// The link's reader copies each message into v, and must not block. So collect acknowledges messages, in batches of
+// half a window, only when v has room for a whole window more.
 func (v *Value) collect(ctx context.Context, s Sender) error {
 	defer s.begin(ctx, v)()
 	var unread atomic.Int64
@@ -147,6 +149,9 @@ func (v *Value) hasArrived() bool {
 
 // awaitRoom returns when v has room for n more bytes, or for all that are missing. If the receiver wants v whole, or s
 // has waited long enough, it makes that room by growing v.
+//
+// The allowed wait is a total over all calls. It grows with the bytes that the receiver has read, up to s.Wait, so that
+// a fast receiver does not force a large value into memory.
 func (v *Value) awaitRoom(s *Sender, n int) error {
 	for {
 		v.mu.Lock()

@@ -12,8 +12,9 @@ const (
 	minPace  = 2 << 20
 )
 
-// Add counts size bytes that have arrived, and the time that their receiver has then taken until now. It returns the time
-// from which the sender is too slow, unless more arrives. The first call begins the count.
+// Add records the arrival of size bytes, and returns the deadline for the next ones. The bytes extend the deadline by
+// the time that they may take at minPace. So does receiving, the time spent by the receiver, which is not the sender's
+// fault. The deadline is at most maxPause away, so a fast start buys no long pause. The first call starts the clock.
 func (p *Pace) Add(now time.Time, size int, receiving time.Duration) (due time.Time) {
 	latest := now.Add(maxPause)
 	earned := p.due.Add(receiving + time.Duration(size)*time.Second/minPace)

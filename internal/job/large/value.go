@@ -90,7 +90,7 @@ func (v *Value) fail(err error) error {
 	return v.err
 }
 
-// leave ends a use of the window.
+// leave records that the sender or a receiver no longer uses the buffer, so that it can be recycled.
 func (v *Value) leave() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -98,7 +98,9 @@ func (v *Value) leave() {
 	v.update()
 }
 
-// update wakes each side that can go on, and frees the memory of a value that has ended. mu is held.
+// update is called after each change of state, with mu held. It wakes the receiver if there is enough to read, the
+// sender if there is room or the buffer must grow, and both after an error. Once v has failed or is fully read, and no
+// call uses the buffer, update recycles the buffer.
 func (v *Value) update() {
 	isPartReady := !v.wantsAll && v.written-v.read >= partSize
 	if v.err != nil || v.written == v.size || isPartReady {
@@ -162,7 +164,8 @@ func (v *Value) Copy(ctx context.Context, write func(part []byte) error) error {
 	return nil
 }
 
-// awaitPart returns the next bytes for the receiver.
+// awaitPart waits for the next part of v, and returns it as a slice of the buffer. If no full part arrives within
+// partDelay, any amount will do, so that the receiver sees progress on a slow link.
 func (v *Value) awaitPart(ctx context.Context) ([]byte, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
