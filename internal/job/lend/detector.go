@@ -37,6 +37,9 @@ type detector struct {
 }
 
 // watch scans for lenders and deadlocks while work may be waiting for a worker, until t is closed.
+//
+// Only work that has waited for minPause causes a scan, so that short calls cost nothing. Younger waits are checked
+// again after the pause.
 func (t *Table) watch() {
 	d := detector{Table: t}
 	for pause := minPause; sleep.For(t.life, pause) == nil; {
@@ -57,7 +60,9 @@ func (t *Table) watch() {
 	}
 }
 
-// pauseAfter returns the pause after a scan. It is short while work goes on only by urgent loans.
+// pauseAfter returns how long to pause after a scan that lasted for took. The pause is normally restFactor times as
+// long, to keep scans cheap. Shortly after a deadlock needed an urgent loan it is not stretched, because work may then
+// advance by only one loan per scan.
 func (d *detector) pauseAfter(took time.Duration) time.Duration {
 	if time.Since(d.urgedAt) > maxPause {
 		took *= restFactor
@@ -95,7 +100,12 @@ func describe(waits []Wait) (all []*poolView) {
 	return all
 }
 
-// scan finds lenders for waits, and undoes a deadlock. It returns when the next scan is due at the latest.
+// scan builds the wait-for graph from this node's waits and the nodes that they lead to. It returns the longest time
+// until the next scan.
+//
+// Each local wait without a loan gets one from a waiting ancestor in the pool that it needs. A deadlock is broken by an
+// urgent loan if a pool can grant one. Otherwise the chosen wait is refused by its own node, but only after the
+// deadlock has lasted, because the graph is no consistent snapshot.
 func (d *detector) scan(waits []Wait) time.Duration {
 	g := newGraph()
 	g.add(describe(waits))
@@ -126,7 +136,8 @@ func (d *detector) scan(waits []Wait) time.Duration {
 	return confirmAfter
 }
 
-// hasLasted records that a scan has found a deadlock, and reports whether all scans have for confirmAfter.
+// hasLasted records the deadlock of the latest scan, and reports whether all scans for confirmAfter have chosen the
+// same work to refuse.
 func (d *detector) hasLasted(found *deadlock) bool {
 	if id := found.wait.Work.ID; id != d.suspect {
 		d.suspect, d.since = id, time.Now()
@@ -146,7 +157,8 @@ func (t *Table) find(view *waitView) *Wait {
 	return nil
 }
 
-// explore adds to g the nodes to which its waits lead, and so on.
+// explore completes the wait-for graph g breadth first. For each new wait, it finds the pools that could do the work,
+// and adds the waiting jobs of their nodes. Each node is asked once.
 func (t *Table) explore(g *graph) {
 	sites, asked := map[string][]site{}, map[identity.NodeID]bool{t.node.ID().Node: true}
 	for done := 0; done < len(g.waits); {
@@ -165,7 +177,8 @@ func (t *Table) explore(g *graph) {
 	}
 }
 
-// targets returns the pools that could do the work of w. known keeps the results of lookUp.
+// targets returns the pools that could do the work of w. An entity that is not located yet could start on any host of
+// its kind, while a located one has only its own pool. known caches the lookups by name.
 func (t *Table) targets(w *waitView, known map[string][]site) []site {
 	name, toSite := w.Work.Actor, siteOf
 	switch {

@@ -65,7 +65,8 @@ func newGraph() *graph {
 	return &graph{pools: map[site]*poolView{}, waiters: map[identity.UUID]*jobView{}, doers: map[identity.UUID]*jobView{}}
 }
 
-// add adds the pools of a node.
+// add adds pools with their waiting jobs to g, and sets the back pointers, which nodes do not send. The pool of an
+// entity is also counted at its host, which has room for only so many entities.
 func (g *graph) add(pools []*poolView) {
 	for _, p := range pools {
 		g.pools[p.Site] = p
@@ -84,8 +85,12 @@ func (g *graph) add(pools []*poolView) {
 	}
 }
 
-// addKey adds the pool of one entity to its host, which counts as a pool with one worker for each key that it may have.
-// Its jobs count as waiting there only if none of them still works.
+// addKey counts the pool of one entity (a key) at its host, so that a deadlock is found when a new entity cannot start
+// because all existing ones wait.
+//
+// The host is modeled as a full pool with one running job for each entity that it may have. It thus blocks work only if
+// that many jobs are listed as waiting. An entity's jobs are listed only if all of them wait; otherwise the entity
+// still makes progress.
 func (g *graph) addKey(key *poolView) {
 	s := hostSite(key.Room.Host)
 	if g.pools[s] == nil {
@@ -97,6 +102,8 @@ func (g *graph) addKey(key *poolView) {
 }
 
 // chain returns the job of w, the one that waits for that job, and so on.
+//
+// The length is bounded by the number of waits, so that a cycle cannot cause an endless loop.
 func (g *graph) chain(w *waitView) (jobs []*jobView) {
 	for j := w.job; j != nil && len(jobs) <= len(g.waits); j = g.waiters[j.Job.Caller] {
 		jobs = append(jobs, j)
@@ -114,7 +121,11 @@ func (g *graph) lender(w *waitView) *jobView {
 	return nil
 }
 
-// blockers returns the jobs of which one must end before w can. It returns nil if w may end without any job of g.
+// blockers returns the waiting jobs of which one must end before w can, or nil if w may end by itself.
+//
+// If the job that does the work is itself waiting, that job is the blocker. Other started work makes progress. Work
+// that needs a worker is blocked only if every pool that could do it is full, and all jobs there wait. A pool that is
+// missing from g has no known waiting job.
 func (g *graph) blockers(w *waitView) (jobs []*jobView) {
 	if w.Work.IsPolled && g.ignoresPolls {
 		return nil
@@ -141,7 +152,8 @@ func (g *graph) isStuck(w *waitView) bool {
 	return len(jobs) > 0 && !slices.ContainsFunc(jobs, func(j *jobView) bool { return !j.isStuck })
 }
 
-// markStuck marks the jobs that can never end. It suspects all, and clears one after the other.
+// markStuck marks the jobs that can never end. It first marks all waiting jobs, and then unmarks those without a stuck
+// wait until nothing changes.
 func (g *graph) markStuck() {
 	for _, w := range g.waits {
 		w.job.isStuck = true
@@ -166,7 +178,9 @@ type deadlock struct {
 	cycle  []*jobView // From a job that is in the way to the job of the wait.
 }
 
-// findDeadlock returns where to undo a deadlock, or nil. Polls can cause a loan, but no refusal, because they may stop.
+// findDeadlock returns where to break a deadlock, or nil. A job that only polls a run may stop at any time, so its wait
+// justifies an extra worker but no refusal. If no pool has such a worker, the search is therefore repeated without
+// polls.
 func (g *graph) findDeadlock() *deadlock {
 	if d := g.chooseDeadlock(); d == nil || d.lender != nil {
 		return d
@@ -230,7 +244,8 @@ func (g *graph) path(w *waitView, goal *jobView, seen map[*jobView]bool) []*jobV
 	return nil
 }
 
-// refusal returns the error for the work of k. It does not name the jobs of other owners, which may reveal their keys.
+// refusal returns the error for the work that is refused to break d. The error lists the cycle, and says which limit to
+// raise. Jobs of other owners stay anonymous, because their names may reveal keys.
 func (d *deadlock) refusal() *CycleError {
 	var steps []string
 	for _, j := range d.cycle {

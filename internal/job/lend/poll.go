@@ -22,8 +22,9 @@ type poll struct {
 	askedAt time.Time // When the job last asked.
 }
 
-// Poll is [Waiter.Wait] for a run whose state the job keeps asking for. The wait closes by itself, at the latest when
-// life is done. Poll returns nil if it adds no wait.
+// Poll records that the job keeps polling a run, which counts as waiting for the run. The wait closes after pollLasts,
+// at EndPoll, or when life is done. Poll returns nil if the job cannot lend, already waits for this run, or polls too
+// many.
 func (j *Waiter) Poll(life context.Context, work Work, c Client) *Wait {
 	ctx, stop := context.WithTimeout(life, pollLasts)
 	if j.Table == nil || !j.addPoll(work.ID, stop) {

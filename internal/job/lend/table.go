@@ -120,7 +120,8 @@ func (t *Table) Close() {
 	t.wg.Wait()
 }
 
-// borrow is [Pool.Lend] for a lender on any node.
+// borrow asks the lender's pool, on this node or another, to reserve a worker for the work of l, and calls held when
+// one is reserved. It returns when the loan ends, and reports whether the work started in that pool.
 func (t *Table) borrow(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
 	node := l.Lender.Actor.Node
 	if node == t.node.ID().Node {
@@ -138,7 +139,8 @@ func (t *Table) borrow(ctx context.Context, l Loan, held func()) (hasBegun bool,
 	})
 }
 
-// serveLoan serves the endpoint borrow.
+// serveLoan handles another node's request for a loan from a job of this node. It sends a message when a worker is
+// reserved, and returns whether the work started here.
 func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, bool], l Loan) (bool, error) {
 	if err := c.Started(ctx, cluster.None{}); err != nil {
 		return false, err
@@ -148,8 +150,9 @@ func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cl
 
 var errNoLender = errors.New("the job that was to lend its seat waits no longer")
 
-// lend is [Pool.Lend] for a lender on this node. If the work is a queued run, it also has that fetched for the held
-// worker.
+// lend asks the pool of a lender on this node to reserve a worker, and calls held when one is reserved. A queued run
+// does not come by itself, so it is then fetched from the registrars. lend returns when the loan ends, and fails if the
+// lender no longer waits.
 func (t *Table) lend(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
 	p := t.poolOf(l.Lender.ID)
 	if p == nil {

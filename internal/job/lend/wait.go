@@ -47,6 +47,9 @@ type Wait struct {
 }
 
 // Wait records that the job waits for work, until the result is closed. It returns nil if the job lends nothing.
+//
+// A run that is not in the registrars' queue counts as started, and so asks for no loan. For other work, a lender on
+// this node is used at once, without waiting for a scan.
 func (j *Waiter) Wait(work Work, c Client) *Wait {
 	t := j.Table
 	if t == nil {
@@ -62,7 +65,9 @@ func (j *Waiter) Wait(work Work, c Client) *Wait {
 	return w
 }
 
-// nearbyLoan is [graph.lender] for the jobs of this node. It returns nil if they have no lender for w. mu is held.
+// nearbyLoan looks for a lender on this node: the job of w, or the nearest job up its chain of callers, that runs in
+// the pool which the work needs. It returns nil if there is none. The loop is bounded in case the chain has a cycle. mu
+// is held.
 func (t *Table) nearbyLoan(w *Wait) *Loan {
 	job := &w.waiter.Job
 	for range len(t.byWork) {
@@ -105,8 +110,9 @@ func (w *Wait) Close() {
 	})
 }
 
-// Await returns the actor that holds a worker for the work. It returns zero if there is no lender, or ctx is done. With
-// anywhere, it also waits for the search on other nodes.
+// Await waits until a lender's pool reserves a worker for the work, and returns that pool's actor. It returns zero when
+// no loan can be expected, ctx is done or the table closes. With anywhere, it does not give up before other nodes were
+// scanned for a lender.
 func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 	for t := w.waiter.Table; ctx.Err() == nil && t.life.Err() == nil; {
 		t.mu.Lock()
@@ -127,7 +133,9 @@ func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 	return identity.ActorID{}
 }
 
-// change lets edit change w, and then asks for a loan or gives one up.
+// change runs edit under the table's lock, and then brings the request for a loan in line with the new state. It
+// cancels a request that is no longer needed or is for another loan, and starts a missing one unless the table is
+// closed. It does nothing if w is nil.
 func (w *Wait) change(edit func()) {
 	if w == nil {
 		return
@@ -151,7 +159,8 @@ func (w *Wait) change(edit func()) {
 	}
 }
 
-// needsLoan reports whether w has a lender whose seat the work could use. The table's mu is held.
+// needsLoan reports whether the work should borrow a worker: a lender is known, the work has not started, and it was
+// not sent to a pool other than the lender's, where the loan would not help. The table's mu is held.
 func (w *Wait) needsLoan() bool {
 	if w.loan == nil || w.hasBegun || lease.IsEntity(w.work.Actor) { // An entity has only one process.
 		return false
@@ -160,6 +169,9 @@ func (w *Wait) needsLoan() bool {
 }
 
 // borrow asks for l until the work has begun, the lender is gone, or ctx is done.
+//
+// A reserved worker is held only briefly, so the request is repeated with backoff. For a run, only the queue can
+// confirm that it started.
 func (w *Wait) borrow(ctx context.Context, l *Loan) {
 	held := func() {
 		w.change(func() { w.holder = l.Lender.Actor })
