@@ -76,6 +76,9 @@ func (j *Jobs) Add(ctx context.Context, id identity.UUID) {
 
 // Remove undoes Add, before the endpoint returns. If failure is not nil and the job was not canceled, the requests of
 // the job are canceled because of it. Remove does nothing if no job with that id runs.
+//
+// A successful job is forgotten at once. A failed or canceled one is kept for failureLife, because its requests may
+// still be on their way.
 func (j *Jobs) Remove(id identity.UUID, failure error) {
 	if j == nil {
 		return
@@ -104,7 +107,8 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	j.forget()
 }
 
-// forget drops the failed jobs that are too old or too many. The caller holds the mutex.
+// forget drops the oldest failed jobs while they are expired or too many. If the id was reused meanwhile, the newer
+// entry stays. The caller holds the mutex.
 func (j *Jobs) forget() {
 	for len(j.failures) > maxFailures || len(j.failures) > 0 && time.Now().After(j.failures[0].expiry) {
 		if e := j.failures[0]; j.byID[e.id] == e {
@@ -129,7 +133,12 @@ func (j *Jobs) read(e *entry) entry {
 	return *e
 }
 
-// watch serves the endpoint of that name.
+// watch lets a gateway watch the job id on behalf of a request that the job sent. Its first value is the name of the
+// job's caller, or nil if there is no job to watch. It then waits until the job is canceled or ends, or the watcher
+// closes its stream.
+//
+// The result is the encoded cancel for the request, or nil if the job was not canceled and did not fail. A cancel from
+// further up keeps its wave, the id that links all effects of one cancel.
 func (j *Jobs) watch(ctx context.Context, c *cluster.Child[*string, cluster.None, cluster.None], id identity.UUID) ([]byte, error) {
 	found := j.find(id)
 	if found == nil {

@@ -44,13 +44,16 @@ func Last(l journal.Lineage) (id identity.UUID) {
 	return id
 }
 
-// lineageOf is [LineageOf] with the owner of the job.
+// lineageOf returns the owner of the job that runs in ctx, and its lineage: the ids of its ancestors, followed by its
+// own.
 func lineageOf(ctx context.Context) lineage {
 	state, _ := cluster.Current(ctx)
 	return extend(journal.Lineage(work.ReceivedLineage(ctx)), state.Peer, state.Context)
 }
 
-// extend adds a job to the lineage of its caller, under the id that people see. opened is the id of its context.
+// extend appends a job to the ancestors of its caller, under the id that users see. That is the id of the request or
+// run that opened the job. If a node called in its own name, there is no such id, and opened, the id of the job's
+// context, is used.
 func extend(caller journal.Lineage, opener identity.ActorID, opened identity.UUID) lineage {
 	id := opener.UUID
 	if id == opener.Node.UUID {
@@ -59,7 +62,8 @@ func extend(caller journal.Lineage, opener identity.ActorID, opened identity.UUI
 	return lineage{IDs: caller.With(id), Owner: spread.OwnerOf(opener.Name)}
 }
 
-// lineage serves askLineage.
+// lineage answers a request for the ancestors and the owner of the job id. The result is zero for an unknown job. A job
+// that just failed or was canceled has no context any more, so its saved lineage is used.
 func (j *Jobs) lineage(_ context.Context, id identity.UUID) (lineage, error) {
 	found := j.find(id)
 	if found == nil {
@@ -91,7 +95,8 @@ func (w *Watcher) Lineage(ctx context.Context, n *cluster.Node, job Job, by stri
 	return l.IDs, nil
 }
 
-// findLineage finds the node of job, and asks it.
+// findLineage asks the node of job for the job's ancestors and owner. It first tries the cached node of that name, and
+// then searches the cluster. The result is zero if no node has the job.
 func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (lineage, error) {
 	if node := w.guess(n, job.Node); node != (identity.NodeID{}) {
 		brief, stop := context.WithTimeout(ctx, askTimeout) // The node may have restarted.
@@ -113,7 +118,9 @@ func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (li
 	return l, err
 }
 
-// search returns where job runs, or nil. Unlike [cluster.Node.Locate], it ignores silent nodes that have other names.
+// search locates job in the cluster, and returns nil if it does not run. It fails if the absence is uncertain: a node
+// with the name of the job's node did not answer, or the search was incomplete. Silent nodes with other names cannot
+// have the job, and are ignored.
 func search(ctx context.Context, n *cluster.Node, job Job) (*journal.Target, error) {
 	registrars := queue.ClientOf(n.Journal())
 	found, err := journal.Locate(ctx, registrars.Bus, registrars.Realm, job.ID.String())

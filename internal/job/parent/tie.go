@@ -102,7 +102,8 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 	return t
 }
 
-// watch finds the node of job, and watches the job there.
+// watch watches job for t until the job ends. It first tries the cached node of that name, and then searches the
+// cluster. It gives up if the search fails, finds something else, or leads to the node that was just tried.
 func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
 	node := w.guess(n, job.Node)
 	if node != (identity.NodeID{}) && t.watchAt(ctx, n, node, job.ID) {
@@ -127,6 +128,7 @@ func (w *Watcher) guess(n *cluster.Node, name string) identity.NodeID {
 	return w.nodes[name]
 }
 
+// remember caches node by its name, to save the next search. A full cache is emptied.
 func (w *Watcher) remember(node identity.NodeID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -173,8 +175,9 @@ func await(ctx context.Context, t *Tie, c *cluster.Parent[cluster.None, cluster.
 	return err
 }
 
-// record adds the step from the parent to the request that runs in ctx to the journal, for tandem explain. caller has
-// started the parent.
+// record adds an event to the journal which says that the cancel c of a job reached the job's request in ctx, so that
+// tandem explain can show the path. caller started the job; if the request has another owner, the event is marked as
+// foreign. A relayed cancel also names the original canceller.
 func record(ctx context.Context, n *cluster.Node, c *cluster.Canceled, caller string) {
 	me, _ := cluster.Self(ctx)
 	e := journal.Event{Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave, Hop: c.Hop}
