@@ -55,7 +55,7 @@ func (c *Call) Watch(ctx context.Context, n *cluster.Node, w *parent.Watcher) (e
 		request.Kill = request.Kill || c.Kill
 		limited, stop := context.WithTimeout(ctx, cancelTimeout)
 		defer stop()
-		_, _ = runs.Client{Node: n}.CancelAs(limited, c.Run, request) // See the comment of the package.
+		_, _ = runs.Client{Node: n}.CancelAs(limited, c.Run, request) // If it fails, the unread run ends later.
 	})
 	return func(hasVanished bool) {
 		if hasVanished {
@@ -66,7 +66,8 @@ func (c *Call) Watch(ctx context.Context, n *cluster.Node, w *parent.Watcher) (e
 	}
 }
 
-// WatchAt is [Call.Watch] on the node of the job. A node of release 0.4 watches nothing.
+// WatchAt asks node, which runs the job, to cancel the run if the job is canceled or fails. The caller must call end
+// when it stops following the run; end waits for the node for up to cancelTimeout.
 func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	left := make(chan struct{})
@@ -76,7 +77,8 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 			<-left
 			return s.CloseSend(ctx)
 		}
-		_, _ = watch.Open(ctx, n.Service(node, service).WithCancelGrace(time.Second), *c, hold) // See the comment of the package.
+		// If the watch fails, the run still ends later, because nobody reads it.
+		_, _ = watch.Open(ctx, n.Service(node, service).WithCancelGrace(time.Second), *c, hold)
 	})
 	return func() {
 		defer stop()
@@ -86,7 +88,9 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 	}
 }
 
-// Provide serves [Call.WatchAt] until n closes.
+// Provide lets processes of n's jobs ask n to cancel a run together with their job, until n closes. Each watch acts in
+// the name of the run's submitter, and lasts until its stream ends. A broken stream means that the process vanished,
+// perhaps with its job.
 func Provide(n *cluster.Node) error {
 	w := new(parent.Watcher)
 	return n.Offer(service, watch.Serve(func(ctx context.Context, s *cluster.Child[cluster.None, cluster.None, cluster.None], c Call) (none cluster.None, err error) {
