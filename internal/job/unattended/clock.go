@@ -47,8 +47,9 @@ type Clock struct {
 	added   time.Duration // The time that U3 has added.
 }
 
-// Start returns the clock of a run that may be without a reader for limit. isCut says that the gateway of its last
-// reader has not reported that reader's leaving.
+// Start returns the clock of a run that may be without a reader for limit. isCut says that the last reader's gateway
+// fell silent instead of reporting a disconnect. The client then gets at least Notice, which it needs to detect that
+// and reconnect.
 func Start(limit time.Duration, isCut bool) Clock {
 	if isCut {
 		limit = max(limit, Notice)
@@ -56,7 +57,10 @@ func Start(limit time.Duration, isCut bool) Clock {
 	return Clock{left: limit}
 }
 
-// Pass records that step has passed since the last observation, and what the access is now.
+// Pass advances the clock by step, the time since the last observation. Time counts only while the client could have
+// attached: not without a dispatcher, and not for the first MaxGatewayAway without its gateway. A step above MaxStep
+// means that the observer itself was away, so only lateStep of it counts. After each such outage, the client gets time
+// to reconnect.
 func (c *Clock) Pass(step time.Duration, access Access) {
 	switch {
 	case access == NoServer:
