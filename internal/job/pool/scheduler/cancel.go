@@ -6,6 +6,10 @@ import (
 )
 
 // cancel ends a waiting job at once. If the job runs, its worker is asked to end it, or is stopped.
+//
+// A worker that is already stopping can only be hurried by a kill. There is no point in asking a worker that cannot be
+// kept after a cancel, or whose only job is killed: the job becomes overdue, which stops the worker. Any other worker
+// is asked once, and has CancelTimeout to answer.
 func (m *Machine) cancel(id uint64, kill bool) {
 	if m.queue.Remove(id) {
 		m.end(id, JobCanceled)
@@ -66,8 +70,9 @@ func (w *worker) hasOnlyCanceledJobs() bool {
 	return len(w.jobs) > 0 && len(w.jobs) < w.gen.Concurrency && !slices.ContainsFunc(w.jobs, func(j job) bool { return !j.canceled })
 }
 
-// settleDeadline returns from when j is no reason to keep w, or the zero time if j is not canceled. A job that
-// settles gets a second CancelTimeout.
+// settleDeadline returns until when w is kept for the sake of the canceled job j, or the zero time if j is not
+// canceled. A settling job, whose handler has returned but whose cleanup goes on, gets a second CancelTimeout unless it
+// was killed.
 func (w *worker) settleDeadline(j job) time.Time {
 	if j.settling && !j.killed {
 		return j.deadline.Add(w.gen.CancelTimeout)

@@ -32,7 +32,11 @@ type record struct {
 	hasWorked                   bool
 }
 
-// add records the answer to a job, and returns the streak of its endpoint.
+// add records the answer to a job, and returns the streak of its endpoint: the consecutive failures that an earlier
+// cancel may have caused. A cancel is no longer blamed after clearedAfter successes.
+//
+// If the cancel interrupted code that did not expect it, one failure is enough to reach damageStreak. A timeout then
+// counts too, if the endpoint worked before, because the job may have waited for a lock that was never released.
 func (h *history) add(in Input, isCanceled bool) (streak int) {
 	if h.endpoints == nil {
 		h.endpoints = map[string]record{}
@@ -59,7 +63,8 @@ func (h *history) add(in Input, isCanceled bool) (streak int) {
 	return r.streak
 }
 
-// addCancel makes all endpoints suspect again.
+// addCancel records a cancel, which may have broken any endpoint, so each restarts its count of successes. isInterrupt
+// says that the cancel hit code that did not expect it.
 func (h *history) addCancel(isInterrupt bool) {
 	h.canceled, h.interrupted = true, h.interrupted || isInterrupt
 	for name, r := range h.endpoints {
@@ -71,7 +76,9 @@ func (h *history) addCancel(isInterrupt bool) {
 	}
 }
 
-// assess learns from the answer to a job whether a cancel has broken w.
+// assess uses the answer to a job to judge whether an earlier cancel broke w. After damageStreak failures, w is
+// replaced once it is idle; after more, it gets no new jobs. The worker of an entity (Once) is exempt, because a mere
+// suspicion must not cost its state.
 func (m *Machine) assess(w *worker, in Input, isCanceled bool) {
 	if w.gen.Once {
 		return

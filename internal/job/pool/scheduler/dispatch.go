@@ -9,6 +9,9 @@ import (
 )
 
 // submit adds a job or a waiting caller to the queue, or ends it if the pool is closed or down.
+//
+// A caller waits either for one job, or as a backlog for many, and sends a job only when invited. A job that arrives
+// takes the place of its waiting caller, whose entry then ends.
 func (m *Machine) submit(in Input) {
 	switch {
 	case m.closed:
@@ -28,7 +31,8 @@ func (m *Machine) submit(in Input) {
 	}
 }
 
-// update applies the demand of a backlog.
+// update applies a message from a backlog, a caller that holds many waiting jobs. It ends the backlog's entry if the
+// backlog has left, and sends a status if one was requested.
 func (m *Machine) update(in Input) {
 	switch hasLeft, isAsked := m.queue.Update(m.now, in.Job, in.Demand); {
 	case hasLeft:
@@ -79,7 +83,9 @@ func (m *Machine) dispatch() {
 	}
 }
 
-// dispatchOthers gives each slot in which only the jobs of one owner have failed to the other owners.
+// dispatchOthers gives waiting jobs to suspect slots, which normally get only trial jobs because their jobs keep
+// failing. If all failures of a slot belong to one owner, that owner's jobs may be at fault, so the slot still serves
+// other owners.
 func (m *Machine) dispatchOthers() {
 	g := m.current
 	if g.suspects == 0 {
@@ -122,7 +128,8 @@ func (m *Machine) roomIn(slot int) (_ *worker, room int) {
 	return nil, 0
 }
 
-// assign records that w has got a job.
+// assign records that w runs the job id, and whether that job is a probe, which tests a slot that keeps failing. A
+// worker that reaches MaxJobs is replaced when its jobs end.
 func (m *Machine) assign(w *worker, id uint64) {
 	g := w.gen
 	w.jobs = append(w.jobs, job{id: id, owner: m.owners[id], began: m.now, probe: g.isProbeDue(&g.slots[w.slot])})
@@ -176,7 +183,8 @@ func (m *Machine) isServing() bool {
 	return false
 }
 
-// room returns how many more jobs of the queue w can take now.
+// room returns how many more jobs of the queue w can take now. A further worker takes none: it is only for work that
+// running jobs wait for.
 func (m *Machine) room(w *worker) int {
 	if w.gen.isFurther {
 		return 0
@@ -184,7 +192,8 @@ func (m *Machine) room(w *worker) int {
 	return m.roomForLoans(w)
 }
 
-// roomForLoans returns for how many more loans w can be held now.
+// roomForLoans returns how many more jobs w can take now, even if it is a further worker. A suspect slot, whose jobs
+// keep failing, takes a single trial job, and only when it is idle and a trial is due.
 func (m *Machine) roomForLoans(w *worker) int {
 	if !w.serves() {
 		return 0
@@ -198,7 +207,8 @@ func (m *Machine) roomForLoans(w *worker) int {
 	return 0
 }
 
-// unused returns how many more jobs the rules let w take.
+// unused returns how many more jobs w may take within Concurrency and its lifetime limit MaxJobs, less the places that
+// are reserved for loans.
 func (w *worker) unused() int {
 	n := w.gen.Concurrency - len(w.jobs)
 	if w.gen.MaxJobs > 0 {
@@ -243,6 +253,9 @@ func (m *Machine) expected(withAsleep bool) int {
 
 // limitQueue refuses jobs if too many wait. It runs after dispatch, so a job that got a worker at once is never
 // refused. Neither is a job for which a worker is on its way.
+//
+// The newcomer is checked first, against its owner's limit and the pool's. Jobs that already waited before a reload
+// (surplus) may exceed the limit until the queue has shrunk.
 func (m *Machine) limitQueue(in Input) {
 	if m.queue.Len() == 0 {
 		m.surplus = 0
@@ -263,8 +276,8 @@ func (m *Machine) limitQueue(in Input) {
 	m.surplus = min(m.surplus, max(0, m.queue.Waiting()-m.current.Queue))
 }
 
-// rejectQueued ends a job or caller that the queue has refused. A backlog stays, and learns how many of its jobs still
-// count.
+// rejectQueued ends a job or caller that the queue refused. A backlog, which stands for many jobs, stays in the queue,
+// and is told how many of them still count.
 func (m *Machine) rejectQueued(id uint64, why Reason) {
 	if m.queue.Has(id) {
 		m.order(Order{Action: Tell, Job: id, Reason: why})

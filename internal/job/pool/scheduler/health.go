@@ -54,7 +54,11 @@ type streak struct {
 	first, latest uint64
 }
 
-// recordOutcome records the outcome of a job of w, and retires w if it is to blame for its failures.
+// recordOutcome updates the failure rate and the failure streak of w's slot with the outcome of j. Workers from before
+// a reload are ignored. A success ends the streak.
+//
+// A probe is a job that a suspect slot gets after other slots have succeeded. When so many probes have failed that the
+// failure rate of the other slots cannot explain it, w is replaced.
 func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 	g, s := w.gen, &w.gen.slots[w.slot]
 	if outcome == Neutral || g != m.current {
@@ -91,7 +95,11 @@ func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 	m.review(g)
 }
 
-// review decides which slots of g are suspect.
+// review decides which slots of g are suspect, and so get only trial jobs. A slot is suspect if its failure streak is
+// improbable at the failure rate of the best slot, or if the streak already cost it a worker.
+//
+// If no trusted slot would remain, the jobs are probably at fault, so the streaks that cost no worker are reset. No
+// slot is suspect unless another can take its jobs.
 func (m *Machine) review(g *generation) {
 	best := 1.0 // The lowest failure rate.
 	for i := range g.slots {
@@ -149,6 +157,9 @@ func (g *generation) isProbeDue(s *slot) bool {
 }
 
 // retryTime returns from when the suspect slot s gets a job for which no other worker has room.
+//
+// The wait grows with the workers that were replaced in the slot. It is short if no job has succeeded since the streak
+// began, because nothing shows yet that the other slots are better.
 func (g *generation) retryTime(s *slot) time.Time {
 	if g.successes == s.first {
 		return s.failedAt.Add(blindRetry)

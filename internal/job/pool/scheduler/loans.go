@@ -68,7 +68,11 @@ const (
 	CannotStart          // A further worker has just failed to start.
 )
 
-// Room reports whether no job can begin before one ends, except with an urgent loan, and what prevents that.
+// Room reports, for deadlock detection, whether the pool is full, and what would keep it from providing an extra worker
+// for an urgent loan.
+//
+// Full means that no job can start until another ends: no loan is under way, and either no worker is free or expected,
+// or jobs wait under a limit per owner.
 func (m *Machine) Room() (isFull bool, o Obstacle) {
 	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
 	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expected(true) == 0)
@@ -86,8 +90,9 @@ func (m *Machine) Room() (isFull bool, o Obstacle) {
 // freeForQueue returns how many more jobs of the queue can begin now.
 func (m *Machine) freeForQueue() int { return m.leftForQueue(m.free()) }
 
-// leftForQueue returns how many of n free seats the queue may fill. A job that has outlasted its lender in a further
-// worker still uses one.
+// leftForQueue returns how many of n free places the queue may fill. A job in a further worker runs in the place of its
+// lender, the job that waits for it. If the lender has ended, that place looks free but is still in use, so it is
+// subtracted.
 func (m *Machine) leftForQueue(n int) int {
 	for _, w := range m.workers {
 		if n == 0 || !w.gen.isFurther {
@@ -107,7 +112,9 @@ func (m *Machine) isRunning(id uint64) bool {
 	return slices.ContainsFunc(m.workers, func(w *worker) bool { return w.find(id) >= 0 })
 }
 
-// borrow adds a loan.
+// borrow records a request for a loan: a worker for work that a running job, the lender, waits for. The loan is one
+// level deeper than its lender. An urgent loan, which breaks a deadlock, is deeper than all jobs, so that only its tree
+// of calls may grow.
 func (m *Machine) borrow(in Input) {
 	l := &loan{Loan: *in.Loan, id: in.Job, caller: in.Caller.ID, depth: 1, startAt: m.now.Add(startDelay)}
 	for _, w := range m.workers {
@@ -120,7 +127,8 @@ func (m *Machine) borrow(in Input) {
 	m.lending.loans = append(m.lending.loans, l)
 }
 
-// noteForLoans applies an event of the queue to the loans that it concerns.
+// noteForLoans updates the pending loans that an event concerns. Submitted links a loan to the job that its caller
+// sent, Confirmed names the caller that will send the job, and Canceled withdraws the loan.
 func (m *Machine) noteForLoans(in Input) {
 	m.lending.loans = slices.DeleteFunc(m.lending.loans, func(l *loan) bool {
 		switch {
@@ -144,7 +152,9 @@ func (m *Machine) endLoan(l *loan, why Reason) {
 	m.end(l.id, why)
 }
 
-// serveLoans ends, grants and begins loans. It follows dispatch, and dispatches again if a hold has ended.
+// serveLoans finds workers for the work that running jobs wait for. It first ends the loans that are over, and offers
+// the freed workers to the queue. It then grants what it can, oldest first, and starts the jobs that have already
+// arrived. isMoving tells deadlock detection that some loan advances.
 func (m *Machine) serveLoans() {
 	m.lending.isMoving = false
 	if len(m.lending.loans) == 0 {
@@ -161,7 +171,9 @@ func (m *Machine) serveLoans() {
 	m.lending.loans = slices.DeleteFunc(m.lending.loans, m.settleLoan)
 }
 
-// settleLoan ends l if its job can begin, has begun, or will not get its worker. It reports whether l has ended.
+// settleLoan ends the loan l if nothing is left to wait for, and reports whether it did. The loan is done if its job
+// got a worker in the ordinary way, or can now move from the queue to the reserved worker. It is returned unused if the
+// reservation expired, the pool was reloaded, or the worker takes no more jobs.
 func (m *Machine) settleLoan(l *loan) bool {
 	isQueued := m.queue.Has(l.Job)
 	switch {
@@ -180,7 +192,8 @@ func (m *Machine) settleLoan(l *loan) bool {
 	return true
 }
 
-// beginLoan gives the job of l its worker.
+// beginLoan starts the job of the granted loan l in the reserved worker, or with PerJob in a new process. A stream
+// occupies its lender's place only for streamTurn, because the lender may make other calls before it reads on.
 func (m *Machine) beginLoan(l *loan) {
 	w := l.worker
 	if w == nil {
@@ -213,6 +226,10 @@ func (s *loanCapacity) use(lender uint64, depth int) {
 }
 
 // countLoanCapacity counts the workers and seats that loans use now, and the room that is left for others.
+//
+// A seat is a job's right to run, which the job lends while it waits; a stream gives it back at turnEnd. With a limit
+// per owner, ordinary workers are spare only if the pool may have no further ones. A granted loan without a worker
+// (PerJob) counts as the process that it will start.
 func (m *Machine) countLoanCapacity() loanCapacity {
 	s := loanCapacity{lenders: map[uint64]bool{}}
 	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) { // Other owners keep their share.
@@ -245,13 +262,19 @@ func (m *Machine) countLoanCapacity() loanCapacity {
 	return s
 }
 
-// takesSeat reports whether a loan of w, which may be nil, uses up the seat of its lender. That of an ordinary worker
-// does only if owners have a limit.
+// takesSeat reports whether a loan that runs in w uses up the one seat, or right to run, that its lender can lend. That
+// holds for a further worker, and for nil, which is one yet to start. A spare ordinary worker adds no load beyond the
+// pool's size, so it counts only if owners have a limit.
 func (m *Machine) takesSeat(w *worker) bool {
 	return w == nil || w.gen.isFurther || m.current.Policy.Workers > 0
 }
 
-// provide grants l, or starts a worker for it. It returns false if l has to wait for the end of a job.
+// provide finds a worker for the loan l, and deducts it from s. It returns false if l must wait for a job to end. In
+// order, it tries a spare ordinary worker, a further worker with room, one that is starting, and a new one. If none may
+// start, a stopping worker still promises room.
+//
+// Unless the loan is urgent, each lender gets one further worker at a time, and the second half of them is only for the
+// deepest loan. Otherwise all trees of calls could grow to the limit, and none could finish.
 func (m *Machine) provide(l *loan, s *loanCapacity) bool {
 	g := m.current
 	// With a limit per owner, a job lends its seat only once at a time, unless that would leave a deadlock.
@@ -288,7 +311,8 @@ func (m *Machine) provide(l *loan, s *loanCapacity) bool {
 	return true
 }
 
-// grant holds w for the job of l, and invites its caller.
+// grant reserves w for the job of l for loanHold, and invites the caller to send the job. With PerJob, w is nil,
+// because the process starts only with its job.
 func (m *Machine) grant(l *loan, w *worker) {
 	l.worker, l.until = w, m.now.Add(loanHold)
 	l.gen = m.current
@@ -308,7 +332,9 @@ func (m *Machine) furtherWithRoom() *worker {
 	return nil
 }
 
-// startFurther starts a further worker, which is a generation of its own. If id is not 0, it exists only for that job.
+// startFurther starts an extra worker for loans, under the first free slot number above the ordinary ones. The worker
+// gets its own copy of the rules, with an idle timeout of at most furtherIdle. If id is not 0, the worker exists only
+// for that job.
 func (m *Machine) startFurther(id uint64) *worker {
 	g := &generation{Rules: m.current.Rules, slots: make([]slot, 1), isFurther: true, firstSlot: m.current.Workers}
 	g.IdleTimeout = min(cmp.Or(g.IdleTimeout, furtherIdle), furtherIdle)

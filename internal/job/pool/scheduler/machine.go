@@ -90,6 +90,9 @@ type job struct {
 }
 
 // Step handles an event and returns the orders that follow. They are valid until the next step.
+//
+// After any event, Step checks all deadlines and hands out free workers. The queue is trimmed last, so that a job that
+// can start is never refused. With Once, no worker is replaced, so the machine closes when none serves.
 func (m *Machine) Step(now time.Time, in Input) []Order {
 	m.now, m.orders = now, m.orders[:0]
 	if in.Worker == 0 {
@@ -163,6 +166,8 @@ func (m *Machine) handleWorker(w *worker, in Input) {
 }
 
 // handleLiveWorker handles an event about w, which is starting or ready.
+//
+// A worker that retires and names a canceled job reports that the cancel broke it.
 func (m *Machine) handleLiveWorker(w *worker, in Input) {
 	switch {
 	case in.Event == Ready && w.state == starting:
@@ -185,7 +190,11 @@ func (m *Machine) handleLiveWorker(w *worker, in Input) {
 	}
 }
 
-// answer ends a job of w, unless it was canceled and has left something running.
+// answer handles a worker's report that a job ended, which also proves that the worker is responsive. A worker above
+// MaxMemory is then replaced.
+//
+// A canceled job that left threads or processes running (Dirty) does not end yet. It becomes overdue at once, unless
+// the worker will report the end of its cleanup (Settling).
 func (m *Machine) answer(w *worker, in Input) {
 	i := w.find(in.Job)
 	if i < 0 {
@@ -216,7 +225,12 @@ func (m *Machine) answer(w *worker, in Input) {
 	m.assess(w, in, j.canceled)
 }
 
-// supervise stops or pings w if the time for that has come.
+// supervise enforces the deadlines of w after each event. A busy worker is stopped for an overdue cancel, or if it is
+// damaged and its concurrent jobs have had their time to drain. An idle worker is stopped if it is due for replacement,
+// or a reload needs its slot. The idle timeout applies only while no job waits, except to a further worker, which never
+// serves the queue.
+//
+// A worker that was silent for too long gets a ping, and is stopped if it does not answer in time.
 func (m *Machine) supervise(w *worker) {
 	if w.state >= stopping {
 		return
@@ -259,6 +273,9 @@ func (w *worker) idleDeadline() time.Time {
 }
 
 // pingDeadline returns when w gets a ping or must have answered it, or the zero time.
+//
+// A busy worker is pinged only with PingBusy, because a job may block it for good reasons. A worker that is reserved
+// for a loan is not pinged, because it could take no job until it answered.
 func (w *worker) pingDeadline() time.Time {
 	getsPings := w.state == ready && w.pingable && w.gen.PingInterval != 0
 	isTooBusy := len(w.jobs) > 0 && !w.gen.PingBusy

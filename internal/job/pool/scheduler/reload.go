@@ -11,7 +11,8 @@ type trial struct {
 	started bool // Its workers were started.
 }
 
-// configure begins a trial of new rules.
+// configure begins a reload. The new rules r stay on trial until their first worker is ready, and replace any earlier
+// trial. With PerJob and no variables, Workers may be huge, so slots are allocated only as needed.
 func (m *Machine) configure(r Rules) {
 	m.rollback()
 	m.surplus = m.queue.Waiting() // The trial may take a worker that a job waits for.
@@ -33,7 +34,9 @@ func (m *Machine) configure(r Rules) {
 	}
 }
 
-// advanceTrial starts the workers of the trial, makes room for them, or ends the trial if they have failed.
+// advanceTrial drives a pending reload. It starts workers with the new rules in the vacant slots. If none is vacant, it
+// picks the slot with the fewest jobs in the way, and makes the old workers yield it. If all new workers exit before
+// one is ready, the reload is rolled back.
 func (m *Machine) advanceTrial() {
 	t := m.trial
 	if t == nil {
@@ -121,6 +124,9 @@ func (m *Machine) endTrial(how Action) {
 }
 
 // isVacant reports whether no live worker keeps a worker of g from starting in slot i.
+//
+// If all live workers belong to g, the slot's own flag decides. Otherwise a worker with other rules, as during a
+// reload, may still hold the slot's device.
 func (m *Machine) isVacant(g *generation, i int) bool {
 	if g.slots[i].occupied || g.live == len(m.workers) {
 		return !g.slots[i].occupied
@@ -129,6 +135,9 @@ func (m *Machine) isVacant(g *generation, i int) bool {
 }
 
 // conflicts reports whether slot i of a and slot k of b must not have workers at the same time.
+//
+// Without variables, slots stand for no device, so a new worker may start beside the old one during a reload. That does
+// not hold with PerJob, where the slots limit how many jobs run.
 func conflicts(a *generation, i int, b *generation, k int) bool {
 	i, k = a.firstSlot+i, b.firstSlot+k
 	switch {

@@ -73,7 +73,8 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: g.firstSlot + slot, Trial: g != m.current && !g.isFurther})
 }
 
-// accept lets w take jobs. The first worker of a trial proves that the new rules work.
+// accept records that w is ready for jobs. That shows that workers can start, so the pool's backoff ends. If w is the
+// first worker of a pending reload, the new rules are committed.
 func (m *Machine) accept(w *worker, in Input) {
 	g := w.gen
 	w.state = ready
@@ -100,6 +101,10 @@ func (g *generation) worked(slot int) {
 }
 
 // fail records that w has died, is broken or is unresponsive.
+//
+// A failure without a job delays the next start in the slot; the backoff begins anew if the worker had lived for
+// stableAge. A further worker that never got a job pauses the start of all further workers. If starts fail in every
+// slot, the whole pool backs off, and after maxFailures such rounds it is down and refuses its waiting jobs.
 func (m *Machine) fail(w *worker) {
 	if len(w.jobs) > 0 {
 		// A job may be to blame. No pause is needed, because this cannot repeat without another job.
@@ -207,7 +212,8 @@ func (m *Machine) startMissing() {
 	}
 }
 
-// wakeSlots wakes as many sleeping slots as the waiting jobs need.
+// wakeSlots lets workers start again in slots that the idle timeout emptied, as far as the waiting jobs exceed the free
+// and expected workers. A suspect slot, whose jobs keep failing, wakes only if it would get a job.
 func (m *Machine) wakeSlots() {
 	g := m.current
 	if g.IdleTimeout == 0 || m.queue.Len() == 0 {
@@ -233,6 +239,9 @@ func (m *Machine) wakeSlots() {
 }
 
 // vacancies returns how many programs of a pool with PerJob may start now, and the slot for the next one.
+//
+// Healthy slots are preferred, and then the one that was freed longest ago. Workers may be huge, so a slot is allocated
+// only when no existing one is usable.
 func (m *Machine) vacancies() (n, best int) {
 	g := m.current
 	if m.closed || g.down || m.now.Before(g.backoff.until) { // A pause also holds for the slots that have no entry yet.

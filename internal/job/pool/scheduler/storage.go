@@ -7,6 +7,9 @@ import "time"
 // full. It refuses no job for that: the waiting jobs go to other pools, or are tried here after the pause.
 
 // storageFailed removes w, which could not store the files of its job. isFull says that the disk is full or broken.
+//
+// One job may simply be too large, so the pool counts as failing only after maxFailures in a row, or at once if the
+// disk is full. Only a full disk pauses new starts. A pool that is down already has a pause.
 func (m *Machine) storageFailed(w *worker, isFull bool) {
 	g := w.gen
 	g.unstored++
@@ -22,7 +25,8 @@ func (m *Machine) storageFailed(w *worker, isFull bool) {
 	m.exit(w, Input{})
 }
 
-// stored forgets the files that could not be stored, and ends the pause that they have caused.
+// stored records that the disk has room again. It resets the count of storage failures and ends their pause, unless the
+// pool is down: that pause is for programs that cannot start.
 func (g *generation) stored() {
 	if g.unstored >= maxFailures && !g.down {
 		g.backoff.until = time.Time{}
