@@ -20,7 +20,9 @@ type audience struct {
 	trustsTags      bool     // See [Router.TrustTags].
 }
 
-// add records that j begins beside the running jobs.
+// add records the owner of j, which starts beside the running jobs. Two users are enough to know that the worker has
+// served several. From then on, overlapping jobs of different owners are marked, because their output may be mixed up.
+// Jobs of an app's schedules count as no user; their ids are kept to recognize their late output.
 func (a *audience) add(j *Job, running []*Job) {
 	if j.IsApp {
 		a.appJobs = append(a.appJobs, j.ID)
@@ -40,14 +42,16 @@ func (a *audience) add(j *Job, running []*Job) {
 
 func (a *audience) hasSeveralUsers() bool { return len(a.users) > 1 }
 
-// hasSeveralOwners counts apps, too.
+// hasSeveralOwners reports whether the worker has served more than one owner, where all apps count as one.
 func (a *audience) hasSeveralOwners() bool { return len(a.users)+min(1, len(a.appJobs)) > 1 }
 
 // mayReadTagged reports whether j may read text with its own tag. Some workers give that tag to every task that j has
 // started, also to one that serves other jobs.
 func (a *audience) mayReadTagged(j *Job) bool { return a.trustsTags || !j.hasMetOthers }
 
-// mayBeApps reports whether stray text with that id in its tag may have been printed for the job of an app.
+// mayBeApps reports whether output that belongs to no running job may come from a job of an app's schedules, which may
+// print any user's data. That is so if id names such a job, if one is running, or if the text is untagged and such a
+// job left processes behind.
 func (a *audience) mayBeApps(id uint64, running []*Job) bool {
 	if id == untagged && a.hasAppLeftovers {
 		return true
@@ -55,7 +59,9 @@ func (a *audience) mayBeApps(id uint64, running []*Job) bool {
 	return slices.Contains(a.appJobs, id) || slices.ContainsFunc(running, func(j *Job) bool { return j.IsApp })
 }
 
-// mayReadStray reports whether j may read stray text.
+// mayReadStray reports whether j may read output that belongs to no running job. Any earlier job may have caused it, so
+// nobody may once the worker has served two users. Text that may come from an app's scheduled job goes only to such
+// jobs, whose logs only admins read.
 func (a *audience) mayReadStray(j *Job, mayBeApps bool) bool {
 	if a.hasSeveralUsers() {
 		return false

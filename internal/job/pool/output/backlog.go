@@ -55,7 +55,8 @@ func (b *Backlog) Add(o job.Output) {
 	signal(b.added)
 }
 
-// awaitRoom waits while b is full, unless the reader is behind. b.mu is held, except while it waits.
+// awaitRoom waits up to maxStall for the reader to make room. After a timeout, the reader counts as behind, and is not
+// waited for again until it catches up. b.mu is held, but released during the wait.
 func (b *Backlog) awaitRoom() {
 	var late <-chan time.Time // It is for all rounds, or a reader that takes a byte now and then would stop the worker.
 	for b.size >= maxBacklog && !b.isBehind {
@@ -87,7 +88,9 @@ func (b *Backlog) Take(ctx context.Context) (o job.Output, ok bool) {
 	}
 }
 
-// next is Take without the wait. If output was dropped, it first returns a line that says how much.
+// next returns the next piece of output without waiting. After a gap, it first returns a line that says how much was
+// dropped, and sets the following piece aside, or a flood would leave only such lines. An empty backlog means that the
+// reader has caught up.
 func (b *Backlog) next() (o job.Output, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

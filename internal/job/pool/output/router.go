@@ -114,8 +114,9 @@ func (r *Router) End(j *Job) {
 	}
 }
 
-// route gives text to the job with that id. If id is [untagged] or that job is over, the rules of [Router] decide who
-// gets it.
+// route passes text to the running job with that id. If the text is untagged or its job has ended, it goes to all
+// running jobs. It is then labeled as the worker's, except for untagged text of a worker that is not shared. A job gets
+// a notice instead of text that may be another owner's.
 func (r *Router) route(id uint64, isStderr bool, text []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -155,7 +156,9 @@ func (r *Router) withhold(j *Job) {
 	}
 }
 
-// write adds text to a stream of j. The worker's text gets lines of its own, and write returns it with their prefixes.
+// write passes text, which must not be empty, to the standard output or error of j, and returns it with any prefixes.
+// isWorkers says that the text cannot be attributed to j, so each line gets a prefix. An unfinished line is ended when
+// the source changes, so that the two never share a line.
 func (j *Job) write(isStderr, isWorkers bool, text []byte) []byte {
 	if j.streams == nil {
 		j.streams = new([2]stream)

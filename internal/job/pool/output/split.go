@@ -49,7 +49,9 @@ func (s *splitter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// next handles the first part of data, and returns its length.
+// next consumes the first part of data, and returns its length. That part is text announced by the latest tag, untagged
+// text, or a header line, which begins with the secret. A header is either a mark, which tells the log where a job
+// begins, or a tag, which assigns the following bytes to a job.
 func (s *splitter) next(data []byte) int {
 	if s.left > 0 {
 		n := min(s.left, len(data))

@@ -75,8 +75,11 @@ func (t *Tail) Share() {
 	t.marked = ""
 }
 
-// take keeps line if it may be quoted. It returns the line without a mark, and the label of the job that has
-// written it. ok is false if the line was only a mark.
+// take processes a line of standard error, and keeps it for error messages if it belongs to the latest job. It returns
+// the line without any mark, and the label of the job that wrote it. ok is false if the line was only a mark.
+//
+// A mark is the secret followed by a job's label. The first mark of the latest job ends the skipping of older output,
+// and the second says that the job's output is complete.
 func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -133,7 +136,8 @@ type Echo struct {
 	IsStderr bool
 }
 
-// Write implements [io.Writer].
+// Write logs one line, with the ids of its job and caller if they are known. A line of standard error also goes to the
+// Tail, and is not logged if it only marks the start or end of a job.
 func (e *Echo) Write(line []byte) (int, error) {
 	text := line
 	job := e.Tail.latest()
