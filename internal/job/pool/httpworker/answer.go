@@ -56,6 +56,9 @@ func newAnswer(resp *http.Response, limit int, send func(json.RawMessage) error)
 
 // read reads the whole answer and returns its result: JSON, bytes, or nil if there is none. The error is
 // errDone if the server has marked the end of its stream.
+//
+// The media type decides: events and lines of JSON are sent as messages, text becomes a JSON string, and anything else
+// stays bytes. A body without a type counts as JSON if it is valid JSON.
 func (a *answer) read() (result any, err error) {
 	switch a.media {
 	case "text/event-stream":
@@ -173,7 +176,8 @@ func (a *answer) readEvents() error {
 	return dispatch() // Some servers leave out the last empty line.
 }
 
-// event handles one server-sent event.
+// event passes on one server-sent event as a message. "[DONE]" ends the stream, as in OpenAI's API, and an event named
+// error fails the job. An event with a custom name is wrapped in an object, so that the caller sees the name.
 func (a *answer) event(name string, data []byte) error {
 	switch {
 	case string(data) == done:
@@ -257,6 +261,7 @@ type budget struct {
 	left, limit int
 }
 
+// Read reads at most one byte more than is left, which tells a body that just fits from one that is too large.
 func (b *budget) Read(p []byte) (int, error) {
 	n, err := b.r.Read(p[:min(len(p), b.left+1)])
 	if b.left -= n; b.left < 0 {

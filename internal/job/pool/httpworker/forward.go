@@ -113,7 +113,8 @@ func (s *Server) request(ctx context.Context, r route, body []byte) *http.Reques
 	return req.WithContext(ctx)
 }
 
-// jobRequest returns the request of a job. An error is the caller's fault.
+// jobRequest builds the HTTP request for a job. The argument becomes the body, or the query if the method has no body.
+// Configured headers override the content type and the tracing headers. An error is the caller's fault.
 func (s *Server) jobRequest(ctx context.Context, r route, arg argument) (req *http.Request, err error) {
 	var body []byte
 	if !arg.isNone() {
@@ -193,7 +194,8 @@ func statusOf(resp *http.Response) string {
 	return text
 }
 
-// broken returns the error of a job whose connection has failed.
+// broken returns the error of a job whose connection failed. It first waits for exitWait: if the server crashed, the
+// pool reports its exit status instead, which says more.
 func (s *Server) broken(ctx context.Context, r route, err error) error {
 	if !pause(ctx, exitWait) { // The job was canceled, or Serve has hung up.
 		return context.Cause(ctx)

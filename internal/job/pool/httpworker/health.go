@@ -52,7 +52,8 @@ func (h *health) end(job uint64) {
 	h.running = slices.DeleteFunc(h.running, func(j uint64) bool { return j == job })
 }
 
-// heard records that the server has sent something for a job.
+// heard records that the server sent something for a job. That shows that it does not hang, so timed-out health checks
+// are forgiven. A server that answers its checks with errors is not excused.
 func (h *health) heard() {
 	if h.isSilent {
 		h.isSilent, h.failures = false, 0
@@ -130,6 +131,8 @@ func (s *Server) AwaitReady(ctx context.Context, p Process) error {
 }
 
 // watch checks the health of the server until it has stopped working or ctx is done, and returns why.
+//
+// A server that fails its checks but does not hang is only retired while it has jobs, so that they can finish.
 func (s *Server) watch(ctx context.Context, conn *worker.Conn) error {
 	for isRetired := false; pause(ctx, s.cfg.HealthInterval); {
 		err := s.check(ctx)
