@@ -146,6 +146,9 @@ func (c *conn) probe(method string, params object, answered func()) {
 
 // call sends a request, and returns its result. If report is not nil, it gets the progress, and params must have _meta.
 // When ctx is done, call tells the server and returns.
+//
+// Only a call with report, which is that of a tool, is canceled at the server, and only if its request was sent. A
+// response that arrived just before the server's output ended still counts.
 func (c *conn) call(ctx context.Context, method string, params object, report func(progress)) (json.RawMessage, error) {
 	id, response := c.lastID.Add(1), make(chan message, 1)
 	r := request{answered: func(m message) { response <- m }}
@@ -206,7 +209,9 @@ func (c *conn) read(maxMessage int) error {
 
 func (c *conn) print(line []byte) { fmt.Fprintf(c.log, "%s\n", line[:min(len(line), maxLogLine)]) }
 
-// handle acts on m without waiting. It reports false if m belongs into the log.
+// handle dispatches a message of the server without blocking. A response, which has no method, goes to the waiting
+// call. Of the server's requests, which have an id, only ping is supported. Progress is dropped if the caller is slow.
+// handle returns false for an error response that no call awaits, so that it gets logged.
 func (c *conn) handle(m message) bool {
 	switch {
 	case m.Method == "":

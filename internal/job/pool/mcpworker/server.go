@@ -218,6 +218,9 @@ func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, fa
 }
 
 // watch pings the server until ctx is done or a ping gets no answer.
+//
+// A server that never answered the initial ping does not support pings, and gets none. Without PingBusy, only an idle
+// server is pinged, and new calls wait meanwhile, so that they cannot delay the answer.
 func (s *Server) watch(ctx context.Context) error {
 	ping := func() error {
 		if !s.cfg.PingBusy {
