@@ -20,8 +20,8 @@ const maxChunk = 32 << 10
 // chunks has buffers for output. Allocating two for each job would keep the garbage collector busy.
 var chunks = sync.Pool{New: func() any { return new([maxChunk]byte) }}
 
-// execs returns the endpoints for [jobs.ExecOf]. It skips a name that is invalid, or that the user's Config already
-// has.
+// execs returns, for each endpoint of a plain program, the variant that tandem exec calls, which streams raw bytes. It
+// skips a variant whose name is invalid, or is already configured as an endpoint.
 func (e *Entrance) execs() (all []cluster.Endpoint) {
 	for _, d := range e.serves {
 		task := jobs.ExecOf(d.Name)
@@ -33,7 +33,9 @@ func (e *Entrance) execs() (all []cluster.Endpoint) {
 	return all
 }
 
-// acceptProgram runs the program for the opener of a [jobs.Exec].
+// acceptProgram serves a request of tandem exec. It checks the caller and the request, runs the program when a slot is
+// free, and returns how it exited. A nonzero status is a result for the caller, so it is reported as a failure but not
+// returned as an error.
 func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.ExecArgs) (none jobs.Exit, err error) {
 	if err := s.enterJob(ctx); err != nil {
 		return none, err
@@ -75,6 +77,8 @@ type byteClient struct {
 	failure    error // Set if the exit status is not 0. It is reported, but not returned.
 }
 
+// started tells the caller that the job has started. It does so only once, because a job with files starts before its
+// program does.
 func (c *byteClient) started(ctx context.Context) {
 	if !c.hasStarted {
 		c.hasStarted = true
@@ -82,7 +86,8 @@ func (c *byteClient) started(ctx context.Context) {
 	}
 }
 
-// stdin ignores the errors of in: a program may close its input.
+// stdin copies the caller's input to the program, beginning with the bytes that followed the archive of files. Write
+// errors are ignored, because a program may close its input.
 func (c *byteClient) stdin(ctx context.Context, in io.Writer) error {
 	if len(c.unread) > 0 {
 		_, _ = in.Write(c.unread)
@@ -123,6 +128,8 @@ func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []by
 	}
 }
 
+// ended records the program's exit for the caller. It returns nil, because any exit status is a regular result of an
+// exec.
 func (c *byteClient) ended(exit process.Exit, _ string) error {
 	c.exit = exitOf(exit)
 	c.exit.Leftovers = exit.Leftovers

@@ -64,7 +64,8 @@ func (s *settings) issueToken(j *job) string {
 	return s.Grants.Issue(&j.grant)
 }
 
-// revokeToken ends the grant of j, which its worker has answered or which has ended. It may be called twice.
+// revokeToken invalidates the token with which j calls other actors, and cancels its open requests. They learn that j
+// failed if it was not canceled, and ended with an error or without an answer. It may be called twice.
 func (j *job) revokeToken() {
 	j.grant.Revoke(j.ctx.Err() == nil && (j.answer == nil || j.answer.err != nil))
 }

@@ -26,7 +26,8 @@ const (
 	deadlineSlack = 50 * time.Millisecond
 )
 
-// cancel reports to the machine that j was canceled. If j is killed before it has ended, it reports that too.
+// cancel tells the scheduler that j was canceled, when its context ends. A cancel may later be escalated to a kill, so
+// it then waits for that or for the end of j. A job that is killed from the start gets no graceful cancel.
 func (p *Pool) cancel(j *job) {
 	isKilled := cluster.Killed(j.ctx)
 	select {
@@ -41,7 +42,8 @@ func (p *Pool) cancel(j *job) {
 	}
 }
 
-// abandon passes the event Canceled or Killed to the machine, unless j is as good as done.
+// abandon passes the event Canceled or Killed for j to the scheduler, unless the job's answer is already being passed
+// on, so that the cancel comes too late.
 func (p *Pool) abandon(j *job, event scheduler.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,7 +70,8 @@ func (p *Pool) sendCancel(w *proc, j *job) error {
 	return w.conn.Write(f)
 }
 
-// canceller returns who canceled the job, and why.
+// canceller returns who canceled j and why. For a relayed cancel, it names the original canceller. If the job's context
+// is not done, the pool itself gave up on the job.
 func (j *job) canceller() (who, why string) {
 	cause := context.Cause(j.ctx)
 	if c, ok := errors.AsType[*cluster.Canceled](cause); ok {
@@ -81,8 +84,11 @@ func (j *job) canceller() (who, why string) {
 	return "the pool", "it stops the worker, or cannot pass on a message"
 }
 
-// isKeepable decides whether w, which has just said hello, may stay after a cancel. It also sets
-// w.checksProcesses.
+// isKeepable decides whether the new worker w may be reused after a cancel. It may not if keep is false, or if workers
+// are never asked to cancel. By default, it may only if the pool can verify that a job left nothing running: the worker
+// reports its threads, and the system lists processes. With keep: true, it is reused without that proof.
+//
+// isKeepable also records in w.checksProcesses whether to look for leftover processes.
 func (w *proc) isKeepable() bool {
 	cfg := w.cfg
 	if cfg.Keep != nil && !*cfg.Keep || cfg.Ladder.Ask < 0 {
@@ -103,6 +109,9 @@ func (w *proc) isKeepable() bool {
 // awaitClean reports whether the canceled job j, which w has answered, has left nothing running. If something is
 // left, the machine learns that and drains w. awaitClean goes on looking until w is stopped, because the threads
 // and processes may still end, or the processes may turn out to be those of another job.
+//
+// The worker itself reports on threads. Processes are polled: quickly for leftoverWait, after which they are reported
+// once, and then slowly.
 func (p *Pool) awaitClean(w *proc, j *job) bool {
 	if w.cfg.Protocol == HTTP && j.guard != nil && errors.Is(j.guard.Err(), ErrLeaseEnded) { // The server may still work on it (D6).
 		p.reportLeftover(w, j, "a request without a lease", false)
@@ -171,7 +180,8 @@ func (w *proc) leftover(j *job, a *answer) string {
 	return ""
 }
 
-// isTimedOut reports whether the deadline of the canceled job j has passed.
+// isTimedOut reports whether j was canceled by its deadline. The cancel of a caller that timed out may arrive slightly
+// early, so deadlineSlack is allowed for.
 func (j *job) isTimedOut() bool {
 	deadline, ok := j.deadline()
 	return ok && time.Until(deadline) < deadlineSlack

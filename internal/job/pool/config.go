@@ -368,6 +368,9 @@ func (c Config) program() string {
 	return path
 }
 
+// withDefaults returns c with defaults for its unset fields. Negative values that mean "none" become zero, and huge
+// ones are capped, so that sums cannot overflow. With Concurrency, workers are always kept after a cancel, because
+// replacing one would end its other jobs.
 func (c Config) withDefaults() Config {
 	c.Protocol = cmp.Or(c.Protocol, Worker)
 	c.Concurrency = max(1, c.Concurrency)

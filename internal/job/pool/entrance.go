@@ -31,6 +31,8 @@ type Entrance struct {
 	draining bool
 }
 
+// newEntrance returns the set of endpoints for the settings s. A plain program (Lines) has a second name for each
+// endpoint, which tandem exec calls.
 func newEntrance(p *Pool, s *settings) *Entrance {
 	e := &Entrance{pool: p, serves: s.serves, isLines: s.Protocol == Lines, isMCP: s.Protocol == MCP, grace: s.cancelGrace(), empty: make(chan struct{})}
 	var names []string
@@ -44,7 +46,8 @@ func newEntrance(p *Pool, s *settings) *Entrance {
 	return e
 }
 
-// fits reports whether e can also serve a pool with the settings s.
+// fits reports whether the actor of e can stay after a reload to the settings s. An actor cannot change its endpoints,
+// so they must be the same, including the list of tools for MCP, and their grace period for cancels must still suffice.
 func (e *Entrance) fits(s *settings) bool {
 	isNew := func(d worker.Declared) bool { return !slices.Contains(e.serves, d) }
 	hasSameEndpoints := len(s.serves) == len(e.serves) && !slices.ContainsFunc(s.serves, isNew)
@@ -104,7 +107,8 @@ func (s served) acceptCall(ctx context.Context, arg value.Undecoded) (payload, e
 	return s.acceptJob(ctx, nil, arg)
 }
 
-// acceptJob runs a job unless the entrance drains. opener is nil for a call.
+// acceptJob serves a call or a stream: it decodes the argument, and runs the job unless the actor is draining. The Hold
+// hook may first delay or refuse a job that needs a worker. opener is nil for a call.
 func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecoded) (payload, error) {
 	arg, err := s.decodeArgument(sent, opener)
 	if err != nil {
@@ -157,7 +161,8 @@ func (e *Entrance) enter(count *int) error {
 	return nil
 }
 
-// enterJob is enter for the job of ctx. While e drains, it still takes the work that its jobs wait for.
+// enterJob counts the job of ctx as active, or refuses it because e is draining. Work that a running job of this pool
+// waits for is still admitted, because that job needs it to finish.
 func (e *Entrance) enterJob(ctx context.Context) error {
 	refusal := e.enter(&e.jobs)
 	if refusal == nil || !e.pool.hasLoan(ctx) {
@@ -182,7 +187,8 @@ func (e *Entrance) errDraining() error {
 	return fmt.Errorf("%w: the pool of %s was reloaded or removed, and this actor takes no more jobs", cluster.ErrBusy, e.pool.config().name())
 }
 
-// leave undoes enter.
+// leave subtracts one from count, which is e.jobs or e.callers. The last to leave a draining entrance completes the
+// drain.
 func (e *Entrance) leave(count *int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -127,6 +127,10 @@ func (p *Pool) errFull(owner string, why scheduler.Reason) error {
 }
 
 // outcome returns the error that the caller of j gets, now that j has ended.
+//
+// A finished job keeps its own result, even if the caller canceled meanwhile. Otherwise the caller's cancel comes
+// first, and then the scheduler's reason. In the remaining cases the job ended with its worker: by its own deadline, by
+// the cancel of another job, or by a crash.
 func (p *Pool) outcome(j *job) error {
 	if j.reason == scheduler.Done {
 		return j.err
@@ -187,6 +191,9 @@ func (e canceledError) Unwrap() error { return e.error }
 func (e canceledError) Trace() string { return e.stack }
 
 // withStack returns cause with the stack trace of the canceled job, and the end of its standard error.
+//
+// If the worker went on to other jobs, the text saved at the end of j is used. Standard error is left out if the caller
+// already received all of it.
 func (j *job) withStack(cause error) error {
 	var stack, stderr string
 	if j.answer != nil {

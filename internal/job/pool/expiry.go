@@ -50,7 +50,8 @@ type expiry struct {
 	waitsUntil process.Instant // For a result, see lateness. It is zero if there was no such wait.
 }
 
-// earlier returns the first of two moments that applies, and its reason. Both results are zero if none does.
+// earlier returns the earlier of two moments, derived from the timeout and from the lease, with the matching error. A
+// moment is ignored if d lacks that deadline. Both results are zero if d has neither.
 func (d *Deadlines) earlier(timeout, lease process.Instant) (process.Instant, error) {
 	switch {
 	case d.Lease != 0 && (d.Timeout == 0 || lease < timeout):
@@ -66,7 +67,9 @@ func (d *Deadlines) killAt() (process.Instant, error) {
 	return d.earlier(d.Timeout.Add(d.Grace), d.Lease)
 }
 
-// cancelAt returns when and why the job is canceled.
+// cancelAt returns when and why the job is canceled; the error is nil if it never is. A revoked lease is due at once.
+// Otherwise the cancel precedes the end of the lease, at which the job is killed, by the time for cleanup, but by at
+// most a quarter of the lease.
 func (e *expiry) cancelAt() (process.Instant, error) {
 	if e.isRevoked {
 		return 0, ErrLeaseEnded
@@ -74,7 +77,8 @@ func (e *expiry) cancelAt() (process.Instant, error) {
 	return e.earlier(e.Timeout, e.Lease.Add(-min(e.Grace, e.LostAfter/4)))
 }
 
-// extend moves the lease. One that has ended stays so, because the shim may have acted.
+// extend moves the end of the lease forward. An expired or revoked lease is never extended, because the job may already
+// have been killed.
 func (e *expiry) extend(now, lease process.Instant) {
 	if now < e.Lease && !e.isRevoked {
 		e.Lease = max(e.Lease, lease)
@@ -91,6 +95,9 @@ func (e *expiry) begin(now process.Instant) error {
 }
 
 // step returns why the job must be canceled now, or nil. It returns an error once at most.
+//
+// A cancel that is overdue by more than lateness shows that this process was frozen. A started job may have finished
+// meanwhile, so the cancel is put off once, to let the result arrive.
 func (e *expiry) step(now process.Instant) error {
 	at, why := e.cancelAt()
 	if e.isCanceled || why == nil || now < at {
@@ -107,7 +114,9 @@ func (e *expiry) step(now process.Instant) error {
 	return why
 }
 
-// resultTimeout returns how long a late cancel waits for a result.
+// resultTimeout returns how long an overdue cancel waits for a result that may be in the pipe. After the kill deadline
+// the job cannot be running, so a long wait is safe. Before it, half of the remaining time is left for cleanup. Without
+// an enforced deadline, the wait is short, because the job may still run.
 func (e *expiry) resultTimeout(now process.Instant) time.Duration {
 	switch kill, _ := e.killAt(); {
 	case kill == 0 || !process.EnforcesDeadlines:

@@ -22,6 +22,10 @@ const maxNotes = 100
 
 // runInScratch runs the program of j in a scratch directory, between the transfers that its caller has asked for. It
 // returns an error if the job has not begun.
+//
+// Once the caller has sent files, a failure belongs to the job, unless the disk is at fault. Results are fetched
+// whatever the exit status, if the program ran and was not canceled. A directory with very many files is removed in the
+// background, because that can take longer than the transfers.
 func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient) (err error) {
 	use := p.storage.use()
 	if j.program.scratch, err = p.group.NewScratch(ctx, w.cfg.rights); err != nil {
@@ -97,7 +101,8 @@ func (p *Pool) removeLater(w *proc, remove func() error) bool {
 	return true
 }
 
-// transferError returns the error of a job whose files did not arrive because of err. what describes the result.
+// transferError returns the job's error for a failed transfer of files, with the prefix what. An invalid archive is the
+// caller's fault only before the program started; afterwards it is the archive of results.
 func (w *proc) transferError(what string, err error) error {
 	if errors.Is(err, archive.ErrTooLarge) {
 		size, _ := w.cfg.Accept.maxSize().MarshalText()
@@ -160,7 +165,8 @@ type readerFunc func(p []byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// enter lets c start in the scratch directory of the program, if any, and there in the directory of the caller.
+// enter sets the working directory of c: the job's scratch directory if it has one, or else the pool's, and below that
+// the directory that the caller chose. The choice is checked through an [os.Root], so that it cannot lead outside.
 func (p *program) enter(c *process.Command) (err error) {
 	if p.scratch == nil && p.dir == "" {
 		return nil

@@ -68,7 +68,8 @@ type parentProc struct {
 	end     context.CancelCauseFunc
 }
 
-// startForker gives s a forker if it needs one. Its parents end with s.release.
+// startForker prepares s to fork its workers from parent processes, which load the program once. It does nothing
+// without Fork, or if s shares the forker of a pool with per_key. s.release then also ends the parents.
 func (s *settings) startForker(group *process.Group, log *slog.Logger, wg *sync.WaitGroup) {
 	if !s.Fork || s.forker != nil {
 		return
@@ -82,7 +83,8 @@ func (s *settings) startForker(group *process.Group, log *slog.Logger, wg *sync.
 	}
 }
 
-// dial is [Dial] for a forked worker. If the parent fails, dial tries once more with a new one.
+// dial forks a worker from the slot's parent process, and returns it with our ends of its pipes. A parent that fails to
+// fork is ended, and a new one is tried once if time remains. A canceled start is not held against the parent.
 func (f *forker) dial(ctx context.Context, slot int, c process.Command) (tree *process.Tree, in, out *os.File, err error) {
 	for range 2 {
 		var p *parentProc

@@ -45,7 +45,7 @@ func (g *Guard) Extend(lease process.Instant) {
 	g.timer.Reset(0)
 }
 
-// Expire has the job canceled as at the end of a lease, also if it has none. It does not wait.
+// Expire cancels the job with [ErrLeaseEnded], even if it has no lease. It does not wait.
 func (g *Guard) Expire() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -69,8 +69,9 @@ func (g *Guard) Close() {
 	g.timer.Stop()
 }
 
-// check cancels the job if that is due, and tells the shim of a longer lease. The timer of g calls it, and check sets
-// that again.
+// check runs on the timer of g, and rearms it. It cancels the job if a deadline is due. If the lease was extended, it
+// passes the new kill deadline to the shim, the process that supervises the worker. Both calls are made without the
+// lock.
 func (g *Guard) check() {
 	g.mu.Lock()
 	if g.isClosed {
@@ -94,8 +95,9 @@ func (g *Guard) check() {
 	}
 }
 
-// begin calls start, which gives a shim the deadline with that id, unless it is too late for the job. g may be nil, and
-// the deadline is then zero.
+// begin starts the job under its kill deadline, or returns why its time is already up. start must register the deadline
+// under id with the shim, the supervising process that enforces it even while this one is frozen. g is nil for a job
+// without deadlines, and start then gets zero.
 func (g *Guard) begin(id uint64, start func(kill process.Instant) (*process.Tree, error)) error {
 	if g == nil {
 		_, err := start(0)
@@ -124,7 +126,8 @@ func (g *Guard) begin(id uint64, start func(kill process.Instant) (*process.Tree
 	return err
 }
 
-// removeDeadline undoes begin for a job that no longer runs. It may be called twice, and g may be nil.
+// removeDeadline withdraws the kill deadline of a job that no longer runs, so that it cannot hit the worker later. It
+// may be called twice, and g may be nil.
 func (g *Guard) removeDeadline() {
 	if g == nil {
 		return
@@ -138,7 +141,9 @@ func (g *Guard) removeDeadline() {
 	}
 }
 
-// explain returns the error of the job if its own deadline has ended w, and otherwise nil. g may be nil.
+// explain returns the job's timeout or lease error if w was killed at a deadline or lost its supervising shim, and the
+// deadline of this very job has passed. A worker may also be killed for another of its jobs, which adds no error here.
+// g may be nil.
 func (g *Guard) explain(w *proc) error {
 	if g == nil || !w.exit.Expired && !w.exit.ShimDied {
 		return nil
@@ -153,7 +158,9 @@ func (g *Guard) explain(w *proc) error {
 	return g.err
 }
 
-// armWorker gives the shim of w the deadline of j, if j has one. After an error, j must not begin.
+// armWorker registers the kill deadline of j with the shim, the process that supervises w. After an error, j must not
+// begin. A worker with one job at a time uses a cheaper call, which must be made for every job, even without a
+// deadline.
 func (j *job) armWorker(w *proc) error {
 	return j.guard.begin(j.id, func(kill process.Instant) (*process.Tree, error) {
 		switch {
@@ -166,7 +173,8 @@ func (j *job) armWorker(w *proc) error {
 	})
 }
 
-// noteTimeout tells the guard if the error of j says that a worker in Go has noticed the timeout before this process.
+// noteTimeout records the run of j as timed out if the job failed with Go's deadline error at about its deadline. A
+// worker in Go may notice the timeout before this process does, and that must not count as an ordinary failure.
 func (j *job) noteTimeout() {
 	g := j.guard
 	if g == nil {

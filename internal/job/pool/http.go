@@ -41,6 +41,9 @@ func (c Config) checkHTTP(wrong func(format string, args ...any)) {
 }
 
 // launchServer starts an HTTP server with the command c, and connects w to it once it is healthy.
+//
+// Another program may take the chosen port before the server listens. The server is then stopped and started with a new
+// port, up to portTries times in all.
 func (p *Pool) launchServer(ctx context.Context, w *proc, c process.Command) error {
 	for try := 1; ; try++ {
 		server, err := httpworker.New(w.cfg.HTTP)

@@ -114,7 +114,8 @@ func badArgument(endpoint string, why error) error {
 	return &cluster.BadMessage{What: "argument", Endpoint: endpoint, Want: "JSON", Why: why.Error()}
 }
 
-// runJob runs a job. It returns when the worker has answered, or has ended.
+// runJob checks that the caller may use the pool, runs one job, and returns its result. For a plain program (Lines),
+// arg holds the arguments and the input. opener is the caller's stream, or nil for a call.
 func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, opener *child) (payload, error) {
 	if err := p.Admit(ctx); err != nil {
 		return null, err
@@ -139,7 +140,11 @@ func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, opener 
 	return j.result, nil
 }
 
-// schedule hands j to the machine, and returns the error of j when it has ended.
+// schedule submits j to the scheduler, waits until it ends, and returns the error for its caller. Meanwhile gateways
+// can watch the job, so that its own requests end with it.
+//
+// A job for a worker is driven from this goroutine, while a plain program has its own. A bad request is marked as not
+// worth a retry.
 func (p *Pool) schedule(j *job) error {
 	ctx := j.ctx
 	if ctx.Err() != nil { // It was canceled before.
@@ -203,7 +208,8 @@ func (p *Pool) schedule(j *job) error {
 	return err
 }
 
-// findRun gives j the guard and the tracker of its caller, if that is a run.
+// findRun attaches to j what was registered for its caller beforehand: the guard, which enforces the deadlines of a
+// run, and the tracker, which collects progress and output. An ordinary call has neither.
 func (p *Pool) findRun(j *job, caller identity.UUID) {
 	if g, ok := p.guards.Load(caller); ok {
 		j.guard = g.(*Guard)
@@ -214,7 +220,9 @@ func (p *Pool) findRun(j *job, caller identity.UUID) {
 	}
 }
 
-// failure returns why j has failed in its worker, or nil. err is its outcome, which is nil for any status of an exec.
+// failure returns the failure of j for statistics and for the job's open requests, given the error err that its caller
+// gets. A job that never had a worker did not fail. A nonzero exit status is a failure, although an exec returns it as
+// a result.
 func (j *job) failure(err error) error {
 	switch {
 	case j.worker == nil:
@@ -228,7 +236,11 @@ func (j *job) failure(err error) error {
 	return err
 }
 
-// callWorker sends j to w, and returns when the machine has ended j and the opener has got its output.
+// callWorker runs j in w, and returns when the job has ended and its caller has the output. It first fetches a large
+// argument that the caller held back, and registers the job's kill deadline.
+//
+// If the call cannot be prepared, the job fails, but is reported as answered, so that the sound worker is free again.
+// Every path closes j.callSent, for which a cancel waits.
 func (p *Pool) callWorker(w *proc, j *job) {
 	call, err := j.callFrame(w)
 	if err == nil && j.arg.IsKept {
@@ -360,6 +372,9 @@ func (w *proc) assign(j *job) {
 }
 
 // begin counts j as running in w, just before w gets its call frame.
+//
+// It notes the moment if the pool will later look for processes that j left behind: after a cancel, or after a job of
+// an app's schedules, whose output users must not see.
 func (w *proc) begin(j *job) {
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
@@ -388,6 +403,9 @@ func (w *proc) release(j *job) error {
 
 // conclude passes the answer of w to the machine, when the opener has read the job's messages and the job is
 // cleaned up. It does nothing if w is being stopped, because j then ends with w.
+//
+// A canceled job must first be shown to have left nothing running. The worker is retired if its pipe is unusable, it
+// exceeded a limit, or its temporary directory cannot be cleared.
 func (p *Pool) conclude(w *proc, j *job) {
 	// isFit says whether w can take another job. If not, it is retired.
 	isFit := j.stream == nil || j.closeStream(w)

@@ -70,7 +70,9 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 	return nil
 }
 
-// newKey returns the keyWorker for the entity in which ctx runs. Its pool lacks its timer and killCtx.
+// newKey prepares a pool with one worker for the entity in which ctx runs. The worker learns its key, owner and fencing
+// token from variables; unless keys are shared, the owner is parsed from the entity's name. Queueing and the idle
+// timeout are left to the entity. The caller must still set the pool's timer and killCtx.
 func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error) {
 	w := &keyWorker{kind: k, mailbox: cluster.Mailbox{Size: k.cfg.Queue, Timeout: maxTime}, workerLeaves: func() {}}
 	w.actor, _ = cluster.Self(ctx)
@@ -169,7 +171,9 @@ func (w *keyWorker) endFailure() error {
 	return nil
 }
 
-// explain returns the error for the caller of j, which has ended with err.
+// explain returns the error for the caller of j, which ended with err. If the entity's worker is gone, it adds that the
+// entity's state is lost. A job that was still waiting is refused instead, so that it goes to the entity's next
+// instance.
 func (w *keyWorker) explain(j *job, err error) error {
 	p := w.pool
 	p.mu.Lock()

@@ -37,7 +37,9 @@ func (p *Pool) setFetchLimit(w *proc) {
 	p.fetchLimit.Store(int64(limit))
 }
 
-// decodeArgument is decode for an argument, which the caller of a function may keep.
+// decodeArgument decodes the argument of a job. The caller of a function, but not of a stream, may send only a
+// reference to a large argument. If this node can fetch such values, the reference is returned, to be resolved when the
+// job has a worker.
 func (s served) decodeArgument(sent value.Undecoded, opener *child) (payload, error) {
 	if arg, ok := sent.Kept(); ok && opener == nil && s.pool.config().Values != nil {
 		return arg, nil
@@ -45,8 +47,11 @@ func (s served) decodeArgument(sent value.Undecoded, opener *child) (payload, er
 	return decode(sent)
 }
 
-// fetchArgument sends the argument that the caller has kept to w, and returns the frame that starts j. After an error, w
-// has nothing of j.
+// fetchArgument streams the large argument that the caller held back to w, and returns the frame that starts j. It
+// gives up on a slow sender if other jobs wait.
+//
+// If the transfer fails, w is told to discard the parts that it has. Nothing has run then, so the error matches
+// ErrBusy, and the caller may send the job again.
 func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 	defer context.AfterFunc(w.killCtx, j.endActive)()
 	fetching, giveUp := context.WithCancelCause(j.active)
@@ -89,7 +94,8 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 	return call, err
 }
 
-// endUnsent ends j with err, although w has not got its call.
+// endUnsent ends j, whose argument did not reach w, with err or with the cause of its cancel. The worker never got the
+// call and will not answer, so endUnsent answers in its place, which frees the worker without blaming it.
 func (p *Pool) endUnsent(w *proc, j *job, err error) {
 	if cause := context.Cause(j.ctx); cause != nil {
 		err = cause
@@ -115,8 +121,10 @@ type delivery struct {
 	err   error
 }
 
-// divertResult passes the size raw bytes of f to the caller while it reads them, and reports true, if f has the large
-// result of a call. It runs on the reader of w.
+// divertResult streams a large result from the pipe of w to the caller, so that the node need not hold it whole. It
+// runs on the reader of w, and returns false if f must be read as usual: f is no large result, no plain call awaits it,
+// or w is stopping. A worker with concurrent jobs waits only briefly for a slow caller, because their frames are stuck
+// behind this one.
 func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) bool {
 	if f.Kind != worker.KindResult || size <= large.Min || w.cfg.Values == nil {
 		return false
@@ -147,7 +155,8 @@ func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) b
 	return true
 }
 
-// awaitDelivery completes the result of j, which has ended on w, if that is large.
+// awaitDelivery waits until the large result of j, if it has one, is streamed to the caller, and fails j if the
+// transfer fails. If the caller declined the stream, the whole value becomes the ordinary result.
 func (j *job) awaitDelivery(w *proc) {
 	d := j.delivery
 	if d == nil {

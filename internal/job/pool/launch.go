@@ -38,7 +38,8 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 	return err
 }
 
-// launch starts the process.
+// launch starts or forks the process of w, and connects to it. HTTP and MCP servers get an adapter that speaks the
+// worker protocol for them. Other workers get the secret with which they tag each job's output.
 func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	c := w.cfg.workerCommand(w.slot)
 	c.Stdout, c.Stderr = p.echo(w, "stdout"), p.echo(w, "stderr")

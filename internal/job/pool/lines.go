@@ -93,6 +93,8 @@ func (c *lineClient) stdout(ctx context.Context, out io.Reader) error {
 
 func (c *lineClient) stderr(context.Context, io.Reader) error { return nil }
 
+// ended returns the job's error after the program exited: a nonzero status, or else output that was not UTF-8.
+// Processes that the program left behind only add a warning to the result.
 func (c *lineClient) ended(exit process.Exit, stderr string) error {
 	if exit.Code != 0 {
 		return newExitError(exit, stderr)

@@ -22,7 +22,8 @@ const envLends = "TANDEM_JOB_LENDS"
 // is refused with the code `cycle`. Setting: `further_workers`.
 const defaultFurther = 64
 
-// furtherWorkers returns how many further workers the pool may have. c has its defaults.
+// furtherWorkers returns how many extra workers may start for work that the pool's own jobs wait for. With PerKey or
+// Slots there are none, because such a worker would have no key or slot. c has its defaults.
 func (c Config) furtherWorkers() int {
 	if c.PerKey || len(c.Slots) > 0 {
 		return 0
@@ -46,7 +47,9 @@ func (p *Pool) Lend(ctx context.Context, l lend.Loan, held func(lend.Hold)) (has
 	return j.reason == scheduler.Done
 }
 
-// addLoan passes l to the machine, as the waiting caller j.
+// addLoan asks the scheduler for a worker for the work of l, on behalf of the placeholder job j. It translates the ids
+// in l to the scheduler's: that of the lender, which waits for the work, and that of the work itself if it has already
+// arrived.
 func (p *Pool) addLoan(j *job, l lend.Loan) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,8 +15,9 @@ import (
 // envUse names the saved cluster that commands and clients use.
 const envUse = "TANDEM_USE"
 
-// loginEnv returns the variables that tell the clients in a process which saved clusters they may use. The process runs
-// in slot, and gets args from a caller. isSaved says that there are such clusters.
+// loginEnv returns the variables that keep a job from acting with the logins that the node's user has saved, unless the
+// pool's settings choose one. If the caller's args contain --use, that flag is disabled too. isSaved says that saved
+// logins exist.
 func (c Config) loginEnv(slot int, args []string, isSaved bool) (env []string) {
 	if slices.ContainsFunc(args, func(arg string) bool { return arg == "--use" || strings.HasPrefix(arg, "--use=") }) {
 		env = append(env, grant.EnvNoUse+"=1")

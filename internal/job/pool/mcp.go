@@ -16,7 +16,8 @@ import (
 // needs no worker.
 const Tools = cluster.Func[value.JSON, value.JSON](mcpworker.ToolsEndpoint)
 
-// listTools serves [Tools]. Gateways ask in the name of their node, for all of their clients.
+// listTools returns the tools of the pool's MCP server. A node that asks in its own name is exempt from the allow list,
+// because gateways do so for all of their clients.
 func (p *Pool) listTools(ctx context.Context, _ value.JSON) (value.JSON, error) {
 	state, _ := cluster.Current(ctx)
 	if err := p.Admit(ctx); err != nil && state.Peer.UUID != state.Peer.Node.UUID {

@@ -25,7 +25,8 @@ type payload = value.Data
 // null is the payload of no value.
 var null = payload{JSON: value.JSON(value.Null)}
 
-// decode returns the payload that a caller has sent.
+// decode returns the bytes or the JSON that a caller sent. A value that only happens to begin like the packed arguments
+// of a Python function is marked as plain, so that the worker does not unpack it.
 func decode(sent value.Undecoded) (v payload, err error) {
 	isPacked := sent.IsPacked()
 	if sent.IsBytes() {
@@ -70,6 +71,9 @@ func (w *proc) widenFor(size int) {
 }
 
 // encode returns v as the JSON or the raw bytes of a frame for w.
+//
+// Bytes stay raw if the worker supports that, and otherwise become base64 in JSON, with the lower size limit of a
+// frame.
 func (w *proc) encode(v payload) (text json.RawMessage, raw []byte, err error) {
 	if !w.has(worker.FeatureNumbers) {
 		v.JSON = v.JSON.Unmarked()
@@ -124,11 +128,11 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	return payload{JSON: text}, nil
 }
 
-// bytesOf is valueOf for raw bytes.
+// bytesOf wraps raw bytes from w as a value for the caller.
 //
-// The pool does not know which type a caller expects. Only a []byte or JSON can be decoded from raw bytes, while
-// base64 text also fits a string or an interface. So bytes that a JSON frame could have carried stand for their
-// base64, and their callers need not care which features the worker has. Larger ones are only bytes.
+// The pool does not know which type the caller expects. Raw bytes decode only into a []byte or JSON, while base64 text
+// also fits a string or an interface. So bytes that a JSON frame could have carried stand for their base64, and callers
+// need not care which features the worker has. Larger values are only bytes.
 func (w *proc) bytesOf(raw []byte) payload {
 	size := value.Base64Size(len(raw))
 	return payload{Bytes: raw, AsBase64: size <= worker.MaxFrame && w.fits(size)}

@@ -99,7 +99,9 @@ func (p *Pool) Close(ctx context.Context) error {
 	return err
 }
 
-// endWorkers is the part of Close that leaves the group and the meter open.
+// endWorkers closes the scheduler, waits until all workers and the processes that forked them are gone, and removes the
+// pool from the journal. It leaves the process group and the meter open, because the entities of a [Keyed] share them.
+// It may be called twice.
 func (p *Pool) endWorkers() {
 	p.mu.Lock()
 	select {
@@ -136,7 +138,8 @@ func (p *Pool) tick() {
 	p.advance(scheduler.Input{Event: scheduler.Tick})
 }
 
-// advance is step with mu held.
+// advance passes an event to the scheduler, carries out the resulting orders, and sets the timer for the next deadline.
+// If the pool belongs to an entity and has closed, the entity ends too. mu is held.
 func (p *Pool) advance(in scheduler.Input) {
 	orders := p.machine.Step(time.Now(), in)
 	if p.key != nil && p.machine.IsClosed() { // Before any job returns, so that the next one goes to the next actor.
@@ -192,7 +195,8 @@ func (p *Pool) execute(o scheduler.Order) {
 	}
 }
 
-// endJob lets the call of j return. mu is held.
+// endJob removes j from the pool, and wakes the goroutine that waits for its end. An entry with notify is only a
+// waiting caller, so its stream ends, and it is not counted as a refused job. mu is held.
 func (p *Pool) endJob(j *job, why scheduler.Reason) {
 	if j.notify != nil {
 		j.endActive()

@@ -40,8 +40,9 @@ func (w *proc) endOutput(j *job) {
 	}
 }
 
-// checkAppLeftovers tells the router whether processes still run that jobs of apps have left, because their text has no
-// tag. began is the start of such a job that has just ended, or nil.
+// checkAppLeftovers tells the output router whether processes still run that were left by jobs of an app's schedules.
+// Their output has no tag and may contain any user's data, so untagged text is withheld from users until they are gone.
+// began is the start of such a job that just ended, or nil.
 func (w *proc) checkAppLeftovers(began *process.Mark) {
 	w.appMu.Lock()
 	defer w.appMu.Unlock()

@@ -118,6 +118,9 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 }
 
 // runWorker starts a worker and returns when it has ended: by itself, or because ctx was done.
+//
+// In a reload of several pools, the worker counts as ready only when all of them are. The failure of a worker that
+// never had a job is saved, to tell callers why no worker can start.
 func (p *Pool) runWorker(ctx context.Context, w *proc) {
 	var reader sync.WaitGroup
 	err := p.prepare(ctx, w)
@@ -150,7 +153,9 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 	p.remove(w, scheduler.Input{Event: scheduler.Exited})
 }
 
-// leave begins to stop w. culprit is the job whose cancel is the cause, or nil. The pool's mu is held.
+// leave carries out the scheduler's order to stop w, and records the cause for the log and for the errors of its jobs.
+// culprit is the job whose cancel is the cause, or nil. If the worker still works, its jobs are canceled, so that they
+// can clean up. The pool's mu is held.
 func (w *proc) leave(cause scheduler.Cause, culprit *job) {
 	w.cause, w.last = cause, culprit
 	switch cause {
@@ -303,7 +308,8 @@ func (w *proc) explain() error {
 // echo returns the writer for a worker's output stream of that name.
 func (p *Pool) echo(w *proc, name string) io.Writer { return w.echo(p.log, name) }
 
-// echo is [Pool.echo] with any log.
+// echo returns a writer that logs each line of the output stream name to base, unless the pool is quiet, and keeps the
+// end of standard error for error messages. The logger is built on first use, because many programs print nothing.
 func (w *proc) echo(base *slog.Logger, name string) io.Writer {
 	log := sync.OnceValue(func() *slog.Logger {
 		if w.cfg.Quiet {

@@ -41,6 +41,9 @@ type client interface {
 }
 
 // runProgram runs the program of j in w, and ends it when ctx is done.
+//
+// A job that sends or fetches files runs in a scratch directory. If the program cannot start for a reason of this node,
+// the job is refused, so that another pool can take it.
 func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	in := scheduler.Input{Event: scheduler.Exited}
 	var err error
@@ -212,7 +215,9 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 // behind, so that the job's result is not late.
 const resultMargin = 100 * time.Millisecond
 
-// awaitProgram returns when the processes of j are gone. It ends them when ctx is done.
+// awaitProgram waits until the program of j and all its processes are gone, and stops them when ctx is done. Processes
+// that outlive the program are killed shortly before the job's deadline, so that the result is not late. They are
+// reported as left behind only if the program ended by itself.
 func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process.Exit {
 	select {
 	case <-ctx.Done():

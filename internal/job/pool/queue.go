@@ -17,8 +17,9 @@ const (
 	queueTask   = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
 )
 
-// keepCaller admits the caller of ctx, and has serve keep it in the queue as the job j. serve returns when the caller
-// leaves, or j has ended.
+// keepCaller admits a caller that waits for a worker before it sends a job. It creates a placeholder job, which serve
+// puts into the queue, and removes it when serve returns. If the pool ended the wait, for example because it is full or
+// closed, that reason is the error.
 func (e *Entrance) keepCaller(ctx context.Context, serve func(j *job, wg *sync.WaitGroup) error) (none cluster.None, err error) {
 	if err := e.enter(&e.callers); err != nil {
 		return none, err
@@ -54,7 +55,11 @@ func (p *Pool) join(j *job, in scheduler.Input) {
 	p.advance(in)
 }
 
-// serveBacklog keeps the waiting jobs of a backlog in the queue.
+// serveBacklog serves a backlog: a caller that holds its waiting jobs itself, and sends one for each invitation. The
+// caller streams how many jobs it has, and gets statuses with the invitations.
+//
+// There are two shortcuts. A demand with Revoke only takes back a job that has no worker yet. And if the caller's only
+// job is invited at once, the pool accepts the invitation in its name, and sends no further status.
 func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Status, spread.Demand, spread.Status], d spread.Demand) (cluster.None, error) {
 	p := e.pool
 	if d.Revoke != nil {
@@ -129,7 +134,8 @@ func (e *Entrance) sendStatuses(j *job, send func(context.Context, spread.Status
 	}
 }
 
-// status returns the status of the backlog j, unless j has ended. The pool's mu is held.
+// status returns the status to send to j, a caller that holds a backlog of waiting jobs. ok is false if j has left the
+// queue. If the pool is full or draining, the status carries the error for the refused jobs. The pool's mu is held.
 func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	j.takeSignal() // The status has all that was signaled so far.
 	s, ok = e.pool.machine.Status(time.Now(), j.id)
@@ -181,7 +187,8 @@ func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskRe
 	})
 }
 
-// signal has the waiting caller j told that it is invited, or that its status has changed.
+// signal wakes the goroutine that serves the waiting caller j, because j is invited or its status changed. It does not
+// block.
 func (j *job) signal() {
 	select {
 	case j.notify <- struct{}{}:

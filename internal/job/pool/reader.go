@@ -58,6 +58,10 @@ func (p *Pool) read(w *proc) {
 }
 
 // route handles one frame of w. An error means that w has violated the protocol.
+//
+// Credit, progress and messages are passed on. A result, an error or a confirmed cancel becomes the job's answer, which
+// counts as complete only if it came before the pool canceled the job or stopped the worker. A shared worker may report
+// later that the job's cleanup has finished.
 func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	j := p.recipient(w, f)
 	if j == nil {
@@ -127,8 +131,9 @@ func (w *proc) noteProcesses(a *answer, f *worker.Frame) {
 	}
 }
 
-// recipient returns the job that f is about. It returns nil if that job has its answer, or if f is about the worker
-// itself; it has then handled f.
+// recipient returns the unanswered job that the frame f is about. It handles all other frames itself, and returns nil:
+// pongs, the worker's retirement, and the report that an answered job has finished its cleanup. Other frames for
+// finished jobs are counted as late.
 func (p *Pool) recipient(w *proc, f *worker.Frame) *job {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -97,7 +97,9 @@ type Barrier struct {
 	Open   <-chan struct{} // Closed when the change may happen.
 }
 
-// ReloadAt is [Pool.Reload], but the new settings apply only when b is open. To drop them instead, cancel ctx.
+// ReloadAt replaces the pool's settings and workers, but only once the barrier b opens, so that several pools can
+// change together. b may be nil. To drop the new settings instead, cancel ctx. If the pool needs a new actor, old has
+// the endpoints that the caller must drain.
 func (p *Pool) ReloadAt(ctx context.Context, cfg Config, b *Barrier) (old *Entrance, err error) {
 	s, err := newSettings(cfg)
 	if err != nil {
@@ -131,7 +133,9 @@ func (s *settings) awaitBarrier(ctx context.Context) error {
 	return nil
 }
 
-// apply gives the machine new settings, and waits for its decision.
+// apply puts the settings s on trial, and waits until the scheduler commits them, when their first worker is ready, or
+// rolls them back. If ctx ends first, the trial is aborted, but a commit that won the race stands. replaced is the
+// previous set of endpoints if the pool needs a new actor.
 func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err error) {
 	url, release, err := s.holdGateway()
 	if err != nil {
@@ -166,7 +170,9 @@ func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err 
 	return s.replaced, nil
 }
 
-// decide makes the settings on trial the current ones, or drops them. mu is held.
+// decide commits or drops the settings on trial, releases those that are no longer needed, and wakes the waiting
+// reload. At the pool's start, the old and new settings are the same. If the endpoints no longer fit, the pool gets a
+// new set. mu is held.
 func (p *Pool) decide(commit bool) {
 	s := p.trial
 	p.trial = nil

@@ -67,7 +67,9 @@ func probeDisk() error {
 	return errors.Join(err, f.Close())
 }
 
-// notStored ends j, whose files w could not store.
+// notStored fails j, whose files could not be stored, and tells the scheduler. The disk counts as full if the latest
+// probe says so, or if not even one byte fitted and other jobs are not the cause. If the pool now counts as failing, a
+// goroutine starts to watch for recovery.
 func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	// Log: The node could not store a job's files in `dir`, so the program did not start. The disk is full or broken,
 	// or the job is too large for it.
@@ -88,7 +90,9 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	}
 }
 
-// watchStorage lets a pool that has failed because of e recover even if no job comes.
+// watchStorage probes the disk while the pool is failing because of e, so that it recovers even if no job comes. A
+// successful probe ends the failure at once if the disk was full before. Otherwise the small probe proves little, and
+// forgetFailure must have passed since the last failed job.
 func (p *Pool) watchStorage(e *storageError) {
 	s, program := &p.storage, slog.String("program", p.config().name())
 	// Log: Three jobs in a row could not store their files, or the disk is full. Make room in `dir`, or set `$TMPDIR`

@@ -32,6 +32,9 @@ type usage struct {
 // use begins to count. The caller calls end when it has removed the files.
 func (s *storage) use() *usage { return &usage{storage: s, gone: s.removed.Load()} }
 
+// add counts n more bytes as stored by the job, unless it has failed and only skips input. It also updates peak, the
+// most that all jobs stored together, which estimates the room on the disk. While failed jobs remove their files, their
+// bytes are left out, and the total at their failure is a lower bound.
 func (u *usage) add(n int) {
 	if u.failed != nil {
 		return
@@ -45,6 +48,8 @@ func (u *usage) add(n int) {
 	}
 }
 
+// end records that the job's files are removed. If the job hit a disk error, its bytes no longer count as awaiting
+// removal.
 func (u *usage) end() {
 	u.storage.removed.Add(u.own)
 	if u.failed != nil {

@@ -140,6 +140,9 @@ func (p *Pool) startStream(w *proc, j *job) {
 }
 
 // forward sends the buffered messages to the opener, and returns their credit to the worker.
+//
+// A message that cannot be delivered cancels the job, and the rest is discarded. Credit, the number of bytes that the
+// worker may send, is returned in batches of half a window.
 func (p *Pool) forward(w *proc, j *job) {
 	s, owed := j.stream, 0
 	for m, ok := s.next(message{}); ok; m, ok = s.next(m) {
@@ -162,6 +165,9 @@ func (p *Pool) forward(w *proc, j *job) {
 }
 
 // pump sends the messages of the opener to the worker, until they end or ctx is done.
+//
+// A worker with flow control gets a message only while it has granted credit. A message that cannot be read or encoded
+// cancels the job. The worker is told of the end of the input only if the input is complete.
 func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
 	s, spent := j.stream, 0
 	for sent, err := range j.opener.All(ctx) {
@@ -190,6 +196,9 @@ func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
 
 // closeStream ends the stream of a job that w has answered. It waits until the opener has got all messages, unless
 // the job is canceled. It reports whether w can still read frames.
+//
+// A stream that never started means that the call could not be written. If a worker with one job does not read a
+// pending message within pumpGrace, the write is aborted, which may leave half a frame in the pipe.
 func (j *job) closeStream(w *proc) (isFit bool) {
 	s := j.stream
 	if s.forwarded == nil {
@@ -215,6 +224,9 @@ func (j *job) closeStream(w *proc) (isFit bool) {
 }
 
 // finishStream waits for the goroutines of a job that has ended, and records their errors.
+//
+// If messages are still unread, the caller of a canceled job gets outputWait to read them, so that it cannot hold up
+// the pool.
 func (j *job) finishStream() {
 	s := j.stream
 	if s.forwarded == nil {

@@ -14,7 +14,8 @@ type tally struct {
 	ends []work.Ends // At most [work.MaxEnds]. A pool has few endpoints, so a search is quicker than a map.
 }
 
-// add counts j, which has ended. failure is the result of [job.failure].
+// add counts the finished job j under its endpoint, unless it never had a worker. A failure counts unless the job was
+// canceled before its deadline. For a run, add also counts how long it waited for a worker.
 func (t *tally) add(j *job, failure error) {
 	if j.worker == nil {
 		return

@@ -40,7 +40,8 @@ func (j *job) attemptEnv() []string {
 		"TANDEM_AFTER_CANCELLER="+cutText(a.After.Canceller, maxReport), "TANDEM_AFTER_REASON="+cutText(a.After.Reason, maxReport))
 }
 
-// watchReports returns the outputs of the program of j. Reading them passes its reports to the tracker.
+// watchReports wraps the program's standard error, so that lines that report progress or ask for a retry reach the
+// job's tracker. If the streams are merged, it wraps standard output. A job without a tracker needs neither.
 func (j *job) watchReports(stdout, stderr io.Reader) (_, _ io.Reader) {
 	if j.tracker == nil {
 		return stdout, stderr
@@ -61,7 +62,8 @@ type reportReader struct {
 	rest    []byte // The end of the output, if a report may begin there.
 }
 
-// Read implements [io.Reader].
+// Read passes the output through unchanged, and scans it for reports. It keeps the end, because a report may span two
+// reads.
 func (r *reportReader) Read(p []byte) (int, error) {
 	n, err := r.from.Read(p)
 	r.rest = append(r.rest, p[:n]...)
@@ -69,7 +71,8 @@ func (r *reportReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// scan handles the whole reports in data, and returns the part that may belong to another.
+// scan handles the complete report lines in data, and returns the end of data at which another may begin. A line
+// without a newline is also handled at the end of the output (isLast), or at maxReport bytes, which bounds the buffer.
 func (r *reportReader) scan(data []byte, isLast bool) []byte {
 	for {
 		at := bytes.Index(data, r.mark)
@@ -85,7 +88,8 @@ func (r *reportReader) scan(data []byte, isLast bool) []byte {
 	}
 }
 
-// readLine handles a report of a program. A wrong one is only output.
+// readLine applies a program's report: "no-retry", "retry DELAY" or "progress DONE[/TOTAL] [TEXT]". A malformed report
+// is ignored. The delay is at least a millisecond, because zero means that the job chose none.
 func (t *Tracker) readLine(line string) {
 	switch verb, rest, _ := strings.Cut(line, " "); verb {
 	case "no-retry":

@@ -28,7 +28,8 @@ func (p *Pool) countCPUAfter(w *proc, d time.Duration) {
 	}
 }
 
-// countCPU sets the cpuStart of the jobs of w that have run for cpuDelay, and returns later for the others.
+// countCPU reads the processor time of w as the baseline for its jobs that have run for cpuDelay, and schedules itself
+// again for younger jobs. The reading takes longer than a short job, so it is delayed, and done without the lock.
 func (p *Pool) countCPU(w *proc) {
 	var due []*job
 	var next time.Duration
@@ -62,6 +63,9 @@ func (p *Pool) countCPU(w *proc) {
 }
 
 // describeWork returns what waits in the pool, and if withJobs is set, what runs.
+//
+// A backlog, a caller with many jobs that may wait at several pools, is listed under its id. Of the other waits only
+// the longest is reported. The pool of an entity leaves out the finished jobs, which are counted for its whole kind.
 func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +99,9 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	return w
 }
 
-// describe returns the description of j, which has a worker. The pool's mu is held.
+// describe returns the description of the running job j. Memory and processor time are read later, by its Measure
+// function, and only if the job's processes are known. The processor time also needs a baseline, which a very young job
+// lacks. The pool's mu is held.
 func (j *job) describe() work.Job {
 	state, _ := cluster.Current(j.ctx)
 	start := j.cpu.Load()
@@ -121,7 +127,8 @@ func (j *job) describe() work.Job {
 	return d
 }
 
-// describeWork is [Pool.describeWork] for all keys together.
+// describeWork sums up the waiting jobs of all entities, including those in their mailboxes, and reports the longest
+// wait. If withJobs is set, it also lists the running jobs.
 func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
