@@ -30,7 +30,7 @@ func (f *folder) close() { _ = f.dir.Close() } // It has no data of its own.
 
 // create writes a file that does not exist.
 func (f *folder) create(name string, content io.Reader, buffer []byte, mode fs.FileMode, modTime time.Time) error {
-	fd, err := again(func() (int, error) {
+	fd, err := ignoringEINTR(func() (int, error) {
 		return unix.Openat(f.fd, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600) // It follows no link.
 	})
 	if err != nil {
@@ -43,7 +43,7 @@ func (f *folder) create(name string, content io.Reader, buffer []byte, mode fs.F
 	}
 	modified, err := unix.TimeToTimespec(modTime)
 	if err == nil {
-		_, err = again(func() (int, error) {
+		_, err = ignoringEINTR(func() (int, error) {
 			return 0, unix.UtimesNanoAt(f.fd, name, []unix.Timespec{{Nsec: unix.UTIME_OMIT}, modified}, unix.AT_SYMLINK_NOFOLLOW)
 		})
 	}
@@ -60,7 +60,7 @@ type descriptor int
 
 func (d descriptor) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
-		n, err := again(func() (int, error) { return unix.Write(int(d), rest) })
+		n, err := ignoringEINTR(func() (int, error) { return unix.Write(int(d), rest) })
 		if n <= 0 {
 			return len(p) - len(rest), cmp.Or(err, io.ErrShortWrite)
 		}
@@ -69,8 +69,8 @@ func (d descriptor) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// again repeats a system call that a signal has interrupted.
-func again(call func() (int, error)) (int, error) {
+// ignoringEINTR repeats a system call that a signal has interrupted.
+func ignoringEINTR(call func() (int, error)) (int, error) {
 	for {
 		if n, err := call(); !errors.Is(err, unix.EINTR) {
 			return n, err

@@ -78,7 +78,7 @@ func (w walk) follow(name, target string, isNamed bool) (_, content string) {
 	if n := len(w.copies); n > 0 {
 		link = w.copies[n-1].real + strings.TrimPrefix(name, w.copies[n-1].name)
 	}
-	if link == name && !isNamed && w.unpacked.has(w.root, link) { // Nobody has made it, or asked for its content.
+	if link == name && !isNamed && w.unpacked.isUnchanged(w.root, link) { // Nobody has made it, or asked for its content.
 		return target, ""
 	}
 	end, hops, ok := w.resolve(link)
@@ -87,7 +87,7 @@ func (w walk) follow(name, target string, isNamed bool) (_, content string) {
 	}
 	lacks := func(name string) bool {
 		selects, _ := matchAny(w.patterns, name)
-		return !selects && !w.unpacked.has(w.root, name)
+		return !selects && !w.unpacked.isUnchanged(w.root, name)
 	}
 	selects, _ := matchAny(w.patterns, end)
 	// A selected target is in the archive anyway, and a copy of a directory above the link would contain itself.
@@ -95,7 +95,7 @@ func (w walk) follow(name, target string, isNamed bool) (_, content string) {
 	if i := slices.IndexFunc(w.copies, func(c copied) bool { return isBelow(end, c.real) }); i >= 0 {
 		end = w.copies[i].name + strings.TrimPrefix(end, w.copies[i].real)
 	} else if mayCopy {
-		if lacks(end) || isNamed && !w.unpacked.hasAll(w.root, end) {
+		if lacks(end) || isNamed && !w.unpacked.isTreeUnchanged(w.root, end) {
 			return "", end
 		}
 	}

@@ -25,7 +25,7 @@ func UnpackThrough(ctx context.Context, root *os.Root, r io.Reader, maxSize int6
 	t, all := NewTree(root), make(Unpacked)
 	defer t.Close()
 	write := func(e *Entry) error {
-		all[e.mark()] = struct{}{}
+		all[e.fingerprint()] = struct{}{}
 		if e.Mode.IsDir() {
 			return t.Mkdir(e)
 		}
@@ -58,13 +58,13 @@ func (t *Tree) replace(e *Entry) error {
 	return Named(e.Name, dir.Rename(temporary, path.Base(e.Name)))
 }
 
-// Unpacked has a mark of each entry that [Unpack] has written. It tells them from what was made or changed later.
+// Unpacked has a fingerprint of each entry that [Unpack] wrote, to tell them from what was made or changed later.
 type Unpacked map[uint64]struct{}
 
-var markSeed = maphash.MakeSeed()
+var fingerprintSeed = maphash.MakeSeed()
 
-// mark returns a hash of the name of e, and of what changes with its content.
-func (e *Entry) mark() uint64 {
+// fingerprint returns a hash of the name of e, and of what changes with its content.
+func (e *Entry) fingerprint() uint64 {
 	var m struct {
 		name, target  string
 		size, modTime int64
@@ -73,11 +73,11 @@ func (e *Entry) mark() uint64 {
 	if e.Mode.IsRegular() {
 		m.size, m.modTime = e.Size, e.ModTime.UnixNano()
 	}
-	return maphash.Comparable(markSeed, m)
+	return maphash.Comparable(fingerprintSeed, m)
 }
 
-// has reports whether name in root is as it was unpacked. For a directory, what is in it does not count.
-func (u Unpacked) has(root *os.Root, name string) bool {
+// isUnchanged reports whether name in root is as it was unpacked. For a directory, what is in it does not count.
+func (u Unpacked) isUnchanged(root *os.Root, name string) bool {
 	info, err := root.Lstat(name)
 	if err != nil {
 		return false
@@ -86,14 +86,14 @@ func (u Unpacked) has(root *os.Root, name string) bool {
 	if e.IsLink() {
 		e.Target, _ = root.Readlink(name) // Without its target, the link counts as changed.
 	}
-	_, ok := u[e.mark()]
+	_, ok := u[e.fingerprint()]
 	return ok
 }
 
-// hasAll reports whether name and everything below it are unchanged since they were unpacked.
-func (u Unpacked) hasAll(root *os.Root, name string) bool {
+// isTreeUnchanged reports whether name and everything below it are unchanged since they were unpacked.
+func (u Unpacked) isTreeUnchanged(root *os.Root, name string) bool {
 	return fs.WalkDir(root.FS(), name, func(name string, _ fs.DirEntry, err error) error {
-		if err == nil && !u.has(root, name) {
+		if err == nil && !u.isUnchanged(root, name) {
 			return fs.ErrNotExist
 		}
 		return err

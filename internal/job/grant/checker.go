@@ -18,8 +18,8 @@ const (
 	staleTime = 2 * time.Second
 	// outageTime is that age after a question without an answer. So an outage hardly slows jobs down.
 	outageTime = 10 * time.Second
-	// maxVerdicts is how many origins a checker remembers. Beyond that, it forgets any one of them.
-	maxVerdicts = 10_000
+	// maxCached is how many origins a checker remembers. Beyond that, it forgets any one of them.
+	maxCached = 10_000
 )
 
 // The reasons for which the token of a job ends before that job.
@@ -35,12 +35,12 @@ type Checker struct {
 	stop   context.CancelFunc
 	asking sync.WaitGroup
 
-	mu       sync.Mutex // Guards verdicts, their fields, and the end of life.
-	verdicts map[Origin]*verdict
+	mu    sync.Mutex // Guards cache, its entries, and the end of life.
+	cache map[Origin]*cacheEntry
 }
 
-// A verdict is what a checker knows about one origin.
-type verdict struct {
+// A cacheEntry is what a checker knows about one origin.
+type cacheEntry struct {
 	checkResult
 	at   time.Time     // When the last question ended, or zero.
 	open *pendingCheck // nil unless a question is open.
@@ -62,7 +62,7 @@ type checkResult struct {
 
 // NewChecker returns a checker that knows nothing. The caller must close it.
 func NewChecker() *Checker {
-	c := &Checker{verdicts: make(map[Origin]*verdict)}
+	c := &Checker{cache: make(map[Origin]*cacheEntry)}
 	c.life, c.stop = context.WithCancel(context.Background())
 	return c
 }
@@ -84,7 +84,7 @@ func (c *Checker) IsListed(ctx context.Context, n *cluster.Node, token keys.Ref)
 // needs no request.
 func (c *Checker) isListed(ctx context.Context, from source, o Origin) bool {
 	c.mu.Lock()
-	isKnown := c.verdictOn(o).origin.IsListed
+	isKnown := c.entryFor(o).origin.IsListed
 	c.mu.Unlock()
 	return isKnown || c.check(ctx, from, o).origin.IsListed
 }
@@ -123,7 +123,7 @@ func (c *Checker) check(ctx context.Context, from source, o Origin) checkResult 
 }
 
 // await returns the result of the open question of v. If there is none, or when ctx is done, it returns what v has.
-func (v verdict) await(ctx context.Context) checkResult {
+func (v cacheEntry) await(ctx context.Context) checkResult {
 	if v.open == nil {
 		return v.checkResult
 	}
@@ -137,10 +137,10 @@ func (v verdict) await(ctx context.Context) checkResult {
 
 // look returns the cached status of the token o without waiting. If that is older than freshTime, look starts a refresh
 // in the background, unless one is running or c is closed.
-func (c *Checker) look(from source, o Origin) verdict {
+func (c *Checker) look(from source, o Origin) cacheEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v := c.verdictOn(o)
+	v := c.entryFor(o)
 	if time.Since(v.at) >= freshTime && v.open == nil && c.life.Err() == nil {
 		v.open = &pendingCheck{done: make(chan struct{})}
 		last := v.checkResult
@@ -149,25 +149,25 @@ func (c *Checker) look(from source, o Origin) verdict {
 	return *v
 }
 
-// verdictOn returns the cache entry for o, and creates it if necessary. A full cache evicts an arbitrary entry. c.mu is
+// entryFor returns the cache entry for o, and creates it if necessary. A full cache evicts an arbitrary entry. c.mu is
 // held.
-func (c *Checker) verdictOn(o Origin) *verdict {
-	if v := c.verdicts[o]; v != nil {
+func (c *Checker) entryFor(o Origin) *cacheEntry {
+	if v := c.cache[o]; v != nil {
 		return v
 	}
-	for other := range c.verdicts {
-		if len(c.verdicts) < maxVerdicts {
+	for other := range c.cache {
+		if len(c.cache) < maxCached {
 			break
 		}
-		delete(c.verdicts, other)
+		delete(c.cache, other)
 	}
-	v := &verdict{checkResult: checkResult{origin: o}}
-	c.verdicts[o] = v
+	v := &cacheEntry{checkResult: checkResult{origin: o}}
+	c.cache[o] = v
 	return v
 }
 
 // record stores the result of a refresh in the cache entry v, and wakes the requests that wait for it.
-func (c *Checker) record(v *verdict, f checkResult) {
+func (c *Checker) record(v *cacheEntry, f checkResult) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v.checkResult, v.at = f, time.Now()
