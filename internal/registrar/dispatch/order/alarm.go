@@ -32,7 +32,8 @@ func (a *Alarms) Add(run identity.UUID, at time.Time) {
 	heap.Push(&a.heap, alarm{at.Add(time.Microsecond - 1).UnixMicro(), run})
 }
 
-// Remove removes the alarms of a run.
+// Remove cancels the alarms of a run. Searching the heap would be slow, so the run is only marked. The heap is
+// compacted once the marks exceed half of its size.
 func (a *Alarms) Remove(run identity.UUID) {
 	if a.removed == nil {
 		a.removed = make(map[identity.UUID]bool)
@@ -61,7 +62,7 @@ func (a *Alarms) Next() (_ time.Time, ok bool) {
 	return time.UnixMicro(a.heap[0].at), true
 }
 
-// TakeDue removes alarms that are due until it has limit runs, and returns each of these once.
+// TakeDue pops due alarms, and returns up to limit distinct runs. Alarms that were marked as removed are discarded.
 func (a *Alarms) TakeDue(now time.Time, limit int) (runs []identity.UUID) {
 	isTaken := make(map[identity.UUID]bool)
 	for len(runs) < limit && len(a.heap) > 0 && a.heap[0].at <= now.UnixMicro() {

@@ -30,6 +30,8 @@ type batch struct {
 	isOpen  bool // It had room when its lanes were last reviewed.
 }
 
+// limit returns how many runs of b may run at once, or zero for no limit. An explicit setting overrides the limit that
+// came with the runs.
 func (b *batch) limit() int {
 	if b.setting.Limit != nil {
 		return *b.setting.Limit
@@ -37,7 +39,8 @@ func (b *batch) limit() int {
 	return b.atOnce
 }
 
-// room returns how many more of its runs may begin now.
+// room returns how many more runs of b may start now. Exempt runs, whose nodes have long been silent, do not count
+// against the limit.
 func (b *batch) room() int {
 	switch {
 	case b.setting.Paused:
@@ -63,7 +66,9 @@ func (m *Machine) batchOf(k Kind) *batch {
 	return m.batches[key]
 }
 
-// reviewBatch reviews the lanes of b if it has got room or lost it. It forgets b if that has no runs.
+// reviewBatch must follow each change to the counts or settings of b. If b switched between having room and being
+// blocked, its lanes enter or leave the heaps of startable runs. A batch without runs is forgotten, unless a nested
+// call already did that.
 func (m *Machine) reviewBatch(b *batch) {
 	if isOpen := b.room() > 0; isOpen != b.isOpen {
 		b.isOpen = isOpen
@@ -104,7 +109,7 @@ type Batch struct {
 // HasBatch reports whether a run of a batch with that id waits or works.
 func (m *Machine) HasBatch(id identity.UUID) bool { return m.owners[id] > 0 }
 
-// IsOpen is like HasBatch for the runs of one owner.
+// IsOpen reports whether the owner in key has a waiting or running run in that batch.
 func (m *Machine) IsOpen(key BatchKey) bool { return m.batches[key] != nil }
 
 // Batches describes the batches with that id, one for each owner.

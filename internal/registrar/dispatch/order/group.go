@@ -69,7 +69,9 @@ func (m *Machine) NextOrder(r *Run, now int64) int64 {
 	return now
 }
 
-// join adds r, which is parked in l, to its group.
+// join inserts r, which is parked in l, into its group by order of arrival. While loading, it only appends, and sorting
+// follows later. A new first member takes the turn from the previous one. The group is flagged for a check if r
+// replaces older runs, or stands before a run that may replace it. A run on hold replaces nothing.
 func (m *Machine) join(r *Run, l *lane) {
 	g, next := m.groupOf(r), member{r.ID, l, r.Order, r.Replace && !r.Held}
 	m.grouped[r.ID] = g
@@ -96,7 +98,8 @@ func (m *Machine) leave(g *group, id identity.UUID) {
 	m.promote(g)
 }
 
-// promote lets the first member of g begin if none works. It forgets g if that has no runs.
+// promote makes the first waiting run of g startable, if it is still parked, or forgets g if it is empty. It does
+// nothing while the machine loads, a run of g is running, or g is blocked by a pause or an unfinished replacement.
 func (m *Machine) promote(g *group) {
 	if m.isLoading || len(g.working)+g.ending > 0 {
 		return
@@ -111,7 +114,8 @@ func (m *Machine) promote(g *group) {
 	}
 }
 
-// demote keeps the first member of g from beginning, because it is no longer its turn.
+// demote parks the first waiting run of g again, if it was startable, because it is no longer that run's turn. While
+// the machine loads, all members are parked anyway.
 func (m *Machine) demote(g *group) {
 	if !m.isLoading && len(g.members) > 0 && g.members[0].lane.ready.remove(g.members[0].id) {
 		g.members[0].lane.parked.add(g.members[0].id, false)
@@ -135,7 +139,11 @@ func (m *Machine) Replaced(r Replacement) {
 	m.promote(r.group)
 }
 
-// Replacements returns the replacements that have become due since the last call. It must come between Add and Take.
+// Replacements returns the runs that newer runs of their groups supersede since the last call. Call it between Add and
+// Take, so that no superseded run starts.
+//
+// In each group, the newest run with Replace supersedes all before it; if there are none, the group is skipped.
+// Superseded waiting runs are removed, and block the group until the caller confirms their end with [Machine.Replaced].
 func (m *Machine) Replacements() (all []Replacement) {
 	for g := range m.replacing {
 		last := len(g.members) - 1
@@ -160,7 +168,8 @@ func (m *Machine) Replacements() (all []Replacement) {
 	return all
 }
 
-// PauseGroups lets no run begin of the present groups in which none works, until resume is called.
+// PauseGroups blocks all existing groups that have no running run, until resume is called. A new leader needs that,
+// because the processes of a just lost run may still be alive. Further calls of resume do nothing.
 func (m *Machine) PauseGroups() (resume func()) {
 	idle := slices.DeleteFunc(slices.Collect(maps.Values(m.groups)), func(g *group) bool { return len(g.working) > 0 })
 	for _, g := range idle {

@@ -66,7 +66,7 @@ type streak struct {
 	next     time.Time // When the node may get another trial.
 }
 
-// longEnough returns after how long a run has done better than those of s.
+// longEnough returns how long a run must keep running to count as healthy: much longer than the latest failure took.
 func (s *streak) longEnough() time.Duration { return max(minWork, workFactor*s.took) }
 
 // findRecord returns nil if there is no such record.
@@ -77,7 +77,8 @@ func (h *Health) findRecord(subqueue Subqueue, node identity.NodeID) *record {
 	return nil
 }
 
-// useRecord returns a record, which it adds if necessary.
+// useRecord returns the failure statistics of node for a subqueue, creating them if necessary. It marks them as used at
+// now, which keeps them from expiring.
 func (h *Health) useRecord(now time.Time, subqueue Subqueue, node identity.NodeID) *record {
 	if h.actors == nil {
 		h.actors = make(map[string]map[identity.NodeID]*nodeHealth)
@@ -106,7 +107,9 @@ type Outcome struct {
 	FailedOn  identity.NodeID // Where the previous attempt has failed, if any has.
 }
 
-// Ended records that an attempt has succeeded or failed on a node.
+// Ended records the result of an attempt on node, and updates the node's moving average of failures. A success ends the
+// node's failure streak. If the same run failed before on a node that is still failing, the success also counts as
+// proof against that node. A failure extends the streak, unless the same run already failed here.
 func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o Outcome) {
 	r := h.useRecord(now, subqueue, node)
 	r.rate -= r.rate / rateWindow
@@ -131,7 +134,9 @@ func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o
 	r.worked = 0
 }
 
-// Works records that a run still works on a node. Once that has lasted long enough, it ends the node's streak of failures.
+// Works records that a run is still running on node. A run that lasts much longer than the failures took ends the
+// node's failure streak, so long jobs need not finish to clear a node. A run that began before the streak proves
+// nothing.
 func (h *Health) Works(now time.Time, subqueue Subqueue, node identity.NodeID, began time.Time) {
 	r := h.useRecord(now, subqueue, node)
 	if began.Before(r.since) { // The node may have broken since.
@@ -156,7 +161,13 @@ func (r *record) isTrusted() bool {
 	return r.node.hasSucceeded && r.trials < quickTrials && r.proofs < minFailures
 }
 
-// judge reports whether r does much worse than another node, and whether runs have gone well on such a node.
+// judge decides whether the failure streak of r is the node's fault rather than that of the inputs. Short streaks are
+// ignored. isWorse is true if enough of the failed runs then succeeded elsewhere, or if the streak would be improbable
+// at the failure rate of a node that is not failing itself. A node without runs of this owner is compared by those of
+// other owners, unless the suspected node serves other owners well, too.
+//
+// isProven says that the evidence is strong: the retries succeeded elsewhere, or runs really went well on the better
+// node and earlier successes no longer speak for the suspected one.
 func (h *Health) judge(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 	if r.failures < minFailures {
 		return false, false
@@ -182,8 +193,9 @@ func (h *Health) judge(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 	return isWorse, isProven && !r.isTrusted()
 }
 
-// Allow returns how many of the runs that a node wants it may have now, and whether it could have more. If it could
-// not, the run is a trial.
+// Allow returns how many of the wanted runs node may take now. A healthy node gets them all, and isFree is true. A node
+// that fails much more than others gets single trial runs with exponential backoff. The backoff grows longest if the
+// node is proven to be at fault, and stays short while its earlier successes speak for it.
 func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, wanted int) (n int, isFree bool) {
 	if wanted == 0 { // It cannot do these runs, so it must not count as a node that would do better.
 		return 0, true
@@ -224,7 +236,8 @@ func (h *Health) Trials(subqueue Subqueue, node identity.NodeID) int {
 	return 0
 }
 
-// Failing returns the names of the nodes whose runs for actor fail where those of another node go well, sorted.
+// Failing returns the sorted names of the nodes on which runs for actor demonstrably fail while they go well elsewhere.
+// A node that serves other owners well is listed only if enough of its failed runs then succeeded on another node.
 func (h *Health) Failing(actor string) (names []string) {
 	for node, n := range h.actors[actor] {
 		for owner, r := range n.owners {

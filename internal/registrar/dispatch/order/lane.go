@@ -23,7 +23,8 @@ func (l *lane) len() int { return len(l.ready) + len(l.parked) }
 
 func (l *lane) cost() int { return laneCost + len(l.Actor) + len(l.Endpoint) + len(l.By) }
 
-// room returns how many runs of l could begin now.
+// room returns how many runs of l could start now: none if they are on hold or not due, and no more than their batch
+// allows.
 func (l *lane) room() int {
 	switch {
 	case l.Held || l.Later:
@@ -34,7 +35,8 @@ func (l *lane) room() int {
 	return len(l.ready)
 }
 
-// oldest returns the lowest id of l, which is not empty.
+// oldest returns the lowest id in l, which must not be empty. Both of its lists are sorted, so only their heads are
+// compared.
 func (l *lane) oldest() identity.UUID {
 	if len(l.ready) == 0 || len(l.parked) > 0 && compare(l.parked[0], l.ready[0]) < 0 {
 		return l.parked[0]

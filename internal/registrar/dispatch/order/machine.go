@@ -103,7 +103,7 @@ func New() *Machine {
 	}
 }
 
-// Loaded says that the machine has all runs that were stored.
+// Loaded ends the loading phase. It sorts the runs, which were added in any order, and determines which can start.
 func (m *Machine) Loaded() {
 	m.isLoading = false
 	for _, l := range m.lanes {
@@ -129,7 +129,8 @@ func (m *Machine) Has(r *Run) bool {
 	return l != nil && (l.ready.has(r.ID) || l.parked.has(r.ID))
 }
 
-// Add adds a run that neither waits nor works.
+// Add queues a run that the machine does not have. The newest run with AtOnce sets the limit of its batch. A run in a
+// group is parked until it is first in line.
 func (m *Machine) Add(r *Run) {
 	l := m.laneOf(r.Kind)
 	if r.AtOnce > 0 && l.batch != nil && compare(r.ID, l.batch.newest) > 0 {
@@ -154,7 +155,8 @@ func (m *Machine) Remove(r *Run) {
 	}
 }
 
-// RemoveAll removes those of the runs that wait. ids is sorted. It looks at every waiting run.
+// RemoveAll removes the waiting runs among ids, which must be sorted. Runs without a group go in one pass over all
+// lanes. Members of groups go one by one, because each removal may let the next member start.
 func (m *Machine) RemoveAll(ids []identity.UUID) {
 	if len(ids) == 0 {
 		return
@@ -205,7 +207,7 @@ func (m *Machine) shrink(l *lane, n int) {
 	m.review(l)
 }
 
-// Take returns the next run of a subqueue that wants one of the endpoints. That run then works.
+// Take removes the next startable run of a subqueue for one of the endpoints, and marks it as running.
 func (m *Machine) Take(subqueue Subqueue, endpoints []string) (id identity.UUID, ok bool) {
 	first := m.firstLane(subqueue, endpoints)
 	if first == nil {
@@ -236,7 +238,8 @@ func (m *Machine) firstLane(subqueue Subqueue, endpoints []string) (first *lane)
 	return first
 }
 
-// TakeRun is like Take for the run id, which need not be the first. It reports whether that could begin now.
+// TakeRun marks the waiting run id as running, even if it is not next. It returns false unless the run could start now,
+// and belongs to the subqueue and one of the endpoints.
 func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUID) bool {
 	for _, endpoint := range endpoints {
 		s := m.subqueues[subqueue][endpoint]
@@ -254,7 +257,7 @@ func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUI
 	return false
 }
 
-// Work adds a run that a node has already.
+// Work adds a run that is already on a node, so that it occupies its batch and its group.
 func (m *Machine) Work(r *Run) {
 	w := worker{kind: r.Kind, batch: m.batchOf(r.Kind)}
 	if r.Group != "" {
@@ -263,6 +266,7 @@ func (m *Machine) Work(r *Run) {
 	m.work(r.ID, w)
 }
 
+// work marks a run as running. It then counts against the limit of its batch, and blocks its group.
 func (m *Machine) work(id identity.UUID, w worker) {
 	m.working[id] = w
 	if w.batch != nil {
@@ -275,7 +279,7 @@ func (m *Machine) work(id identity.UUID, w worker) {
 	}
 }
 
-// End removes a run that works.
+// End removes a running run, and frees its place in its batch and its group. It ignores an unknown id.
 func (m *Machine) End(id identity.UUID) {
 	m.Exempt(id, false)
 	w := m.working[id]
@@ -300,7 +304,7 @@ func (m *Machine) List(selects func(*Kind) bool) (all []identity.UUID) {
 	return all
 }
 
-// Extract is List, and also removes the runs.
+// Extract removes the waiting runs of the kinds that selects accepts, and returns their ids.
 func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 	for _, l := range m.lanes {
 		if !selects(&l.Kind) {
@@ -315,7 +319,7 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 	return all
 }
 
-// ExtractOlder removes the waiting runs whose ids are lower than limit, and returns these.
+// ExtractOlder removes and returns the runs that have waited for a worker since before the timestamp in limit.
 func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 	for _, l := range m.lanes {
 		if l.Held || l.Later || l.Lasts { // These wait, or have waited, for something other than a worker.
@@ -372,7 +376,8 @@ type Count struct {
 	Oldest                               identity.UUID // Of the waiting runs that are due.
 }
 
-// Counts returns the counts for each name that has runs.
+// Counts returns the counts for each actor name that has runs. Oldest covers only due runs; while Waiting equals Later,
+// no due lane was seen yet.
 func (m *Machine) Counts() map[string]Count {
 	counts := make(map[string]Count)
 	for _, l := range m.lanes {
@@ -411,7 +416,9 @@ func (m *Machine) laneOf(k Kind) *lane {
 	return l
 }
 
-// review puts l at its position in its heap, or takes it out. It forgets l if that is empty.
+// review must follow each change to the lane l. A lane is in its endpoint's heap exactly while one of its runs can
+// start, so review adds, moves or removes it, and flags the subqueue for new offers. Empty heaps and lanes are deleted,
+// unless a nested call already did that. While loading, the lanes are unsorted and review does nothing.
 func (m *Machine) review(l *lane) {
 	if m.isLoading {
 		return

@@ -16,7 +16,9 @@ const (
 	avoidPart = "\x00avoid "
 )
 
-// Wanted returns the name by which Take and Ready know the runs of k. Without Needs, that is their endpoint.
+// Wanted returns the key under which the runs of k wait: their endpoint, with a suffix for each further requirement. So
+// a node can be given only the runs whose requirements it meets. Registrars send these keys to each other, so the
+// format must not change.
 func (k *Kind) Wanted() string {
 	name := k.Endpoint
 	if k.Needs.Lease {
@@ -31,7 +33,7 @@ func (k *Kind) Wanted() string {
 	return name
 }
 
-// Split returns what the runs want that [Machine.Ready] has under that name.
+// Split parses a key made by [Kind.Wanted] into the endpoint and the further requirements.
 func Split(name string) (endpoint string, n Needs) {
 	name, n.Avoid, _ = strings.Cut(name, avoidPart)
 	name, n.Plan = strings.CutSuffix(name, planPart)

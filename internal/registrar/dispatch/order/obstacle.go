@@ -10,7 +10,9 @@ type Obstacles struct {
 	Ahead    identity.UUID // The run whose turn it is. Zero while the group pauses.
 }
 
-// Obstacles returns those of the waiting run id, which belongs to batch. Its cost does not depend on how many runs wait.
+// Obstacles returns how its batch and its group keep the waiting run id from starting. In a group, the run ahead is the
+// running one, or else the first in line. The first in line may itself wait for a pause or a replacement to end. The
+// cost does not depend on how many runs wait.
 func (m *Machine) Obstacles(id identity.UUID, batch BatchKey) (o Obstacles) {
 	if b := m.batches[batch]; b != nil {
 		if o.IsPaused = b.setting.Paused; !o.IsPaused && b.room() == 0 {

@@ -10,8 +10,9 @@ import (
 // must not wait behind bad inputs.
 var trialPositions = [...]int{4, 4, 2, 3, 1, 4, 4, 4}
 
-// TakeTrial is like Take for the trial with that number; see [Health]. Bad inputs often stand together, so it takes a
-// run far from the first one. It looks at each lane of the subqueue.
+// TakeTrial picks a startable run to test a node on which runs keep failing, and marks it as running. Bad inputs often
+// stand together, so the run comes from far behind the front of the queue, at a position that varies with the number of
+// the trial. It scans all startable lanes for the endpoints.
 func (m *Machine) TakeTrial(subqueue Subqueue, endpoints []string, trial int) (id identity.UUID, ok bool) {
 	var lanes []*lane
 	total := 0

@@ -2,7 +2,8 @@ package order
 
 import "github.com/tandem-actors/tandem/identity"
 
-// Exempt says whether a run that works is exempt from the limit of its batch. It occupies its group either way.
+// Exempt sets whether the running run id is exempt from the limit of its batch, so that a long-silent node does not
+// stall the batch. The run blocks its group either way.
 func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
 	w := m.working[id]
 	if w.batch == nil || w.isExempt == isExempt {
