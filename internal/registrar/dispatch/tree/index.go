@@ -58,7 +58,8 @@ func New() *Index {
 // Size returns roughly how many bytes of memory x takes.
 func (x *Index) Size() int { return x.size }
 
-// Add adds a run, unless x has it or it has no ancestors.
+// Add indexes an open run under its ancestors, unless it has none or is already indexed. Siblings share one family, so
+// their lineage is stored once.
 func (x *Index) Add(run identity.UUID, owner string, ancestors journal.Lineage) {
 	if ancestors == "" || x.runs[run] != nil {
 		return
@@ -101,7 +102,8 @@ func (x *Index) countFamily(fam *family, sign int) {
 }
 
 // count adds one run of fam to the counts of its ancestors if sign is 1, and subtracts it if sign is -1. It returns the
-// roots that have no open descendant left.
+// roots that have no open descendant left. A lineage of maximum length may have lost its middle, so such runs are also
+// counted as deep.
 func (x *Index) count(fam *family, sign int) (emptied []Root) {
 	fam.runs += sign
 	x.size += sign * runCost
@@ -155,8 +157,9 @@ func (x *Index) Below(isRoot func(Root) bool) (runs []identity.UUID) {
 	return runs
 }
 
-// Extend returns the lineage of a new run. callers has the nearest run and the calls below it, and above the ancestors of
-// that run. If not all fit, it leaves out as many calls as [NextRoot] needs to get from each run to the next.
+// Extend returns the lineage of a new run. callers has the nearest run and the calls below it, and above has the
+// ancestors of that run. If not all fit, the last calls before the direct parent are left out. Calls have no records,
+// so a long chain of them would keep a search of a deep tree from getting from one run to the next.
 func Extend(above, callers []identity.UUID) journal.Lineage {
 	last := len(callers) - 1
 	room := max(journal.LineageEnd/2, 2*journal.LineageEnd-len(above))
@@ -168,8 +171,11 @@ func IsKept(root identity.UUID, ancestors journal.Lineage) bool {
 	return slices.Index(ancestors.IDs(), root) < journal.LineageEnd
 }
 
-// NextRoot returns the ancestor that is a further root for the tree of root, if there is one. It is only halfway to
-// where lineages lose root, because calls have no records that could show them.
+// NextRoot returns an ancestor from which to continue the search for the descendants of root. A long lineage keeps only
+// its first and last LineageEnd ids, so deep descendants no longer name root. ok is false if root is absent or among
+// the first ids, which are never dropped, or if this lineage ends too soon below root.
+//
+// The next root is only halfway to where lineages lose root, because calls have no records in which to find it.
 func NextRoot(root identity.UUID, ancestors journal.Lineage) (next identity.UUID, ok bool) {
 	ids := ancestors.IDs()
 	i := slices.Index(ids, root)
