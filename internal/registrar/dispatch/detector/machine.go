@@ -82,13 +82,15 @@ func New(now time.Time) *Machine {
 	return &Machine{read: now, runs: make(map[identity.UUID]*watched)}
 }
 
-// Advance takes a reading of a monotonic clock. It must be called about once a second.
+// Advance moves the detector's time forward to now, a reading of a monotonic clock. It must be called about once a
+// second. A longer gap counts as at most maxStep, because a stalled dispatcher could not receive renewals.
 func (m *Machine) Advance(now time.Time) {
 	m.now += min(now.Sub(m.read), maxStep)
 	m.read = now
 }
 
-// Watch adds r. If the machine has other facts about that run, it counts anew.
+// Watch starts the lease and the timeout of r. Repeating it with the same facts changes nothing, while any difference,
+// such as a new attempt, restarts both.
 func (m *Machine) Watch(r Run) {
 	if w := m.runs[r.ID]; w == nil || w.Run != r {
 		m.runs[r.ID] = &watched{Run: r, renewed: m.now, begun: m.now + r.BeginsWithin}
@@ -98,7 +100,9 @@ func (m *Machine) Watch(r Run) {
 // Forget removes a run that has ended or waits again.
 func (m *Machine) Forget(run identity.UUID) { delete(m.runs, run) }
 
-// Renew records a renewal by node. A run that the machine lacks needs none, because it counts from [Machine.Watch].
+// Renew restarts the lease of run, if node has it. An unknown run needs no renewal, because its lease starts when it is
+// first watched. A renewal also extends the time in which an unstarted run may start, and as a sign of life restarts
+// the time for which the node counts as silent.
 func (m *Machine) Renew(node, run identity.UUID) {
 	w := m.runs[run]
 	if w == nil || w.Node != node {
@@ -113,7 +117,8 @@ func (m *Machine) Renew(node, run identity.UUID) {
 	}
 }
 
-// SetSilent says which nodes are silent now.
+// SetSilent replaces the set of nodes that do not answer. A node that stays silent keeps its start time. The first call
+// also credits the times from the previous leader's checkpoint, and then discards those.
 func (m *Machine) SetSilent(nodes []identity.UUID) {
 	next := make(map[identity.UUID]time.Duration, len(nodes))
 	for _, node := range nodes {
@@ -135,8 +140,9 @@ func (m *Machine) SilentFor(node identity.UUID) (_ time.Duration, isSilent bool)
 	return m.now - since, true
 }
 
-// Left returns in how long a run is lost if its node is silent from now on, and why. The cause is zero if the machine
-// lacks the run.
+// Left returns the time until run is lost if its node is silent from now on, and the cause, which is zero for an
+// unknown run. The earliest of three deadlines applies: MaxSilence, the lease, and the enforced timeout. The timeout
+// counts only once the node was silent for Margin, because a node that answers reports the end itself.
 func (m *Machine) Left(run identity.UUID) (time.Duration, Cause) {
 	w := m.runs[run]
 	if w == nil {
@@ -179,8 +185,10 @@ type Checkpoint struct {
 	Retries map[identity.UUID]int `cbor:"3,keyasint,omitempty"`
 }
 
-// Checkpoint returns the times that have reached least. It names at most limit runs, and as many nodes. The runs of
-// silent nodes come first.
+// Checkpoint returns the elapsed times that the next leader should continue from: how long started runs with a timeout
+// have run, and how long nodes have been silent. It omits times below least, and names at most limit runs and as many
+// nodes. Runs on silent nodes come first, because only they can be lost by timeout. Times inherited from the previous
+// leader and not yet applied are passed on.
 func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 	p := Checkpoint{make(map[identity.UUID]time.Duration), make(map[identity.UUID]time.Duration), make(map[identity.UUID]int)}
 	for _, wantsSilent := range [...]bool{true, false} {
@@ -207,7 +215,8 @@ func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 	return p
 }
 
-// Resume takes the checkpoint of an earlier term. It comes after Watch for the stored runs, and before SetSilent.
+// Resume continues from the checkpoint of an earlier leader. Call it after Watch for the stored runs, and before
+// SetSilent. An elapsed time applies only to a started run that is still in the same attempt.
 func (m *Machine) Resume(p Checkpoint) {
 	for id, worked := range p.Worked {
 		if w := m.runs[id]; w != nil && w.BeginsWithin == 0 && w.Retry == p.Retries[id] {
