@@ -11,8 +11,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// add checks a new run, and stores it with its key. If an earlier start has its key, its id or its unique text, it answers
-// with that run or a refusal. The uploaded parts of a run that is not added are removed.
+// add validates a new run and queues it. If an earlier start has the same idempotency key, id or unique text, add
+// answers with the existing run or a refusal. The trees of the calling job then share the existing run, so that waits
+// for these trees include it.
+//
+// The arguments stay private if the client, the matching pool or the latest declaration says so. If the run is not
+// queued, the uploaded parts of its request are deleted.
 func (s *queueState) add(a *queue.Add) queue.Answer {
 	defer s.parts.releaseLoose(a.Waiting.Parts...)
 	r := &a.Record.Run
@@ -51,8 +55,11 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	return s.accept(a)
 }
 
-// accept stores a run that has passed the checks, and lets it wait. It resets the fields that only the queue may set, and
-// keeps private arguments out of the record. Once in a term, it warns if the storage is temporary.
+// accept stores a validated run and queues it. It resets the fields that only the queue may set, and keeps private
+// arguments out of the record. Once per leader term, it warns if the storage is temporary.
+//
+// The limit on waiting normally counts from the timestamp in the run's id. A client may bring an old id, so such a run
+// records the current time instead. A run in a group goes behind the group's other runs.
 func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	r.State = journal.RunQueued
@@ -92,7 +99,9 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	return queue.Answer{Run: publicRun(e)}
 }
 
-// check returns the refusal of a, or the zero Answer. isDeclared says that pool takes the run.
+// check returns the reason to refuse the new run, or the zero Answer. isDeclared says that pool declared the run's
+// endpoint and allows its owner. The actor name is checked only if neither such a declaration nor the client vouches
+// for it. If the queue is full and the run belongs to a large tree, the refusal names that tree as a likely cause.
 func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
 	switch r := &a.Record.Run; {
 	case r.ID == identity.UUID{} || r.Actor.Name == "":

@@ -47,7 +47,8 @@ func newAlarmTable(rd *round) *alarmTable {
 // endpointOf returns the endpoint that the actor must declare.
 func endpointOf(w *queue.Waiting) string { return strings.TrimSuffix(w.Endpoint, legacyPlanSuffix) }
 
-// isLater reports whether the waiting run e is not due.
+// isLater reports whether the waiting run e must not start yet: it is delayed, depends on unfinished work, or is about
+// to fail because its stored options were lost.
 func isLater(e *store.Entry) bool {
 	return e.Waiting.IsDelayed || waitsAfter(e) || hasLostPlan(e.Waiting)
 }
@@ -58,7 +59,8 @@ func hasLostPlan(w *queue.Waiting) bool {
 	return w.Plan == nil && strings.HasSuffix(w.Endpoint, legacyPlanSuffix)
 }
 
-// expiryOf returns when r expires, or zero. A run that has had an attempt does not.
+// expiryOf returns the deadline for starting r, or zero if there is none. The deadline applies only to the first
+// attempt, so a retry never expires.
 func expiryOf(r *journal.Run) time.Time {
 	if r.Attempts != nil {
 		return time.Time{}
@@ -66,7 +68,9 @@ func expiryOf(r *journal.Run) time.Time {
 	return r.Expires
 }
 
-// setTimes sets the times of a new run. It returns its refusal, or the zero Answer.
+// setTimes turns the delay and expiry options of a new run into absolute times. A duration counts from now, and
+// overrides the corresponding absolute option. setTimes refuses a run that is too far in the future or could never
+// start, and otherwise returns the zero Answer.
 func (at *alarmTable) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
 	p := w.Plan
 	if p == nil {
@@ -89,7 +93,9 @@ func (at *alarmTable) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.
 	return refused
 }
 
-// set sets the alarm of the waiting run e, if it needs one.
+// set schedules the next time at which the waiting run e needs attention. A run that lost its stored options must fail
+// at once. A delayed run wakes when it is due, and a retry when it may return to the node where it failed. Any other
+// run wakes only if it has an expiry.
 func (at *alarmTable) set(e *store.Entry) {
 	r, w := &e.Record.Run, e.Waiting
 	when := expiryOf(r)
@@ -106,7 +112,9 @@ func (at *alarmTable) set(e *store.Entry) {
 	}
 }
 
-// endOfDelay returns when the delayed run e is due. It waits no longer than its pause, whatever the clock does.
+// endOfDelay returns when the delayed run e is due. If more time is left than the whole relative delay, the wall clock
+// was set back. endOfDelay then fixes a deadline on the monotonic clock, one delay from now, so that the run does not
+// wait for the wall clock to catch up.
 func (at *alarmTable) endOfDelay(e *store.Entry) time.Time {
 	r, pause := &e.Record.Run, e.Waiting.Pause
 	left := r.NotBefore.Sub(at.round.now)

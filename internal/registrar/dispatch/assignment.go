@@ -69,7 +69,8 @@ func (at *assignmentTable) addJoined(r *journal.Run) {
 	at.byRun[r.ID] = &assignment{run: *r, since: at.round.now}
 }
 
-// unbegunOn returns the runs that node has been given, and is not known to have begun.
+// unbegunOn returns the runs that were assigned to node and are not known to have started, so that the node can return
+// those it never received. Lost runs are left out, because they remain in the table only to block their groups.
 func (at *assignmentTable) unbegunOn(node identity.NodeID) (runs []queue.Return) {
 	for id, a := range at.byRun {
 		if a.run.Node == node && a.isUnbegun() && !a.isLost() {
@@ -87,7 +88,9 @@ func (at *assignmentTable) cancelLater(run identity.UUID, c *journal.KeptCancel)
 	}
 }
 
-// add records that a node has the run e.
+// add records that the run e is on a node, and keeps only the fields that the dispatcher needs. A run that did not
+// start yet (e.Waiting is set) may still be returned by the node, which names the version of its assignment. A cancel
+// stored since then raised the version, so add subtracts that step.
 func (at *assignmentTable) add(e *store.Entry) {
 	r := &e.Record.Run
 	run := journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}

@@ -15,8 +15,10 @@ import (
 // dead node are killed at once, and a pool ends work whose caller is gone within its ladder.
 const lostPause = 5 * time.Second
 
-// applyReports stores the ends that a node reports, and takes back the runs that it returns. A node that may have missed an
-// answer is also told which of its runs are not known to have begun.
+// applyReports stores the results that a node reports, and requeues the runs that the node returns unstarted. Records
+// of unfinished runs are ignored, and the fields that describe a live run are cleared. The answer lists the runs that
+// will be retried. A node that may have missed an earlier answer (IsUnsure) also learns which unstarted runs are
+// assigned to it.
 func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 	for i := range x.Ended {
 		record := &x.Ended[i]
@@ -43,9 +45,13 @@ func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 	return a
 }
 
-// endAttempt stores the end of an attempt as that of its run, or queues the next attempt. Both take one commit, so no
-// client sees an end that is retried later. It reports whether the run goes on, also for the repeat of an earlier
-// report. The round must have read a run that has retries.
+// endAttempt either stores the result of an attempt as final, or queues a retry, and reports whether the run is
+// retried. Both take one commit, so no client sees a result that is retried later. If the run has retries, the round
+// must have read its entry.
+//
+// If the stored run has earlier attempts and a higher version (Moves), the report is a duplicate whose retry is already
+// queued. A report from a node that does not hold the assignment is only merged into the store. A canceled or already
+// finished run is never retried, and a cancel overrides a drain as the cause of the end.
 func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	r := &end.Record.Run
 	stored, a := s.round.runAt(r.ID), s.assigned.of(r.ID)
@@ -77,7 +83,8 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	return true
 }
 
-// lose ends the attempts of a node that has ended, as many as fit into the round.
+// lose marks the listed attempts of a dead node as lost, which may queue retries, and answers with their number. It
+// skips runs that finished or moved to another node meanwhile, and stops when the round's commit is full.
 func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 	for _, id := range l.Runs {
 		if s.round.isFull() {
@@ -91,8 +98,11 @@ func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 	return a
 }
 
-// finish frees what an assigned run has occupied, now that it is over. A lost run occupies its group for lostPause more,
-// so maintenance calls finish again for it.
+// finish releases everything that an assigned run occupied, now that the run is over.
+//
+// The processes of a lost run may live a little longer, and runs of one group must not overlap. So a lost run from the
+// queue keeps its assignment, and blocks its group, for lostPause. Maintenance calls finish again until that time is
+// up.
 func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
 	s.parts.release(slices.Concat(a.parts, s.retries.remove(r.ID)))
@@ -112,7 +122,10 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	s.order.End(r.ID)
 }
 
-// noteHealth records the end of an attempt, if that says something about its node.
+// noteHealth feeds the result of an attempt into the failure statistics of its node. Only successes, errors and
+// timeouts of queued runs count. A failure that is marked as final, or that asks for its own retry, is deliberate and
+// says nothing about the node. The node of a preceding failure is passed on, because a success elsewhere points to that
+// node rather than to the input.
 func (s *queueState) noteHealth(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
 	hasFailed := isFailure(r.State) && !end.NoRetry && end.RetryIn == 0
@@ -145,7 +158,10 @@ func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	s.requeue(revise(e, queue.ReturnVersionStep-since))
 }
 
-// requeue takes the run e from its node, and lets it wait unless it is canceled. It modifies e.
+// requeue takes the run e from its node and puts it back into the queue, after a return or for a retry. It modifies e.
+//
+// The run may have been canceled while it was away. A cancel stored with the run, or one of its tree, batch or owner,
+// ends the run at once. If a matching bulk cancel is still under way, that cancel ends and counts the run instead.
 func (s *queueState) requeue(e *store.Entry) {
 	run := &e.Record.Run
 	run.Node = identity.NodeID{}
@@ -166,8 +182,13 @@ func (s *queueState) requeue(e *store.Entry) {
 	}
 }
 
-// checkAssigned learns from the store what has become of the runs that nodes have. entries has their entries. It finishes
-// those that are over, reminds nodes of those that have not begun, and repeats cancels.
+// checkAssigned reconciles the assignments ids with their stored entries during maintenance, because nodes also report
+// directly to the store.
+//
+// A run that bypassed the queue gets joinWithin to appear in the store. Any other run that is missing or over is
+// released. An entry without Waiting shows that the run started. Otherwise the node gets a reminder, because the answer
+// with the assignment may have been lost. For each open run, checkAssigned updates the failure detector, applies a
+// cancel of the run's tree, and resends a pending cancel.
 func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 	for i, e := range entries {
 		a := s.assigned.of(ids[i])
@@ -196,8 +217,8 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 	}
 }
 
-// noteBegun records that the run of a has begun, and still works. It removes the parts of the request, unless a retry
-// needs them.
+// noteBegun records that the run of a started and is still running. It deletes the stored parts of the request, unless
+// a retry needs them. A run from the queue that keeps running also counts as evidence that its node is healthy.
 func (s *queueState) noteBegun(a *assignment) {
 	if !s.retries.of(a.run.ID).mayRetry() {
 		s.parts.release(a.parts)

@@ -37,8 +37,11 @@ type reader struct {
 	until time.Time
 }
 
-// await answers c at once unless its run waits. Then it parks c until that changes or some time has passed, if there is
-// room and the reader has not left. An attached reader also keeps the run from being canceled as unattended.
+// await handles a long poll for the start of a run. If the run is still queued, the call is parked until that changes
+// or the poll times out; clearing c.reply suppresses the immediate answer. A call is not parked if too many are, or if
+// it only reports that the client left. An attached client also keeps the run from being canceled as unattended.
+//
+// Nodes send an Await without a run to learn whether a client's gateway is up, so the refusal includes that fact.
 func (rt *readerTable) await(c *call, r *queue.Await) {
 	id := r.Run
 	e := rt.round.runAt(id)

@@ -54,7 +54,9 @@ func (bt *batchTable) adopt(n *store.Note) {
 	bt.order.Set(key, order.Setting{Limit: b.Limit, Paused: b.Paused})
 }
 
-// change changes the setting of a batch, and describes the batch.
+// change pauses, resumes or limits a batch, and answers with its state. A request with neither Limit nor Paused is only
+// a query. Several owners may use one batch id, and c.Owner restricts the change to one of them. When the table of
+// settings is full, only batches that already have a setting can change.
 func (bt *batchTable) change(c *queue.BatchChange) queue.Answer {
 	find := func() []order.Batch {
 		return slices.DeleteFunc(bt.order.Batches(c.ID), func(b order.Batch) bool { return c.Owner != "" && b.Key.Owner != spread.OwnerOf(c.Owner) })
@@ -88,7 +90,8 @@ func describeBatch(found []order.Batch) queue.Answer {
 	return queue.Answer{Batch: &sum}
 }
 
-// save applies c to b.
+// save stores the pause and the limit of b, and puts them into effect. A field that is nil in c keeps its value. An
+// existing note is revised, so that each batch has only one.
 func (bt *batchTable) save(b *order.Batch, c *queue.BatchChange) {
 	data := batchData{b.Key.ID, b.Key.Owner, b.Setting.Limit, b.Setting.Paused}
 	if c.Limit != nil {

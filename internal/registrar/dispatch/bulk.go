@@ -59,8 +59,9 @@ func (bt *bulkTable) hasWork() bool {
 	return slices.ContainsFunc(bt.active, func(change *bulkChange) bool { return len(change.ids) > 0 })
 }
 
-// joinCancel hands the newly waiting run e to a cancel that is under way and selects it, and reports whether there is
-// one. Otherwise a client that keeps adding to a batch would outrun its cancel.
+// joinCancel hands the newly queued run e to a bulk cancel that selects it, and reports whether there is one. Otherwise
+// a client that keeps adding to a batch would outrun the cancel. A change without a key was already confirmed to its
+// client, and takes no more runs.
 func (bt *bulkTable) joinCancel(e *store.Entry) bool {
 	for _, change := range bt.active {
 		if change.cancel != nil && change.key != nil && change.cancel.Selects(&e.Record.Run) {
@@ -90,7 +91,9 @@ func (bt *bulkTable) nextRuns() (ids []identity.UUID) {
 	return ids
 }
 
-// applyNext changes the next runs, which the round has read, until the round is full.
+// applyNext advances the bulk changes by up to roundRuns runs in total, or until the commit is full. The round must
+// have read these runs. If a client waits for a change (its key is set), some of the changed ids are kept for the
+// answer.
 func (bt *bulkTable) applyNext() {
 	room := roundRuns
 	for _, change := range bt.active {
@@ -147,9 +150,12 @@ func (bt *bulkTable) reportProgress(calls []*call) {
 	})
 }
 
-// awaitsOthers reports whether change is a cancel that must not be confirmed yet, because another change may hold runs
-// that it selects. These are out of the order, so the cancel has missed them, but they still wait in the store. After a
-// failover, they would begin although the cancel was confirmed.
+// awaitsOthers reports whether change is a cancel that must not be confirmed yet, because another unfinished change may
+// hold runs that it selects. The cancel missed these runs, because they are out of the dispatch order, but they still
+// wait in the store. After a failover, they would start despite the confirmed cancel.
+//
+// Such runs may be held by an internal change (one without a key) that took them out of the order, or by another
+// cancel. Two cancels can overlap unless they name different batches.
 func (bt *bulkTable) awaitsOthers(change *bulkChange) bool {
 	return change.cancel != nil && slices.ContainsFunc(bt.active, func(other *bulkChange) bool {
 		if len(other.ids) == 0 {
@@ -163,7 +169,7 @@ func (bt *bulkTable) awaitsOthers(change *bulkChange) bool {
 	})
 }
 
-// extractAndStart takes the runs of change out of the order, and adds change.
+// extractAndStart starts change, after removing its runs from the dispatch order so that none is assigned meanwhile.
 func (bt *bulkTable) extractAndStart(change *bulkChange) {
 	slices.SortFunc(change.ids, compareIDs) // The store has neighbors on one page.
 	bt.order.RemoveAll(change.ids)

@@ -104,7 +104,8 @@ func (d *Dispatcher) Close() {
 	d.unsubscribe()
 }
 
-// run serves one term after the other, until ctx is done.
+// run repeatedly waits to become the leader, and serves the queue until leadership is lost. It returns when ctx is
+// done, which is an orderly shutdown and needs no warning.
 func (d *Dispatcher) run(ctx context.Context) {
 	for {
 		term, err := d.cfg.Store.Lead(ctx)
@@ -124,7 +125,8 @@ func (d *Dispatcher) run(ctx context.Context) {
 	}
 }
 
-// serve serves the queue until the term is over, and returns why.
+// serve loads the queue from the store, and handles requests until the leader term is over. It returns the cause. The
+// inbox is published only after loading, so the registrar does not answer before it is ready.
 func (d *Dispatcher) serve(ctx context.Context, term LeaderTerm) error {
 	s := newQueueState(&d.cfg, term)
 	if err := s.load(ctx); err != nil {
@@ -136,8 +138,9 @@ func (d *Dispatcher) serve(ctx context.Context, term LeaderTerm) error {
 	return s.run(ctx, in)
 }
 
-// receive gets each request of the cluster, and puts those that need a round into the inbox. Without a term or without
-// room, it drops the request, which its sender repeats.
+// receive handles a message to the queue. All registrars get each message, and only the leader has an inbox and
+// answers. Unreadable messages and those without a reply address are dropped. Pings and reports of dead nodes need none
+// of the queue's state, and are handled directly. All other requests wait in the inbox for the next round.
 func (d *Dispatcher) receive(_, reply string, data []byte) {
 	in := d.inbox.Load()
 	if in == nil || reply == "" {
@@ -195,7 +198,8 @@ func (c *Config) answer(reply string, a queue.Answer) {
 	_ = c.Bus.Publish(reply, "", queue.Marshal(a))
 }
 
-// gather returns first, and the calls that wait and fit into its round.
+// gather returns the batch of calls for one round: first, and as many waiting calls as the limits on count and size
+// allow. It never blocks.
 func (in *inbox) gather(first *call) []*call {
 	calls, size := []*call{first}, first.size
 	for len(in.calls) > 0 && len(calls) < roundCalls && size < roundBytes {

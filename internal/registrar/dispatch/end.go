@@ -20,7 +20,8 @@ func canceledBy(c *journal.KeptCancel) ending {
 	return ending{journal.RunCanceled, c.By, c.Reason, c.Replaces}
 }
 
-// end ends the waiting run e.
+// end finishes the waiting run e without starting it. It stores the final state, deletes the run's request, and frees
+// whatever waited for the run.
 func (s *queueState) end(e *store.Entry, how ending) {
 	s.dequeue(e)
 	s.parts.release(e.Waiting.Parts)
@@ -37,7 +38,8 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	s.closed(r)
 }
 
-// endAll ends runs that the order no longer has. It returns their bulk change, or nil if there are none.
+// endAll starts a bulk change that ends the runs ids over the next rounds, and returns it, or nil if ids is empty. The
+// caller already removed the runs from the dispatch order. A run that stops waiting before its turn is left alone.
 func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 	if len(ids) == 0 {
 		return nil
@@ -90,8 +92,9 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 	return queue.Answer{OnTheirWay: onTheirWay}
 }
 
-// cancelOne ends the run e if it waits, and reports whether it has. If e is on its way to a node, it notes the cancel. If
-// a node has e, no further attempt follows.
+// cancelOne cancels the run e as far as the queue can, and reports whether that ended the run. A waiting run ends at
+// once. For a run that is assigned but not started, the first cancel is stored, so that it also applies if the node
+// returns the run. For a started run, cancelOne only prevents retries.
 func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 	s.retries.forbid(e.ID(), c)
 	switch {
@@ -114,7 +117,8 @@ func cancelFor(run identity.UUID, c *journal.KeptCancel) *journal.KeptCancel {
 	return &journal.KeptCancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
 }
 
-// stopRun cancels the run e wherever it is.
+// stopRun cancels the run e in any state: a waiting run ends, and the node of an assigned run gets the cancel after
+// this round. A run that started without the queue is tracked first, so that its node can be reached.
 func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 	s.discover(e)
 	s.cancelOne(e, c)
@@ -123,7 +127,8 @@ func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 	}
 }
 
-// replace ends or cancels the runs that newer ones of their groups replace.
+// replace cancels the runs that a newer run of the same group supersedes. Waiting runs end in a bulk change, and the
+// group stays blocked until that is done. For a running run, the node gets a cancel, unless one is already pending.
 func (s *queueState) replace() {
 	for _, r := range s.order.Replacements() {
 		c := journal.KeptCancel{

@@ -18,8 +18,11 @@ type pick struct {
 	rank     int // Its position among the runs of the round.
 }
 
-// take chooses the runs for the Wants of calls, as many as the health of each node allows. It tells each call how many
-// runs are left, and notes what its actors refuse.
+// take picks runs for the free workers that nodes report in calls, and removes them from the dispatch order. The number
+// is limited by the size of an answer and of a round. A node on which runs keep failing is throttled (isFree is false),
+// and gets at most one trial run.
+//
+// Each answer says how many more runs the actor could take. For a throttled node that is zero, so that it stops asking.
 func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 	taken := make(map[identity.UUID]pick)
 	for c, x := range callsOf[*queue.Exchange](calls) {
@@ -74,8 +77,9 @@ func (s *queueState) addNeeds(w *queue.Want) {
 	}
 }
 
-// takeFor takes a run out of the order: the one that w names, or else the next. Unless isFree, runs keep failing on that
-// node, so it gets a trial from elsewhere in the subqueue.
+// takeFor removes a run for w from the dispatch order: the run that w names, or else the next one. If isFree is false,
+// runs keep failing on that node. The node then gets a trial run from further back in the queue, in case the inputs at
+// the front are at fault.
 func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok bool) {
 	subqueue := order.Subqueue(w.Subqueue)
 	switch {
@@ -88,8 +92,11 @@ func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok b
 	}
 }
 
-// assign writes the runs that take has chosen as those of their nodes, and adds them to the answers. It skips a run that
-// no longer waits, and ends one that has expired. The round has read them.
+// assign stores the picked runs as assigned to their nodes, and adds them to the answers in the order in which they
+// were picked. The round must have read the runs.
+//
+// A stored entry may disagree with the dispatch order. A run that already started or finished is then tracked as such,
+// and a run whose entry is unusable is forgotten. An expired run ends instead of being assigned.
 func (s *queueState) assign(taken map[identity.UUID]pick) {
 	ids := make([]identity.UUID, len(taken))
 	for id, t := range taken {

@@ -10,7 +10,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// release lets the selected runs begin that are on hold. One run is released at once, and more of them by a bulk change.
+// release lifts the hold of the selected runs. Runs restored from a backup are on hold, because they may have run
+// already. A single run is released at once, if it matches the rest of the selection and no cancel took it out of the
+// dispatch order. Any other selection starts a bulk change, unless an earlier copy of the request did.
 func (s *queueState) release(of queue.Selection) queue.Answer {
 	selects := func(k *order.Kind) bool { return k.Held && matches(of, k) }
 	if of.Run == (identity.UUID{}) {
@@ -40,10 +42,12 @@ func matches(of queue.Selection, k *order.Kind) bool {
 	return of.Owner == "" || journal.IsOwnedBy(k.By, of.Owner)
 }
 
-// releaseOne lets e begin if it is on hold, and reports whether it was.
+// releaseOne lifts the hold of the restored run e, and reports whether it did. It skips a run that no longer waits, is
+// not on hold, or was taken out of the dispatch order by a cancel. A released run is exempt from the limit on waiting
+// time.
 func (s *queueState) releaseOne(e *store.Entry) bool {
 	s.dropHeld(e)
-	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) { // Otherwise a cancel has it.
+	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) {
 		return false
 	}
 	s.dequeue(e)
@@ -55,7 +59,8 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 	return true
 }
 
-// checkHeld reads some runs that are on hold. A node may have told the history what has become of them since the backup.
+// checkHeld rereads the next page of the runs that are on hold after a restore, and starts over after the last page. A
+// node may have reported to the store that such a run started or finished after the backup, which ends the hold.
 func (s *queueState) checkHeld(ctx context.Context) error {
 	if len(s.maintenance.held) == 0 {
 		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.Held })

@@ -81,8 +81,13 @@ func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 	return kt.round.read(ctx, runs)
 }
 
-// findEarlier answers a if an earlier start has its key or its id: with that run if a is a repeat, and otherwise with a
-// refusal. If a reports an abandoned claim, nothing is queued either.
+// findEarlier deduplicates a start by its idempotency key, or else by its run id. If isFound is true, the caller
+// returns the answer and queues nothing. A true repeat gets the existing run. A start that only reports an abandoned
+// claim gets an empty answer.
+//
+// The start is refused if its key is claimed for a run that the store lacks, because a node may be running that run; a
+// mere reservation for this very run is no obstacle. The start is also refused if its key or id was used for a
+// different request, or if its id names something else, such as a batch.
 func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	if a.Abandoned != (identity.UUID{}) {
 		kt.listAbandoned(a)
@@ -132,7 +137,8 @@ func excludes(holder, c *journal.Claim) bool {
 	return holder.Run != c.Run || c.Keeps && holder.Attempt != c.Attempt
 }
 
-// isSameStart reports whether two records with one id can be of the same request. Not every record has its hash.
+// isSameStart reports whether two records with one id may come from the same request. Actor and owner must agree. The
+// hashes of the requests are compared only if both records have one.
 func isSameStart(a, b *journal.RunRecord) bool {
 	if subqueueOf(&a.Run) != subqueueOf(&b.Run) {
 		return false
@@ -141,8 +147,13 @@ func isSameStart(a, b *journal.RunRecord) bool {
 	return a.Request == b.Request || a.Request == none || b.Request == none
 }
 
-// claim stores c, unless its key is held for another run. It stores a further claim for the same run, too, because the
-// release of the first one may be on its way. But only one claim lets a node begin the run.
+// claim reserves an idempotency key for a run that does not pass through the queue. If a conflicting claim holds the
+// key, the answer has that claim. A further claim for the same run is stored, too, because the release of the first may
+// be on its way.
+//
+// A claim with Keeps lets a node start the run, so the run's id must be free. The claim is stored under c.Attempt,
+// which therefore must not be the id of another kind of entry or of a released claim. Only a new key counts against the
+// owner's quota.
 func (kt *keyTable) claim(c *journal.Claim) queue.Answer {
 	holder, old := kt.holders[c.Key], kt.round.entries[c.Attempt]
 	switch {

@@ -20,7 +20,9 @@ type link struct {
 func (l link) firstPage() identity.UUID { return store.LinksID(l.root, l.owner, 0) }
 func (l link) bucket() identity.UUID    { return store.LinksID(l.root, l.owner, store.LinkBucket(l.run)) }
 
-// share links each ancestor of the start asked to the existing run found, unless its tree has that run anyway.
+// share records that the start asked was answered with the existing run found. It links each ancestor of asked to that
+// run, so that a wait for the ancestor's tree includes the run. No link is needed from the run itself, or from one of
+// its own ancestors.
 func (tt *treeTable) share(asked *journal.Run, found identity.UUID) {
 	has := tt.ancestorsOf(found, asked.By)
 	for _, root := range asked.Ancestors.IDs() {
@@ -37,7 +39,8 @@ func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
 	tt.share(asked, found)
 }
 
-// storeLinks adds the links of the round to its commit. So no job learns of a run before its tree waits for that run.
+// storeLinks writes the links that this round collected, each from a tree to an existing run that the tree shares. They
+// are committed before the answers go out, so no job learns of a run before its tree waits for that run.
 func (tt *treeTable) storeLinks(ctx context.Context) error {
 	var pages []identity.UUID
 	for _, l := range tt.links {
@@ -53,7 +56,9 @@ func (tt *treeTable) storeLinks(ctx context.Context) error {
 	return nil
 }
 
-// storeLink writes l, unless it is stored. If its bucket is full, readers take the tree for too large.
+// storeLink adds l to the stored list of the runs that a tree shares, unless the list has it. The first links go on one
+// page, and later ones into buckets chosen by run id. If the bucket is full, the link is dropped; readers treat a full
+// bucket as a tree that is too large to follow.
 func (tt *treeTable) storeLink(l link) {
 	page := l.firstPage()
 	runs := tt.round.entries[page].Links()

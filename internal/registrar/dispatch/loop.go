@@ -12,7 +12,9 @@ import (
 
 var errTermOver = errors.New("its term is over: it has lost the other registrars or its store")
 
-// run does one round after the other, until the term is over.
+// run is the dispatcher's event loop, and returns when the leader term is over. It does a round whenever requests
+// arrive, maintenance or the alarm of a run is due, or an earlier round left work. A round for leftover work also takes
+// the waiting requests. A node report changes only memory, and needs no round.
 func (s *queueState) run(ctx context.Context, in *inbox) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -58,7 +60,8 @@ var ready = func() chan struct{} {
 	return c
 }()
 
-// needsRound returns a channel that is ready if a bulk change or a target needs another round.
+// needsRound returns a ready channel if work is left over: a bulk change is unfinished, or a dependency of waiting runs
+// may have ended. Otherwise it returns nil, which blocks forever in a select.
 func (s *queueState) needsRound() <-chan struct{} {
 	if s.waits.hasDue() || s.bulk.hasWork() {
 		return ready
@@ -67,7 +70,10 @@ func (s *queueState) needsRound() <-chan struct{} {
 }
 
 // step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. An error
-// ends the term, because the state in memory is then ahead of the store.
+// ends the leader term, because the state in memory is then ahead of the store.
+//
+// Even a round without writes commits, to prove that this registrar still leads. Only samples, which are queries that
+// tolerate a stale answer, need no such proof.
 func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	s.round.begin(time.Now())
 	s.detector.Advance(s.round.now)
@@ -115,7 +121,9 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	return nil
 }
 
-// prepare reads what else calls need, and does what is due without them.
+// prepare runs before a round handles its calls. It reads their idempotency keys and related runs, and then does the
+// work that no request triggers: finished dependencies, maintenance and alarms. Dependencies come first, because they
+// are looked up in the history, which sees only committed changes.
 func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	if err := s.keys.read(ctx, calls); err != nil {
 		return err
@@ -134,7 +142,9 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 	return s.wakeDue(ctx)
 }
 
-// appendIDs appends the ids of the entries that the round must read before it handles request.
+// appendIDs appends the ids of the entries that the round must read before it handles request. For a new run, these
+// include its ancestors, and the record of a failed call that may occupy its id. A finished run is read only if it may
+// be retried, because a final result can be written without the old entry.
 func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []identity.UUID {
 	switch r := request.(type) {
 	case queue.Fetch:

@@ -41,7 +41,8 @@ func newLossMonitor(rd *round, o *order.Machine, d *detector.Machine, assigned *
 	return &lossMonitor{round: rd, order: o, detector: d, assigned: assigned}
 }
 
-// watch gives the failure detector the lease and the timeout of the open run r, as just read from the store.
+// watch gives the failure detector the lease and the timeout of the open run r, as just read from the store. If r is
+// not known to have started, its node may still start it within BeginWithin, so the timeout counts from then.
 func (lm *lossMonitor) watch(r *journal.Run) {
 	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
@@ -51,8 +52,9 @@ func (lm *lossMonitor) watch(r *journal.Run) {
 	lm.detector.Watch(run)
 }
 
-// renew renews the leases that calls name, except for those of runs that are over (Q11). The answer lists these as over,
-// and also the canceled runs of a node that asks before it begins them.
+// renew extends the leases that nodes ask for in calls. If the store or this round shows that an attempt is over, the
+// answer says so instead, and the node must stop the work (Q11). The same holds for a canceled run if the node asks
+// before starting it (IsLate).
 func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
 	var named []identity.UUID
 	for _, x := range callsOf[*queue.Exchange](calls) {
@@ -166,8 +168,9 @@ func (lm *lossMonitor) loadCheckpoint() {
 	}
 }
 
-// saveCheckpoint stores how long runs have worked, and nodes have been silent. Otherwise each change of leader would
-// restart these times, and a long timeout might never pass. It keeps at most one note.
+// saveCheckpoint stores how long runs have been running, and nodes have been silent. Otherwise each change of leader
+// would restart these times, and a long timeout might never pass. It overwrites one earlier note and deletes the
+// others. If there is nothing to record, it deletes them all.
 func (lm *lossMonitor) saveCheckpoint() {
 	spent := lm.checkpoints
 	lm.checkpoints = nil

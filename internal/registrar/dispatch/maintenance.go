@@ -21,15 +21,16 @@ const (
 // A maintenance is the state of the periodic work.
 type maintenance struct {
 	done, expired time.Time
-	isQuick       bool            // The next ones are due after offerEvery.
+	isQuick       bool            // The timer fires after offerEvery.
 	held          []identity.UUID // The runs on hold that checkHeld reads next.
 	mustRecount   bool            // A run has stopped waiting, and what it has taken in the store is not known.
 	resumeGroups  func()          // Ends the pause with which the term has begun.
 	resumeAt      time.Time
 }
 
-// nextMaintenance returns the time until the maintenance timer should fire. That is shorter while runs are ready, so
-// that new actors get their offers quickly. isSooner says that the running timer is too slow, and should be reset.
+// nextMaintenance returns the time until the maintenance timer should fire. The interval is shorter while runs are
+// ready, so that new actors get their offers quickly. isSooner asks the caller to reset the running timer: runs just
+// became ready, and the slow timer has more than the short interval left.
 func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
 	wasQuick := s.maintenance.isQuick
 	if s.maintenance.isQuick = s.order.IsReady(); s.maintenance.isQuick {
@@ -38,8 +39,10 @@ func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
 	return maintainEvery, false
 }
 
-// maintain does the periodic work. Once a second, it checks the runs on nodes and on hold, repeats offers, and ends the
-// runs that nobody takes or attends. Once a minute, it removes what has expired.
+// maintain does the periodic work. Its timer may fire more often, but maintain acts at most once a second. It ends the
+// pause with which groups begin a leader term, checks the runs on nodes and on hold, repeats offers, and ends the runs
+// that no actor accepts or no client attends. Once a minute, it also removes expired data and saves the failure
+// detector's checkpoint.
 func (s *queueState) maintain(ctx context.Context) error {
 	if s.round.now.Sub(s.maintenance.done) < maintainEvery {
 		return nil

@@ -57,7 +57,9 @@ type markerKey struct {
 	id   identity.UUID
 }
 
-// keys returns the keys by which m is found: the roots of its tree, or else its batch and its runs.
+// keys returns the keys under which m is indexed. The cancel of a tree has one for each root. Any other cancel has one
+// for its batch, which is zero for the cancel of an owner, and one for each run in m.IDs, where the ids are
+// concatenated.
 func (m *cancelMarker) keys() (keys []markerKey) {
 	kind := ofTree
 	if !m.IsTree {
@@ -94,8 +96,9 @@ func (mt *markerTable) findTree(by string, roots ...identity.UUID) *cancelMarker
 	return nil
 }
 
-// add stores c, so that the jobs which it has met start no further runs. With isTree, ids are the roots of its tree, and
-// otherwise the selected runs that nodes have. At maxMarkers, it drops the least needed marker.
+// add stores the cancel c as a marker, so that the canceled jobs cannot start further runs. With isTree, ids are the
+// roots of the canceled tree, and otherwise the selected runs that are on nodes. A repeated cancel replaces its marker.
+// If the table is full, the marker that has been idle longest is evicted.
 func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
 	if old := mt.byCancel[c.ID]; old != nil {
 		mt.remove(old) // A new term may have assigned further runs.
@@ -154,7 +157,8 @@ func (mt *markerTable) leastNeeded() *cancelMarker {
 	return cmp.Or(oldest, last)
 }
 
-// expire releases the markers whose runs have long ended.
+// expire deletes the cancel markers that have covered no open run for keepMarker. If the commit is full, the rest wait
+// for the next call.
 func (mt *markerTable) expire() {
 	for _, m := range mt.byCancel {
 		if mt.hasOpenRun(m) {
@@ -185,9 +189,13 @@ func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
 	return &m.Cancel
 }
 
-// forbidding returns the marker that forbids the new run r, because the job that starts it has been canceled, or nil.
+// forbidding returns the cancel marker that forbids the new run r, because the job that starts r was canceled, or nil.
 // callers has the nearest ancestors of r, back to a run if there is one, and above has the ancestors of that run. They
 // are passed in because the lineage of r may be too short for all of them.
+//
+// The job counts as canceled if a tree above it was, or if a marker lists it. A job that bypassed the queue is also
+// covered by a later cancel of its batch or its owner (the zero batch). A queued job that ends with its caller is
+// covered by a later cancel of the caller's batch.
 func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID) *cancelMarker {
 	if m := mt.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m
@@ -226,8 +234,9 @@ func (m *cancelMarker) refuse() queue.Answer {
 	return refusal(queue.Stopped, "this job can start no further run, because %s was %s", what, end.Verdict())
 }
 
-// outcomeOfTree returns the outcome of a tree that was canceled as a whole, or nil. That goes before the failure of one of
-// its runs, which the cancel may have kept from a retry.
+// outcomeOfTree returns a canceled outcome if the tree of root, or a tree above it, was canceled as a whole, and
+// otherwise nil. Callers prefer this outcome to the failure of a single run, because the cancel may have prevented that
+// run's retry.
 func (mt *markerTable) outcomeOfTree(root *journal.Run) *queue.Outcome {
 	m := mt.findTree(root.By, append(root.Ancestors.IDs(), root.ID)...)
 	if m == nil {

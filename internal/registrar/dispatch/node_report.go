@@ -17,7 +17,8 @@ type NodeReport struct {
 // IsLeader reports whether this registrar serves the queue now.
 func (d *Dispatcher) IsLeader() bool { return d.inbox.Load() != nil }
 
-// Tell passes v on without waiting. It reports false if there is no term, or the last node report still waits.
+// Tell hands a report about silent nodes to the dispatcher without blocking. It returns false if this registrar is not
+// the leader, or the previous report is still unprocessed.
 func (d *Dispatcher) Tell(v NodeReport) bool {
 	in := d.inbox.Load()
 	if in == nil {

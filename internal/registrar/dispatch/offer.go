@@ -104,7 +104,8 @@ func (ot *offerTable) announce(isMaintenanceDue bool) {
 // repeatAll forgets who has been told, so that all offers are sent again.
 func (ot *offerTable) repeatAll() { clear(ot.told) }
 
-// offerFor returns the offer of the ready runs of a subqueue, without those that the actor has just refused.
+// offerFor returns the offer for the actor a. ready counts the subqueue's startable runs by endpoint and requirements.
+// The offer leaves out retries that avoid the actor's node, and runs that the actor refused within refusalTimeout.
 func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, ready map[string]int) queue.Offer {
 	o := queue.Offer{Subqueue: queue.Subqueue(subqueue), Actor: a}
 	for name, n := range ready {
@@ -122,7 +123,9 @@ func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, read
 	return o
 }
 
-// send adds o to the notice of the node that takes runs for its actor, and reports whether there was room.
+// send adds o to the next notice for the node that takes runs for o.Actor. It returns false if there is no such node,
+// or the notice is full. The time of the first offer is kept, because a long-unanswered offer shows that the workers
+// are busy.
 func (ot *offerTable) send(o queue.Offer) bool {
 	node := ot.pools.takerFor(o.Actor.Node)
 	if node == (identity.NodeID{}) {
@@ -139,7 +142,9 @@ func (ot *offerTable) send(o queue.Offer) bool {
 	return true
 }
 
-// noteWant records what an actor has said about a subqueue. isDone says that it knows of no further runs now.
+// noteWant updates the table after an actor asked for runs. isDone says that the actor was told that no runs are left,
+// so it needs a new offer when more arrive. An empty subqueue no longer counts as backlogged. noteWant also records
+// whether the node is at its limit, and which endpoints the actor refuses; both serve to explain why runs wait.
 func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 	subqueue := order.Subqueue(w.Subqueue)
 	if isDone {
@@ -162,8 +167,12 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 	}
 }
 
-// checkRefusals finds the runs that all actors of their name refuse. If that lasts, and no actor has ever had their
-// endpoint, it is probably a typo, and they fail through endAll. The others wait for a pool that takes them.
+// checkRefusals fails runs whose endpoint is probably a typo: all live actors of the name refused it for
+// refusalTimeout, and no actor ever had it. The runs end through endAll, except those that are on hold or not due.
+// Other refused runs wait for a suitable pool.
+//
+// Refusals expire unless actors repeat them. The timeout restarts while there is no actor, while some actor did not
+// refuse, or while a pool is loading and may yet bring the endpoint.
 func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkChange) {
 	for n, l := range ot.refused {
 		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return ot.round.now.Sub(said) > 2*refusalTimeout })
@@ -186,7 +195,8 @@ func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkCh
 	}
 }
 
-// unserved returns for each name why all of its actors refuse some runs that could begin.
+// unserved returns, by actor name, why ready runs are refused by all live actors of that name. Each list is sorted, has
+// no duplicates, and is cut to maxUnserved reasons.
 func (ot *offerTable) unserved() map[string][]string {
 	reasons := make(map[string][]string)
 	for n, l := range ot.refused {

@@ -41,7 +41,9 @@ func (pt *partTable) areLoose(ids []identity.UUID) bool {
 	return !slices.ContainsFunc(ids, func(id identity.UUID) bool { return pt.loose[id].IsZero() })
 }
 
-// upload stores a part of a request. free is how many bytes the queue has left.
+// upload stores one part of a large request. The part is loose until a run refers to it. Loose parts are limited in
+// number, and at their maximum size must fit into free, the bytes that the queue has left. Each upload restarts the
+// expiry of the request's earlier parts, so that a slow transfer can finish.
 func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
 	switch {
 	case pt.round.entries[p.ID] != nil: // It is a repeat.
@@ -61,7 +63,8 @@ func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
 	return queue.Answer{}
 }
 
-// fetch returns a part of a request.
+// fetch answers with the data of one part of a large request, which the round must have read. It refuses an id that is
+// missing, deleted, or belongs to another kind of entry.
 func (pt *partTable) fetch(id identity.UUID) queue.Answer {
 	if e := pt.round.entries[id]; e != nil && isPart(e) && !e.Released {
 		return queue.Answer{Data: e.Note.Data}

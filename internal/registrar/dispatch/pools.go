@@ -73,7 +73,12 @@ type variant struct {
 	Gone time.Time `cbor:"32,keyasint,omitzero"` // Since when only other nodes have the name.
 }
 
-// with returns d after the declaration p. That replaces the earlier one of its node, and those of another protocol.
+// with returns a copy of d that includes the declaration p. Pools with one name may differ, as during a rolling update,
+// so d keeps a variant for each set of endpoints and allowed owners, up to maxVariants.
+//
+// p replaces an equal variant, a different variant from the same node, and all variants of the other kind of pool
+// (functions or programs). A pool that is still loading has nil Endpoints; it adds no variant, and leaves that of its
+// node in place.
 func (d nameData) with(p queue.Pool) nameData {
 	d.Pool = p
 	isAlike := func(v variant) bool {
@@ -102,7 +107,9 @@ func (d nameData) poolFor(owner, endpoint string) (queue.Pool, bool) {
 	return d.Pool, false
 }
 
-// adopt adds the note of a name.
+// adopt loads the stored declarations for one actor name, and ignores a damaged note. A note without variants, as
+// release 0.4 wrote it, gets one from its last declaration. A new revision of the known note always applies; of two
+// different notes for one name, the newer wins.
 func (pt *poolTable) adopt(n *store.Note) {
 	var d nameData
 	if queue.Unmarshal(n.Data, &d) != nil {
@@ -116,7 +123,8 @@ func (pt *poolTable) adopt(n *store.Note) {
 	}
 }
 
-// save writes d if it has changed, and there is room.
+// save stores the declarations d, unless they are nameless or unchanged, or a new name would exceed maxNames. A new
+// name invalidates the cache of live actors, which was filtered by the names known before.
 func (pt *poolTable) save(d nameData) {
 	old, isKnown := pt.names[d.Name]
 	hasRoom := isKnown || len(pt.names) < maxNames
@@ -129,7 +137,8 @@ func (pt *poolTable) save(d nameData) {
 	}
 }
 
-// declare records which runs a pool takes.
+// declare stores which endpoints and owners a pool accepts. If runs were queued for one of these endpoints before any
+// actor had it, the endpoint is no longer suspected to be a typo.
 func (pt *poolTable) declare(p queue.Pool) {
 	pt.save(pt.names[p.Name].with(p))
 	for _, endpoint := range p.Endpoints {
@@ -139,7 +148,9 @@ func (pt *poolTable) declare(p queue.Pool) {
 	}
 }
 
-// noteEndpoint records that runs want an endpoint, and whether an actor is known to have it.
+// noteEndpoint records that runs ask for an endpoint, and whether an actor is known to have it. That later tells a typo
+// from a pool that is merely down. An endpoint that once existed stays so. New entries are limited in number and
+// length, because clients choose them. The map is copied so that save can detect the change.
 func (pt *poolTable) noteEndpoint(name, endpoint string, exists bool) {
 	d := pt.names[name].nameData
 	existed, isNoted := d.Exists[endpoint]
@@ -179,7 +190,9 @@ func (pt *poolTable) isLoading(name string) bool {
 	return n.NoPrograms && n.Endpoints == nil && pt.round.now.Sub(n.note.Changed) < maxLoad
 }
 
-// checkName decides on a run that no declared pool takes. It returns a refusal, or the zero Answer if nobody can tell.
+// checkName decides on a run that no declared pool accepts. An unknown actor name is refused. If an actor is alive, the
+// client must ask its node. Otherwise the last declaration decides: the run is refused if that declaration rules it
+// out, and gets the zero Answer if the pool's endpoints are not known yet.
 func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.Answer {
 	switch last := pt.names[subqueue.Actor].Pool; {
 	case !pt.isKnown(subqueue.Actor):
@@ -196,8 +209,9 @@ func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 	return queue.Answer{}
 }
 
-// expire forgets the names and the variants that no node has had for too long. It renews the notes of names that are
-// in use.
+// expire ages the stored declarations. A recently written note only loses its outdated variants. An older note is
+// rewritten if its name has waiting runs or live actors, which resets its age. A name that stays unused for keepName is
+// forgotten.
 func (pt *poolTable) expire() {
 	for name, n := range pt.names {
 		switch age := pt.round.now.Sub(n.note.Changed); {
@@ -212,8 +226,9 @@ func (pt *poolTable) expire() {
 	}
 }
 
-// expireVariants notes since when the node of each variant of d is gone, and drops those that have outlasted it for too
-// long. That time counts only while other nodes have the name.
+// expireVariants drops the variants of a pool's declaration whose nodes have been gone for too long. That time counts
+// only while other nodes serve the name, so an outage of the whole pool drops nothing. A sole variant always stays. The
+// newest one was not superseded by an update, so it stays for as long as a run may wait.
 func (pt *poolTable) expireVariants(d nameData) {
 	actors, all := pt.actorsOf(d.Name), d.Variants
 	if len(all) < 2 {
@@ -238,7 +253,8 @@ func (pt *poolTable) expireVariants(d nameData) {
 	pt.save(d)
 }
 
-// checkTemplate refuses a schedule whose runs no actor would take. A client that sets Checked has seen only the endpoint.
+// checkTemplate refuses a schedule whose runs no actor would accept, and otherwise returns the zero Answer. a.Checked
+// means only that the client saw the endpoint on a live actor, so the owner's permission is checked regardless.
 func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	subqueue := subqueueOf(&a.Record.Run)
 	pool, isDeclared := pt.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)

@@ -7,7 +7,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// refreshActors brings what is known about actors and nodes up to date, unless it is recent.
+// refreshActors reloads the cache of live actors if it is older than offerEvery. Only names that are known or have
+// waiting runs are cached. It also picks the proxy, which takes runs on behalf of nodes that take none themselves.
+// Picking the lowest uuid keeps that choice stable.
 func (pt *poolTable) refreshActors() {
 	if pt.round.now.Sub(pt.refreshed) < offerEvery {
 		return
@@ -35,7 +37,7 @@ func (pt *poolTable) actorsOf(name string) []identity.ActorID {
 // invalidateActors makes the next lookup ask the registry again.
 func (pt *poolTable) invalidateActors() { pt.refreshed = time.Time{} }
 
-// isAnswering reports whether the registrar has heard from node if it takes runs.
+// isAnswering reports whether node answered the registrar's question whether it takes runs, with either yes or no.
 func (pt *poolTable) isAnswering(node identity.NodeID) bool {
 	_, isKnown := pt.takers[node]
 	return isKnown

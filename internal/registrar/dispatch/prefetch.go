@@ -38,8 +38,12 @@ func (a *prefetchCache) expire(now time.Time) {
 
 func (a *prefetchCache) has(id identity.UUID) bool { return a.entries[id] != nil }
 
-// readTaken adds the runs that take has chosen to the round, and the entries with the other ids. If a chosen run must come
-// from the store, the same read fills the cache with the next runs of its subqueue.
+// readTaken reads the runs that were picked for nodes, and the entries others, into the round. Picked runs come from
+// the prefetch cache if possible.
+//
+// On a miss, the same read of the store prefetches the next runs of one subqueue, if the cache has room. It prefetches
+// no more runs than that subqueue recently handed out, so slow subqueues cost nothing extra. A run is cached only if no
+// node can change it, and this round did not.
 func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[identity.UUID]pick, others []identity.UUID) error {
 	a := &rd.ahead
 	var next []identity.UUID

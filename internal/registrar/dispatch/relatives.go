@@ -30,7 +30,9 @@ type Past interface {
 // pastTimeout is how long one step of a round may wait for the [Past].
 const pastTimeout = 2 * time.Second
 
-// readRelatives adds to the round what calls need to know about other runs.
+// readRelatives reads what calls need to know about other runs: the dependency of each new run, and the holder of its
+// unique text. Requests about trees and dependencies may also need the history of finished runs. If that lookup fails,
+// only the affected call is refused, with the refusal that clients see as busy.
 func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 	var ids []identity.UUID
 	mayNeedPast := false
@@ -57,7 +59,9 @@ func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 	return nil
 }
 
-// askPast adds to c what only the past knows.
+// askPast completes c with facts from the history. For a tree, these are its roots and, on request, the runs that it
+// shares with other trees. A tree needs several roots only if lineages are so deep that they omit ancestors. For a new
+// run with a dependency, askPast finds out whether the id names a batch.
 func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 	switch r := c.request.(type) {
 	case *queue.Tree:

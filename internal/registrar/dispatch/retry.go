@@ -107,8 +107,12 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 }
 
 // prepareAttempt sets the retries, the timeout and the lease of the run e, which goes to the actor of want. They are
-// settled only now, because the function on that node provides the defaults. given is what the node gets. If the run has
-// a retry left, prepareAttempt stores its template.
+// settled only now, because the function on that node provides the defaults. given is the copy of the request that the
+// node gets.
+//
+// The function's timeout applies unless the client set one. A run that is retried after a loss falls back to the
+// default lease of groups, because a lost attempt is retried only if its work is known to be dead. If a retry is left,
+// prepareAttempt stores the template for it.
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
 	setRetries(r, policy.Retries)
@@ -127,6 +131,7 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 	}
 }
 
+// setRetries sets how often r may be retried. Only runs with retries number their attempts, starting at 1.
 func setRetries(r *journal.Run, retries int) {
 	r.Retries = retries
 	if retries > 0 {
@@ -134,8 +139,9 @@ func setRetries(r *journal.Run, retries int) {
 	}
 }
 
-// forbid stores the cancel of an assigned run in its template. So no attempt follows, even if the current one fails
-// before the cancel reaches it, or the leader changes.
+// forbid stores the cancel of an assigned run in its retry template. So no retry follows, even if the attempt fails
+// before the cancel reaches it, or the leader changes. It does nothing if the run is not assigned, has no retry left,
+// or is already canceled.
 func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 	t, a := rt.templates[run], rt.assigned.of(run)
 	if a == nil || !t.mayRetry() || t.Cancel != nil {
@@ -159,7 +165,8 @@ func (t *retryTemplate) wantsRetry(end *journal.RunRecord) bool {
 	return t.Policy.Covers(r) || r.State == journal.RunFailed && end.RetryIn > 0
 }
 
-// keepAttempt stores the record of an attempt that was not the last.
+// keepAttempt stores the record of an attempt that will be retried, under an id of its own. It omits the arguments and
+// the list of attempts, which the run's own record has.
 func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 	record, r := *end, &end.Run
 	record.Args, record.NoArgs = nil, true
@@ -167,8 +174,9 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 	rt.round.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
 }
 
-// nextAttempt returns the entry with which the run of t waits again after end. It is delayed by the backoff, and avoids
-// the node where it failed, unless the job has chosen the delay itself.
+// nextAttempt returns the entry with which the run of t is queued again after the attempt end. The retry is delayed by
+// the backoff and avoids the node where it failed, unless the job chose the delay itself. After a loss, it waits at
+// least lostPause, for the old processes to die. Its version (Moves) exceeds that of any report about the old attempt.
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
 	r, w := t.Run, *t.Waiting
 	w.Plan = cmp.Or(w.Plan, new(queue.Plan))
@@ -189,6 +197,8 @@ func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *sto
 	return &store.Entry{Record: record, Source: store.FromReport, Waiting: &w}
 }
 
+// attemptOf summarizes a finished attempt for the run's list of attempts. A long error text is cut at a character
+// boundary.
 func attemptOf(end *journal.RunRecord) journal.Attempt {
 	r := &end.Run
 	reason := r.Reason

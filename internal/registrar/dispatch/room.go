@@ -58,7 +58,9 @@ func (s *queueState) memory() int {
 	return s.order.Size() + s.alarms.memory() + s.readers.memory() + s.uniques.memory() + s.waits.memory()
 }
 
-// checkRoom returns a refusal if the queue has no room for the run. Its last eighth is for owners with few runs.
+// checkRoom returns a refusal if the new run would exceed the queue's storage, the dispatcher's memory, or a limit of
+// its pool, and otherwise the zero Answer. The last eighth of the storage, and an extra eighth of memory, are reserved
+// for owners who use little, so that one owner cannot lock out the others.
 func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answer) {
 	subqueue, cost := subqueueOf(&a.Record.Run), costOf(&a.Record.Run, &a.Waiting)
 	room, _ := s.cfg.Room()

@@ -38,7 +38,8 @@ type round struct {
 	notices map[identity.UUID]*queue.Notice // By node.
 }
 
-// begin starts the next round.
+// begin starts a new round at now. It forgets the reads, writes and notices of the previous round, and drops the
+// prefetched runs if they are old.
 func (rd *round) begin(now time.Time) {
 	rd.now, rd.written = now, 0
 	rd.entries = make(map[identity.UUID]*store.Entry)
@@ -56,7 +57,8 @@ func (rd *round) confirmedTime() time.Time {
 	return slices.MinFunc([]time.Time{rd.now, rd.senderTime}, time.Time.Compare)
 }
 
-// read adds the entries with those ids to the round.
+// read loads the entries ids from the store. It skips zero ids, and those that the round already read or wrote, so that
+// uncommitted changes are not overwritten. It modifies ids.
 func (rd *round) read(ctx context.Context, ids []identity.UUID) error {
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool {
 		_, isRead := rd.entries[id]
@@ -80,7 +82,8 @@ func (rd *round) runAt(id identity.UUID) *store.Entry {
 	return nil
 }
 
-// write adds e to the commit of the round, in place of an earlier entry with its id.
+// write adds e to the round's commit, replacing an earlier write with the same id. Later reads in the round see e, and
+// a prefetched copy is dropped as stale.
 func (rd *round) write(e *store.Entry) {
 	rd.entries[e.ID()] = e
 	rd.writes[e.ID()] = e
@@ -88,7 +91,8 @@ func (rd *round) write(e *store.Entry) {
 	delete(rd.ahead.entries, e.ID())
 }
 
-// commit commits the round. Even without changes, an answer needs the proof that the term is not over.
+// commit stores the round's writes atomically. With hasAnswers, it commits even if there are no writes, because the
+// commit proves that this registrar is still the leader and its answers are current.
 func (rd *round) commit(ctx context.Context, hasAnswers bool) error {
 	if !hasAnswers && len(rd.writes) == 0 {
 		return nil
@@ -128,8 +132,9 @@ func (rd *round) releaseNote(n *store.Note) {
 	rd.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
 }
 
-// writeAging writes a note that ages, and whose id the round has read. Its revision comes from the clock, so that it also
-// wins in a store that still has a note which has expired here.
+// writeAging writes a note that the store expires by itself, such as the size of a batch. The round must have read id.
+// The revision is above that of the old note, and otherwise comes from the clock. So the new note also wins on a
+// replica that still has a revision which already expired here.
 func (rd *round) writeAging(id identity.UUID, owner string, data []byte) {
 	// The version of a note is twice its revision, and has 32 bits. Whole seconds would overflow that in 2038.
 	const secondsPerRevision = 4

@@ -65,7 +65,9 @@ type scheduleData struct {
 	DaysAccepted bool `cbor:"38,keyasint,omitempty"`
 }
 
-// adopt adds the note of a schedule, or takes its new revision.
+// adopt loads a schedule from its stored note, at the start of a leader term and after each change. It ignores a
+// damaged note. The cron expression is parsed again only if it changed or is not parsed yet, and the cached next tick
+// is dropped.
 func (st *scheduleTable) adopt(n *store.Note) {
 	var d scheduleData
 	if queue.Unmarshal(n.Data, &d) != nil || len(d.Past) == 0 {
@@ -122,7 +124,8 @@ func (st *scheduleTable) save(c *schedule) {
 	st.adopt(st.round.writeNote(c.note, store.NoteSchedule, queue.Marshal(c.scheduleData)))
 }
 
-// nextTick returns the next tick of c, which may be due, or zero if it has none.
+// nextTick returns the next tick of c, which may already be due, or zero if c is paused or its expression is
+// unreadable. The result is cached until that tick arrives or the wall clock goes back.
 func (c *schedule) nextTick(now time.Time) time.Time {
 	if c.expr == nil || c.Paused != "" {
 		return time.Time{}
@@ -192,7 +195,9 @@ func (st *scheduleTable) tickAll(ctx context.Context) error {
 	return nil
 }
 
-// followClock starts c again if it was added under a clock that was far ahead.
+// followClock repairs a schedule that was added while the clock was far ahead, and so would not tick for a long time.
+// If its start stays in the future for trustClockAfter, the schedule restarts from when that was first noticed. The
+// wait keeps a briefly wrong clock from causing ticks. If the commit is already large, a later round does the repair.
 func (st *scheduleTable) followClock(c *schedule) {
 	switch {
 	case !c.Past.IsAfter(st.round.now):
@@ -206,7 +211,8 @@ func (st *scheduleTable) followClock(c *schedule) {
 	}
 }
 
-// lastRuns returns the entry of the last run of each schedule, or an empty one.
+// lastRuns returns the entry of each schedule's latest run, or an empty entry if there is none. The round's own copy
+// takes precedence, because it may have uncommitted changes.
 func (st *scheduleTable) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry, error) {
 	if len(of) == 0 {
 		return nil, nil
@@ -233,7 +239,8 @@ func (c *schedule) skipsTick(last *store.Entry) bool {
 	return false
 }
 
-// tick queues the run for the tick of c that is due, or skips it. last is the previous run.
+// tick handles the due tick of c: it queues a run, or skips the tick if the overlap policy forbids a run beside last,
+// the previous one. If the queue refuses the run, the tick stays due and is tried again.
 func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 	if c.skipsTick(last) {
 		c.Skipped++
@@ -245,7 +252,8 @@ func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 	st.save(c)
 }
 
-// queueRun adds a run of c. Unless that is refused, the caller must save c.
+// queueRun queues a copy of the template of c under id. tick is zero for a manual run. The endpoint was validated when
+// the schedule was stored, and is not checked again. On success, queueRun updates c, which the caller must save.
 func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time) queue.Answer {
 	var a queue.Add
 	_ = queue.Unmarshal(queue.Marshal(c.Template), &a) // A deep copy, which cannot fail.

@@ -19,7 +19,9 @@ const (
 	schedulePage    = 64 // How many schedules an answer has.
 )
 
-// answer carries out r.
+// answer carries out a request about schedules, and answers with their state. Pending declarations of pools are applied
+// first. A repeated removal is recognized by its request id, and succeeds although the schedule is gone. An error comes
+// from the store, and ends the leader term.
 func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
 	if st.hasNewDeclarations { // The client may just have started that pool.
 		st.pools.invalidateActors()
@@ -53,7 +55,9 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 	return st.describe(ctx, c)
 }
 
-// put adds a schedule, or replaces its settings. Its pause and its last run stay.
+// put adds a schedule or replaces its settings, and returns a refusal or the zero Answer. isDeclared says that the
+// schedule comes from a pool's code. An existing schedule keeps its pause and its last run. Ticks count from now,
+// except that a tick which is already due survives if the timing is unchanged.
 func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused queue.Answer) {
 	c := st.all[next.ScheduleKey]
 	if c == nil {
@@ -82,7 +86,8 @@ func withDefaults(t queue.Timing) queue.Timing {
 	return queue.Timing{Cron: t.Cron, Timezone: cmp.Or(t.Timezone, "UTC"), Overlap: cmp.Or(t.Overlap, cron.Skip)}
 }
 
-// checkRoom returns a refusal if owner may have no further schedule.
+// checkRoom returns a refusal if the cluster or owner is at its limit of schedules. The last eighth of the cluster's
+// limit is reserved for schedules that pools declare in code.
 func (st *scheduleTable) checkRoom(owner string, isDeclared bool) (refused queue.Answer) {
 	if n := len(st.all); n >= maxSchedules || !isDeclared && n >= maxSchedules-maxSchedules/8 {
 		return refusal(queue.Full, "the cluster has %d schedules, which is the limit; remove some", n)
@@ -99,7 +104,8 @@ func (st *scheduleTable) checkRoom(owner string, isDeclared bool) (refused queue
 	return refused
 }
 
-// runNow queues a run of c, unless one waits already. The round has read the entries of id and of the last run.
+// runNow queues a run of c outside of its ticks. If the previous run is still waiting, that run serves the purpose,
+// unless the schedule's policy is to replace it. The round must have read id and the previous run.
 func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 	if st.round.runAt(id) != nil { // The request is a repeat.
 		return queue.Answer{}
@@ -114,7 +120,11 @@ func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 	return answer
 }
 
-// change pauses, resumes or removes c.
+// change pauses, resumes or removes c. Resuming counts ticks from now, so that those of the pause are not made up, but
+// keeps the due tick of a schedule that was not paused. It also acknowledges a warning about changed days.
+//
+// A schedule that a live pool may still declare cannot be removed, because it would come back. The ids of recent
+// removals are kept, so that a repeated request succeeds.
 func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused queue.Answer) {
 	switch r.Action {
 	case queue.PauseSchedule:
@@ -138,6 +148,7 @@ func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused 
 	return refused
 }
 
+// pause pauses c and stores the reason. A schedule that is already paused keeps its first reason.
 func (st *scheduleTable) pause(c *schedule, reason string) {
 	if c.Paused == "" {
 		c.Paused = reason
@@ -163,7 +174,8 @@ func (st *scheduleTable) pauseCanceled(cancel *queue.Cancel) {
 	}
 }
 
-// list returns one page of a list.
+// list answers with the page of schedules that follows r.After, sorted by owner and name. An empty r.Key.Owner selects
+// all owners.
 func (st *scheduleTable) list(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
 	compare := func(a, b queue.ScheduleKey) int {
 		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Name, b.Name))
@@ -180,6 +192,8 @@ func (st *scheduleTable) list(ctx context.Context, r *queue.ScheduleRequest) (qu
 	return a, err
 }
 
+// describe answers with the state of each schedule, including the state of its latest run if the store still has that
+// run.
 func (st *scheduleTable) describe(ctx context.Context, some ...*schedule) (a queue.Answer, _ error) {
 	last, err := st.lastRuns(ctx, some...)
 	if err != nil {

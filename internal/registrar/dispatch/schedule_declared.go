@@ -20,7 +20,8 @@ type declaration struct {
 	heard   time.Time
 }
 
-// noteDeclared remembers what a node declares. The store changes later, in followDeclarations.
+// noteDeclared remembers which schedules the pools of a node declare. They stay pending, and are stored only once their
+// pool is seen alive.
 func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
@@ -28,7 +29,9 @@ func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	st.hasNewDeclarations = true
 }
 
-// followDeclarations adds, changes and removes schedules as the pools declare them that are up.
+// followDeclarations makes the stored schedules match those that live pools declare in code. It forgets nodes that
+// stopped repeating their declarations, adds pending schedules once their pool is alive on the declaring node, and
+// updates or removes the other declared ones. If the commit grows large, the rest waits for the next call.
 func (st *scheduleTable) followDeclarations() {
 	st.hasNewDeclarations = false
 	for node, d := range st.declared {
@@ -49,7 +52,7 @@ func (st *scheduleTable) followDeclarations() {
 	}
 }
 
-// addDeclared adds those of all that the store lacks.
+// addDeclared stores the declared schedules that do not exist yet. A refusal is logged, because no client waits for it.
 func (st *scheduleTable) addDeclared(all []queue.Schedule) {
 	for i := range all {
 		if st.all[all[i].ScheduleKey] != nil {
@@ -63,8 +66,9 @@ func (st *scheduleTable) addDeclared(all []queue.Schedule) {
 	}
 }
 
-// updateDeclared changes or removes c when its pool is up, and no node declares it as it is. A paused schedule is not
-// removed, because a rollback would bring it back without its pause.
+// updateDeclared changes or removes the declared schedule c once its pool is up and no node declares it in its stored
+// form. It waits while a node may still send its declaration. A paused schedule is not removed, because a rollback
+// would bring it back without its pause.
 func (st *scheduleTable) updateDeclared(c *schedule) {
 	p := st.compareDeclarations(c)
 	if !p.isUp || p.isConfirmed {
@@ -95,7 +99,9 @@ type declarationCheck struct {
 
 func (p declarationCheck) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
 
-// compareDeclarations compares c with what the nodes of its pool have last declared. It sends nothing.
+// compareDeclarations compares c with the latest declarations of the live nodes that have its pool. One node with the
+// same timing confirms c, so a rolling update does not flip it back and forth. A node that declared nothing yet makes
+// the result unsure, but only until c has been unconfirmed for declareWithin.
 func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 	pool := c.Template.Record.Run.Actor.Name
 	for _, a := range st.pools.actorsOf(pool) {

@@ -51,6 +51,8 @@ type queueState struct {
 	bulk      *bulkTable       // Changes that take several rounds.
 }
 
+// newQueueState returns the empty state for a new leader term, with all tables connected. The caller must load it from
+// the store.
 func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	now := time.Now()
 	s := &queueState{
@@ -113,8 +115,9 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 	return err
 }
 
-// adopt adds a stored entry that the dispatcher does not know yet: a note, a run that a node has, or a run that waits.
-// For a run that is over, it only frees what may have waited for it.
+// adopt adds a stored entry that the dispatcher does not know yet. A note goes to the table for its kind, and a
+// finished run only frees what waited for it. A run that bypassed the queue (Stored is false) is merely tracked. An
+// assigned run also occupies its group and batch. A waiting run is queued, provided that it still has its request.
 func (s *queueState) adopt(e *store.Entry) {
 	if e.Note != nil {
 		s.adoptNote(e)
@@ -248,7 +251,8 @@ func revise(e *store.Entry, step int) *store.Entry {
 	return &next
 }
 
-// orderOf returns what the order needs to know about the run e.
+// orderOf returns the facts by which the dispatch order ranks the run e. Those from e.Waiting exist only until the run
+// starts. If a run became due later than its id says, its age counts from that time instead.
 func orderOf(e *store.Entry) *order.Run {
 	r := &e.Record.Run
 	o := &order.Run{ID: r.ID, Group: r.Group, Kind: order.Kind{Actor: r.Actor.Name, By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
@@ -271,7 +275,9 @@ func subqueueOf(r *journal.Run) queue.Subqueue {
 	return queue.Subqueue{Actor: r.Actor.Name, Owner: spread.OwnerOf(r.By)}
 }
 
-// publicRun returns the run of e without what only its owner may read.
+// publicRun returns a copy of the run e for an answer, with times in UTC and without the summary of its arguments,
+// which only the owner may read. Kept, which says that the run's output is available, is set only while the run is
+// open.
 func publicRun(e *store.Entry) *journal.Run {
 	r := e.Record.Run
 	r.Summary, r.Kept = "", !r.IsOver()

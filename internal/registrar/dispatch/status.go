@@ -10,7 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
-// status describes the queue. With isSample, it does not count the actors of each name.
+// status describes the queue, with a row for each actor name that is known or has runs. A row has an oldest time only
+// if some waiting run is due. With isSample, status skips the costly count of live actors.
 func (s *queueState) status(isSample bool) *queue.Status {
 	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
 	status.MaxBytes, status.Lasts = s.cfg.Room()
@@ -35,7 +36,9 @@ func (s *queueState) status(isSample bool) *queue.Status {
 	return status
 }
 
-// addUnknown adds the runs of silent nodes to status.
+// addUnknown adds the runs whose nodes do not answer to status, and counts the waiting runs that they block. Runs
+// already declared lost are left out. Runs that bypassed the queue count in the total, but in no queue's row. The nodes
+// that have been silent longest are listed first.
 func (lm *lossMonitor) addUnknown(status *queue.Status) {
 	var all []identity.UUID
 	byNode, byActor := make(map[identity.NodeID][]identity.UUID), make(map[string]int)
@@ -64,7 +67,8 @@ func (lm *lossMonitor) addUnknown(status *queue.Status) {
 	status.Silent = status.Silent[:min(len(status.Silent), queue.MaxSilent)]
 }
 
-// describeSilent describes a silent node that has those runs.
+// describeSilent describes a node that does not answer and has these runs: since when it is silent, when the last of
+// the runs will be declared lost, and how many waiting runs they block.
 func (lm *lossMonitor) describeSilent(node identity.NodeID, runs []identity.UUID) queue.SilentNode {
 	silentFor, _ := lm.detector.SilentFor(node.UUID)
 	var last time.Duration
@@ -82,8 +86,8 @@ func (lm *lossMonitor) describeSilent(node identity.NodeID, runs []identity.UUID
 	return n
 }
 
-// forecast answers in how long each run is lost if its node stays silent, or -1 if no node has it. The round has read the
-// runs that no node report has brought yet.
+// forecast answers, for each run, with the time until it is declared lost if its node stays silent, or -1 if no node
+// has the run. Runs that the dispatcher does not track yet are picked up first; the round must have read those.
 func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	for _, id := range runs {
 		s.discover(s.round.runAt(id))

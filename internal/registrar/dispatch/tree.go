@@ -35,9 +35,12 @@ func newTreeTable(rd *round, ancestry *tree.Index, markers *markerTable) *treeTa
 	return &treeTable{round: rd, ancestry: ancestry, markers: markers}
 }
 
-// setAncestors completes the ancestors that the client of the new run r has named. It drops them all if one is r itself, or
-// the first has another owner. It returns a refusal if a cancel has met one of them or trees take too much memory, or else
-// the zero Answer.
+// setAncestors completes the lineage of the new run r. The client names only the nearest ancestors, and the rest comes
+// from the nearest one whose own lineage is known. If the named ancestors include r itself, or begin with another
+// owner's run, they are invalid and r becomes a root.
+//
+// setAncestors refuses r if an ancestor was canceled, or if the index of trees is full; its last eighth is reserved for
+// small trees. Otherwise it returns the zero Answer.
 func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 	known := namedAncestors(r)
 	r.Ancestors = ""
@@ -72,7 +75,8 @@ func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 // namedAncestors returns the ancestors that the client of the new run r knows. The round reads them.
 func namedAncestors(r *journal.Run) []identity.UUID { return r.Ancestors.With(r.Parent).IDs() }
 
-// ancestorsOf returns the ancestors of id, if that is a run with the owner of the caller by.
+// ancestorsOf returns the ancestors of the run id, or nil unless it belongs to the owner of the caller by. It prefers
+// the entry that the round read, which also covers finished runs, to the index of open runs.
 func (tt *treeTable) ancestorsOf(id identity.UUID, by string) []identity.UUID {
 	if r := tt.round.ownRun(id, by); r != nil && r.Ancestors != "" {
 		return r.Ancestors.IDs()
@@ -88,7 +92,8 @@ func (tt *treeTable) sizeOf(r *journal.Run) (root identity.UUID, open int) {
 	return root, tt.ancestry.Open(tree.Root{ID: root, Owner: spread.OwnerOf(r.By)})
 }
 
-// ownerOf returns the owner of the runs of t, or "".
+// ownerOf returns the owner of the tree t: the one that the request names, or else the owner of the root run. It
+// returns "" if neither is known.
 func (tt *treeTable) ownerOf(t *queue.Tree) string {
 	if e := tt.round.runAt(t.Root); e != nil && t.By == "" {
 		return spread.OwnerOf(e.Record.Run.By)

@@ -11,7 +11,11 @@ import (
 )
 
 // join adds a run that starts without the queue to the tree of its parent, so that cancels and waits include it. The
-// answer has the run with all of its ancestors, or a refusal. A run that has a state exists already, and is only shared.
+// answer has the run with all of its ancestors, or a refusal. The run is tracked only if it has valid ancestors and its
+// id is new, so a repeat changes nothing.
+//
+// A run that has a state exists already. The caller's trees then only share it: they wait for the run, but do not
+// cancel it.
 func (s *queueState) join(r *journal.Run) queue.Answer {
 	if r.State != "" {
 		s.trees.shareEarlier(r, r.ID)
@@ -28,8 +32,9 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 	return queue.Answer{Run: r}
 }
 
-// cancelTree begins the cancel of t, if it asks for one. It stores a marker, so that the tree takes no new runs, passes
-// the cancel to the runs on nodes, and leaves the waiting ones to a bulk change.
+// cancelTree starts the cancel of the tree t, unless the request is only a query or repeats a cancel that is under way.
+// It stores a marker, so that the tree takes no new runs, and stops the root if that is a run of the owner. Descendants
+// on nodes get the cancel at once, and count if it is their first. Waiting descendants are left to a bulk change.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
 	owner := s.trees.ownerOf(t)
 	switch {
@@ -67,7 +72,11 @@ func (s *queueState) resumeTrees() {
 	}})
 }
 
-// describeTree counts the open runs of t. shared may be nil.
+// describeTree counts the open runs of the tree t, and those among them whose nodes are silent. A very deep tree has
+// several roots whose descendants overlap, so its runs are listed to count each once.
+//
+// Unless shared is nil, the count includes the runs that the tree shares with others. If a job asks, its wait is then
+// recorded, because shared runs can form a cycle of waiting jobs.
 func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
 	owner := s.trees.ownerOf(t)
 	state.IsRootOpen = s.round.ownRun(t.Root, owner) != nil && s.round.runAt(t.Root).IsOpen()

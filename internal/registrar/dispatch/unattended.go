@@ -20,7 +20,8 @@ type attendance struct {
 	hasVanished bool
 }
 
-// expect starts the clock of the waiting run e, if that needs a reader.
+// expect starts the timeout after which the waiting run e is canceled if no client attaches. It does nothing for a run
+// that may wait unattended.
 func (rt *readerTable) expect(e *store.Entry) {
 	if w := e.Waiting; w.Unattended > 0 {
 		rt.due[e.ID()] = &attendance{clock: unattended.Start(w.Unattended, false), counted: rt.round.now, gateway: w.Gateway}
@@ -36,7 +37,9 @@ func (rt *readerTable) grantGrace() {
 	}
 }
 
-// attend starts the clock of e anew, for the reader that has sent w and is answered at until.
+// attend restarts the timeout after which e is canceled for lack of a client, because a client polled with w. The
+// timeout starts shortly after until, when the poll is answered. If the polls stop without the gateway reporting that
+// the client left, the connection counts as cut, and the client gets time to reconnect.
 func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
 	isCut := w.Gateway != "" && w.Left == 0 // That holds if this is the last request.
 	rt.due[e.ID()] = &attendance{
@@ -61,6 +64,8 @@ type liveNames struct {
 	alive   int
 }
 
+// liveNames returns which node names are alive, and how many. A restarted node appears several times under one name,
+// and one live instance is enough.
 func (rt *readerTable) liveNames() liveNames {
 	names := liveNames{isAlive: make(map[string]bool)}
 	nodes, _ := rt.cfg.Nodes() // A gateway that is not known yet counts as away.
@@ -76,7 +81,9 @@ func (rt *readerTable) liveNames() liveNames {
 	return names
 }
 
-// access returns whether the client could attach. If all other nodes have vanished with it, its gateway is cut off.
+// access reports whether the run's client can currently reach the cluster, so that an outage is not held against the
+// client. A client without a gateway is a node itself, and always can. Otherwise the gateway must be alive. If the
+// client vanished and only one of several nodes is left, the gateway is presumably cut off from the network.
 func (a *attendance) access(names func() liveNames) unattended.Access {
 	if a.gateway == "" {
 		return unattended.Open
@@ -98,7 +105,8 @@ func (rt *readerTable) hasTimeLeft(run identity.UUID) bool { return rt.due[run] 
 // memory returns roughly how many bytes the clocks take.
 func (rt *readerTable) memory() int { return timerCost * len(rt.due) }
 
-// takeUnattended advances the clocks. It removes and returns the runs that have been without a reader for too long.
+// takeUnattended advances the timeouts of the runs that need an attached client, and removes and returns the runs whose
+// time is up. A run whose counted time lies in the future is covered by a recent poll, and is skipped.
 func (rt *readerTable) takeUnattended() (ids []identity.UUID) {
 	names := sync.OnceValue(rt.liveNames)
 	for id, a := range rt.due {

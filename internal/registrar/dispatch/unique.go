@@ -26,6 +26,7 @@ func uniqueKeyOf(r *journal.Run) uniqueKey { return uniqueKey{spread.OwnerOf(r.B
 // memory returns roughly how many bytes u takes.
 func (u *uniques) memory() int { return uniqueCost * len(u.keys) }
 
+// add makes r the holder of its unique text, unless it has none or another open run of its owner holds that text.
 func (u *uniques) add(r *journal.Run) {
 	if key := uniqueKeyOf(r); key.text != "" && u.runs[key] == (identity.UUID{}) {
 		u.runs[key], u.keys[r.ID] = r.ID, key

@@ -83,6 +83,7 @@ func waitsAfter(e *store.Entry) bool {
 	return e.Waiting.Plan != nil && e.Record.Run.After != identity.UUID{} && e.Waiting.AfterEnd == nil
 }
 
+// targetOf returns what the run r depends on: the batch, the whole tree or the single run with the id r.After.
 func targetOf(r *journal.Run, w *queue.Waiting) target {
 	t := target{ofRun, r.After, spread.OwnerOf(r.By)}
 	if w.IsAfterBatch {
@@ -106,6 +107,7 @@ func (wt *waitTable) add(e *store.Entry) {
 	wt.count++
 }
 
+// remove stops tracking the dependency of the run e, if it has an unfinished one.
 func (wt *waitTable) remove(e *store.Entry) {
 	if !waitsAfter(e) {
 		return
@@ -113,6 +115,7 @@ func (wt *waitTable) remove(e *store.Entry) {
 	wt.removeRun(targetOf(&e.Record.Run, e.Waiting), e.ID())
 }
 
+// removeRun records that run no longer waits for t, and forgets t after its last waiting run. It may be repeated.
 func (wt *waitTable) removeRun(t target, run identity.UUID) {
 	if _, ok := wt.waiting[t][run]; ok {
 		delete(wt.waiting[t], run)
@@ -123,6 +126,7 @@ func (wt *waitTable) removeRun(t target, run identity.UUID) {
 	}
 }
 
+// forget removes the dependency t from all indexes, once no run waits for it.
 func (wt *waitTable) forget(t target) {
 	wt.shared.forget(t)
 	delete(wt.waiting, t)
@@ -130,7 +134,7 @@ func (wt *waitTable) forget(t target) {
 	delete(wt.polled, t)
 }
 
-// review has the next round look at t, if runs wait for it.
+// review marks the dependency t to be checked in the next round, if any run waits for it.
 func (wt *waitTable) review(t target) {
 	if wt.waiting[t] != nil {
 		wt.due[t] = true
@@ -143,7 +147,8 @@ func (wt *waitTable) hasDue() bool { return len(wt.due) > 0 }
 // memory returns roughly how many bytes the table takes.
 func (wt *waitTable) memory() int { return afterCost * (wt.count + wt.shared.count) }
 
-// poll makes the polled targets due, and forgets the jobs that no longer ask for their trees.
+// poll runs during maintenance. It schedules a check of the dependencies that can end without the dispatcher noticing,
+// and forgets the jobs that stopped polling for their trees.
 func (wt *waitTable) poll() {
 	for t := range wt.polled {
 		wt.review(t)
@@ -152,7 +157,8 @@ func (wt *waitTable) poll() {
 	wt.jobs.expire(wt.round.now)
 }
 
-// isAfterBatch reports whether the new run r waits for a batch of its owner.
+// isAfterBatch reports whether r.After, the dependency of the new run r, names a batch of its owner. A run with that id
+// takes precedence. The run's own batch and open batches are known in memory, so only other ids need the history.
 func (wt *waitTable) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error) {
 	switch owner := spread.OwnerOf(r.By); {
 	case wt.round.ownRun(r.After, owner) != nil:
@@ -183,7 +189,12 @@ func (wt *waitTable) check(r *journal.Run, w *queue.Waiting) (refused queue.Answ
 	return refused
 }
 
-// findCycle goes through all that would wait for the new run r, and returns something for which r would wait in turn.
+// findCycle reports whether the new run r would deadlock, and on what. It walks everything that cannot end before r:
+// its batch, its trees, and whatever waits for these. There is a cycle if the walk reaches the dependency of r, or a
+// run ahead of r in its group.
+//
+// A run without a dependency can close a cycle only by waiting in a group while other runs have dependencies, so most
+// starts skip the search.
 func (wt *waitTable) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFound bool) {
 	waitsInGroup := r.Group != "" && !w.Replace
 	if r.After == (identity.UUID{}) && (!waitsInGroup || wt.count == 0) {
@@ -202,9 +213,12 @@ func (wt *waitTable) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFo
 	return target{}, false
 }
 
-// resolveDue finds out which of the due targets have ended, and hands their waiting runs to the queue. It stops after a
-// short time, so that requests are not held up. It must come before the changes of the round, because the history sees
-// only what is committed.
+// resolveDue checks the dependencies (targets) that may have ended, and hands the runs that waited for finished ones to
+// the queue. A target that is known to be open needs no read of the store. A tree that still waits for shared runs is
+// polled again later.
+//
+// Both phases stop after reviewFor, so that requests are not held up. resolveDue must precede the round's changes,
+// because the history sees only what is committed.
 func (wt *waitTable) resolveDue(ctx context.Context) error {
 	var targets []target
 	var ids []identity.UUID
@@ -257,8 +271,10 @@ func (wt *waitTable) isOpen(t target) bool {
 	return false
 }
 
-// endOf returns how t has ended, or nil. e is the entry with its id, or nil. If that run is open, the queue follows it
-// from now on. If the history cannot tell yet, t is looked at again with the next maintenance.
+// endOf returns the outcome of the dependency t, or nil if it is unfinished. e is the entry with the id of t, or nil.
+// An open run is tracked from now on, so that its end is noticed. If the history fails or cannot tell yet, the next
+// maintenance checks t again. For an unsuccessful tree, a cancel of the whole tree takes precedence over the failure of
+// one run.
 func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
 	var err error
 	switch {
@@ -295,7 +311,8 @@ func (wt *waitTable) resolve(t target, ids []identity.UUID, end *queue.Outcome) 
 
 func compareIDs(a, b identity.UUID) int { return slices.Compare(a[:], b[:]) }
 
-// noteEnd makes the targets due that may have ended with the run r. emptied has the trees whose last open run it was.
+// noteEnd schedules a check of each dependency that may have ended with the run r: the run itself, its tree, its batch,
+// and the trees in emptied, whose last open run it was.
 func (wt *waitTable) noteEnd(r *journal.Run, emptied []tree.Root) {
 	delete(wt.shared.isOpen, r.ID)
 	for _, root := range emptied {

@@ -14,7 +14,8 @@ func (wt *waitTable) newBlockedSearch(owner string) *blockedSearch {
 	return &blockedSearch{waits: wt, owner: owner, seen: make(map[target]bool)}
 }
 
-// add notes that targets are blocked.
+// add queues the runs, batches or trees with these ids for the search. It skips those already seen, and the zero id,
+// which stands for no batch.
 func (b *blockedSearch) add(kind string, ids ...identity.UUID) {
 	for _, id := range ids {
 		if t := (target{kind, id, b.owner}); id != (identity.UUID{}) && !b.seen[t] {

@@ -26,8 +26,9 @@ func (w jobWaits) expire(now time.Time) {
 	}
 }
 
-// noteJobWait records whether job still waits for the trees of roots once it has the answer state. So only the first job
-// of a cycle goes on, and the others then wait for its end.
+// noteJobWait records that a running job waits for the trees of roots, so that cycles can be detected. If state, the
+// job's answer, shows nothing open, the job goes on and its wait is removed. So only the first job of a cycle is let
+// go, and the others then wait for its end.
 func (wt *waitTable) noteJobWait(job journal.Lineage, owner string, roots []identity.UUID, state queue.TreeState) {
 	for _, root := range roots {
 		t := target{ofTree, root, owner}
@@ -52,7 +53,8 @@ func (wt *waitTable) blockedByJob(job journal.Lineage, owner string) map[target]
 	return b.seen
 }
 
-// addJob notes that a job is blocked, and with it its running ancestors, which may wait for its result.
+// addJob marks a job as blocked, and with it its running ancestors, which may wait for its result. The lineage comes
+// from a client, so runs of other owners are ignored.
 func (b *blockedSearch) addJob(job journal.Lineage) {
 	for _, id := range job.IDs() {
 		if a := b.waits.assigned.of(id); a != nil && journal.IsOwnedBy(a.run.By, b.owner) {

@@ -42,6 +42,7 @@ func newSharedWaits() sharedWaits {
 	}
 }
 
+// add records that the awaited tree t shares the open tree of root, and indexes that in both directions.
 func (w *sharedWaits) add(t target, root identity.UUID) {
 	if w.sharers[root] == nil {
 		w.sharers[root] = make(map[target]bool)
@@ -51,6 +52,7 @@ func (w *sharedWaits) add(t target, root identity.UUID) {
 	w.count++
 }
 
+// forget removes the awaited tree t from the index, along with the shared trees that no other target needs.
 func (w *sharedWaits) forget(t target) {
 	for _, root := range w.roots[t] {
 		delete(w.sharers[root], t)
@@ -64,8 +66,12 @@ func (w *sharedWaits) forget(t target) {
 	delete(w.lineage, t)
 }
 
-// endOfTree returns how the tree t has ended with its shared runs, or nil. Its root is over. If the open shared runs all
-// wait for t in turn, it breaks that cycle: the runs that hold them up go on with the outcome so far.
+// endOfTree returns the outcome of the tree t, whose root is over, or nil if it is unfinished. The tree includes shared
+// runs: existing runs that its jobs got in place of new ones. A failure of the tree's own runs takes precedence over
+// theirs. A tree with too many shared runs counts as lost, because asking again cannot help.
+//
+// If all open shared runs wait for t in turn, endOfTree breaks the deadlock: the runs that hold them up go on with the
+// outcome so far, while the other dependents of t keep waiting.
 func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run) (*queue.Outcome, error) {
 	end, err := wt.cfg.Past.TreeEnd(ctx, root)
 	if end == nil || err != nil {
@@ -100,7 +106,8 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 	return wt.markers.outcomeOfTree(root), nil // A canceled tree does not wait for the work of others.
 }
 
-// followShared notes which of the shared trees of t are open.
+// followShared rebuilds the index of the open trees that t shares, so that later polls need no read of the store. Open
+// shared runs are tracked from now on, so that their ends are noticed.
 func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
 	w := &wt.shared
 	w.forget(t)
@@ -127,8 +134,9 @@ func (wt *waitTable) openInShared(root identity.UUID, owner string) int {
 	return open
 }
 
-// checkShared reports whether t has a shared run that is known to be open, and can end before t does. Otherwise it
-// returns the runs that wait for t, and thereby hold up its shared runs.
+// checkShared decides from memory whether the tree t must keep waiting for runs that it shares with other trees. It
+// must if a shared tree has more open runs than are blocked by t itself, because those can still finish. Otherwise
+// inCycle has the runs that wait for t and thereby block the shared runs. A canceled tree never waits for shared runs.
 func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bool) {
 	w := &wt.shared
 	if len(w.roots[t]) == 0 || wt.markers.findTree(t.owner, append(w.lineage[t].IDs(), t.id)...) != nil {
@@ -141,8 +149,9 @@ func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bo
 	return inCycle, false
 }
 
-// blockedBy counts, for each shared tree of t, the runs that cannot end before t has ended. causes has runs that wait
-// for t and hold these up, at least one for each.
+// blockedBy finds the runs that directly or indirectly wait for the tree t. blocked counts them by tree: each run
+// counts for itself and for all of its ancestors. causes has the direct dependents of t through which the search
+// reached a tree that t shares, which is a cycle. Dependents are visited in id order, so the result is repeatable.
 func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
 	blocked = make(map[identity.UUID]int)
 	b := wt.newBlockedSearch(t.owner)

@@ -28,8 +28,9 @@ func (s *queueState) wakeDue(ctx context.Context) error {
 	return nil
 }
 
-// wake handles the alarm of the waiting run e. It ends a run that has expired or lost its plan. Otherwise it ends the
-// delay, or the time in which a retry avoids its last node. An alarm that has come early is set again.
+// wake handles the alarm of the waiting run e. A run that expired or lost its stored options ends. A delayed run
+// becomes due; if it is a retry, it keeps avoiding the node where it failed only if another node has the actor. The
+// next alarm ends that avoidance. An alarm that fired early is set again.
 func (s *queueState) wake(e *store.Entry) {
 	switch r, w := &e.Record.Run, e.Waiting; {
 	case hasLostPlan(w):
@@ -53,8 +54,9 @@ func (s *queueState) wake(e *store.Entry) {
 	}
 }
 
-// endWaits starts a bulk change of the runs ids, whose target t has ended. They go on if it has succeeded or any end will do,
-// and are otherwise canceled.
+// endWaits starts a bulk change for the runs ids, whose dependency t finished with the outcome end. A run goes on if t
+// succeeded or the run accepts any outcome. Otherwise it is canceled in the name of whoever canceled t, or else of t
+// itself. Runs that stop waiting before their turn are skipped.
 func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome) {
 	how := ending{state: journal.RunCanceled, canceller: end.Canceller}
 	how.reason = fmt.Sprintf("it has waited for %s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State)
@@ -74,8 +76,8 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 	}})
 }
 
-// advance stores the waiting run e after change has removed one thing for which it waits. Its time in the queue counts
-// anew.
+// advance applies change, which lifts a delay, dependency or other restriction, to the waiting run e, and stores and
+// requeues the run. The limit on waiting time counts anew from here.
 func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
 	s.dequeue(e)
 	e = revise(e, 1)

@@ -72,7 +72,9 @@ type supply struct {
 	isBacklogged  bool // They have left offered runs waiting for busyAfter.
 }
 
-// decideWait returns why a run waits that is due, or nil if that is not known.
+// decideWait explains why a due run does not start, or returns nil if the cause is unknown. Obstacles in its batch or
+// group come first, because no free worker would help. A group with no run ahead is only in a brief pause, which is not
+// reported. Otherwise the supply of workers is the cause.
 func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	switch {
 	case o.IsPaused:
@@ -89,7 +91,9 @@ func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	return s.wait(run.Subqueue.Actor)
 }
 
-// wait returns why a run waits that needs only a worker of pool, or nil.
+// wait explains why a run that needs only a worker of pool does not get one. It returns nil rather than guess: a
+// missing pool is reported only if the registrar knows all actors, and busy workers only after offers went unanswered
+// for a while. If some actors are ruled out, the text speaks only of the workers that may take the run.
 func (s supply) wait(pool string) *journal.Wait {
 	because := func(cause, format string, args ...any) *journal.Wait {
 		return &journal.Wait{Cause: cause, Pool: pool, Text: fmt.Sprintf(format, args...)}
@@ -113,7 +117,8 @@ func (s supply) wait(pool string) *journal.Wait {
 	return because(journal.WaitBusy, "all workers of the pool %s are busy or starting", pool)
 }
 
-// explainWaits returns for each of runs why it waits, or nil if that is not known.
+// explainWaits returns, for each of runs, why it waits, or nil if the cause is unknown or the run no longer waits. The
+// supply of workers is computed once for all runs with the same requirements.
 func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 	_, incomplete := s.cfg.Nodes()
 	waits, supplies := make([]*journal.Wait, len(runs)), make(map[need]supply)
