@@ -63,7 +63,8 @@ func StartGuard(bus journal.Bus, realm string, broker Broker, isNeeded func() bo
 	return g, nil
 }
 
-// Close drops the questions that wait.
+// Close stops the guard, and waits for its lookups to end. Requests that wait for a lookup are dropped. The lock keeps
+// a new lookup from starting during the wait.
 func (g *Guard) Close() {
 	g.mu.Lock()
 	g.stop()
@@ -89,8 +90,12 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 	_ = g.bus.Publish(reply, "", []byte(answer)) // The question is repeated.
 }
 
-// Protect wraps handle, the handler of a subscription to subject. A question that a machine may not ask is narrowed or
-// refused, and gets no answer if its sender is unknown. The result may call handle from several goroutines.
+// Protect wraps handle, the handler for subject, with the access rules for machines. Subjects without a rule are not
+// wrapped. A request passes at once if its sender is known to be trusted, if any machine may make it, or if the guard
+// is not needed.
+//
+// Otherwise the sender is looked up in the background, so handle may be called concurrently. A machine's request is
+// then reduced to an allowed one, or refused. An unidentified sender gets no answer.
 func (g *Guard) Protect(subject string, handle Handler) Handler {
 	topic, isAPI := strings.CutPrefix(strings.TrimSuffix(subject, hedge.ToAll), g.prefix+"api.")
 	rule := rules()[topic]
@@ -127,13 +132,16 @@ func ownerOf(reply string) (node identity.UUID) {
 	return node
 }
 
+// known returns the cached role of node, isTrusted or isMachine, or "" if there is none.
 func (g *Guard) known(node identity.UUID) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.senders[node]
 }
 
-// withSender calls f in the background with what node is, if some server knows that.
+// withSender looks up in the background whether node is trusted or a machine, and calls f with the result. f is not
+// called if node is zero or unknown to all servers, if the guard is closed, or if too many lookups are under way. The
+// sender then repeats its request.
 func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -152,7 +160,8 @@ func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
 	}
 }
 
-// lookUp returns what node is, or "".
+// lookUp asks the servers whether node is trusted or a machine, and returns "" without a valid answer. A node's role
+// never changes, so answers are cached. A full cache is cleared to bound its memory.
 func (g *Guard) lookUp(node identity.UUID) string {
 	if sender := g.known(node); sender != "" {
 		return sender

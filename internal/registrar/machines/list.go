@@ -43,7 +43,9 @@ type Machine struct {
 	Pools    []enroll.MachinePool `json:"pools" doc:"Those of these nodes."`
 }
 
-// List returns all machines that were not removed, sorted by name. An [*uncertain.Error] says why the list may be wrong.
+// List returns the enrolled machines that were not removed, the servers, and the nodes with the shared key, all sorted
+// by name. Each node appears once. If the store cannot be read, List returns what it knows together with an
+// [*uncertain.Error].
 func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
 	t.look(time.Now())
 	roster, live := t.cfg.Service.State.Roster(), t.liveNodes()
@@ -67,7 +69,9 @@ func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
 	return all, incomplete
 }
 
-// describe describes each of machines, also after an error.
+// describe returns the state of each machine, from its stored record and this server's recent observations. If the
+// store fails, describe still returns all machines along with the error. A machine that seems absent is then reported
+// as unknown, because its record might name a live node.
 func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live map[identity.UUID]discovery.NodeRecord) (all []Machine, err error) {
 	notes, err := t.read(ctx, machines)
 	t.mu.Lock()
@@ -104,8 +108,9 @@ func (t *Tracker) recent() map[string][]sighting {
 	return all
 }
 
-// describeOthers describes those of the nodes that run work, but belong to no machine with a key of its own. It adds the
-// servers that have none of the nodes, as absent.
+// describeOthers describes the live nodes that belong to no machine with its own key. A node is listed as a server if
+// it has a server's name. It is listed with the shared key if it described itself with no enrolled key, or sent no
+// description but hosts pools. Servers without a live node are added as absent.
 func (t *Tracker) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, roster *enroll.Roster) (all []Machine) {
 	servers := t.cfg.Service.Recent().Others("")
 	t.mu.Lock()
@@ -134,7 +139,9 @@ func (t *Tracker) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, r
 	return all
 }
 
-// summarize describes the nodes of r that are alive, or else those that ran last. The caller holds t.mu.
+// summarize combines the nodes in a machine's record into one description. It uses the nodes that are up, or else those
+// that ran last. The machine is up if any live node is not draining, draining if all are, and absent without live
+// nodes. The caller holds t.mu.
 func (t *Tracker) summarize(r record, live map[identity.UUID]discovery.NodeRecord) Machine {
 	m := Machine{State: Absent, Versions: []string{}, Nodes: []identity.NodeID{}, Pools: []enroll.MachinePool{}}
 	var nodes []sighting

@@ -21,7 +21,7 @@ type Broker interface {
 	Disconnect(labels ...string)
 }
 
-// loginsAt returns the clients of b.
+// loginsAt returns the clients of b, parsed from their labels. Labels that do not begin with a node's uuid are skipped.
 func loginsAt(b Broker) (all []Login) {
 	for _, label := range b.Labels() {
 		node, machine, _ := strings.Cut(label, " ")

@@ -58,7 +58,9 @@ func (r record) encode() []byte {
 	return data
 }
 
-// with returns r and what news add to it, in whatever order servers bring theirs (M2).
+// with merges new observations into r, so that servers can add theirs in any order (M2). The result has one entry for
+// each of the maxNodes most recently seen nodes, newest first, with gaps filled from older observations. Nodes that
+// ended long before the newest keep only their id and time, which suffices to settle their runs.
 func (r record) with(news []sighting) record {
 	all := slices.Concat(r.Nodes, news)
 	slices.SortStableFunc(all, func(a, b sighting) int {
@@ -82,7 +84,8 @@ func (r record) with(news []sighting) record {
 	return record{merged}
 }
 
-// or returns s, and what only the earlier sighting of the same node has.
+// or fills the gaps in s from an earlier observation of the same node. Only a description that the node sent itself has
+// a KeyHash. Without one, s takes the earlier description if that came from the node, or if s knows no pools.
 func (s sighting) or(earlier sighting) sighting {
 	s.Node.Name = cmp.Or(s.Node.Name, earlier.Node.Name)
 	s.Version = cmp.Or(s.Version, earlier.Version)

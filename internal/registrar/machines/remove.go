@@ -25,8 +25,12 @@ type Removed struct {
 	HadSharedKey bool   `json:"had_shared_key,omitempty" doc:"Whether it has had the shared key, of which there may be a copy."`
 }
 
-// Remove shuts out the machine with that id, and settles its runs (M3). It may be repeated. The error matches
-// [enroll.ErrNoMachine] if there is none.
+// Remove revokes the key of the machine with that id, tells the other servers, and declares the machine's runs lost
+// (M3). It may be repeated, so it also finds a removed machine, but prefers an active one. The error matches
+// [enroll.ErrNoMachine] if there is neither.
+//
+// Once the key is revoked, further failures are only reported in the result, because the work continues in the
+// background. The result also names the machine's join token if that could still be used to join again.
 func (t *Tracker) Remove(ctx context.Context, id string, why enroll.Removal) (Removed, error) {
 	state := t.cfg.Service.State
 	all := state.Roster().Machines
@@ -94,7 +98,9 @@ func (r *resets) take(now time.Time) bool {
 	return true
 }
 
-// expel disconnects the nodes of removed machines from this server, and from all nodes.
+// expel disconnects the nodes of removed machines from this server's broker, and records them so that their runs are
+// declared lost. Direct connections between nodes bypass the broker, so all live nodes are also told to reset those. A
+// series of resets starts when a removal is first seen, and whenever a removed machine is found connected.
 func (t *Tracker) expel() {
 	roster := t.cfg.Service.State.Roster()
 	if !slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.IsRemoved() }) {
@@ -129,7 +135,9 @@ func (t *Tracker) expel() {
 	}
 }
 
-// settle evicts the nodes of removed machines, calls their runs lost, and then deletes their records.
+// settle evicts the nodes of removed machines, declares their runs lost, and deletes their records. The lock is not
+// held meanwhile. If further nodes were observed in that time, the observations are kept, so that the next pass settles
+// them.
 func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 	notes, err := t.read(ctx, removed)
 	if err != nil {
@@ -152,8 +160,8 @@ func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 	return nil
 }
 
-// settleOne evicts the nodes of the removed machine m, and declares their runs lost. Its nodes are those of its stored
-// note, and those that are not saved yet.
+// settleOne evicts the nodes of the removed machine m, both stored and unsaved ones, and declares their runs lost. It
+// deletes the stored record last, if there is one, so that a failed attempt can be repeated.
 func (t *Tracker) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
 	for _, s := range parseRecord(note.Data).with(unsaved.Nodes).Nodes {
 		// If this fails, the node is evicted within seconds anyway, because it has no connection.

@@ -59,9 +59,9 @@ func Topics() (all []string) {
 
 func never([]byte) bool { return false }
 
-// narrowed returns a question that a machine may ask in place of one about topic that it may not, or nil. Nodes ask for
-// one run to learn which nodes keep runs. They get that list without the run. Nor do they learn why a run waits, which
-// would give them the ids of other runs.
+// narrowed returns an allowed query in place of a history query that a machine may not make, or nil if there is none.
+// It drops the question why runs wait, whose answer would reveal the ids of other runs. Nodes also ask for any one run,
+// only to learn which nodes keep runs; that query gets a filter that matches no run.
 func narrowed(topic string, data []byte) []byte {
 	var q historyQuestion
 	if topic != "history" || queue.Unmarshal(data, &q) != nil || q.Runs == nil {
@@ -87,8 +87,9 @@ func decoded[Q any](allows func(*Q) bool) func([]byte) bool {
 
 type historyQuestion = work.HistoryQuestion[journal.RunQuery, journal.Hash]
 
-// allowsHistory allows the queries of allowsRuns, and the questions for a record and for a key, which have a whole id or
-// a hash.
+// allowsHistory reports whether a machine may ask q. It may ask for a record by its full id, for a key by its hash, and
+// for runs of a fully named run, tree or batch. q is compared with a copy of the allowed fields, so any other field
+// causes a refusal.
 func allowsHistory(q *historyQuestion) bool {
 	allowed := historyQuestion{Record: q.Record, Key: q.Key, Stored: q.Stored}
 	if q.Runs != nil && allowsRuns(q.Runs) {

@@ -88,6 +88,8 @@ func Start(cfg Config) (*Tracker, error) {
 	return t, nil
 }
 
+// newTracker returns a tracker that is not started. Machines that were removed earlier count as unsettled, so that
+// their cleanup is repeated.
 func newTracker(cfg Config) *Tracker {
 	t := &Tracker{cfg: cfg, descriptions: make(map[identity.UUID]described), present: make(map[Login]sighting)}
 	t.unsaved = make(map[string]record)
@@ -100,6 +102,7 @@ func newTracker(cfg Config) *Tracker {
 	return t
 }
 
+// repeat calls chore after each interval, until ctx is done.
 func repeat(ctx context.Context, chore func()) {
 	for sleep.For(ctx, interval) == nil {
 		chore()
@@ -112,7 +115,8 @@ func (t *Tracker) Stop() { t.stop() }
 // Wait returns when the tracker has ended.
 func (t *Tracker) Wait() { t.running.Wait() }
 
-// receive takes the description of a node.
+// receive caches the description that a node publishes about itself; the subject ends with the node's uuid. Oversized
+// and malformed messages are ignored. When the cache is full, only known nodes are updated.
 func (t *Tracker) receive(subject, _ string, data []byte) {
 	var node identity.UUID
 	d := described{at: time.Now()}
@@ -140,7 +144,8 @@ func (t *Tracker) liveNodes() map[identity.UUID]discovery.NodeRecord {
 	return live
 }
 
-// sight returns what is known about a node now. n is zero if the registry lacks it. The caller holds t.mu.
+// sight returns a snapshot of the node id, from its registry record n, which may be zero, and its own description. If
+// the node sent no description, the names of its actors stand in for its pools. The caller holds t.mu.
 func (t *Tracker) sight(id identity.UUID, n *discovery.NodeRecord, now time.Time) sighting {
 	s := sighting{Node: identity.NodeID{Name: n.Node.Name, UUID: id}, Seen: now.UTC(), Version: n.Version}
 	d, isDescribed := t.descriptions[id]
@@ -156,8 +161,12 @@ func (t *Tracker) sight(id identity.UUID, n *discovery.NodeRecord, now time.Time
 	return s
 }
 
-// look notes which nodes of machines have come, changed or gone. It also disconnects the nodes that use the shared key
-// although their machine has its own, so that they log in again.
+// look compares the broker's clients with the previous scan, and queues the arrivals, changes and departures of
+// machines' nodes for saving. Listing clients is costly, and is skipped in a cluster without machines. Descriptions
+// that nodes stopped repeating expire.
+//
+// A node that uses the shared key although its machine has its own is disconnected, after the lock is released, so that
+// it logs in again with that key (M4).
 func (t *Tracker) look(now time.Time) {
 	roster := t.cfg.Service.State.Roster()
 	var logins []Login
@@ -175,7 +184,7 @@ func (t *Tracker) look(now time.Time) {
 		delete(gone, l)
 		if l.Machine != "" {
 			t.lookAt(l, live[l.Node], now)
-		} else if roster.Find(t.descriptions[l.Node].KeyHash) != nil { // M4
+		} else if roster.Find(t.descriptions[l.Node].KeyHash) != nil {
 			outdated = append(outdated, l.Label())
 		}
 	}
@@ -186,7 +195,9 @@ func (t *Tracker) look(now time.Time) {
 	}
 }
 
-// lookAt notes the node of l if it is new, has changed, or is due. The caller holds t.mu.
+// lookAt updates the snapshot of the connected node l. To limit writes, the snapshot is queued for saving only if it
+// changed or the last one is older than seenInterval. If the number of actors is unchanged, the previous pools are
+// reused instead of searching the registry. The caller holds t.mu.
 func (t *Tracker) lookAt(l Login, n discovery.NodeRecord, now time.Time) {
 	before, actors := t.present[l], n.Actors
 	if actors == before.actors { // A list of them takes time.
@@ -207,8 +218,9 @@ func (t *Tracker) note(machine string, s sighting) {
 	t.unsaved[machine] = t.unsaved[machine].with([]sighting{s})
 }
 
-// store settles the removed machines, and saves the records that have changed. After a failure, the next round tries
-// again, and the status of the store says what is wrong.
+// store cleans up after removed machines, and saves the changed records of the others. A removed machine is cleaned up
+// again if another of its nodes was seen since. A failure is logged only at debug level, because the next call retries
+// and the store's status shows the problem.
 func (t *Tracker) store(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, storeTimeout)
 	defer stop()
@@ -240,8 +252,8 @@ func (t *Tracker) read(ctx context.Context, all []*enroll.Machine) ([]history.Ma
 	return t.cfg.Store.MachineNotes(ctx, ids)
 }
 
-// save writes what the records of these machines lack. Another server may write at the same time, so only a later read
-// shows that the store has it (M2).
+// save merges the unsaved observations into the stored records of these machines. Another server may overwrite a record
+// at the same time, so an observation stays unsaved until a later read shows that the store has it (M2).
 func (t *Tracker) save(ctx context.Context, changed []*enroll.Machine) error {
 	notes, err := t.read(ctx, changed)
 	if err != nil {
