@@ -47,7 +47,7 @@ func TallyOf(r *journal.Run) Tally {
 	}
 }
 
-// Add adds the runs of other.
+// Add merges other into t: it sums the runs, and keeps the newest id, the earliest request and the latest end.
 func (t *Tally) Add(other *Tally) {
 	t.Runs += other.Runs
 	if bytes.Compare(other.Newest[:], t.Newest[:]) > 0 {

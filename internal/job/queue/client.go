@@ -118,8 +118,12 @@ type Client struct {
 	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
 }
 
-// Ask sends r until the dispatcher answers, or its time is up. Unless the error matches [ErrUnanswered], nothing
-// has changed. It is a [*RefusedError] if the answer is a refusal.
+// Ask sends r to the dispatcher, and retries until it gets an answer or askTimeout passes. A refusal is returned as a
+// [*RefusedError]. An error that matches [ErrUnanswered] means that r may have been carried out; after any other error,
+// nothing changed.
+//
+// Each try first looks for a dispatcher, so that an outage gives a definite error unless r was already sent. If a
+// repeated start gets a refusal that may be temporary, its outcome is uncertain, too.
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -143,7 +147,9 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	}
 }
 
-// Try sends r once. Its errors are those of [Client.Ask].
+// Try sends r once. An [Await] gets extra time, because the dispatcher holds it as a long poll. A refusal is returned
+// as a [*RefusedError]. Any other failure becomes [ErrUnanswered], since r may have arrived, and makes the client look
+// for the dispatcher again. The exception is a message that was too large to send.
 func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	timeout := AnswerTimeout
 	if _, isAwait := r.(*Await); isAwait {
@@ -160,8 +166,9 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	return a, err
 }
 
-// send sends r, waits for the first answer, and notes its time. An answer does not count if its
-// dispatcher is too old, or if it comes too late for an exchange.
+// send does one round trip, and records when the dispatcher last answered. It rejects an answer from a dispatcher below
+// minLevel, which may have ignored parts of r. It also rejects an answer to an exchange that is read after the
+// deadline, because its assignments may be stale.
 func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a Answer, err error) {
 	ctx, stop := lag.WithTimeout(ctx, timeout)
 	defer stop()
@@ -182,8 +189,12 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	return a, nil
 }
 
-// Find returns nil when there is a dispatcher. So a request is not left in doubt while there is none. The error is
-// [ErrNoQueue], or [ErrNoDispatcher] when ctx is done, which must have a deadline.
+// Find pings until a dispatcher answers, so that callers do not send a change whose outcome would be uncertain. A
+// recent answer saves the ping. The timeout of the pings grows to allow for slow links, and a ping that fails early is
+// followed by a pause.
+//
+// Find returns [ErrNoQueue] if the registrars have no usable queue, and [ErrNoDispatcher] if the bus is closed or ctx
+// is done. ctx must have a deadline.
 func (c *Client) Find(ctx context.Context) error {
 	if at := c.answered.Load(); at != nil && time.Since(*at) < trustFor && ctx.Err() == nil {
 		return nil
@@ -244,6 +255,8 @@ func (c *Client) Glance(ctx context.Context) (Status, error) {
 	return c.status(ctx, StatusQuery{IsSample: true})
 }
 
+// status sends the status query r, and returns the result with times in UTC. A query changes nothing, so a timeout or a
+// missing answer is reported as [ErrNoDispatcher] rather than as an uncertain change.
 func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 	a, err := c.Ask(ctx, r)
 	if err != nil && ctx.Err() != nil || errors.Is(err, ErrUnanswered) {
@@ -286,7 +299,8 @@ func (c *Client) Cancel(ctx context.Context, cancel Cancel) (Answer, error) {
 // maxEnded is about how many ids the answer of [Client.Cancel] has at most.
 const maxEnded = 100_000
 
-// complete repeats r until the dispatcher has changed all runs that it selects.
+// complete repeats r while the dispatcher answers that more is left, because a large change takes several commits. It
+// sums up the answers, and stops collecting ids at maxEnded. After an error, it returns the sum so far.
 func (c *Client) complete(ctx context.Context, r Request) (Answer, error) {
 	for sum := (Answer{}); ; {
 		a, err := c.Ask(ctx, r)

@@ -7,8 +7,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// StoreEnds commits the last records of runs of node, which need not have been queued. It returns how many of the first
-// ends are stored. It may be repeated, and its errors are those of [Client.Ask].
+// StoreEnds commits the final records of runs of node, which need not have been queued. It splits them into messages
+// that fit the bus, each with at least one record, and returns how many leading records are stored. After an error, the
+// call may safely be repeated.
 func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []journal.RunRecord) (stored int, err error) {
 	for stored < len(ends) {
 		x := Exchange{Node: node}

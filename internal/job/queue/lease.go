@@ -51,8 +51,13 @@ type Enforcement struct {
 	InGroup    time.Duration            `cbor:"6,keyasint,omitempty"` // Only for a run in a group, or with a retry after loss.
 }
 
-// Apply sets LostAfter and KilledAfter of the queued run r. It clears them if e is nil, or if w does not say what the
-// client has asked for.
+// Apply sets the lease (LostAfter) and the hard deadline (KilledAfter) of the queued run r. Each is set only if the
+// node enforces it, because the dispatcher relies on the work being dead by then. Both are zero if e is nil or the
+// client's limits are unknown.
+//
+// The lease is the first that is set of the client's, the endpoint's, the pool's and, in a group, the default for
+// groups. A negative value means no lease. The deadline is the timeout plus the time that killing the processes may
+// take.
 func (e *Enforcement) Apply(r *journal.Run, w *Waiting) {
 	r.LostAfter, r.KilledAfter = 0, 0
 	if e == nil || w.Limits == nil {

@@ -5,7 +5,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// ClientOf returns the client of a node.
+// ClientOf returns the queue client that all users of the node n share, and creates it on first use. The values pass as
+// any, because package journal cannot import this package.
 func ClientOf(n *journal.Node) *Client {
 	c, _ := work.Queue(n, func(bus any, realm string) any {
 		b, _ := bus.(journal.Bus)

@@ -59,7 +59,8 @@ type Policy struct {
 	Timeout    time.Duration `cbor:"4,keyasint,omitempty"` // Of each attempt.
 }
 
-// Under returns the policy of a run whose function declares p. plan may be nil.
+// Under returns the effective retry policy of a run. The client's options in plan, which may be nil, override p, the
+// policy that the function declares. By default, errors and drains are retried, starting with a delay of one second.
 func (p Policy) Under(plan *Plan) Policy {
 	if plan == nil {
 		plan = new(Plan)
@@ -72,7 +73,8 @@ func (p Policy) Under(plan *Plan) Policy {
 	return p
 }
 
-// Covers reports whether p asks for a retry after an end like that of r.
+// Covers reports whether p allows a retry after the way in which r ended. A canceled run qualifies only if the drain of
+// its node canceled it.
 func (p Policy) Covers(r *journal.Run) bool {
 	switch r.State {
 	case journal.RunFailed:
@@ -91,7 +93,8 @@ func (p Policy) Covers(r *journal.Run) bool {
 // `--retry-delay` stays as it is.
 const maxPause = 10 * time.Minute
 
-// Pause returns the pause after the attempt with that number. random is from 0 to 1.
+// Pause returns the backoff after the given attempt, counted from 1. The delay doubles with each attempt up to
+// maxPause; a longer initial delay stays as it is. random, from 0 to 1, adds up to a quarter as jitter.
 func (p Policy) Pause(attempt int, random float64) time.Duration {
 	pause := min(p.RetryDelay, MaxDelay)
 	for ; attempt > 1 && pause < maxPause; attempt-- {
@@ -100,7 +103,8 @@ func (p Policy) Pause(attempt int, random float64) time.Duration {
 	return pause + time.Duration(random*float64(pause/4))
 }
 
-// AttemptID returns the id for which [journal.Node.FindRecord] finds the record of an earlier attempt. Its time is zero.
+// AttemptID derives the id under which the record of an earlier attempt of run is stored. The id is a hash, with zeros
+// in the first six bytes, where other ids have their timestamp.
 func AttemptID(run identity.UUID, attempt int) (id identity.UUID) {
 	sum := sha256.Sum256(fmt.Append(nil, "attempt", run, attempt))
 	copy(id[6:], sum[:])

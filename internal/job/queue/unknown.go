@@ -12,8 +12,9 @@ import (
 
 // This file describes unknown runs for people.
 
-// SilentNodesOf returns the nodes of the unknown runs among all, without Since and Behind. SettlesAt is zero if a run
-// lacks it.
+// SilentNodesOf groups the runs in the state unknown by their node, or by the node that they were handed to. A node's
+// SettlesAt is the latest among its runs, or zero if that time is unknown for any of them. Since and Behind are not
+// set.
 func SilentNodesOf(all []journal.Run) (nodes []SilentNode) {
 	index := make(map[identity.NodeID]int)
 	for _, r := range all {
