@@ -52,7 +52,9 @@ func (c Client) Change(ctx context.Context, name, owner string, action queue.Sch
 	return c.askOne(ctx, queue.ScheduleRequest{Action: action, Key: c.Key(name, owner)})
 }
 
-// Put adds a schedule of the caller, or replaces the one with that name.
+// Put adds a schedule of the caller, or replaces the one with that name. A definition may leave open whether it means a
+// program or a function, so Put tries the next reading if the actor lacks the endpoint. An invalid definition is
+// refused with [queue.Invalid].
 func (c Client) Put(ctx context.Context, name string, d *Definition) (state queue.ScheduleState, _ error) {
 	w, err := d.work(name)
 	if err != nil {
@@ -69,7 +71,8 @@ func (c Client) Put(ctx context.Context, name string, d *Definition) (state queu
 	return state, err
 }
 
-// put stores s. If the queue cannot tell whether an actor has its endpoint, put asks the actors.
+// put stores s. If the dispatcher does not know the actor or cannot validate the endpoint, put probes the live actors
+// of that name. As soon as one has the endpoint, put sends s again, marked as checked.
 func (c Client) put(ctx context.Context, s *queue.Schedule) (queue.ScheduleState, error) {
 	r := queue.ScheduleRequest{Action: queue.PutSchedule, Put: s}
 	state, err := c.askOne(ctx, r)
@@ -91,7 +94,8 @@ func (c Client) put(ctx context.Context, s *queue.Schedule) (queue.ScheduleState
 	return state, cmp.Or(err, fmt.Errorf("%w: no actor %q answers", cluster.ErrUnreachable, name))
 }
 
-// Declared returns what the node must tell the dispatcher about the schedules of its pools.
+// Declared returns the schedules that the node's pools declare in code, for the dispatcher. A loaded pool is listed
+// even without schedules, which tells the dispatcher to remove earlier ones. A pool that is still loading is left out.
 func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 	d := &queue.Declared{Node: c.Node.ID().Node, Pools: make(map[string][]queue.Schedule)}
 	for _, p := range pools {
@@ -110,7 +114,9 @@ func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 	return d
 }
 
-// scheduleOf returns the schedule whose runs do spec. Their group keeps them from overlapping, and gives them a lease.
+// scheduleOf builds the schedule whose runs do spec, and refuses endpoints that only nodes may call. No client attends
+// these runs, so they get no input and may stay unattended forever. They share a group, which keeps them from
+// overlapping and gives them a lease.
 func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec job.Spec, origin string) (*queue.Schedule, error) {
 	if err := job.CheckPublic(actor, spec.Wanted()); err != nil {
 		return nil, err

@@ -50,7 +50,8 @@ func (d *Definition) Check(name string) error {
 	return err
 }
 
-// work checks d, and returns what its runs do. Without any argument, a program comes before a function.
+// work validates d, and returns the work that its runs do. Args or Env select a program, and Arg a function. With none
+// of these, the work is tried as a program first, and then as a function with the argument null.
 func (d *Definition) work(name string) (*job.Work, error) {
 	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg, Retries: d.Retries, Priority: d.Priority, Label: d.Label}}
 	isProgram := len(d.Args)+len(d.Env) > 0
@@ -115,6 +116,7 @@ func withUnit(text string) string {
 	return text
 }
 
+// parsePositive parses a duration that must be greater than zero.
 func parsePositive(text string) (time.Duration, error) {
 	d, err := duration.Parse(text)
 	if err != nil || d <= 0 {
