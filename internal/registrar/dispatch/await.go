@@ -20,14 +20,14 @@ type readerTable struct {
 
 	parked map[identity.UUID][]reader
 	count  int
-	due    map[identity.UUID]*attendance // For each run that needs a reader.
+	due    map[identity.UUID]*readerTimeout // For each run that needs a reader.
 }
 
 func newReaderTable(cfg *Config, rd *round) *readerTable {
 	return &readerTable{
 		cfg: cfg, round: rd,
 		parked: make(map[identity.UUID][]reader),
-		due:    make(map[identity.UUID]*attendance),
+		due:    make(map[identity.UUID]*readerTimeout),
 	}
 }
 

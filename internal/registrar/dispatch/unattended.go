@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// An attendance is what the dispatcher knows about the client of a waiting run that needs a reader.
-type attendance struct {
+// A readerTimeout is what the dispatcher knows about the client of a waiting run that needs a reader.
+type readerTimeout struct {
 	clock       unattended.Clock
 	counted     time.Time // The clock has got the time up to here.
 	gateway     string
@@ -24,7 +24,7 @@ type attendance struct {
 // that may wait unattended.
 func (rt *readerTable) expect(e *store.Entry) {
 	if w := e.Waiting; w.Unattended > 0 {
-		rt.due[e.ID()] = &attendance{clock: unattended.Start(w.Unattended, false), counted: rt.round.now, gateway: w.Gateway}
+		rt.due[e.ID()] = &readerTimeout{clock: unattended.Start(w.Unattended, false), counted: rt.round.now, gateway: w.Gateway}
 	}
 }
 
@@ -42,7 +42,7 @@ func (rt *readerTable) grantGrace() {
 // the client left, the connection counts as cut, and the client gets time to reconnect.
 func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
 	isCut := w.Gateway != "" && w.Left == 0 // That holds if this is the last request.
-	rt.due[e.ID()] = &attendance{
+	rt.due[e.ID()] = &readerTimeout{
 		clock: unattended.Start(e.Waiting.Unattended, isCut), counted: until.Add(maintainEvery),
 		gateway: w.Gateway, hasVanished: w.Left == queue.Vanished,
 	}
@@ -84,7 +84,7 @@ func (rt *readerTable) liveNames() liveNames {
 // access reports whether the run's client can currently reach the cluster, so that an outage is not held against the
 // client. A client without a gateway is a node itself, and always can. Otherwise the gateway must be alive. If the
 // client vanished and only one of several nodes is left, the gateway is presumably cut off from the network.
-func (a *attendance) access(names func() liveNames) unattended.Access {
+func (a *readerTimeout) access(names func() liveNames) unattended.Access {
 	if a.gateway == "" {
 		return unattended.Open
 	}

@@ -47,7 +47,7 @@ type Machine struct {
 // by name. Each node appears once. If the store cannot be read, List returns what it knows together with an
 // [*uncertain.Error].
 func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
-	t.look(time.Now())
+	t.scanClients(time.Now())
 	roster, live := t.cfg.Service.State.Roster(), t.liveNodes()
 	var valid []*enroll.Machine
 	for i := range roster.Machines {
@@ -97,13 +97,13 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 
 // recent returns the nodes that the record of each machine may lack. Some have just connected to another server, and are
 // known only by their own word. The caller holds t.mu.
-func (t *Tracker) recent() map[string][]sighting {
-	all := make(map[string][]sighting)
+func (t *Tracker) recent() map[string][]observation {
+	all := make(map[string][]observation)
 	for hash, r := range t.unsaved {
 		all[hash] = slices.Clone(r.Nodes)
 	}
 	for id, d := range t.descriptions {
-		all[d.KeyHash] = append(all[d.KeyHash], sighting{Node: identity.NodeID{UUID: id}, Seen: d.at.UTC(), Description: d.Description})
+		all[d.KeyHash] = append(all[d.KeyHash], observation{Node: identity.NodeID{UUID: id}, Seen: d.at.UTC(), Description: d.Description})
 	}
 	return all
 }
@@ -116,7 +116,7 @@ func (t *Tracker) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, r
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, n := range nodes {
-		one := t.summarize(record{[]sighting{{Node: n.Node}}}, nodes)
+		one := t.summarize(record{[]observation{{Node: n.Node}}}, nodes)
 		d, isDescribed := t.descriptions[id]
 		switch i := slices.IndexFunc(servers, func(s enroll.Server) bool { return s.Node() == n.Node.Name }); {
 		case i >= 0:
@@ -144,13 +144,13 @@ func (t *Tracker) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, r
 // nodes. The caller holds t.mu.
 func (t *Tracker) summarize(r record, live map[identity.UUID]discovery.NodeRecord) Machine {
 	m := Machine{State: Absent, Versions: []string{}, Nodes: []identity.NodeID{}, Pools: []enroll.MachinePool{}}
-	var nodes []sighting
+	var nodes []observation
 	for _, s := range r.Nodes {
 		n, isLive := live[s.Node.UUID]
 		if !isLive || n.State != discovery.StateUp {
 			continue
 		}
-		nodes = append(nodes, t.sight(s.Node.UUID, &n, time.Now()).or(s))
+		nodes = append(nodes, t.observe(s.Node.UUID, &n, time.Now()).or(s))
 		if !n.Draining {
 			m.State = Up
 		} else if m.State == Absent {

@@ -25,11 +25,11 @@ const (
 
 // A record is what the store keeps about a machine: its nodes, the one that was seen last first.
 type record struct {
-	Nodes []sighting `json:"nodes"`
+	Nodes []observation `json:"nodes"`
 }
 
-// A sighting is what a server has seen of a node.
-type sighting struct {
+// An observation is what a server has seen of a node.
+type observation struct {
 	Node    identity.NodeID `json:"node"`
 	Seen    time.Time       `json:"seen"`
 	Version string          `json:"version,omitempty"`
@@ -61,12 +61,12 @@ func (r record) encode() []byte {
 // with merges new observations into r, so that servers can add theirs in any order (M2). The result has one entry for
 // each of the maxNodes most recently seen nodes, newest first, with gaps filled from older observations. Nodes that
 // ended long before the newest keep only their id and time, which suffices to settle their runs.
-func (r record) with(news []sighting) record {
+func (r record) with(news []observation) record {
 	all := slices.Concat(r.Nodes, news)
-	slices.SortStableFunc(all, func(a, b sighting) int {
+	slices.SortStableFunc(all, func(a, b observation) int {
 		return cmp.Or(b.Seen.Compare(a.Seen), bytes.Compare(b.Node.UUID[:], a.Node.UUID[:]))
 	})
-	var merged []sighting
+	var merged []observation
 	indexes := make(map[identity.UUID]int)
 	for _, s := range all {
 		if i, ok := indexes[s.Node.UUID]; ok {
@@ -78,7 +78,7 @@ func (r record) with(news []sighting) record {
 	}
 	for i, s := range merged {
 		if merged[0].Seen.Sub(s.Seen) > together+seenInterval { // Only its runs still matter.
-			merged[i] = sighting{Node: s.Node, Seen: s.Seen}
+			merged[i] = observation{Node: s.Node, Seen: s.Seen}
 		}
 	}
 	return record{merged}
@@ -86,7 +86,7 @@ func (r record) with(news []sighting) record {
 
 // or fills the gaps in s from an earlier observation of the same node. Only a description that the node sent itself has
 // a KeyHash. Without one, s takes the earlier description if that came from the node, or if s knows no pools.
-func (s sighting) or(earlier sighting) sighting {
+func (s observation) or(earlier observation) observation {
 	s.Node.Name = cmp.Or(s.Node.Name, earlier.Node.Name)
 	s.Version = cmp.Or(s.Version, earlier.Version)
 	if s.KeyHash == "" && (earlier.KeyHash != "" || s.Pools == nil) { // The node has not described itself to this server.
@@ -96,13 +96,13 @@ func (s sighting) or(earlier sighting) sighting {
 }
 
 // isLike reports whether s says the same as other, except for the time.
-func (s sighting) isLike(other sighting) bool {
+func (s observation) isLike(other observation) bool {
 	isSameNode := s.Node == other.Node && s.Version == other.Version && slices.Equal(s.Pools, other.Pools)
 	isReachedAlike := s.Address == other.Address && s.KeyHash == other.KeyHash && s.IsTunneled == other.IsTunneled
 	return isSameNode && isReachedAlike
 }
 
 // last returns the nodes that ran when the machine was last seen.
-func (r record) last() []sighting {
-	return slices.DeleteFunc(slices.Clone(r.Nodes), func(s sighting) bool { return r.Nodes[0].Seen.Sub(s.Seen) > together })
+func (r record) last() []observation {
+	return slices.DeleteFunc(slices.Clone(r.Nodes), func(s observation) bool { return r.Nodes[0].Seen.Sub(s.Seen) > together })
 }

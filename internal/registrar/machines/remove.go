@@ -55,7 +55,7 @@ func (t *Tracker) Remove(ctx context.Context, id string, why enroll.Removal) (Re
 		return Removed{}, err
 	}
 	result := Removed{Name: before[0].Name, ID: id, HadSharedKey: m.HadSharedKey}
-	if slices.ContainsFunc(t.cfg.Service.Recent().Tokens, func(t enroll.Token) bool { return t.ID() == m.Token && !t.IsRevoked && !t.HasExpired(time.Now()) }) {
+	if slices.ContainsFunc(t.cfg.Service.Recent().Tokens, func(k enroll.Token) bool { return k.ID() == m.Token && !k.IsRevoked && !k.HasExpired(time.Now()) }) {
 		result.ValidToken = m.Token
 	}
 	telling, stopTelling := context.WithTimeout(ctx, enroll.TellTimeout)
@@ -120,7 +120,7 @@ func (t *Tracker) expel() {
 	for _, l := range logins {
 		if m := roster.Find(l.Machine); m != nil && m.IsRemoved() {
 			labels = append(labels, l.Label())
-			t.note(l.Machine, t.sight(l.Node, new(discovery.NodeRecord), now))
+			t.addUnsaved(l.Machine, t.observe(l.Node, new(discovery.NodeRecord), now))
 			t.resets.plan(true)
 		}
 	}
@@ -152,7 +152,7 @@ func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 		}
 		t.mu.Lock()
 		t.isSettled[m.Hash] = true
-		if slices.EqualFunc(unsaved.Nodes, t.unsaved[m.Hash].Nodes, sighting.isLike) {
+		if slices.EqualFunc(unsaved.Nodes, t.unsaved[m.Hash].Nodes, observation.isLike) {
 			delete(t.unsaved, m.Hash)
 		}
 		t.mu.Unlock()

@@ -62,9 +62,9 @@ type Tracker struct {
 
 	mu           sync.Mutex // Guards what follows. It is not held while the store is used.
 	descriptions map[identity.UUID]described
-	present      map[Login]sighting // The nodes of machines at this broker, as they were last noted.
-	unsaved      map[string]record  // What the store may lack, by the hash of the machine.
-	isSettled    map[string]bool    // It has each removed machine that the tracker has heard of.
+	present      map[Login]observation // The nodes of machines at this broker, as they were last noted.
+	unsaved      map[string]record     // What the store may lack, by the hash of the machine.
+	isSettled    map[string]bool       // It has each removed machine that the tracker has heard of.
 	resets       resets
 }
 
@@ -83,7 +83,7 @@ func Start(cfg Config) (*Tracker, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	t.stop = func() { cancel(); unsubscribe() }
 	cfg.Service.OnRemoval(t.expel)
-	t.running.Go(func() { repeat(ctx, func() { t.look(time.Now()); t.expel() }) })
+	t.running.Go(func() { repeat(ctx, func() { t.scanClients(time.Now()); t.expel() }) })
 	t.running.Go(func() { repeat(ctx, func() { t.store(ctx) }) }) // It may wait for the store, which must not delay the first.
 	return t, nil
 }
@@ -91,7 +91,7 @@ func Start(cfg Config) (*Tracker, error) {
 // newTracker returns a tracker that is not started. Machines that were removed earlier count as unsettled, so that
 // their cleanup is repeated.
 func newTracker(cfg Config) *Tracker {
-	t := &Tracker{cfg: cfg, descriptions: make(map[identity.UUID]described), present: make(map[Login]sighting)}
+	t := &Tracker{cfg: cfg, descriptions: make(map[identity.UUID]described), present: make(map[Login]observation)}
 	t.unsaved = make(map[string]record)
 	t.isSettled = make(map[string]bool)
 	for _, m := range cfg.Service.State.Roster().Machines {
@@ -102,10 +102,10 @@ func newTracker(cfg Config) *Tracker {
 	return t
 }
 
-// repeat calls chore after each interval, until ctx is done.
-func repeat(ctx context.Context, chore func()) {
+// repeat calls task after each interval, until ctx is done.
+func repeat(ctx context.Context, task func()) {
 	for sleep.For(ctx, interval) == nil {
-		chore()
+		task()
 	}
 }
 
@@ -144,10 +144,10 @@ func (t *Tracker) liveNodes() map[identity.UUID]discovery.NodeRecord {
 	return live
 }
 
-// sight returns a snapshot of the node id, from its registry record n, which may be zero, and its own description. If
+// observe returns a snapshot of the node id, from its registry record n, which may be zero, and its own description. If
 // the node sent no description, the names of its actors stand in for its pools. The caller holds t.mu.
-func (t *Tracker) sight(id identity.UUID, n *discovery.NodeRecord, now time.Time) sighting {
-	s := sighting{Node: identity.NodeID{Name: n.Node.Name, UUID: id}, Seen: now.UTC(), Version: n.Version}
+func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Time) observation {
+	s := observation{Node: identity.NodeID{Name: n.Node.Name, UUID: id}, Seen: now.UTC(), Version: n.Version}
 	d, isDescribed := t.descriptions[id]
 	s.Description = d.Description
 	if !isDescribed && n.Actors > 0 { // It is of release 0.4, or a program.
@@ -161,13 +161,13 @@ func (t *Tracker) sight(id identity.UUID, n *discovery.NodeRecord, now time.Time
 	return s
 }
 
-// look compares the broker's clients with the previous scan, and queues the arrivals, changes and departures of
+// scanClients compares the broker's clients with the previous scan, and queues the arrivals, changes and departures of
 // machines' nodes for saving. Listing clients is costly, and is skipped in a cluster without machines. Descriptions
 // that nodes stopped repeating expire.
 //
 // A node that uses the shared key although its machine has its own is disconnected, after the lock is released, so that
 // it logs in again with that key (M4).
-func (t *Tracker) look(now time.Time) {
+func (t *Tracker) scanClients(now time.Time) {
 	roster := t.cfg.Service.State.Roster()
 	var logins []Login
 	var live map[identity.UUID]discovery.NodeRecord
@@ -183,7 +183,7 @@ func (t *Tracker) look(now time.Time) {
 	for _, l := range logins {
 		delete(gone, l)
 		if l.Machine != "" {
-			t.lookAt(l, live[l.Node], now)
+			t.updateNode(l, live[l.Node], now)
 		} else if roster.Find(t.descriptions[l.Node].KeyHash) != nil {
 			outdated = append(outdated, l.Label())
 		}
@@ -191,31 +191,31 @@ func (t *Tracker) look(now time.Time) {
 	for l, s := range gone {
 		delete(t.present, l)
 		s.Seen = now.UTC()
-		t.note(l.Machine, s)
+		t.addUnsaved(l.Machine, s)
 	}
 }
 
-// lookAt updates the snapshot of the connected node l. To limit writes, the snapshot is queued for saving only if it
-// changed or the last one is older than seenInterval. If the number of actors is unchanged, the previous pools are
+// updateNode updates the snapshot of the connected node l. To limit writes, the snapshot is queued for saving only if
+// it changed or the last one is older than seenInterval. If the number of actors is unchanged, the previous pools are
 // reused instead of searching the registry. The caller holds t.mu.
-func (t *Tracker) lookAt(l Login, n discovery.NodeRecord, now time.Time) {
+func (t *Tracker) updateNode(l Login, n discovery.NodeRecord, now time.Time) {
 	before, actors := t.present[l], n.Actors
 	if actors == before.actors { // A list of them takes time.
 		n.Actors = 0
 	}
-	s := t.sight(l.Node, &n, now).or(before)
+	s := t.observe(l.Node, &n, now).or(before)
 	s.actors = actors
 	if s.isLike(before) && now.Sub(before.Seen) <= seenInterval {
 		s.Seen = before.Seen
 	} else {
-		t.note(l.Machine, s)
+		t.addUnsaved(l.Machine, s)
 	}
 	t.present[l] = s
 }
 
-// note remembers s until the store has it. The caller holds t.mu.
-func (t *Tracker) note(machine string, s sighting) {
-	t.unsaved[machine] = t.unsaved[machine].with([]sighting{s})
+// addUnsaved remembers s until the store has it. The caller holds t.mu.
+func (t *Tracker) addUnsaved(machine string, s observation) {
+	t.unsaved[machine] = t.unsaved[machine].with([]observation{s})
 }
 
 // store cleans up after removed machines, and saves the changed records of the others. A removed machine is cleaned up

@@ -118,7 +118,7 @@ func (s *server) connect(name, hash string, d enroll.Description) identity.UUID 
 }
 
 func (s *server) round() {
-	s.look(time.Now())
+	s.scanClients(time.Now())
 	s.expel()
 	s.store(s.w.Context())
 }
@@ -249,7 +249,7 @@ func TestTracker_listsNoClientsInAClusterWithoutMachines(t *testing.T) {
 }
 
 func FuzzRecord(f *testing.F) {
-	f.Add(record{[]sighting{{Node: identity.NodeID{UUID: identity.New()}, Seen: time.Now(), Description: serving("a", "p")}}}.encode())
+	f.Add(record{[]observation{{Node: identity.NodeID{UUID: identity.New()}, Seen: time.Now(), Description: serving("a", "p")}}}.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := parseRecord(data).with(nil)
 		if again := r.with(r.Nodes); len(r.last()) > len(r.Nodes) || len(again.Nodes) != len(r.Nodes) {

@@ -26,9 +26,9 @@ const (
 	quickTrials = 20
 	firstPause  = time.Second
 	// maxPause is the longest time between two trials. Until another node has shown that it does better, it is
-	// maxDoubtPause.
-	maxPause      = time.Minute
-	maxDoubtPause = 5 * time.Second
+	// maxUnprovenPause.
+	maxPause         = time.Minute
+	maxUnprovenPause = 5 * time.Second
 
 	forgetAfter = 24 * time.Hour // For the record of an owner without runs.
 )
@@ -161,14 +161,14 @@ func (r *record) isTrusted() bool {
 	return r.node.hasSucceeded && r.trials < quickTrials && r.proofs < minFailures
 }
 
-// judge decides whether the failure streak of r is the node's fault rather than that of the inputs. Short streaks are
+// assess decides whether the failure streak of r is the node's fault rather than that of the inputs. Short streaks are
 // ignored. isWorse is true if enough of the failed runs then succeeded elsewhere, or if the streak would be improbable
 // at the failure rate of a node that is not failing itself. A node without runs of this owner is compared by those of
 // other owners, unless the suspected node serves other owners well, too.
 //
 // isProven says that the evidence is strong: the retries succeeded elsewhere, or runs really went well on the better
 // node and earlier successes no longer speak for the suspected one.
-func (h *Health) judge(subqueue Subqueue, r *record) (isWorse, isProven bool) {
+func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 	if r.failures < minFailures {
 		return false, false
 	}
@@ -201,8 +201,8 @@ func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, w
 		return 0, true
 	}
 	r := h.useRecord(now, subqueue, node)
-	isWorse, isProven := h.judge(subqueue, r)
-	longest := maxDoubtPause
+	isWorse, isProven := h.assess(subqueue, r)
+	longest := maxUnprovenPause
 	switch {
 	case !isWorse:
 		return wanted, true
@@ -224,7 +224,7 @@ func (h *Health) IsSuspect(subqueue Subqueue, node identity.NodeID) bool {
 	if r == nil {
 		return false
 	}
-	isWorse, _ := h.judge(subqueue, r)
+	isWorse, _ := h.assess(subqueue, r)
 	return isWorse
 }
 
@@ -241,7 +241,7 @@ func (h *Health) Trials(subqueue Subqueue, node identity.NodeID) int {
 func (h *Health) Failing(actor string) (names []string) {
 	for node, n := range h.actors[actor] {
 		for owner, r := range n.owners {
-			_, isProven := h.judge(Subqueue{actor, owner}, r)
+			_, isProven := h.assess(Subqueue{actor, owner}, r)
 			if isProven && (r.proofs >= minFailures || !r.servesOthers()) {
 				names = append(names, node.Name)
 				break
