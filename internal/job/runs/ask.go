@@ -26,6 +26,9 @@ type Topic struct {
 // reconnectWait is how long a question waits for a node that has no connection.
 const reconnectWait = 2 * time.Second
 
+// errUnserved says that no registrar listens to a topic. A question that is only slow or lost has another error.
+var errUnserved = fmt.Errorf("%w: no registrar listens", cluster.ErrUnreachable)
+
 // Subject returns where registrars get the questions about t.
 func (t Topic) Subject(realm string) string {
 	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api." + t.Name
@@ -46,7 +49,7 @@ func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) e
 		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
 		switch {
 		case errors.Is(err, cluster.ErrUnreachable): // No registrar listens, so waiting for a connection does not help.
-			return &refusalError{text, cluster.ErrUnreachable}
+			return &refusalError{text, errUnserved}
 		case errors.Is(err, cluster.ErrClosed), time.Now().After(giveUp), sleep.For(limited, findPause) != nil:
 			return cmp.Or[error](context.Cause(ctx), &refusalError{text, cluster.ErrUnreachable})
 		}

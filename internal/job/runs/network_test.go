@@ -29,6 +29,7 @@ type network struct {
 
 	registry    *discovery.Registrar
 	stopHistory func()
+	stopIDs     func()       // Stops the answers about ids, which a registrar in a Go program lacks.
 	batchDoubt  atomic.Value // Why it may not know all batches.
 
 	mu     sync.Mutex // Guards what follows.
@@ -86,9 +87,9 @@ func (n *network) startHistory(files storage.Config) {
 	}
 	stopBatches, err := batches.Serve(bus, "", batches.Source{List: list, Store: doubtingStore{h, find}})
 	n.check(err)
-	stopIDs, err := runs.ServeIDs(bus, "", list, find, batches.IDs{History: h}.Owns)
+	n.stopIDs, err = runs.ServeIDs(bus, "", list, find, batches.IDs{History: h}.Owns)
 	n.check(err)
-	n.stopHistory = sync.OnceFunc(func() { stopIDs(); stopBatches(); stop(); c.Close(); _ = h.Close() })
+	n.stopHistory = sync.OnceFunc(func() { n.stopIDs(); stopBatches(); stop(); c.Close(); _ = h.Close() })
 }
 
 // A doubtingStore finds batches by another function.

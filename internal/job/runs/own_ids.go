@@ -22,6 +22,9 @@ import (
 func (c Client) Owns(ctx context.Context, id, owner string) (bool, error) {
 	var a idAnswer
 	err := idTopic.Ask(ctx, c.queueClient(), idQuestion{ID: id, RunOwner: owner, BatchOwner: owner, Owns: true}, &a)
+	if errors.Is(err, errUnserved) { // A registrar in a Go program has no store to search.
+		return false, nil
+	}
 	return a.IsOwn || len(a.Runs)+len(a.Batches) > 0, cmp.Or(err, uncertain.Because(a.MayOwn))
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -110,6 +111,10 @@ var ErrMayBeRun = errors.New("the id may be that of a run or a batch")
 func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
 	q := idQuestion{ID: o.ID, RunOwner: c.queryFor(o.ID).By, BatchOwner: o.Owner}
 	a, err := c.askID(ctx, q)
+	if errors.Is(err, errUnserved) {
+		// A registrar in a Go program serves only lists, which cannot find a batch by its last digits.
+		a, err = q.answer(ctx, c.List, func(string, string) ([]identity.UUID, error) { return nil, errUnserved })
+	}
 	if err != nil {
 		return idAnswer{Uncertainty: unanswered, Why: err.Error()}
 	}

@@ -274,7 +274,7 @@ func TestStop_doesNotTakeAnEndedRunForAJobWithTheSameDigits(t *testing.T) {
 	})
 }
 
-func TestStop_findsABatchByItsDigitsWithEitherRelease(t *testing.T) {
+func TestStop_findsABatchByItsDigits(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
@@ -380,4 +380,16 @@ func TestParseStates(t *testing.T) {
 			t.Errorf("ParseStates(%q): %v", text, err)
 		}
 	}
+}
+
+func TestStop_findsARunIfTheRegistrarServesOnlyLists(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.cluster.stopIDs()
+		f.add("a")
+		run := f.submit(jobSpec(1))
+		if s, err := f.Stop(f.as("bob"), runs.Order{ID: journal.Short(run.ID)}); err != nil || s.Kind != runs.KindRun {
+			f.Errorf("got %v, %v; want the run", s, err)
+		}
+	})
 }
