@@ -101,7 +101,8 @@ func (a *assignment) leave() {
 	signal(a.reserver.changed)
 }
 
-// giveBack returns a run that has certainly not begun. c.mu is held.
+// giveBack returns a run that certainly did not begin to the queue, with the next request to the dispatcher. It pauses
+// the search for workers, so that the run does not come straight back. c.mu is held.
 func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	c.outbox.release(id)
 	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version})
@@ -110,8 +111,9 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	signal(c.wake)
 }
 
-// addEnd keeps the end of a run from the queue in the notes, and gives it to the next exchange. A large record goes
-// through the journal instead, and the exchange gets only its state, unless a retry may follow. c.mu is held.
+// addEnd saves the end of a queued run in the outbox, and adds it to the next request to the dispatcher. A large record
+// is sent through the journal instead, and the request carries only its state. That is not done if a retry may follow,
+// because only the dispatcher may get such an end. c.mu is held.
 func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	c.dispatcher.Fit(&record)
 	c.outbox.addEnd(record)
@@ -145,8 +147,9 @@ func (c *consumer) appendFinalEnds(list []journal.Run, id identity.UUID) []journ
 	return list
 }
 
-// useWorker gives the run r, which was taken, its worker. If other work has that by now, r is refused after a moment.
-// The caller calls done when r has ended.
+// useWorker hands the reserved worker to the queued run r. If other work took that worker, r would wait inside the
+// pool, so it is revoked after a moment and returns to the queue. Actors that are not local pools reserve nothing. The
+// caller calls done when r has ended.
 func useWorker(r *run, by string) (done func()) {
 	p := r.assignment.reserver.pool
 	if p == nil {

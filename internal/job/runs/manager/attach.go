@@ -15,8 +15,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// attach sends the output of a run until its reader leaves. A reader leaves by ending its direction
-// of the stream, so that a reload of a page is not recorded as a cancel.
+// attach streams the output of a run to one reader, from memory or else from the log file. Each message from the reader
+// accepts a large message that was announced. A reader leaves by closing its side of the stream, so that the reload of
+// a page is not recorded as a cancel.
 func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (none cluster.None, err error) {
 	if !a.Paced { // It would never answer the announcement of a large message.
 		return none, release.TooOld("the command or gateway " + caller(ctx).Node.Name)
@@ -95,8 +96,12 @@ type sender struct {
 	answers chan struct{} // Has a token when the reader has answered an announcement.
 }
 
-// step sends the next message or its announcement, if there is one. Unless wait is nil, the next step is due when wait is
-// ready. The sender holds no output meanwhile, so that the cache can free it.
+// step sends the reader's next message, filling in from the log file what is no longer in memory. If the message is too
+// large to send unasked, step only announces it and rewinds the cursor, so that no output is held while the reader
+// makes room.
+//
+// If wait is not nil, the caller waits for it before the next step: for new output, for the reader's answer or, after
+// the end, for the reader to leave.
 func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	before := s.at.At
 	next, changed := s.m.next(s.r, &s.at)
@@ -132,8 +137,9 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	return ctx.Done(), nil
 }
 
-// countReader adds n to the number of readers of r. n is +1, or -1 for a reader that has left with err.
-// A reader that wants only the end does not count as attached, so it does not keep an unattended run going.
+// countReader records that a reader of r arrived (n is +1) or left with err (n is -1), and restarts the countdown that
+// cancels an unattended run. It remembers the reader's gateway and whether the link to it broke, because an outage must
+// not count against the client. A reader that wants only the end does not keep the run going.
 func (m *Manager) countReader(ctx context.Context, r *run, v runs.View, n int, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -157,7 +163,8 @@ type cursor struct {
 	progress  *journal.Progress // The last that the reader has got.
 }
 
-// newCursor returns the cursor of a new reader of r.
+// newCursor returns the position in the output of r at which a reader with view v begins. For a tail, it counts lines
+// backward, first in memory and then in the log file, without holding the lock.
 func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	m.mu.Lock()
 	o, id := r.source(v.Logs)
@@ -182,8 +189,10 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	return cursor{Cursor: c, wantsLogs: v.Logs}
 }
 
-// next returns the next message for a reader, and advances its cursor. If there is no message yet, it returns a channel
-// that is closed when there may be one.
+// next returns the next message for a reader, and advances its cursor. In order of precedence, that is a move of the
+// run, new progress (only for readers that follow), frames, a retry, or the end. A reader that does not follow gets an
+// end as soon as it has the frames it asked for. If there is no message yet, next returns a channel that is closed when
+// there may be one.
 func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -21,7 +21,8 @@ import (
 // decisionTimeout is how long a cancel waits for that decision, after the work has ended.
 const decisionTimeout = 10 * time.Second
 
-// policyOf returns what the function of an endpoint declares. by may be nil.
+// policyOf returns the retries and the timeout that an endpoint declares in the pool by. If by is nil, the actor is not
+// a local pool, and the policy is empty.
 func policyOf(by enforcer, endpoint string) queue.Policy {
 	if by == nil {
 		return queue.Policy{}
@@ -30,7 +31,11 @@ func policyOf(by enforcer, endpoint string) queue.Policy {
 	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Timeout: p.Timeout}
 }
 
-// prepareAttempt completes the new run r and its spec with what the queue and its function have decided. m.mu is held.
+// prepareAttempt completes the new run r and its spec with its state from the queue and the defaults of its endpoint.
+// Each attempt gets its own range of frame numbers and its own log.
+//
+// Input is not stored, so it cannot be given to a second attempt. A run that is retried after the loss of its node
+// therefore refuses input, and uploaded files count as input that forbids a retry. m.mu is held.
 func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	policy := policyOf(r.pool, spec.Wanted())
 	if t := r.assignment; t != nil {
@@ -76,8 +81,8 @@ func (r *run) forbidsRetry(err error) bool {
 	return errors.Is(err, errAbandoned) // The work may still be running.
 }
 
-// cancelForGood cancels r for a person or a program, so no attempt follows (R16). If its attempt has just ended, it marks
-// the end that waits for the dispatcher as the last. m.mu is held.
+// cancelForGood cancels r and forbids a retry, unlike a timeout or the stop of the node (R16). If the attempt just
+// ended and the dispatcher has yet to decide about a retry, that end is marked as final. m.mu is held.
 func (m *Manager) cancelForGood(r *run, why error) {
 	r.isCanceled = true
 	r.stop(why)
@@ -111,7 +116,9 @@ func (m *Manager) decide(id identity.UUID, isRetried bool) {
 	m.keepIn(&m.retried, r)
 }
 
-// awaitDecision returns nil when r, whose work has ended, is over or waits again.
+// awaitDecision waits until the dispatcher decides whether the ended attempt of r is retried. Without a retry left,
+// there is nothing to decide. The wait is limited, so that a cancel fails instead of hanging while the registrars are
+// away.
 func (r *run) awaitDecision(ctx context.Context) error {
 	if !r.mayRetry() {
 		return nil

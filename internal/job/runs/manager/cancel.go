@@ -109,7 +109,9 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 	maps.DeleteFunc(m.applied, func(_ identity.UUID, at time.Time) bool { return time.Since(at) > keepApplied })
 }
 
-// applyCancel cancels the runs that c selects. m.mu is held.
+// applyCancel cancels the open runs that c, a cancel from the registrars, selects. It does not wait. Only a run's first
+// cancel decides whether it counts as replaced. A ctx can be canceled only once, so a later kill is sent to the work
+// separately. m.mu is held.
 func (m *Manager) applyCancel(c *journal.KeptCancel) {
 	request := runs.Cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
 	why := request.Cause(m.stopped)

@@ -68,7 +68,7 @@ type consumer struct {
 	declined     map[offerKey]queue.Want
 	ended        []ended
 	returned     []queue.Return
-	unbegun      map[identity.UUID]int // The runs that the dispatcher has asked about, and their Moves.
+	unbegun      map[identity.UUID]int // The runs that the dispatcher has asked about, and their versions.
 
 	held      map[identity.UUID]bool // The runs whose end or return the dispatcher has not confirmed.
 	busy      map[*pool.Pool]int     // How many of them each pool has.
@@ -123,7 +123,8 @@ func (c *consumer) decline(key offerKey, why queue.Want) {
 	signal(c.wake)
 }
 
-// exchangeAll does one exchange after the other, until ctx is done.
+// exchangeAll sends requests to the dispatcher, one at a time, whenever there is something to send. It returns when ctx
+// is done.
 func (c *consumer) exchangeAll(ctx context.Context) {
 	for {
 		select {
@@ -144,7 +145,9 @@ type request struct {
 	sent         process.Instant
 }
 
-// exchange does an exchange if there is anything to say, and reports whether there was.
+// exchange sends the dispatcher one request with the ended runs, the returned runs and the free workers, and starts the
+// runs in the answer. If the request fails, the ends also go to the journal, and exchange waits briefly for a
+// dispatcher. It returns false if there was nothing to send, or ctx is done.
 func (c *consumer) exchange(ctx context.Context) bool {
 	q := c.dispatcher
 	c.linger(ctx)
@@ -181,8 +184,9 @@ func (c *consumer) exchange(ctx context.Context) bool {
 // maxLinger is the longest time for which an exchange waits for more to carry.
 const maxLinger = 5 * time.Millisecond
 
-// linger waits for a moment while runs have just been started, because these may end at once. Each exchange costs a write
-// to disk, which short runs thus share. It waits no longer than three exchanges take.
+// linger delays the next request to the dispatcher just after runs were started, because these may end at once. Each
+// request costs a write to disk, which short runs can then share. The delay is at most three round trips, and at most
+// maxLinger.
 func (c *consumer) linger(ctx context.Context) {
 	for ctx.Err() == nil {
 		c.mu.Lock()
@@ -200,8 +204,9 @@ func (c *consumer) linger(ctx context.Context) {
 	}
 }
 
-// reportEnded gives the ends that wait for an exchange to the journal, too, because there may be no dispatcher. c.mu is
-// held.
+// reportEnded sends the unconfirmed ends through the journal, too, because there may be no dispatcher. It sends each
+// end once. It skips partial records, which have only a state, and attempts that may be retried, whose ends only the
+// dispatcher may get. c.mu is held.
 func (c *consumer) reportEnded() {
 	for i := range c.ended {
 		if e := &c.ended[i]; !e.isReported && !e.record.Partial && !e.record.Run.MayRetry() {
@@ -221,8 +226,9 @@ func awaitDispatcher(ctx context.Context, q *queue.Client) {
 	}
 }
 
-// nextRequest returns the next exchange, or nil if there is nothing to say. Its records have about room bytes at most.
-// c.mu is held.
+// nextRequest builds the next request to the dispatcher, or returns nil if there is nothing to send. The request has as
+// many ends as fit into room bytes, but at least one if any waits. If the last answer was lost, it may have assigned
+// runs, so the request asks about these and wants no new ones. c.mu is held.
 func (c *consumer) nextRequest(room int) *request {
 	for id, version := range c.unbegun { // No exchange is under way, so a run that is not here will never come.
 		if !c.held[id] {
@@ -255,7 +261,11 @@ func (c *consumer) nextRequest(room int) *request {
 	return req
 }
 
-// addWants adds to req the reservations that can be used now. busy says how many runs each pool has after req. c.mu is held.
+// addWants moves the usable reservations of workers into req, with one Want for each reserver. It releases a
+// reservation if the node drains, the pool no longer holds the worker, or no runs are left. A reservation waits while
+// its pool is full of runs whose ends are not sent yet, so that a crash loses no more runs than there are workers.
+//
+// busy counts the runs of each pool, without those that req ends. c.mu is held.
 func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 	wants := make(map[*reserver]int)
 	c.reservations = slices.DeleteFunc(c.reservations, func(p *reservation) bool {
@@ -292,7 +302,9 @@ func (p *reservation) giveUp() {
 	signal(p.reserver.changed)
 }
 
-// settleRequest records that the dispatcher has committed req. c.mu is held.
+// settleRequest applies the dispatcher's answer a to req. It forgets the ends and returns that are now stored, passes
+// on the decisions about retries, starts the leases of the new runs, and updates how many runs each offer has left. An
+// end that was sent only in part stays in the outbox until its whole record is stored. c.mu is held.
 func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	for _, e := range c.ended[:len(req.Ended)] {
 		delete(c.held, e.record.Run.ID)
@@ -331,7 +343,8 @@ func (c *consumer) free(p *pool.Pool) {
 	}
 }
 
-// endRequest frees the reservations of req that have got no run. c.mu is held.
+// endRequest releases the workers of req that got no run, and wakes those who wait for the answer. If a request for
+// runs failed, the dispatcher may still have assigned some, so the next request must ask about them. c.mu is held.
 func (c *consumer) endRequest(req *request, hasFailed bool) {
 	c.isUnsure = c.isUnsure || hasFailed && len(req.reservations) > 0
 	for _, reservations := range req.reservations {

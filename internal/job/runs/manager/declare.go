@@ -13,7 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/schedules"
 )
 
-// Declare tells the queue of the registrars about a pool of this node that is starting or has changed. It does not wait.
+// Declare tells the queue about a pool of this node that is starting or has changed, together with the node's limits
+// for queued runs. The limit on their number is sent only if it is not the default. Declare does not wait.
 func (m *Manager) Declare(p queue.Pool) {
 	p.OwnerBytes = m.limits.OwnerArgs
 	if m.limits.Queued != Defaults.Queued {

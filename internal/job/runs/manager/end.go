@@ -69,7 +69,8 @@ func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
 	}
 }
 
-// isBadRequest reports whether the work of actor has ended with err because of its request.
+// isBadRequest reports whether err says that the request to actor was invalid or not allowed, so that a retry would
+// fail, too.
 func isBadRequest(err error, actor identity.ActorID) bool {
 	if err == nil {
 		return false
@@ -85,8 +86,9 @@ func (r *run) leaveNode() {
 	r.wakeReaders()
 }
 
-// conclude records the outcome of work that is now over, and tells the registrars. Unless a retry may follow, it tells
-// all others, too. m.mu is held.
+// conclude sets the outcome of r from end and err, and reports it to the registrars. A run counts as drained if only
+// the stop of this node canceled it. If a retry may follow, readers still see the run as open until the dispatcher
+// decides. Otherwise the end is published at once. m.mu is held.
 func (m *Manager) conclude(r *run, end runs.End, err error) {
 	open := r.Run
 	end.Run = r.Run
@@ -133,7 +135,7 @@ func (m *Manager) keepIn(list *[]*run, r *run) {
 	}
 }
 
-// forget drops a run that does not run. m.mu is held.
+// forget removes a run that ended or never began from all tables of m, and frees its output. m.mu is held.
 func (m *Manager) forget(r *run) {
 	if r.timer != nil {
 		r.timer.Stop()
@@ -157,10 +159,10 @@ const (
 	gonePause   = 200 * time.Millisecond // How often awaitGone asks a pool of this node.
 )
 
-// awaitGone returns when nothing is left of the work of r, which has ended with err. Its end may let another run or
-// attempt begin, so it must not come while that work may go on.
+// awaitGone waits until the work of r is really gone. That is only in question if err says that the call gave up on
+// slow work or lost its link. The end of r may let another run or attempt begin, which must not overlap with this work.
 //
-// It returns the error of the run. That is its cancel if a pool has ended the work after all.
+// It returns the error to record. If a local pool ended the work after all, the cause of the run's cancel replaces err.
 func (m *Manager) awaitGone(r *run, err error) error {
 	if !errors.As(err, new(*cluster.TooSlow)) && !errors.As(err, new(*cluster.LinkLost)) {
 		return err

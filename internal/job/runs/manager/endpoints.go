@@ -27,7 +27,8 @@ type function struct {
 	name  string
 }
 
-// expect returns how a run asks for f. Only the first one needs a refusal to learn that f is no task.
+// expect returns whether to try f first as a function or as a streaming task. An endpoint that is known to be a
+// function is called directly, which saves a refused attempt.
 func (c *endpointCache) expect(f function) job.Expect {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -37,7 +38,7 @@ func (c *endpointCache) expect(f function) job.Expect {
 	return job.OpenFirst
 }
 
-// addFunction remembers f.
+// addFunction remembers that f is a function, and not a task. A full cache is emptied first, to bound its memory.
 func (c *endpointCache) addFunction(f function) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +48,8 @@ func (c *endpointCache) addFunction(f function) {
 	c.functions[f] = true
 }
 
-// check returns an error that matches [cluster.ErrNoEndpoint] if the actor of p is known to lack the endpoint.
+// check returns an error that matches [cluster.ErrNoEndpoint] if the actor of p lacks the endpoint. It asks each actor
+// once, because its endpoints never change. An actor that does not answer passes the check.
 func (c *endpointCache) check(ctx context.Context, p *cluster.Portal, endpoint string) error {
 	c.mu.Lock()
 	names, ok := c.byActor[p.ID().UUID]

@@ -43,8 +43,12 @@ func (p poolEnforcer) guard(run identity.UUID, d pool.Deadlines) guard { return 
 // WithLostAfter sets the lease of the machine, for runs that have no other. Zero is unset, and negative is never.
 func WithLostAfter(d time.Duration) Option { return func(m *Manager) { m.actors.lostAfter = d } }
 
-// enforce gives the new run r its limits, and has its pool enforce them. Those that the store has got with an assignment
-// hold, even if the pool has changed since. m.mu is held.
+// enforce sets the timeout and the lease of the new run r, and gives both deadlines to its pool. A lease is how long
+// the run may work without contact to the registrars. Nothing is set unless the pool can kill the work even while this
+// node is frozen.
+//
+// The store declares a queued run lost by the limits in its assignment. So these override the pool's current settings,
+// and a late start does not postpone them. m.mu is held.
 func (m *Manager) enforce(r *run, spec *job.Spec) {
 	var policy pool.RunPolicy
 	if r.pool != nil {
@@ -80,7 +84,9 @@ func (m *Manager) enforce(r *run, spec *job.Spec) {
 	}
 }
 
-// checkLimits refuses a run whose client or store would rely on limits that nothing enforces. by and t may be nil.
+// checkLimits refuses a run with a lease or a promised kill time, unless the pool by enforces these. Otherwise the
+// store could declare the run lost while it still works. by is nil unless the actor is a local pool, and t is nil
+// unless the run is from the queue.
 func checkLimits(by enforcer, s *runs.StartRequest, t *assignment) error {
 	switch {
 	case by != nil && by.RunPolicy(s.Spec.Wanted()).IsEnforced:
@@ -93,7 +99,8 @@ func checkLimits(by enforcer, s *runs.StartRequest, t *assignment) error {
 	return nil
 }
 
-// unguard drops the deadlines of r, whose work has ended with err. It returns err, or the deadline that has caused it.
+// unguard removes the deadlines of r from its pool, after the work ended with err. If the work failed after its timeout
+// or lease ran out, unguard returns that as the cause. Otherwise it returns err, so a success stays a success.
 func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 	if r.guard == nil {
 		return err

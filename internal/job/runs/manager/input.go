@@ -44,8 +44,9 @@ func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (st
 	}
 }
 
-// deliver sends d to s, and reports whether the work takes more input. If it has not taken d, [Manager.send] learns that
-// from inputClosed.
+// deliver sends one piece of input to s, confirms that on d.sent, and reports whether the work takes more. Input that
+// the work did not take gets no confirmation. If ready is not nil, the end of the input is confirmed only when ready is
+// closed, which tells the sender that its files are stored.
 func (d delivery) deliver(ctx context.Context, s *job.Stream, ready <-chan struct{}) (isOpen bool) {
 	if !d.End {
 		err := s.Send(ctx, d.Input)

@@ -38,7 +38,9 @@ func (l *lease) isDue(now process.Instant) bool {
 	return !l.isOver && now.Sub(l.since) >= min(l.length/renewals, maxRenewPause)
 }
 
-// confirm counts l from sent, unless it has ended while its run was at work (R12).
+// confirm extends l after the dispatcher confirmed a renewal. The lease counts from when the request was sent, so it
+// never ends later here than in the store. A lease that was revoked, or that ran out during the work, stays ended,
+// because the work is already being stopped (R12).
 func (l *lease) confirm(sent, now process.Instant) {
 	if l.isOver || l.guard != nil && now >= l.end() {
 		return
@@ -102,8 +104,8 @@ func (t *leaseTable) renewAll(ctx context.Context) {
 	}
 }
 
-// due returns all runs with a lease if any of them is due, so that they share a request. While there are leases, it
-// has renewAll look again.
+// due returns all runs with a lease if any lease needs renewal, so that they share a request. While there are leases,
+// it signals t.changed to keep the renewal loop going.
 func (t *leaseTable) due() []identity.UUID {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -130,8 +130,11 @@ type piece struct {
 	first, last  uint64 // The numbers of its frames.
 }
 
-// findMissing returns the piece of the log that has what the cache could not put into next, or the zero piece. Frames of
-// the log take the place of those in next, and the cursor moves back accordingly.
+// findMissing locates in the log file what the message next lacks because it was dropped from memory: the result, or
+// frames. It returns the zero piece if nothing is missing, or the log lacks it, too.
+//
+// Missing frames must be sent first, so next and the cursor are moved back to them. The caller reads the data later,
+// when the reader has room for it.
 func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) piece {
 	if next.End != nil && next.End.NoResult {
 		return piece{size: l.dir.Size(id, 0)}
@@ -175,8 +178,9 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 	}
 }
 
-// splitSegment returns the first frames in the log of a run that follow number after, up to the end of their segment.
-// Each piece is like a block of the cache, so that a reader has as little on its way as with frames from there.
+// splitSegment finds the first file of a log that has frames beyond the number after, and divides these frames into
+// pieces of about blockSize. Each piece makes one message, so a reader of the log has no more data in flight than a
+// reader of memory.
 func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
 	segments, _ := l.dir.Segments(id)
 	i, _ := slices.BinarySearch(segments, after+2) // The segment before i is the one that may have frame after+1.

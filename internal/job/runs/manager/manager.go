@@ -85,8 +85,8 @@ func WithPools(find func(actor identity.UUID) *pool.Pool) Option {
 	return func(m *Manager) { m.actors.pool = find }
 }
 
-// WithSpawning makes a Manager ignore the offers for a name while is returns true. Without its pool, a run would get
-// neither its defaults nor its lease. The dispatcher repeats its offers.
+// WithSpawning makes a Manager ignore queued runs for an actor while is reports that its pool is still starting. A run
+// that began then would get neither the pool's defaults nor a lease. The dispatcher offers the runs again.
 func WithSpawning(is func(name string) bool) Option {
 	return func(m *Manager) { m.actors.isSpawning = is }
 }

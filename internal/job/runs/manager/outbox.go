@@ -98,7 +98,9 @@ func (o *outbox) awaitSync() {
 // hasRoom reports whether the ends that wait for the store leave room for another run.
 func (o *outbox) hasRoom() bool { return o.notes.Size() < o.maxSize }
 
-// addEnd keeps the last record of a run until the store has it (R11). The caller reports it before it releases o.mu.
+// addEnd keeps the final record of a run on disk, and its lease alive, until the store has that record (R11). Without a
+// state directory and a lease, there is nothing to keep. The caller must report the record before it releases o.mu, or
+// the end would seem to be stored already.
 func (o *outbox) addEnd(record journal.RunRecord) {
 	if o.notes == nil && !o.leases.has(record.Run.ID) {
 		return
@@ -163,7 +165,9 @@ type storeProbes struct {
 	hasFound bool
 }
 
-// probeStore releases ends if the cluster has long had no store, or has never had one and the notes fill up.
+// probeStore checks whether the cluster has a store at all; a registrar in a Go program has none. Without one, ends
+// would pile up until the node refuses runs. A miss is a probe that finds a registrar but no dispatcher. The ends are
+// released after many misses in a row, or after two if there never was a store and the notes are filling up.
 func (o *outbox) probeStore(ctx context.Context, p *storeProbes) {
 	ctx, stop := context.WithTimeout(ctx, time.Second)
 	defer stop()
@@ -192,7 +196,9 @@ func (o *outbox) releaseUnqueued() {
 	}
 }
 
-// releaseStored releases the runs whose ends are stored. It returns the ends that the journal has either stored or dropped.
+// releaseStored releases the runs whose ends are stored. The journal drops reports when too many bytes wait, and a
+// dropped report looks like a delivered one. Ends that waited during such a backlog are therefore kept, and returned
+// for the caller to send again.
 func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

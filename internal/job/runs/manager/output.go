@@ -51,7 +51,8 @@ func (c *outputCache) open() *output {
 	return c.all[len(c.all)-1]
 }
 
-// copy is like open, for an output that begins with the frames of from.
+// copy returns a new output that begins with the frames of from. The two share their bytes, and the slices are clipped
+// so that later appends do not collide.
 func (c *outputCache) copy(from *output) *output {
 	o := c.open()
 	o.last, o.length = from.last, from.length
@@ -90,7 +91,8 @@ func (c *outputCache) add(o *output, kind runs.Kind, data []byte) {
 	c.trim()
 }
 
-// finish gives o its result. That is dropped at once only if it is larger than the total limit.
+// finish marks o as the most recently ended output, and stores its result. A result that exceeds the whole cache is not
+// kept.
 func (c *outputCache) finish(o *output, result []byte) {
 	c.all = append(slices.DeleteFunc(c.all, func(other *output) bool { return other == o }), o)
 	o.ended = true
@@ -114,9 +116,9 @@ func (c *outputCache) trim() {
 	}
 }
 
-// victim returns the output that loses something because all together have too much. Runs that ended long ago lose
-// first, because their readers have had the most time. But no run pushes out one that has said little, and running ones
-// push out results only to get half of the memory.
+// victim chooses the output to shrink when the cache is full. It prefers the run that ended first, because its readers
+// had the most time. It spares the run that ended last, runs that use little memory and, once running work has half of
+// the cache, results. The next choice is the run with the most output.
 func (c *outputCache) victim() *output {
 	var loudest, newest *output
 	running := 0

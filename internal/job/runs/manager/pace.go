@@ -12,7 +12,9 @@ type pace struct {
 	granted int // The size of the announcement that it has just answered, or zero.
 }
 
-// allows reports whether a message of that size may be sent without an announcement. If so, it counts as sent.
+// allows reports whether a message of that size may be sent now, and if so counts it as sent. A reader gets up to
+// [runs.Large] bytes of large messages unasked. Beyond that, it must first accept an announcement of the size, so that
+// a slow reader ties up little memory.
 func (p *pace) allows(size int) bool {
 	if size > blockSize { // The window of the stream bounds smaller messages.
 		if p.ahead+size <= runs.Large {

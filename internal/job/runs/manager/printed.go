@@ -24,7 +24,7 @@ type printed struct {
 	written uint64
 }
 
-// printedID returns the id of the log of a printed, given that of its run.
+// printedID derives the id of a run's second log, which includes printed text, from the id of its first log.
 func printedID(logID identity.UUID) (id identity.UUID) {
 	sum := sha256.Sum256(logID[:])
 	copy(id[:], sum[:])
@@ -41,7 +41,8 @@ func (r *run) source(wantsLogs bool) (*output, identity.UUID) {
 	return r.output, r.logID
 }
 
-// print stores what the function of r has printed.
+// print stores text that the function of r printed. The first text creates the run's second output, which only readers
+// of logs get. Text that arrives after the work returned is dropped.
 func (m *Manager) print(r *run, o job.Output) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
@@ -55,7 +56,9 @@ func (m *Manager) print(r *run, o job.Output) {
 	}
 }
 
-// openPrinted starts r.printed and its log with the frames that r has in memory, unless r is over. r.writing is held.
+// openPrinted creates the second output of r, which has printed text as well as messages, and its log file. It begins
+// as a copy of the first output, so that the positions of readers stay valid. openPrinted reports false if r is over.
+// r.writing is held.
 func (m *Manager) openPrinted(r *run) (ok bool) {
 	m.mu.Lock()
 	if r.state == over {
@@ -79,7 +82,8 @@ func (m *Manager) writePrinted(r *run, kind runs.Kind, data []byte) {
 	m.addFrame(r, p.output, kind, data)
 }
 
-// closePrinted ends r.printed, when the work has returned. The end of r is in its first log.
+// closePrinted stops accepting printed text when the work returns, and closes the log of that text. This log gets no
+// outcome, because the run's main log has it.
 func (r *run) closePrinted() {
 	r.writing.Lock()
 	defer r.writing.Unlock()
@@ -89,7 +93,8 @@ func (r *run) closePrinted() {
 	}
 }
 
-// recordedLog returns the end of r.printed for the history, or nil. The manager's lock is held.
+// recordedLog returns the tail of the output with printed text, for the history, or nil if r printed nothing. For a
+// private run, it has only the number of frames. The manager's lock is held.
 func (r *run) recordedLog() *runs.RecordedLog {
 	if r.printed == nil {
 		return nil
@@ -102,13 +107,13 @@ func (r *run) recordedLog() *runs.RecordedLog {
 	return runs.LogOf(&record)
 }
 
-// attachLog serves [runs.AttachLog].
+// attachLog serves [runs.AttachLog]: it streams the output of a run, including what its function prints.
 func (m *Manager) attachLog(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (cluster.None, error) {
 	a.View.Logs = true
 	return m.attach(ctx, c, a)
 }
 
-// watchOutput serves [job.WatchOutput].
+// watchOutput serves [job.WatchOutput]: it streams what the caller's next job in a local pool prints.
 func (m *Manager) watchOutput(ctx context.Context, c *job.Watcher, actor identity.UUID) (none cluster.None, _ error) {
 	if p := m.actors.pool(actor); p != nil {
 		return none, p.ServeOutput(ctx, c)

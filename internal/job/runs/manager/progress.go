@@ -12,8 +12,9 @@ import (
 // Limit (runs): Time between two reports of progress to a reader: {}. The reader gets only the latest.
 const progressPause = 100 * time.Millisecond
 
-// track tells the pool of the new run r what its job may know, and asks for its progress and for what it prints. It
-// returns nil if the actor is no pool of this node. m.mu is held.
+// track registers the new run r with its pool. The job learns its attempt number, when it was due, and how the work
+// that it waited for ended. In turn, the pool reports the job's progress and printed text. track returns nil if the
+// actor is not a local pool. m.mu is held.
 func (m *Manager) track(r *run) *pool.Tracker {
 	p := m.actors.pool(r.Run.Actor.UUID)
 	if p == nil {
@@ -34,7 +35,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	return p.Track(r.Run.By, r.id, a)
 }
 
-// untrack closes t, and keeps what the job of r has said about a retry.
+// untrack closes the tracker of r after its work, and records whether the job forbade a retry or asked for a delay.
 func (m *Manager) untrack(r *run, t *pool.Tracker) {
 	noRetry, delay := t.Hint()
 	t.Close()
@@ -43,7 +44,8 @@ func (m *Manager) untrack(r *run, t *pool.Tracker) {
 	r.noRetry, r.retryIn = noRetry, delay
 }
 
-// setProgress records the progress of r. Lists have it at once, and readers after a pause.
+// setProgress records the progress of r. Lists show it at once. Readers get only the latest value after a pause, so
+// that frequent updates do not flood them. While the two values differ, a timer is already pending.
 func (m *Manager) setProgress(r *run, latest journal.Progress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

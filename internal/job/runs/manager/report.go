@@ -16,7 +16,8 @@ const (
 	briefRun     = 20 * time.Millisecond // The begin of a shorter run from the queue is not reported.
 )
 
-// describe fills in what a new run r says about itself, except for its state.
+// describe sets the id, the record and the client-visible fields of the new run r, except for its state. The summary of
+// the arguments stays only in the record.
 func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
 	r.id = s.ID
 	r.record = runs.RecordOf(s.ID, s.Actor, by, &s.Spec, r.private)
@@ -35,8 +36,11 @@ func (r *run) currentRecord() journal.RunRecord {
 	return record
 }
 
-// report tells the registrars the present state of r. At its end, the record also has its result and its last output,
-// unless r is private, and goes into the notes. r.Result must still be set then. m.mu is held.
+// report sends the current state of r to the registrars. The final record also has the result and the last output,
+// unless the pool keeps these private. It stays in the outbox until it is stored, and for a queued run it goes through
+// the dispatcher. report also records whether the history lacks anything, for which a drain would await a reader.
+//
+// r.Result must still be set at the end. m.mu is held.
 func (m *Manager) report(r *run) {
 	record := r.currentRecord()
 	if r.state != over {
@@ -100,7 +104,8 @@ func (m *Manager) stateForClient(r *run) journal.Run {
 	return run
 }
 
-// storeEnds waits briefly until the store has the ends among these runs, and returns those that it may still lack.
+// storeEnds sends the ends of these runs to the store, unless they are known to be there, and waits briefly. If that
+// fails, it syncs them to the local disk, and returns them, so that the client can pass them on.
 func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	m.mu.Lock()
 	for _, r := range all {
@@ -116,7 +121,8 @@ func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	return ends
 }
 
-// publicReason returns the reason of r for the history. The text of a failure may quote arguments or standard error.
+// publicReason returns the reason of r for the history. For a private run, the text of a failure is replaced, because
+// it may quote arguments or standard error. A plain exit status reveals neither, and stays.
 func (r *run) publicReason() string {
 	if r.private && r.Run.State == journal.RunFailed && r.Exit == nil {
 		return runs.PrivateReason

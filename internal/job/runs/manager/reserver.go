@@ -29,7 +29,7 @@ const (
 	maxStarting = 32
 )
 
-// A offerKey names the runs of a subqueue at one actor.
+// An offerKey names the runs of a subqueue at one actor.
 type offerKey struct {
 	queue.Subqueue
 	actor identity.UUID
@@ -88,7 +88,8 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 	signal(s.changed)
 }
 
-// takeLent asks the queue for the run of l, for which a pool of this node holds a worker. It does not wait.
+// takeLent asks the queue for one specific run. A job that waits for this run lends its worker, so that the run can
+// begin even if the pool is full. If the pool is gone, the worker is released. takeLent does not wait.
 func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 	actor := l.Lender.Actor
 	p := c.actors.pool(actor.UUID)
@@ -105,7 +106,7 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 	c.addReservation(&reservation{reserver: s, worker: worker, since: time.Now()})
 }
 
-// isLent reports whether r stands for one loan, and not for an offer.
+// isLent reports whether r holds a worker that a waiting job lends to one specific run.
 func (r *reserver) isLent() bool { return r.only != identity.UUID{} }
 
 // signal wakes the receiver of c without waiting.
@@ -116,7 +117,9 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// run finds one worker after the other, as long as the dispatcher has runs for them.
+// run reserves one worker after another while the dispatcher offers runs, and passes each to the consumer. It pauses
+// after a failure, unless the offer merely expired. It first fetches pending cancels, so that these cannot hit runs
+// that were queued later.
 func (r *reserver) run() {
 	defer r.stop()
 	r.consumer.fetchCancels(r.ctx)
@@ -135,7 +138,9 @@ func (r *reserver) run() {
 	}
 }
 
-// awaitDemand waits until r should find another worker. It returns false when r has ended.
+// awaitDemand waits until more runs are offered than workers are reserved, and both the actor and the node have room.
+// An offer expires unless the dispatcher repeats it. When r is stopped or has nothing left to do, awaitDemand
+// unregisters r and returns false. A pending pause is served first, so that a new offer cannot skip it.
 func (r *reserver) awaitDemand() bool {
 	for {
 		r.consumer.mu.Lock()
@@ -171,7 +176,8 @@ func (r *reserver) awaitDemand() bool {
 	}
 }
 
-// reportFull tells the dispatcher now and then that the limits of this node keep r from its runs. The manager's lock is held.
+// reportFull tells the dispatcher that the node's limits keep it from taking the offered runs, at most once in
+// fullEvery. It does not overwrite another reason that is waiting to be sent. The manager's lock is held.
 func (r *reserver) reportFull() {
 	if _, hasLacks := r.consumer.declined[r.key]; !hasLacks && time.Since(r.reportedFull) >= fullEvery {
 		r.reportedFull = time.Now()
@@ -179,7 +185,9 @@ func (r *reserver) reportFull() {
 	}
 }
 
-// hasRoom reports whether the actor of r could use another worker. The manager's lock is held.
+// hasRoom reports whether r may reserve another worker. A local pool allows as many as it has, and an actor without a
+// queue a fixed number. Any other actor cannot hold a worker, and so gets one run at a time. The manager's lock is
+// held.
 func (r *reserver) hasRoom() bool {
 	switch {
 	case r.pool != nil:
@@ -190,8 +198,9 @@ func (r *reserver) hasRoom() bool {
 	return r.reservations+r.starting == 0
 }
 
-// checkOffer finds out which endpoints of the offer the actor of r serves, unless that offer is the one that was checked
-// last. The dispatcher is told of the others.
+// checkOffer finds out which of the offered endpoints the actor serves, and tells the dispatcher about the others. If
+// the actor serves none, the offer is dropped. *checked is the number of the last checked offer, so that each is
+// checked once.
 func (r *reserver) checkOffer(checked *int) (servesAny bool) {
 	r.consumer.mu.Lock()
 	o, offers := r.offer, r.offers
@@ -267,7 +276,8 @@ func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 	return ctx, func() { cancel(nil); timer.Stop() }
 }
 
-// waitInQueue waits for a free worker of an actor that is no pool of this node, and leaves that free again.
+// waitInQueue waits in the queue of an actor that is not a local pool, in the name of the runs' owner, until a worker
+// is free. It cannot hold that worker. An actor without the queue's endpoint always has room, and is not asked again.
 func (r *reserver) waitInQueue(ctx context.Context) error {
 	if r.isUnlimited { // Only this goroutine sets it.
 		return nil
@@ -298,8 +308,9 @@ func (r *reserver) waitInQueue(ctx context.Context) error {
 	return errors.Join(err, cluster.ErrBusy)
 }
 
-// fetchCancels fetches the cancels that were kept for this node, before it takes queued runs. Otherwise an earlier cancel of a
-// batch would end the runs that were added since. No cancel is kept for a node that has just answered.
+// fetchCancels fetches the cancels that the registrars kept while this node was unreachable. It is called before the
+// node takes queued runs, because an old cancel of a batch would otherwise end runs that were added since. It does
+// nothing just after a fetch, which proved that the node is reachable.
 func (c *consumer) fetchCancels(ctx context.Context) {
 	c.mu.Lock()
 	isRecent := time.Since(c.cancelsFetched) < fetchCancelsTimeout

@@ -66,7 +66,8 @@ type run struct {
 	timer      *time.Timer       // Forgets the run after its end.
 }
 
-// step applies e to r, and reports whether its state has changed. The manager's lock is held.
+// step applies the event e to the state of r, and reports whether the state changed. A run that leaves the state
+// assigned no longer needs its reservation of a worker. The manager's lock is held.
 func (r *run) step(e event) bool {
 	to := transitions[r.state][e]
 	if to == unchanged {

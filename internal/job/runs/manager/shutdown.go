@@ -79,8 +79,9 @@ func (m *Manager) Stop(why error) {
 	m.Leave(context.Background())
 }
 
-// CancelAll cancels all runs in the name of the node, with why as the cause, and refuses new ones. It waits briefly for
-// the readers to leave.
+// CancelAll cancels all runs in the name of the node, with why as the cause, and refuses new ones. Runs get their end
+// at once, unless that end could let other work begin too early. CancelAll then waits briefly, so that readers learn
+// why their runs ended.
 func (m *Manager) CancelAll(why error) {
 	why = m.canceledByNode(why)
 	m.mu.Lock()
@@ -121,8 +122,9 @@ func (m *Manager) hasNone(selects func(*run) bool) bool {
 	return true
 }
 
-// Leave follows [Manager.CancelAll], and gives every run an end (R14). It waits for the work of runs that may hold up others,
-// in pools of this node for as long as their ladders take. ctx is done when these pools have stopped. Finally Leave waits
+// Leave is called after [Manager.CancelAll], and gives every remaining run an end (R14). It first waits for work whose
+// end lets other runs begin: in local pools until ctx is done, which means that the pools stopped, and then for
+// groupTimeout. A run that is still working and must not overlap with its successor becomes lost. Finally Leave waits
 // briefly for the registrars to store the records.
 func (m *Manager) Leave(ctx context.Context) {
 	m.await(ctx, func() bool {
@@ -163,8 +165,8 @@ func (m *Manager) Wait() {
 	}
 }
 
-// CloseNotes leaves to a successor what the store lacks. It is called once, after [Manager.Wait]. haveEnded says that all
-// processes of the node's pools are gone.
+// CloseNotes closes the file in the state directory from which the next instance of the node delivers unstored ends. It
+// is called once, after [Manager.Wait]. haveEnded says that all processes of the node's pools are gone.
 func (m *Manager) CloseNotes(haveEnded bool) error {
 	m.mu.Lock()
 	isSettled := m.consumer.isSettled()

@@ -59,8 +59,11 @@ func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Star
 // abandonWait is how long a start that has been given up waits for the end of its work.
 const abandonWait = time.Second
 
-// admit adds a run if there is room, and starts its goroutine. The work acts in the name by, under the id of the run, and
-// does not end with ctx. t is nil unless the run was taken from the queue of the registrars.
+// admit checks a run against the node's limits, registers it, and starts the goroutine that does its work and records
+// its end. The work acts in the name by, under the id of the run, and outlives ctx. t is nil unless the run is from the
+// queue.
+//
+// If the end of the run may let other work begin, it is recorded only when the work is really gone.
 func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t *assignment) (*run, error) {
 	size := s.Spec.Size()
 	if err := runs.CheckSpec(&s.Spec); err != nil {

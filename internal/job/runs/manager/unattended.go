@@ -45,7 +45,9 @@ func (m *Manager) resetUnattended(r *run) {
 	m.working.Go(func() { m.countDown(ctx, r, client) })
 }
 
-// countDown cancels r when its time without a reader is up, unless ctx is done first.
+// countDown cancels r when it was without a reader for too long, unless ctx is done first. It checks regularly whether
+// the client could attach at all, so that an outage does not count against the run. ctx is checked again under the
+// lock, because a reader may just have arrived.
 func (m *Manager) countDown(ctx context.Context, r *run, client clientState) {
 	clock := unattended.Start(max(r.unattended, client.promised), client.isCut)
 	for clock.Left() > 0 {

@@ -50,7 +50,8 @@ func timeoutCause(s *job.Spec) error {
 	return timeoutError(timeoutOf(s))
 }
 
-// limit ends r.ctx at the timeout of the run, unless its guard does. After a freeze, that first looks for a result.
+// limit applies the run's timeout to r.ctx, and returns the function that releases the ctx. If the pool enforces the
+// timeout, r.ctx gets none: after a freeze of the node, the pool first checks whether the work finished in time.
 func (r *run) limit(s *job.Spec) (release func()) {
 	if r.guard != nil {
 		return func() { r.stop(nil) }
@@ -67,8 +68,9 @@ type jobClient struct {
 	pool *pool.Pool
 }
 
-// work has the actor of p do what spec says, and returns the result of r when the work has ended. isRefused says that
-// nothing has run.
+// work runs spec on the actor of p, and returns the result when the work has ended. It first waits until the run is
+// noted on disk, so that a crash cannot make it run twice. A function does not report its begin, so a quick one is
+// marked as begun afterwards. isRefused says that nothing ran.
 func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
 	if err := m.outbox.awaitNote(); err != nil {
 		return end, true, err
@@ -118,7 +120,8 @@ func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Contex
 	}), nil
 }
 
-// serve implements [job.Work].Serve.
+// serve is called when a task or a program has started. It marks the run as begun, forwards its input, and stores its
+// output until the stream ends. It implements [job.Work].Serve.
 func (c jobClient) serve(ctx, reading context.Context, s *job.Stream) error {
 	c.m.begin(c.r)
 	if s.Spec.Program != nil {
