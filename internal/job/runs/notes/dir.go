@@ -104,7 +104,9 @@ func (d *Dir) Scan() (found []*Left) {
 	return found
 }
 
-// read reads one file. The error is [statedir.ErrInUse] while its author lives.
+// read reads the notes of another instance, and works out what became of that instance. The error is
+// [statedir.ErrInUse] while the author holds the file's lock. If locking fails for another reason, the file is still
+// read, but cannot prove a crash.
 func (d *Dir) read(path string) (*Left, error) {
 	disk, err := os.Open(path)
 	if err != nil {
@@ -134,7 +136,8 @@ func (d *Dir) read(path string) (*Left, error) {
 	return left, nil
 }
 
-// statCurrent describes disk, unless its author has replaced it since it was opened. That frees its lock, too.
+// statCurrent returns the FileInfo of disk, or [statedir.ErrInUse] if another file took its name since it was opened. A
+// live author unlocks its old file when it replaces it, which must not be mistaken for a crash.
 func statCurrent(disk *os.File) (fs.FileInfo, error) {
 	opened, err := disk.Stat()
 	if err != nil {
@@ -147,7 +150,9 @@ func statCurrent(disk *os.File) (fs.FileInfo, error) {
 	return opened, err
 }
 
-// leftAt returns what c means to a reader who has found it here.
+// leftAt sorts the notes into ended and open runs, and judges the fate of their author by where the file is now. The
+// notes count as complete only if they are undamaged, and the author crashed within this boot or stopped in order. A
+// reboot may have lost writes.
 func (c *content) leftAt(here provenance) *Left {
 	left := &Left{Author: c.Author, Fate: fateOf(c.Provenance, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
 	if c.hasStopped {
@@ -164,7 +169,7 @@ func (c *content) leftAt(here provenance) *Left {
 	return left
 }
 
-// warn logs why left settles less than it could.
+// warn logs if the notes in left are damaged or come from elsewhere, because some runs then cannot be settled.
 func (d *Dir) warn(left *Left, isDamaged bool) {
 	if isDamaged {
 		// Log: A power cut, a full disk or damage has cost some notes. Runs whose ends were among them become `lost`.
@@ -177,7 +182,8 @@ func (d *Dir) warn(left *Left, isDamaged bool) {
 	}
 }
 
-// Discard removes the file, once the store has all that it proves. That of another machine or cluster stays for 30 days.
+// Discard removes the file. It is called when the store has all that the notes prove. A file that may belong to another
+// machine or cluster stays for 30 days after its last change, because it may still be needed there.
 func (l *Left) Discard() error {
 	if (l.Fate == Unknown || l.MayBeOfOtherCluster) && time.Since(l.changed) < keepForeign {
 		return nil

@@ -61,7 +61,7 @@ func (f *File) Begin(run identity.UUID, record *journal.RunRecord) {
 	f.add(note{Kind: begun, Run: run, Record: record})
 }
 
-// End notes the last record of a run, and has it synced. It does not wait.
+// End notes the final record of a run. The note is written and synced in the background.
 func (f *File) End(record *journal.RunRecord) {
 	f.add(note{Kind: ended, Run: record.Run.ID, Record: record})
 }
@@ -69,12 +69,12 @@ func (f *File) End(record *journal.RunRecord) {
 // Forget drops a run whose end the store has, or whose work has not begun after all. It does not wait.
 func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}) }
 
-// Withdraw is Forget for a run that Begin has got with a record, and whose work has not begun. It has the note synced, so
-// that a power cut does not turn a refused run into a lost one.
+// Withdraw drops a run that was noted with a record, and then refused. The note is synced in the background, so that a
+// power cut does not turn a refused run into a lost one.
 func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
 
-// add applies n to the notes in memory, and has it written without waiting. A note with a record or needsSync is synced,
-// too.
+// add makes n the latest note of its run, and queues it for writing without waiting. A note with a record or needsSync
+// is also scheduled for a sync. Any other note makes a pending sync for its run unnecessary.
 func (f *File) add(n note) {
 	if f == nil {
 		return
@@ -177,7 +177,9 @@ const (
 	Settled                   // It leaves nothing, so its file is removed.
 )
 
-// Close syncs or removes the file, and unlocks it. It is called once. An error says that notes may be lost.
+// Close stops the background writes, and unlocks the file. With Settled, it removes the file. Otherwise it writes and
+// syncs the remaining notes for the next instance, and rewrites the file if that fails. It is called once. An error
+// says that notes may be lost.
 func (f *File) Close(p Parting) error {
 	if f == nil {
 		return nil

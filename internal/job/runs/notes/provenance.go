@@ -42,7 +42,9 @@ func (d *Dir) provenanceOf(disk *os.File, hasLocks bool) provenance {
 	return p
 }
 
-// fateOf judges a file that no process has locked, by where it was written and where it is now (N3).
+// fateOf decides what became of the author of an unlocked file, by comparing where the file was written with where it
+// is now. A copy proves nothing, because the author may still hold the original. Within one boot, the free lock proves
+// a crash. Another boot of the same machine proves a reboot (N3).
 func fateOf(was, now provenance) Fate {
 	isSameBoot := equal(was.Machine.Boot, now.Machine.Boot)
 	wouldBeLocked := was.Device == now.Device && was.HasLocks && now.HasLocks // If its writer were alive.
@@ -57,8 +59,10 @@ func fateOf(was, now provenance) Fate {
 	return Unknown
 }
 
-// isSameMachine reports whether something speaks for one machine, and nothing against it. shareLocalDisk says that both
-// have had the file on a disk that only one machine can use at a time.
+// isSameMachine reports whether a and b describe the same machine. Any conflict in hardware or system id rules that
+// out. Matching hardware and shareLocalDisk, which says that the file is on a disk that only one machine can mount, are
+// each evidence. Both together suffice even if the host was renamed, and one suffices unless the names differ. With
+// neither, the host name and the system id must both match.
 func isSameMachine(a, b machine, shareLocalDisk bool) bool {
 	isOtherHardware := differ(a.Board, b.Board) || areDisjoint(a.Cards, b.Cards) || areDisjoint(a.Disks, b.Disks)
 	if isOtherHardware || differ(a.ID, b.ID) {

@@ -49,7 +49,9 @@ func (f *File) writeAll(ctx context.Context) {
 // needsRewrite reports whether the file lacks notes after a failure, or consists mostly of outdated ones.
 func (f *File) needsRewrite() bool { return f.failed() != nil || f.length > 2*int64(f.Size())+slack }
 
-// write appends the pending notes, or marks the file as incomplete (N1).
+// write appends the pending notes, and wakes those who wait for them. If writing fails, it marks the file as
+// incomplete, so that a successor does not take a missing note for a run that never began (N1). If even that fails, the
+// waiters stay blocked.
 func (f *File) write() {
 	f.mu.Lock()
 	data, taken := f.pending, f.taken
@@ -90,7 +92,9 @@ func (f *File) syncAll(ctx context.Context) {
 	}
 }
 
-// canPutOffSync pauses. It reports whether further notes have come, and the store has got all earlier ends meanwhile.
+// canPutOffSync sleeps briefly, and reports whether the next sync can wait further. On a busy node, the store usually
+// gets an end so soon that its note needs no sync. The result is false if a caller waits for a sync, a note from before
+// the pause still needs one, or no new notes arrived.
 func (f *File) canPutOffSync(ctx context.Context) bool {
 	f.mu.Lock()
 	earlier := f.taken
@@ -111,7 +115,7 @@ func (f *File) canPutOffSync(ctx context.Context) bool {
 	return !isNeeded && f.taken > earlier
 }
 
-// sync syncs what is written, and wakes those who wait for that. After a failure, it has the file written anew.
+// sync flushes the written notes to disk, and wakes those who wait for that. A failure schedules a rewrite of the file.
 func (f *File) sync() {
 	f.mu.Lock()
 	disk, written := f.disk, f.written
@@ -128,7 +132,8 @@ func (f *File) sync() {
 	}
 }
 
-// rewrite replaces the file by one without outdated notes, and reports whether that has worked.
+// rewrite replaces the file with one that has only the current notes, and reports whether that worked. This both
+// compacts the file and repairs it after a failure. Notes that arrive meanwhile stay pending.
 func (f *File) rewrite() bool {
 	f.mu.Lock()
 	frames := slices.Collect(maps.Values(f.frames))
@@ -159,7 +164,9 @@ func (f *File) rewrite() bool {
 	return err == nil
 }
 
-// install puts a locked and synced file with these frames at f.path.
+// install writes a header and frames to a temporary file, and renames that to f.path. The file is locked and synced
+// first, so that other nodes never see it unlocked or incomplete. In a configured directory, it also reserves room, so
+// that notes can be written when the disk is full.
 func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error) {
 	if err := os.MkdirAll(f.dir.cfg.Path, 0o700); err != nil {
 		return nil, 0, err
