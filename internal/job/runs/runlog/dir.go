@@ -113,7 +113,8 @@ func fileName(id identity.UUID, first uint64) string {
 	return fmt.Sprintf("%v.%d%s", id, first, suffix)
 }
 
-// parseName is the reverse of fileName.
+// parseName extracts the run's id and the number of the first frame from the name of a log file. ok is false unless
+// this package would write exactly that name, so that other files are left alone.
 func parseName(name string) (id identity.UUID, first uint64, ok bool) {
 	run, number, _ := strings.Cut(strings.TrimSuffix(name, suffix), ".")
 	first, err := strconv.ParseUint(number, 10, 64)

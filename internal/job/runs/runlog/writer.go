@@ -32,8 +32,8 @@ func (d *Dir) Create(id identity.UUID) *Writer {
 	return &Writer{dir: d, log: l}
 }
 
-// Write appends the frame with the number seq. It does not buffer, so the log also holds the last words of a run whose
-// node is killed.
+// Write appends the frame with the number seq, and ends the segment when it is full. It does not buffer, so the log
+// keeps the last output of a run whose node is killed. For a moment after a failure, frames are dropped.
 func (w *Writer) Write(seq uint64, frame []byte) {
 	if w == nil || w.file == nil && time.Now().Before(w.retry) {
 		return
@@ -62,7 +62,8 @@ func (w *Writer) write(first uint64, data []byte) (err error) {
 	return err
 }
 
-// endFile closes the open file. err is the error of the last write, if that has failed.
+// endFile closes the open file, if any. err is the error of the last write. After an error, endFile logs a warning and
+// pauses writing, so that a full disk is not tried for every frame.
 func (w *Writer) endFile(err error) {
 	if w.file != nil {
 		err, w.file = errors.Join(err, w.file.Close()), nil
@@ -73,7 +74,8 @@ func (w *Writer) endFile(err error) {
 	}
 }
 
-// Close writes how the run has ended.
+// Close writes end, the outcome of the run, to a file of its own. From then on, the whole log may be removed to make
+// room.
 func (w *Writer) Close(end []byte) {
 	if w == nil {
 		return
