@@ -16,8 +16,11 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// settle tells the store what the notes of p prove, and discards them unless processes of p may be left. self is the node
-// that reports. It must be repeated after an error.
+// settle reports to the store what the notes of the earlier instance p prove. It delivers the ends, returns the runs
+// that never began, and declares p gone, which makes its other runs lost. If p may be alive, only the ends are
+// delivered. If processes of p may be left, p is not declared gone, and its notes stay.
+//
+// self is the node that reports. After an error, the call must be repeated.
 func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
 	if err := p.recognize(ctx, q); err != nil {
 		return fmt.Errorf("look for its runs: %w", err)
@@ -53,7 +56,9 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 	return s.reportGone(ctx, q, self, p)
 }
 
-// recognize ends the doubt about the cluster of p, if the store has one of its runs (S5).
+// recognize checks whether p belonged to this cluster, although its address, keys or realm differed. The proof is a run
+// from its notes that the store has on that very instance. The id alone is not enough, because a client may use one id
+// in two clusters (S5).
 func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 	if !p.MayBeOfOtherCluster {
 		return nil
@@ -76,7 +81,8 @@ func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 	return nil
 }
 
-// returnUnbegun returns the runs to the queue that p has been given, and has provably not begun (S3).
+// returnUnbegun returns to the queue the runs that were assigned to p, but are not in its notes. A run is noted before
+// it begins, so these never began. Incomplete notes cannot prove that, and nothing is returned then (S3).
 func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error {
 	if !p.IsComplete {
 		return nil
@@ -140,6 +146,7 @@ func (p *predecessor) unqueued() (ends []journal.RunRecord) {
 	return ends
 }
 
+// discard removes the notes of p, unless another machine or cluster may need them. A failure is only logged.
 func (s *Successor) discard(p *predecessor) {
 	if err := p.Discard(); err != nil {
 		// Log: The store has all that is in them, so they only take room. Check the permissions of the state directory.

@@ -106,7 +106,8 @@ func (s *Successor) Run(ctx context.Context, q *queue.Client, self identity.Node
 	}
 }
 
-// look finds new predecessors, and kills the processes that any have left.
+// look scans the directory for the notes of further instances, and kills the processes that crashed ones left behind. A
+// reboot or an orderly stop leaves none.
 func (s *Successor) look(ctx context.Context) {
 	for _, left := range s.dir.Scan() {
 		s.open = append(s.open, &predecessor{Left: left})
