@@ -34,8 +34,8 @@ func (t Topic) Subject(realm string) string {
 	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api." + t.Name
 }
 
-// Ask sends a question to any registrar, over the bus of q. If none answers in time, the error matches
-// [cluster.ErrUnreachable].
+// Ask sends a question to any registrar over the bus of q, and decodes the reply into answer. It retries for a moment,
+// because the node may be reconnecting. If no registrar answers in time, the error matches [cluster.ErrUnreachable].
 func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) error {
 	limited, stop := lag.WithTimeout(ctx, t.Timeout)
 	defer stop()

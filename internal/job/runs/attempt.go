@@ -23,8 +23,9 @@ func attemptOf(run *journal.Run) int { return max(run.Attempt, 1) }
 // FramesBefore returns the number after which the frames of the current attempt of run begin.
 func FramesBefore(run *journal.Run) uint64 { return uint64(max(run.Attempt-1, 0)) * framesPerAttempt }
 
-// LogID returns the id under which a node keeps the output of the current attempt of run. For a run with retries that is
-// not its own id, so no reader takes the end in the log of an attempt for the end of the run.
+// LogID returns the id under which a node keeps the output of the current attempt of run. Without retries, that is the
+// run's id. With retries, each attempt gets a derived id, so that no reader mistakes the end of an attempt for the end
+// of the run.
 func LogID(run *journal.Run) identity.UUID {
 	if run.Retries == 0 && run.Attempt <= 1 {
 		return run.ID
@@ -35,7 +36,7 @@ func LogID(run *journal.Run) identity.UUID {
 	return id
 }
 
-// firstAttempt returns the attempt of run with which v begins.
+// firstAttempt returns the number of the first attempt of run whose output a reader with view v gets.
 func (v View) firstAttempt(run *journal.Run) int {
 	switch {
 	case v.Attempt != 0:

@@ -29,8 +29,9 @@ const incompleteTimeout = 5 * time.Second
 // A Lister is [Client.List], or the same through a gateway.
 type Lister func(context.Context, journal.RunQuery) (journal.RunList, error)
 
-// ListAll returns the runs that q selects, by list. If runs may be missing, it also returns an error that matches
-// [cluster.ErrUnreachable].
+// ListAll returns the runs that q selects. While the list says that it may be incomplete, as it does just after a
+// registrar starts, ListAll asks again for a few seconds. If the list stays incomplete, it is returned with an error
+// that matches [cluster.ErrUnreachable].
 func ListAll(ctx context.Context, list Lister, q journal.RunQuery) (journal.RunList, error) {
 	all, err := list(ctx, q)
 	for begun := time.Now(); err == nil && all.Doubt != "" && time.Since(begun) < incompleteTimeout; {
@@ -81,9 +82,13 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 	return slices.DeleteFunc(slices.Clone(all), func(r journal.Run) bool { return isReplaced[r.ID] && r.IsOver() && r.State != journal.RunOK })
 }
 
-// CancelBatch cancels the runs of a batch as one cancel, and returns their number when their work has ended.
-// If owner is not empty, it leaves the runs of other owners alone. The error matches
-// [cluster.ErrUnreachable] if some runs may go on. It is a [*SilentError] if a node is the reason.
+// CancelBatch cancels the runs of a batch, waits for their work to end, and returns their number. If owner is not
+// empty, the runs of other owners are left alone.
+//
+// Queued runs are canceled first, so that they do not take the freed workers. Then each round lists the open runs, and
+// sends the cancel to their nodes. For nodes that do not answer, the registrars keep the cancel.
+//
+// If some runs may go on, the error matches [cluster.ErrUnreachable]. It is a [*SilentError] if a node is the reason.
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
 	c.Me = "" // Its lists must have all runs that the request selects.
 	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
@@ -143,8 +148,8 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	return canceled, cmp.Or(context.Cause(ctx), err)
 }
 
-// hasLeftovers reports whether list has runs from the queue of the registrars that have not begun, apart from those of
-// silent nodes.
+// hasLeftovers reports whether list still has queued runs, so that the cancel of their batch needs another round. Runs
+// that are assigned to a silent node do not count, because another round would not reach them.
 func hasLeftovers(list *journal.RunList, silent map[identity.NodeID]bool) bool {
 	return slices.ContainsFunc(list.Runs, func(r journal.Run) bool { return r.Stored && r.State == journal.RunQueued && !silent[r.Node] })
 }

@@ -39,14 +39,16 @@ type Call struct {
 	Ancestors journal.Lineage // It ends with the job that has made the call, if there is one.
 }
 
-// KeepIfFailed gives the history the record of call, if that has failed with end. It does not wait.
+// KeepIfFailed sends a record of call to the history if end is a failure. It does not wait for the record to be stored.
 func (c Client) KeepIfFailed(call Call, end *job.End) {
 	if state := stateOfCall(call.Job, end); state != "" {
 		work.ReportCall(c.Node.Journal(), call.record(state, end))
 	}
 }
 
-// stateOfCall returns the state of a call that has failed, or "" if it has succeeded, or was refused or canceled.
+// stateOfCall returns the state under which the history records a failed call, or "" if the call gets no record. Only
+// failures of the work count: a nonzero exit status, a timeout, a lost node, or an error of the actor. A success, a
+// refusal, a cancel, and a client or gateway that goes away do not.
 func stateOfCall(j *job.Job, end *job.End) string {
 	switch {
 	case end.Err == nil && end.Exit != nil && end.Exit.Status != 0:
@@ -65,7 +67,9 @@ func stateOfCall(j *job.Job, end *job.End) string {
 	return "" // The client could not take the output, or has broken off its input.
 }
 
-// record returns the record of c, which has ended in that state. It shares no memory with the request.
+// record builds the history's record of c, which ended in the given state. The arguments are included only if the work
+// may have begun, and if they are JSON and small. The record shares no memory with the request, because it is sent
+// later.
 func (c Call) record(state string, end *job.End) *journal.RunRecord {
 	spec := job.Spec{Endpoint: end.Spec.Endpoint, Arg: end.Spec.Arg, Program: end.Spec.Program, Ancestors: c.Ancestors}
 	if spec.Endpoint == "" { // It has got to no actor.
@@ -94,7 +98,8 @@ func (c Call) record(state string, end *job.End) *journal.RunRecord {
 	return r
 }
 
-// describe adds to r why c has failed.
+// describe sets the reason for the failure in r, with the exit status or the details of the actor's error. An end
+// without an error is that of a program with a nonzero exit status.
 func (c Call) describe(r *journal.RunRecord, end *job.End) {
 	e := End{Run: r.Run, Exit: end.Exit, Stack: job.CutMiddle(end.Stack, maxCallStack)}
 	switch remote, isRemote := errors.AsType[*cluster.RemoteError](end.Err); {
@@ -118,7 +123,8 @@ func (c Call) describe(r *journal.RunRecord, end *job.End) {
 	}
 }
 
-// addOutput adds to r what c has printed last.
+// addOutput copies the last output of c into r, and marks r as cut if earlier output is missing. If the job kept no
+// pieces of output, the tail in end serves as standard output.
 func (c Call) addOutput(r *journal.RunRecord, end *job.End) {
 	pieces, isCut := c.Job.LastOutput()
 	if len(pieces) == 0 && len(end.Output) > 0 {
@@ -167,8 +173,8 @@ func (c Client) FindWithCalls(ctx context.Context, id string) (journal.Run, erro
 	return run, err
 }
 
-// CallInstead looks for a failed call with that id, after the search for a run has failed with missing. It finds nothing
-// if missing is nil, or says that the id fits several runs.
+// CallInstead looks for a failed call with the id, after the search for a run returned the error missing. Runs take
+// precedence, so it finds nothing if that search succeeded or found several runs.
 func CallInstead(ctx context.Context, list Lister, id, owner string, missing error) (call journal.Run, ok bool) {
 	if missing == nil || errors.As(missing, new(*journal.AmbiguousError)) {
 		return call, false

@@ -82,8 +82,9 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 // errMayRetry says that the cancel of a run with retries is not known to be stored.
 var errMayRetry = &refusalError{"the run may be retried, because the registrars have not confirmed its cancel; cancel again later", cluster.ErrUnreachable}
 
-// cancelInQueue sends request to the queue of the registrars if run is from there, and may still begin or be retried. It
-// returns the state of run, which no longer waits there unless there is an error.
+// cancelInQueue stores the cancel in the queue, so that run neither begins nor is retried, and returns the run's new
+// state. It skips a run that cannot get into the queue: one that was never queued, or that began its last attempt. It
+// gives request a wave (the id of a cancel), so that the queue and the node record the same cancel.
 func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Cancellation) (journal.Run, error) {
 	hasBegun := !run.Begun.IsZero()
 	if !run.Stored || hasBegun && !run.MayRetry() {

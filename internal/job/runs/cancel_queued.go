@@ -14,7 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// sendQueueCancel cancels the runs that cancel selects, as far as they have not begun.
+// sendQueueCancel asks the dispatcher to cancel the selected runs that have not begun. It fills in the ids and the
+// canceller. After an error, these runs may still begin.
 func (c Client) sendQueueCancel(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
 	cancel.ID, cancel.Wave = identity.New(), cmp.Or(cancel.Wave, identity.New())
 	if cancel.By.IsZero() {
@@ -30,8 +31,8 @@ func (c Client) sendQueueCancel(ctx context.Context, cancel journal.KeptCancel) 
 	return a, &refusalError{fmt.Sprintf("queued runs may still begin: %v; cancel again later", err), cluster.ErrUnreachable}
 }
 
-// CancelQueued carries out request for the run of s, or else for the queued runs of its owner. It also reaches those
-// that nodes have taken meanwhile.
+// CancelQueued cancels the queued run that s names. If s names no run, it cancels all queued runs of s.Owner. It also
+// reaches runs that nodes took from the queue in the meantime.
 func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Cancellation) error {
 	c.Kill = request.Kill
 	if s.Run != (identity.UUID{}) {

@@ -106,8 +106,11 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 	}
 }
 
-// relocate is called when the node of *run has failed a request with err. If the run is no longer there, relocate
-// updates *run and returns true.
+// relocate finds out whether a request to the node of *run failed with err because the run is no longer there. If so,
+// it updates *run and returns true, and the caller tries again. A busy node or a done ctx is no sign of that.
+//
+// For an ended run, relocate clears Kept, so that readers turn to the history. Otherwise it asks the registrars for a
+// newer state; Moves is the version of that state. It polls only for a run that was not known to be running.
 func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool {
 	if ctx.Err() != nil || errors.Is(err, cluster.ErrBusy) {
 		return false

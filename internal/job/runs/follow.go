@@ -44,8 +44,11 @@ func (a Attacher) newFollower(run journal.Run, v View, r Reader) *follower {
 	return f
 }
 
-// follow returns the end that the node of the run tells. It calls Attached again whenever the run has begun or waits
-// again.
+// follow passes output to the reader while the run moves between the queue and nodes, and returns the run's end. It
+// calls Attached again whenever the run begins or is queued again.
+//
+// Two errors tell the caller to read the history instead: errOtherAttempt if the view asks for another attempt than the
+// current one, and errGone if the node no longer has the ended run.
 func (f *follower) follow(ctx context.Context) (End, error) {
 	for {
 		var end *End
@@ -71,8 +74,9 @@ func (f *follower) follow(ctx context.Context) (End, error) {
 	}
 }
 
-// attached records the state of the run, and tells the reader. It returns errOtherAttempt instead if the reader has yet
-// to catch up with an earlier attempt.
+// attached records the state of the run, and passes it to the reader. If the reader still lacks the output of an
+// earlier attempt, it returns errOtherAttempt instead. After this call, a failed attach is repeated elsewhere only if
+// the run was still queued, and the reader itself did not fail.
 func (f *follower) attached(now journal.Run) error {
 	f.run = now
 	if f.attempt < attemptOf(&now) {
@@ -83,7 +87,9 @@ func (f *follower) attached(now journal.Run) error {
 	return err
 }
 
-// inQueue returns when the run no longer waits. Only a reader that does not follow gets an end.
+// inQueue waits until the run leaves the queue, and returns a nil end, so that the caller goes on to the node. A reader
+// that does not follow gets the current state as its end at once. If the client of a gateway leaves during the wait,
+// the dispatcher is told, because it cancels runs that stay unattended.
 func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
 	if err := f.attached(f.run); err != nil || f.view.NoFollow {
 		return &End{Run: f.run}, err
@@ -100,8 +106,9 @@ func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
 	return nil, err
 }
 
-// onNode reads from the node of the run. It returns no end and no error if follow must look again: the run has moved or
-// is at another attempt, or it may be retried and its node was away.
+// onNode reads the output from the node of the run, and returns the end. It returns no end and no error if the caller
+// must look for the run again, because the run moved or is at another attempt. If the node is away and a retry may
+// follow, a following reader does not fail, but waits for the node or the next attempt.
 func (f *follower) onNode(ctx context.Context) (*End, error) {
 	r := f.reader
 	r.Attached = f.attached
@@ -125,7 +132,8 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 	return nil, err
 }
 
-// moveTo takes the state in which a node has left the run. After an attempt, only the dispatcher knows the details.
+// moveTo records the state that a node reported when it told the reader to attach again. If a new attempt follows,
+// moveTo asks the dispatcher for the run, because only the dispatcher has the list of failed attempts.
 func (f *follower) moveTo(ctx context.Context, now journal.Run) {
 	f.run = now
 	if attemptOf(&now) <= f.attempt {
@@ -151,7 +159,8 @@ func isNodeAway(err error) bool {
 	return errors.As(err, new(*cluster.LinkLost)) || errors.As(err, new(*cluster.Canceled)) || errors.Is(err, cluster.ErrUnreachable)
 }
 
-// awaitNode returns when the node of the run answers again, or the registrars have ended its attempt.
+// awaitNode polls the registrars until the run's node answers again, its attempt is ended, or the run is unknown. Other
+// errors are ignored, so that a reader outlasts an outage of the registrars.
 func (f *follower) awaitNode(ctx context.Context) (err error) {
 	if err := f.reader.Attached(f.run); err != nil {
 		return err
@@ -169,7 +178,8 @@ func (f *follower) awaitNode(ctx context.Context) (err error) {
 	return err
 }
 
-// fetchCancels tells the reader of the attempts that have ended, and gives it the output that it has missed.
+// catchUp brings a reader that is behind to the current attempt of the run. For each attempt in between, it replays the
+// output that the reader wants and lacks, and reports the retry. A Tail applies only to the first of these attempts.
 func (f *follower) catchUp(ctx context.Context) error {
 	if err := f.reader.Attached(f.run); err != nil {
 		return err
@@ -194,7 +204,7 @@ func (f *follower) catchUp(ctx context.Context) error {
 	return f.reader.flush()
 }
 
-// tellRetry tells the reader that the run goes on after these attempts.
+// tellRetry calls the reader's Retried function with the run as it was after the given failed attempts.
 func (f *follower) tellRetry(failed []journal.Attempt) error {
 	if f.reader.Retried == nil {
 		return nil
@@ -204,8 +214,9 @@ func (f *follower) tellRetry(failed []journal.Attempt) error {
 	return f.reader.Retried(run)
 }
 
-// awaitDequeued returns the state of run when it no longer waits in the queue. While there is no dispatcher, it asks the
-// lists. If isAttached is set, the wait keeps the run from being canceled as unattended.
+// awaitDequeued waits until run leaves the queue, and returns its new state. It long-polls the dispatcher, and looks
+// the run up in the registrars' lists when that fails. If isAttached is set, the wait keeps the run from being canceled
+// as unattended.
 func (a Attacher) awaitDequeued(ctx context.Context, run journal.Run, isAttached bool) (journal.Run, error) {
 	for {
 		answer, err := a.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: a.Gateway})

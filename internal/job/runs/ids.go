@@ -76,7 +76,9 @@ func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder, o
 	})
 }
 
-// answer finds the runs with the id of q, or else the batches. It fails if list does.
+// answer finds the runs with the id of q or, if there are none, the batches. The last digits of a batch's id are first
+// expanded to whole ids by batches. If nothing is found and any search was incomplete, the answer says so, because the
+// id may exist. An error comes from list.
 func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinder) (a idAnswer, err error) {
 	found, err := list(ctx, journal.RunQuery{ID: q.ID, By: q.RunOwner, Limit: 2})
 	a = answerOf(&found, q.ID)
@@ -103,7 +105,8 @@ func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinde
 	return a, nil
 }
 
-// answerOf returns what the list of the runs with an id says.
+// answerOf converts the list of the runs with an id into an answer. An empty list that may be incomplete does not prove
+// that there is no such run, so that answer is marked as incomplete.
 func answerOf(list *journal.RunList, id string) idAnswer {
 	if len(list.Runs) == 0 && list.Doubt != "" {
 		return idAnswer{Uncertainty: incomplete, Why: fmt.Sprintf("run %s was not found, but may exist: %s", id, list.Doubt)}

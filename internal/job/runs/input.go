@@ -12,8 +12,11 @@ import (
 // ErrNoInput says that a run is over, or that its input has ended.
 var ErrNoInput = errors.New("the run takes no more input")
 
-// Send gives input to the work of run. It waits while the run is queued, or the work does not read. The error is
-// [ErrNoInput] if the run is over, or its input has ended. To send much to a queued run, call [Attacher.Begun] first.
+// Send gives input to the work of run. It waits while the run is queued, or the work does not read. If an attempt ends
+// without taking the input and the run is retried, the input goes to the next attempt.
+//
+// The error is [ErrNoInput] if the run is over, or its input has ended. To send much to a queued run, call
+// [Attacher.Begun] first.
 func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error {
 	run, err := a.Begun(ctx, run)
 	if err != nil {

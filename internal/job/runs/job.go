@@ -43,8 +43,9 @@ func (s Starter) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end
 // crossedTimeout is how long CancelStarted waits for the end of the run.
 const crossedTimeout = 30 * time.Second
 
-// CancelStarted cancels run if cause is a cancel, which has then reached its job just as that started the run. It returns
-// the state of the run. A run outlives an entrance that stops.
+// CancelStarted handles a cancel that raced with the start of a run. cause is why the starting job's ctx ended. If
+// somebody canceled that job, run is canceled in the same name, and its final state is returned. Any other cause leaves
+// the run alone, including the shutdown of the gateway or command, which a run is meant to outlive.
 func (c Client) CancelStarted(ctx context.Context, run journal.Run, cause error) (journal.Run, error) {
 	why, ok := errors.AsType[*cluster.Canceled](cause)
 	if !ok || errors.As(cause, new(job.StoppingError)) {

@@ -84,7 +84,7 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	return stopped, cmp.Or(err, silent)
 }
 
-// cause returns the cause for a cancel of the library.
+// cause converts reason and c.Kill into the cause that the cancels of package cluster take. It may be nil.
 func (c Client) cause(reason string) (cause error) {
 	if reason != "" {
 		cause = errors.New(reason)
@@ -95,9 +95,9 @@ func (c Client) cause(reason string) (cause error) {
 	return cause
 }
 
-// cancelSilent completes a cancel by owner, which finds work only on nodes that answer. It leaves the cancel with the
-// registrars for the runs of owner whose state is unknown. It returns nil if there are none. Otherwise the error matches
-// [cluster.ErrUnreachable].
+// cancelSilent completes a cancel by owner, which reaches only nodes that answer. It lists the owner's runs on silent
+// nodes, and leaves the cancel with the registrars for these nodes. A failed or incomplete list that shows no such run
+// is asked for again. The result is nil if there are certainly none, and otherwise matches [cluster.ErrUnreachable].
 func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	q := journal.RunQuery{By: owner, Active: true, Limit: math.MaxInt32}
 	ctx = context.WithoutCancel(ctx) // The search for the work may have used up the time. Each list has a deadline.

@@ -29,8 +29,11 @@ const (
 	abandonedAfter = 30 * time.Second // After this long without a run, the first request counts as failed.
 )
 
-// Repeated returns the run that has the key of spec, a request for the actor name. A caller asks before it waits for a
-// worker. ok may be false although there is such a run, which Start and Queue then find.
+// Repeated returns the run that an earlier request with the idempotency key of spec started on the actor name. It
+// starts nothing. Callers use it so that a repeated request need not wait for a worker.
+//
+// A claim of the key counts only if its run is stored, or a node is starting it. So ok may be false although there is a
+// run, which Start and Queue then find.
 func (s Starter) Repeated(ctx context.Context, name string, spec job.Spec) (run journal.Run, ok bool, err error) {
 	run, err = s.startOrFind(ctx, name, &spec, func() (started Started, _ error) {
 		if holder, _ := s.Node.Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
@@ -41,8 +44,12 @@ func (s Starter) Repeated(ctx context.Context, name string, spec job.Spec) (run 
 	return run, err == nil && run.ID != identity.UUID{}, err
 }
 
-// WithKey claims the key of spec for the run that ctx names, and calls begin if the claim holds. The run is to begin on
-// node. WithKey releases the key unless the run may exist. Its error is that of begin.
+// WithKey claims the idempotency key of spec for the run whose id ctx carries, and calls begin to start that run on
+// node. If another request holds the key or the claim fails, begin is not called, and the result says why. The error is
+// that of begin.
+//
+// The key is released when no run can exist, so that a later request may use it. That includes an unanswered claim,
+// which may have been stored.
 func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Spec, begin func() (_ journal.Run, mayExist bool, _ error)) (started Started, err error) {
 	me, _ := cluster.Self(ctx)
 	claim := journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name, Attempt: identity.New(), Node: node, Keeps: true}
@@ -97,10 +104,11 @@ func (s Starter) newKeyWait(actor string, spec *job.Spec) keyWait {
 // restart gives a later try the full time to wait.
 func (w *keyWait) restart() { w.deadline, w.isLastTry = time.Now().Add(keyTimeout), false }
 
-// resolve turns the answer and the error of one try into the result of the start: the new run, or the one that holds the
-// key. If isBusy is set, the holder's run is not listed yet, and the caller should try again.
+// resolve turns the answer and the error of one try into the result of the start: the new run, or the one that holds
+// the idempotency key. If isBusy is set, the holder's run is not listed yet, and the caller should try again.
 //
 // At the deadline, resolve asks the registrars to list the holder's run if that was abandoned, and allows one more try.
+// For an old claim that names no node, nobody can tell whether its run began, and the error is [ErrKeyInDoubt].
 func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none journal.Run, isBusy bool, _ error) {
 	holder := answer.Holder
 	switch {
@@ -164,8 +172,9 @@ func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journ
 	return &holder, err
 }
 
-// Share lets the trees of the job that has asked for spec wait for run, which an earlier start with the same key has
-// begun. After an error, the start must be repeated, or these trees could succeed without run.
+// Share is called when a keyed start finds an existing run. It adds that run to the trees of the calling job and its
+// ancestors, so that a wait for their descendants includes the run. Nothing is needed if no job is calling, or the run
+// is its child already. After an error, the start must be repeated, or these trees could succeed without run.
 func (s Starter) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
 	if spec.Parent == (identity.UUID{}) || spec.Parent == run.Parent {
 		return nil

@@ -45,7 +45,9 @@ func (c Client) hidesOwn(ctx context.Context, id string, found []journal.Run) (b
 	return c.Owns(ctx, id, c.Me)
 }
 
-// preferOwn returns list, which answers q, or else only the runs of c.Me if q names work of that owner.
+// preferOwn returns list, the answer to q. Two owners can choose the same id, so if list has another owner's run
+// although c.Me has work with that id, preferOwn repeats the query for c.Me alone. If that check fails, list is marked
+// as possibly incomplete.
 func (c Client) preferOwn(ctx context.Context, q journal.RunQuery, list journal.RunList) (journal.RunList, error) {
 	if q.By != "" {
 		return list, nil

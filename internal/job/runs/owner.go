@@ -11,7 +11,8 @@ import (
 
 // This file finds ids among the work of one owner. The work of others must neither hide them nor show in an error.
 
-// queryFor returns the question for the run whose id ends with id.
+// queryFor returns the query for the run whose id ends with id. A short id is searched only among the runs of c.Owner,
+// so that the runs of others neither make it ambiguous nor show in an error.
 func (c Client) queryFor(id string) journal.RunQuery {
 	q := journal.RunQuery{ID: id, Limit: 2} // Two show that id is ambiguous.
 	if _, isWhole := wholeID(id); !isWhole {
@@ -36,8 +37,9 @@ func (c Client) locate(ctx context.Context, id string) ([]journal.Target, error)
 	return targets, err
 }
 
-// OwnTargets narrows the result of a search for running work to the work of owner, which may be none. If err is a
-// [*journal.AmbiguousError], it asks locate about each of the whole ids in that.
+// OwnTargets narrows the result of a search for running work to the work of owner, which may be none. If the id was
+// ambiguous, it calls locate for each candidate, and the id stays ambiguous only if several belong to owner. It fails
+// if a candidate cannot be checked, because that one may be the owner's.
 func OwnTargets(owner string, targets []journal.Target, err error, locate func(whole string) ([]journal.Target, error)) ([]journal.Target, error) {
 	isOther := func(t journal.Target) bool { return !journal.IsOwnedBy(t.Opener.Name, owner) }
 	several, isAmbiguous := errors.AsType[*journal.AmbiguousError](err)
@@ -64,8 +66,9 @@ func OwnTargets(owner string, targets []journal.Target, err error, locate func(w
 // A Stopper is [cluster.Node.StopID] or [cluster.Node.CancelID].
 type Stopper func(ctx context.Context, id string, cause error) ([]journal.Target, error)
 
-// StopWork calls stop for the work of run. A client may have given run the id of an actor or of another owner's job,
-// which must go on.
+// StopWork cancels the running work of run by calling stop. Clients choose the ids of runs, so an actor or another
+// owner's job may have the same id. In that case StopWork passes the id of the run's own context, so that the other
+// work goes on.
 func (c Client) StopWork(ctx context.Context, run journal.Run, stop Stopper, cause error) ([]journal.Target, error) {
 	targets, err := c.Node.Locate(ctx, run.ID.String())
 	if err != nil {

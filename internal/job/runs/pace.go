@@ -39,8 +39,9 @@ func (a Attacher) accept(ctx context.Context, send func(context.Context, cluster
 	return send(ctx, cluster.None{})
 }
 
-// makeRoom makes room for the output and the result in the record with that id. If it has to wait, it drops the record,
-// calls beforeWait, and asks for the record again afterwards.
+// makeRoom reserves the reader's memory for the output and the result in record. It first tries without waiting, by
+// means of a canceled ctx. If it must wait, it drops the record, so that a waiting reader holds no memory. It then
+// calls beforeWait, waits, and fetches the record again by id.
 func (a Attacher) makeRoom(ctx context.Context, id identity.UUID, record *journal.RunRecord, beforeWait func() error) (err error) {
 	run, size := record.Run, len(record.Result)
 	for _, f := range record.Output {

@@ -23,7 +23,8 @@ func LogOf(record *journal.RunRecord) *RecordedLog {
 	return log
 }
 
-// useLog makes the log in the details of record its output, and reports whether there is one.
+// useLog replaces the output of record with the log in its details, which also has what a function printed. It reports
+// whether there is such a log.
 func useLog(record *journal.RunRecord) bool {
 	var d Details
 	if json.Unmarshal(record.Details, &d) != nil || d.Log == nil {

@@ -16,7 +16,8 @@ const probe = cluster.Func[cluster.None, cluster.None]("runs:probe")
 // Endpoints has the names of the endpoints of an actor, each in quotes.
 type Endpoints string
 
-// Probe asks the actor of p for its endpoints, and reports whether it has named them.
+// Probe finds out the endpoints of the actor of p. It calls an endpoint that no actor has, and parses the names out of
+// the refusal. It reports false if the call ends in any other way.
 func Probe(ctx context.Context, p *cluster.Portal) (Endpoints, bool) {
 	probing, end := attempts.Probing(ctx)
 	_, err := probe.Call(probing, p, cluster.None{})

@@ -95,7 +95,9 @@ func (a Attacher) withResult(ctx context.Context, end End) (End, error) {
 // answerGrace is how long a reader that leaves still waits for the first answer of the manager.
 const answerGrace = 2 * time.Second
 
-// attachAt attaches r at the manager on node, and returns the last message.
+// attachAt streams the output of run from the manager on node to r, and returns the last message. The manager announces
+// large messages, which attachAt accepts when the reader has memory for them. An end that the node could not store is
+// passed to the registrars before the reader sees it.
 func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (end Update, err error) {
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
@@ -143,8 +145,8 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 	return end, err
 }
 
-// checkSame returns an error if a node has answered with another owner's run. It may keep one that the history lacks,
-// and whose id a client has chosen again.
+// checkSame returns an [*UnknownError] if a node answered with another owner's run. That can happen if a client reuses
+// the id of a run that the node still has and the history lacks. An empty owner is unknown, and passes.
 func checkSame(asked, told *journal.Run) error {
 	if asked.By != "" && told.By != "" && job.Owner(asked.By) != job.Owner(told.By) {
 		return &UnknownError{ID: asked.ID.String()}
@@ -210,7 +212,8 @@ func (r *Reader) flush() error {
 	return r.Flush()
 }
 
-// take passes on the frames of a message, after reporting the gap before them, if there is one.
+// take passes one message to the matching functions of r: progress, a skipped position, or frames. Frames that were
+// dropped before these are first reported as a gap.
 func (r *Reader) take(next Update) error {
 	if next.Progress != nil && r.Progress != nil {
 		return r.Progress(*next.Progress)

@@ -41,7 +41,8 @@ type storedExit struct {
 	Leftovers int    `json:"leftovers,omitempty"`
 }
 
-// DetailsOf returns the details of end.
+// DetailsOf returns the parts of end that are stored beside the run. The text of a failure is included only if it is
+// too long for the run's Reason.
 func DetailsOf(end *End) Details {
 	d := Details{Source: end.Source, ErrorType: end.ErrorType, Stack: end.Stack}
 	if end.Run.State == journal.RunFailed && len(end.Run.Reason) > MaxReason {
@@ -53,7 +54,8 @@ func DetailsOf(end *End) Details {
 	return d
 }
 
-// Encode returns d as JSON that fits into a record. One byte of a text may take six there.
+// Encode returns d as JSON that fits into a record. Escaping can make a text six times as long, so Encode halves the
+// stack trace and the message until the result fits.
 func (d *Details) Encode() []byte {
 	for fit := *d; ; fit.Stack, fit.Message = job.CutMiddle(fit.Stack, len(fit.Stack)/2), job.CutMiddle(fit.Message, len(fit.Message)/2) {
 		if data, _ := json.Marshal(fit); len(data) <= maxDetails || fit.Stack+fit.Message == "" { // All of its types can be encoded.
@@ -69,7 +71,8 @@ func RecordedEnd(run journal.Run, record *journal.RunRecord) End {
 	return d.End(run)
 }
 
-// End is the reverse of DetailsOf.
+// End combines run and its stored details into an [End] without a result. The full message, if d has one, replaces the
+// run's shortened reason.
 func (d *Details) End(run journal.Run) End {
 	run.Reason = cmp.Or(d.Message, run.Reason)
 	end := End{Run: run, Source: d.Source, ErrorType: d.ErrorType, Stack: d.Stack}
@@ -79,8 +82,9 @@ func (d *Details) End(run journal.Run) End {
 	return end
 }
 
-// confirmEnd returns a run as its node has told it. If the node could not store its end, confirmEnd first passes that to
-// the registrars, without the text of an error.
+// confirmEnd is called with each state that a node reports. If the run is over and the node could not store that,
+// confirmEnd passes the end to the registrars, so that a crash of the node does not undo an end that a client saw. It
+// returns run with Unconfirmed cleared.
 func (c Client) confirmEnd(ctx context.Context, run journal.Run) journal.Run {
 	if !run.Unconfirmed || !run.IsOver() {
 		return run
@@ -94,7 +98,8 @@ func (c Client) confirmEnd(ctx context.Context, run journal.Run) journal.Run {
 	return run
 }
 
-// RecordOf returns the record of a new run, without a state, a time and a node.
+// RecordOf returns the history's record of a new run, without a state, a time and a node. The arguments are left out if
+// they are too large, or if isPrivate says that the pool keeps them out of the history.
 func RecordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spec, isPrivate bool) *journal.RunRecord {
 	record := &journal.RunRecord{Key: spec.Key, Request: spec.Request, NoArgs: true, Run: journal.Run{
 		ID: id, Actor: actor, Endpoint: spec.Endpoint, By: by,
@@ -136,7 +141,8 @@ func argumentsOf(s *job.Spec) []byte {
 	return data
 }
 
-// summaryOf returns the start of the arguments, for people.
+// summaryOf returns the start of the arguments, for display in lists. An argument of a program is quoted if it is
+// empty, needs escapes, or contains a space.
 func summaryOf(s *job.Spec) string {
 	if s.Program == nil {
 		if job.IsEmpty(s.Arg) {

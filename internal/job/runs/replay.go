@@ -84,7 +84,9 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 	return end, nil
 }
 
-// recordedRun returns run as a reader of its record sees it, and whether the record has its end.
+// recordedRun returns the state of run for a reader of its record, and whether the record is the node's full report of
+// the end. Only such a record overrides run. Kept is set if that record lost neither the result nor all that the run
+// produced.
 func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasEnd bool) {
 	if hasEnd = !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero(); hasEnd {
 		run = record.Run
@@ -158,8 +160,9 @@ func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) 
 	return node, ok
 }
 
-// readLog attaches r to the log of run on node. Registrars know better than a log without an end what has become of
-// run.
+// readLog gives r the output of run from its log file on node, and returns the end. If the node was killed or its disk
+// was full, the file lacks the end and names no owner. The state in run, which comes from the registrars, is then used
+// instead.
 func (a Attacher) readLog(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (End, error) {
 	run.Kept = true
 	attached := r.Attached

@@ -60,8 +60,10 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 	return m, nil
 }
 
-// resolveMissing is called when the search for running work has failed with missing. a is from before that search, during
-// which a request may have become a run. So only a later answer can deny the id.
+// resolveMissing decides what an id means after the search for running work failed with missing. a is the registrar's
+// answer from before that search. A request may have become a run since then, so the registrar is asked again, unless a
+// is certain of a batch. Errors other than "not found" and "unreachable" are final, and so is "unreachable" if no
+// registrar answered either.
 func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a idAnswer) (meaning, error) {
 	if errors.Is(missing, context.DeadlineExceeded) && a.Uncertainty == incomplete { // A silent node has used up the time.
 		missing = a.err()
@@ -135,7 +137,9 @@ func severalRuns(id string, runs []journal.Run) error {
 	return &journal.AmbiguousError{ID: id, Matches: []string{runs[0].ID.String(), runs[1].ID.String()}}
 }
 
-// resolveRun decides what an id means that fits run. A run that is over must not hide work that goes on.
+// resolveRun decides what an id means that matches run. An open run always wins. An ended run must not hide work that
+// goes on, so the nodes are searched, too. Work that shares only the last digits makes the id ambiguous, and other work
+// with the very same id takes the run's place.
 func (c Client) resolveRun(ctx context.Context, id string, run *journal.Run) (meaning, error) {
 	m := meaning{run: run}
 	if !run.IsOver() {
@@ -156,6 +160,7 @@ func (c Client) resolveRun(ctx context.Context, id string, run *journal.Run) (me
 	return m, nil
 }
 
+// locateBriefly searches the nodes for running work with the id, without waiting long for silent nodes.
 func (c Client) locateBriefly(ctx context.Context, id string) ([]journal.Target, error) {
 	ctx, stop := context.WithTimeout(ctx, briefSearch)
 	defer stop()

@@ -66,7 +66,9 @@ func optionsOf(s *job.Spec) []byte {
 	return nil
 }
 
-// NoteInput notes in record, which may be nil, that its run is about to get in.
+// NoteInput updates the options in record just before its run gets the input in. Input is not stored, so a later rerun
+// must know whether there was any data, or only the end of the input. A nil record, or one without options, is left
+// alone.
 func NoteInput(record *journal.RunRecord, in job.Input) {
 	var o options
 	if record == nil || record.Options == nil || json.Unmarshal(record.Options, &o) != nil {
@@ -141,7 +143,8 @@ func (o *options) missingInput(record *journal.RunRecord) string {
 	return ""
 }
 
-// program is the reverse of argumentsOf.
+// program rebuilds a program's invocation from the arguments in its record. The history has only the names of
+// environment variables, so env must supply each value. Arguments that are not UTF-8 come from their exact copy.
 func (o *options) program(args []byte, env map[string]string) (*job.ExecArgs, error) {
 	var stored programArgs
 	if err := json.Unmarshal(args, &stored); err != nil {

@@ -94,7 +94,8 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	return started, asRefusal(manager, err)
 }
 
-// asRefusal converts a refusal of manager itself, and returns other errors as they are.
+// asRefusal converts an error with which manager itself refused a start, so that callers can tell that nothing began,
+// and try another node. Other errors, including those of the actor, are returned unchanged.
 func asRefusal(manager *cluster.Portal, err error) error {
 	switch {
 	case manager.Refused(err, cluster.ErrNotFound):
@@ -119,8 +120,9 @@ func (s Starter) cancelUnanswered(ctx context.Context, node identity.NodeID, id 
 	}
 }
 
-// join adds the run of spec to the tree of its parent, before it starts without the queue. It fails only if that tree is
-// canceled, because such a run needs no dispatcher.
+// join registers a run that bypasses the queue as a descendant of its parent job, so that cancels and waits for the
+// parent's tree include it. It fails only if that tree is canceled. Other errors are ignored, because such a run must
+// also start while the dispatcher is away.
 func (s Starter) join(ctx context.Context, spec *job.Spec) error {
 	if spec.Parent == (identity.UUID{}) {
 		return nil

@@ -107,6 +107,8 @@ func (o *Order) localJob() *LocalJob {
 	return o.Local(id)
 }
 
+// stopLocal cancels a job of this process, if o is allowed to. The job may have started a run just before it ended.
+// That run would outlive the job, so it is looked up and canceled, too.
 func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, error) {
 	if err := o.may(j.Opener.Name); err != nil {
 		return Stopped{}, err
@@ -126,7 +128,9 @@ func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, 
 	return Stopped{Work: j.Work, IsEnding: !hasEnded}, nil
 }
 
-// stopTargets cancels what [cluster.Node.Locate] has found.
+// stopTargets cancels the running work that [cluster.Node.Locate] found, if o is allowed to. A waiting request may have
+// started a run just before the cancel arrived, so that run is looked up and canceled, too. If the cancel arrived but
+// the wait for the end failed, the result has IsEnding.
 func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Target) (Stopped, error) {
 	w := workOf(targets[0], o.ID)
 	if err := c.mayStop(ctx, o, targets); err != nil {
@@ -135,7 +139,7 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.causeOf(ctx, o))
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
-		var matter []uncertainty                   // A silent node does not. If the request has asked it, see [Starter.cancelUnanswered].
+		var matter []uncertainty                   // A request that waits for a silent node leaves its own cancel.
 		if hasEnded && targets[0].Endpoint == "" { // A request that has opened a context starts no run.
 			matter = []uncertainty{unanswered}
 		}
@@ -152,7 +156,8 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	return Stopped{Work: workOf(stopped[0], o.ID), IsEnding: err != nil}, nil
 }
 
-// mayStop returns an error unless o may cancel all targets.
+// mayStop returns an error unless o may cancel all targets. Permission for the empty name covers everything. Without
+// it, each target must be a job of a permitted owner, and not work that an actor opened.
 func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target) error {
 	refusal := o.may("")
 	if refusal == nil {
@@ -178,8 +183,9 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 	return nil
 }
 
-// startedRun returns the run that the request id has started just before its cancel arrived, or nil. It waits a moment for
-// the uncertainties that matter to pass, and fails if one stays.
+// startedRun returns the run that the request id started just before its cancel arrived, or nil. matter lists the kinds
+// of uncertain answers that the caller cannot accept. After such an answer, startedRun asks again for a moment, and
+// then fails.
 func (c Client) startedRun(ctx context.Context, id identity.UUID, matter ...uncertainty) (run *journal.Run, err error) {
 	o := &Order{ID: id.String()}
 	brief, stop := context.WithTimeout(ctx, briefSearch)
@@ -204,6 +210,9 @@ func (c Client) stopStarted(ctx context.Context, o *Order, run journal.Run) (Sto
 	return s, err
 }
 
+// stopRun cancels run, if o is allowed to, and waits for its end. If ctx times out first, the result depends on how far
+// the cancel got. For a run that is still queued, it is an error. Work that is known to be canceled is reported with
+// IsEnding. Otherwise the cancel is left with the registrars, and the error is a [*SilentError].
 func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped, error) {
 	s := Stopped{Work: Work{Kind: KindRun}}
 	if err := o.may(run.By); err != nil {
@@ -232,8 +241,9 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 // confirmTimeout is how long the node of a run gets to confirm a cancel, after the wait for its end has timed out.
 const confirmTimeout = time.Second
 
-// isEnding reports whether the work of run is known to be canceled. The manager answers only when the work has ended, so
-// its silence does not show that.
+// isEnding reports whether the work of run is known to be canceled, after the wait for its end timed out. A manager
+// answers a cancel only when the work has ended, so the timeout proves nothing. isEnding therefore cancels the work
+// directly, which shows whether the cancel arrives.
 func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
 	if run.IsSilent() {
 		return false
@@ -247,6 +257,9 @@ func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
 	return len(now) > 0 && now[0].IsOver() && !IsInDoubt(&now[0])
 }
 
+// stopBatch cancels the batch in m, if o is allowed to. If a command is still adding runs, stopBatch stops that
+// command, and cancels the batch again to catch its last additions. The result has the final state of the newest run,
+// and it is an error if that run is not known to be over.
 func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, error) {
 	failed := Stopped{Work: Work{Kind: KindBatch}}
 	if err := o.may(m.batch.By); err != nil {
@@ -290,7 +303,8 @@ func markUnreachable(err error) error {
 	return &refusalError{err.Error(), errors.Join(err, cluster.ErrUnreachable)}
 }
 
-// causeOf returns the cause with which the library cancels for o.
+// causeOf returns the cause to pass to the cancels of package cluster. If o has a wave (the id of a cancel), the cause
+// carries it, so that all steps of the order are recorded as one cancel.
 func (c Client) causeOf(ctx context.Context, o *Order) error {
 	if o.Wave == (identity.UUID{}) {
 		return c.cause(o.Reason)
@@ -394,6 +408,7 @@ func verdictOf(run *journal.Run) string {
 	return "had ended already: " + run.Verdict()
 }
 
+// describeBatch says for people how many runs of a batch were canceled.
 func describeBatch(id string, canceled int) string {
 	switch canceled {
 	case 0:

@@ -40,7 +40,8 @@ type Addition struct {
 	Pool      *queue.Pool // It may be nil.
 }
 
-// PrepareAdd returns the request that stores r. It uploads the parts of a large one.
+// PrepareAdd builds the request that adds r to the queue, without sending it. Arguments that are too large to go inline
+// are uploaded in parts now, and the request refers to these.
 func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error) {
 	if size, most := r.Spec.Size(), s.Node.MaxMessage(); size > most {
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
@@ -81,7 +82,8 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 // errNoRunInAnswer says that the dispatcher has neither refused a request about a run, nor returned that run.
 var errNoRunInAnswer = &refusalError{"the answer of the registrars lacks the run; try again later", cluster.ErrUnreachable}
 
-// Add stores a run with its key, without asking a node. After an [*UnconfirmedError], it may exist.
+// Add sends a run and its idempotency key directly to the dispatcher, which stores them in the queue. If another
+// request holds the key, the result has that request's run or claim. After an [*UnconfirmedError], the run may exist.
 func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	add, err := s.PrepareAdd(ctx, r)
 	if err != nil {

@@ -77,6 +77,8 @@ func isPermanent(err error) bool {
 	return errors.Is(err, ErrKeyReused) || errors.Is(err, cluster.ErrMisuse) || errors.Is(err, cluster.ErrNoEndpoint)
 }
 
+// startAtEntity starts a run directly on the entity name, because the queue knows no entities. It refuses options that
+// only the queue can provide.
 func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	if spec.NeedsQueue() {
 		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits, and also retries, times, unique and after"
@@ -90,7 +92,9 @@ func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) 
 	return run, err
 }
 
-// queue adds a run, and asks a node to check it if the queue cannot.
+// queue makes one try to add a run to the queue. If the dispatcher does not know the actor or cannot check the run
+// itself, a node with that actor checks and adds the run. If the actor is known but no such node is available, the run
+// is added without the check, so that it can wait for one.
 func (s Starter) queue(ctx context.Context, name string, spec job.Spec) (started Started, err error) {
 	if err := CheckSpec(&spec); err != nil {
 		return started, err
@@ -111,7 +115,9 @@ func (s Starter) queue(ctx context.Context, name string, spec job.Spec) (started
 	return started, err
 }
 
-// queueThroughNode gives a run to a manager beside an actor with that name, which checks it and adds it to the queue.
+// queueThroughNode asks a manager to check a run against a live actor with that name, and to add the run to the queue.
+// It tries the actors' own nodes first. It moves on only after a clear refusal, and returns an [*UnconfirmedError] if
+// an answer is lost.
 func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	me, _ := cluster.Self(ctx)
 	actors, err := s.Node.QueryAll(ctx, name)

@@ -35,8 +35,9 @@ type Tree struct {
 	Over   bool `json:"over" doc:"Whether all have ended."`
 }
 
-// AwaitTree returns the state of the tree of root when all of its runs have ended, or after timeout. With a timeout of
-// zero, it does not wait.
+// AwaitTree polls until root and all its descendants have ended or timeout passes, and returns their counts. With a
+// timeout of zero, it asks once. Unreachable registrars are retried until the timeout. A tree is reported as over only
+// with its number of failed runs, because callers derive success from that.
 func (c Client) AwaitTree(ctx context.Context, root journal.Run, timeout time.Duration) (Tree, error) {
 	begun := time.Now()
 	for pause := treePause; ; pause = min(2*pause, silentPause) {
@@ -82,7 +83,8 @@ func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error)
 	return len(list.Runs), err
 }
 
-// countSurvivors returns how many descendants outlast the plain cancel s. It is zero unless the dispatcher answers at once.
+// countSurvivors returns how many descendants go on after s, a cancel without Tree. Only runs and jobs have
+// descendants. The number is only a hint for the user, so it is zero unless the dispatcher answers quickly.
 func (c Client) countSurvivors(ctx context.Context, s *Stopped) int {
 	if s.Kind != KindRun && s.Kind != KindJob {
 		return 0
@@ -138,7 +140,9 @@ func mayGoOn(root identity.UUID, err error) error {
 // errNoRoot refuses the cancel of a tree.
 var errNoRoot = job.Refuse(job.CodeArgument, errors.New("only a run or a job has a tree; give the id of one, or cancel without tree"))
 
-// findRoot describes the run or job that o names, before its cancel.
+// findRoot returns the run or job at the root of the tree that o cancels. A job that no node has may have ended and
+// left descendants, so it is then searched through these. A batch, an actor and a single attempt of a job have no tree,
+// and are refused.
 func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) {
 	if j := o.localJob(); j != nil {
 		return Stopped{Work: j.Work}, nil
@@ -161,7 +165,8 @@ func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) 
 	return Stopped{Work: w}, c.mayStop(ctx, o, m.targets)
 }
 
-// findEndedJob describes a job that no node has found, by one of its descendants. Without any, it returns missing.
+// findEndedJob identifies a job that no node has by one of its descendants, which has the same owner. That search needs
+// the whole id. If it finds nothing, the error is missing, with which the search on the nodes failed.
 func (c Client) findEndedJob(ctx context.Context, o *Order, missing error) (none Stopped, _ error) {
 	id, isWhole := wholeID(o.ID)
 	if !isWhole {
@@ -175,7 +180,8 @@ func (c Client) findEndedJob(ctx context.Context, o *Order, missing error) (none
 	return Stopped{Work: Work{Kind: KindJob, ID: id, Opener: opener}, HadEnded: true}, nil
 }
 
-// stopRoot cancels the result of findRoot.
+// stopRoot cancels the run or job at the root of a tree. It is no error if the job has ended, because its descendants
+// are canceled all the same.
 func (c Client) stopRoot(ctx context.Context, o *Order, root Stopped) (Stopped, error) {
 	if root.Kind == KindRun {
 		return c.stopRun(ctx, o, root.Run)
@@ -187,7 +193,8 @@ func (c Client) stopRoot(ctx context.Context, o *Order, root Stopped) (Stopped, 
 	return s, err
 }
 
-// awaitDescendants returns nil when the descendants in a canceled tree have ended.
+// awaitDescendants polls until all descendants in a canceled tree have ended. It fails early if only runs on silent
+// nodes remain, because these nodes may stay away for long.
 func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree) error {
 	for pause := treePause; ; pause = min(2*pause, silentPause) {
 		switch state, _, err := c.queueClient().Tree(ctx, tree); {
