@@ -73,7 +73,7 @@ var (
 	ends      = about{"OK": "", "FAILED": "error", "LINES": "stderr", "CANCELED": "reason"}
 	explained = about{"OK": "", "FAILED": "error", "CANCELED": "reason", "QUEUED": "", "RUNNING": "", "CALL": "", "BATCH": ""}
 	detailed  = about{
-		"OK": "", "FAILED": "error", "RETRYING": "error", "CANCELED": "reason", "QUEUED": "", "RUNNING": "", "TICK": "schedule",
+		"OK": "", "FAILED": "error", "RETRYING": "error", "CANCELED": "reason", "QUEUED": "", "RUNNING": "", "TICK": "",
 		"CALL": "argument error type stack", "BATCH": "",
 	}
 	waiting = about{"WAITING": "label"}
