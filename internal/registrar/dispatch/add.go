@@ -77,6 +77,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 		r.Summary = ""
 	}
 	if p := a.Waiting.Plan; p != nil {
+		a.Waiting.Endpoint += planSuffix // Hides the run from dispatchers that would ignore its plan.
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}
 	if s.round.now.Sub(identity.Born(r.ID)) > oldID {

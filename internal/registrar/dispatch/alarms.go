@@ -11,9 +11,10 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// legacyPlanSuffix follows the endpoint of a run that release 0.5.0 has stored with a plan. It hid the run from dispatchers
-// that knew no plans. It is no longer written.
-const legacyPlanSuffix = " (needs newer registrars)"
+// planSuffix follows the stored endpoint of a run with a plan. Nothing keeps a leftover registrar of release 0.4 from
+// serving a queue in PostgreSQL, and it knows no plans. With the suffix, it finds no actor for such a run. If it
+// rewrites the run without the plan, the suffix reveals the loss (Q20).
+const planSuffix = " (needs newer registrars)"
 
 const (
 	// Limit (runs): Time for which a retry waits for another machine: {}. Then the same machine may take it.
@@ -45,7 +46,7 @@ func newAlarmTable(rd *round) *alarmTable {
 }
 
 // endpointOf returns the endpoint that the actor must declare.
-func endpointOf(w *queue.Waiting) string { return strings.TrimSuffix(w.Endpoint, legacyPlanSuffix) }
+func endpointOf(w *queue.Waiting) string { return strings.TrimSuffix(w.Endpoint, planSuffix) }
 
 // isLater reports whether the waiting run e must not start yet: it is delayed, depends on unfinished work, or is about
 // to fail because its stored options were lost.
@@ -56,7 +57,7 @@ func isLater(e *store.Entry) bool {
 // hasLostPlan reports whether the stored run has had a plan, which a registrar of release 0.4 has dropped. Such a run
 // must fail, because it would otherwise begin without its delay or its dependency.
 func hasLostPlan(w *queue.Waiting) bool {
-	return w.Plan == nil && strings.HasSuffix(w.Endpoint, legacyPlanSuffix)
+	return w.Plan == nil && strings.HasSuffix(w.Endpoint, planSuffix)
 }
 
 // expiryOf returns the deadline for starting r, or zero if there is none. The deadline applies only to the first

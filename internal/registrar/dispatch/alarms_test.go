@@ -81,12 +81,13 @@ func TestUnique_Q17HoldsForOneOwnerWhileTheRunIsOpen(t *testing.T) {
 	})
 }
 
-func TestPlan_ofThePreviousReleaseIsCarriedOutUnlessItWasDropped(t *testing.T) {
+func TestPlan_Q20IsCarriedOutUnlessItWasDropped(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		kept, dropped := w.add(retries(1, 0)), w.add(retries(1, 0))
-		w.entries[kept].Waiting.Endpoint += legacyPlanSuffix
-		w.entries[dropped].Waiting.Endpoint += legacyPlanSuffix
+		if w.entries[kept].Waiting.Endpoint == "job" {
+			w.Error("a dispatcher that knows no plans would offer the run")
+		}
 		w.entries[dropped].Waiting.Plan = nil
 		w.newTerm()
 		w.takes(a, kept)

@@ -180,6 +180,7 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
 	r, w := t.Run, *t.Waiting
 	w.Plan = cmp.Or(w.Plan, new(queue.Plan))
+	w.Endpoint = endpointOf(&w) + planSuffix // Hides the run from dispatchers that would ignore its plan.
 	w.Pause, w.Avoid = t.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
 	switch {
 	case end.Run.State == journal.RunLost:
