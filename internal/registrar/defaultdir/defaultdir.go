@@ -57,8 +57,9 @@ type dir struct {
 }
 
 // Claim returns the directory that the registrar with label has used before, or a new one. No other registrar gets the
-// directory until lock is closed. Claim may wait for seconds if the registrar's predecessor is still stopping. Before it
-// makes a new directory, it removes abandoned ones.
+// directory until lock is closed. Claim may wait for seconds if the registrar's predecessor is still stopping. Before
+// it makes a new directory, it removes abandoned ones. Only a directory with the same gossip address is worth that
+// wait: the caller has that port now, so the holder of the lock is stopping.
 func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 	if err := statedir.MakePrivate(root); err != nil {
 		return "", nil, err
@@ -106,16 +107,19 @@ func list(root string) (all []dir, err error) {
 	return all, err
 }
 
-// candidates returns the directories that the registrar with label may take, the best first.
+// candidates returns the directories that the registrar with label may reuse: those with the same owner and cluster
+// address. Directories with the same gossip address come first, because that address tells the registrars of one
+// cluster apart.
 func candidates(all []dir, label Label) []dir {
 	var same, others []dir
 	for _, d := range all {
-		switch {
-		case d.label.Owner != label.Owner:
-		case d.label.Address != label.Address && d.label.NATS != label.Address:
-		case d.label.Gossip == label.Gossip:
+		isSameCluster := d.label.Address == label.Address || d.label.NATS == label.Address
+		if d.label.Owner != label.Owner || !isSameCluster {
+			continue
+		}
+		if d.label.Gossip == label.Gossip {
 			same = append(same, d)
-		default:
+		} else {
 			others = append(others, d)
 		}
 	}
