@@ -110,7 +110,8 @@ type sample struct {
 	taken time.Time
 }
 
-// run measures all differences in rounds, until ctx is done.
+// run compares the clocks periodically until ctx is done. A registrar that misses a round keeps its last reading for
+// keepFor, so that one lost answer does not change the report.
 func (m *Monitor) run(ctx context.Context) {
 	var last map[Registrar]sample
 	for pause := time.Duration(0); sleep.For(ctx, pause) == nil; pause = askEvery {
@@ -139,7 +140,8 @@ func (m *Monitor) run(ctx context.Context) {
 	}
 }
 
-// measure asks r for the time.
+// measure asks r for the time, and returns the range in which the offset of its clock must lie: r read its clock at
+// some point during the round trip. ok is false without a valid answer, or if the local clock was set back meanwhile.
 func (m *Monitor) measure(ctx context.Context, r Registrar) (_ reading, ok bool) {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()

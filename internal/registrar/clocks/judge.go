@@ -34,7 +34,9 @@ func (r reading) aheadOf(other reading) float64 {
 
 func (r reading) agreesWith(other reading) bool { return math.Abs(r.aheadOf(other)) <= Limit.Seconds() }
 
-// judge compares readings. The first is that of this registrar.
+// judge names the clocks that differ from the majority by more than [Limit]. The first reading is that of this
+// registrar. Without a majority, no clock can be blamed, so the report advises checking all and gives the largest
+// offset.
 func judge(readings []reading) Report {
 	self, report := readings[0], Report{Compared: len(readings) - 1}
 	// The reference is the clock that agrees with most others. Sorted, all registrars choose the same one.
