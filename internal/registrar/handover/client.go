@@ -100,7 +100,9 @@ func (c *Client) Send(ctx context.Context) error {
 	})
 }
 
-// Fetch fills an empty directory, if a server holds files. After any error but [ErrNoAnswer], a server still has them.
+// Fetch downloads the files of the previous registrar from whichever server holds them. A directory that already has
+// files is left alone. The error matches [ErrNoAnswer] if the server cannot be reached or vanishes during the transfer,
+// and the caller may then start without the files. After any other error, a server still has them.
 func (c *Client) Fetch(ctx context.Context) error {
 	if !c.isEmpty() {
 		return nil
@@ -128,9 +130,10 @@ func (c *Client) Fetch(ctx context.Context) error {
 	return err
 }
 
-// Discard has the server remove its copy of a directory that was sent or fetched. If that server does not confirm in
-// time, Discard calls disarm, which must make the directory safe to use beside its copy. After an error, the directory
-// must be neither used nor sent.
+// Discard asks the servers to delete their copy of the directory, so that no later registrar runs the same queue again.
+// Without an id file, nothing was sent or fetched, so there is no copy. If no server confirms in time, Discard calls
+// disarm, which must make the directory safe to use beside its copy. After an error, the directory must be neither used
+// nor sent.
 func (c *Client) Discard(ctx context.Context, disarm func(why error) error) error {
 	path := filepath.Join(c.Dir, idFile)
 	id, err := os.ReadFile(path)
@@ -161,8 +164,8 @@ func (c *Client) Discard(ctx context.Context, disarm func(why error) error) erro
 	return os.Remove(path)
 }
 
-// Sweep has all servers set their archives aside, so that no successor takes one for the files of this registrar. It
-// goes on until all have answered after [DNSTimeout], or ctx is done.
+// Sweep asks all servers to stop offering their archives, so that no successor mistakes an outdated one for the files
+// of this registrar. It repeats that for at least [DNSTimeout], and then until all servers answer or ctx is done.
 func (c *Client) Sweep(ctx context.Context) {
 	began := time.Now()
 	hasWarned := false
@@ -186,7 +189,8 @@ func (c *Client) Sweep(ctx context.Context) {
 	}
 }
 
-// clear has a server discard the archive with id, or set another aside. The outcome is empty if it holds none.
+// clear asks one server to delete its archive if that has the given id, and otherwise to set it aside. The outcome is
+// discarded, or the path of the archive that was set aside, or empty if the server holds none.
 func (c *Client) clear(ctx context.Context, addr, id string) (outcome string, err error) {
 	// An abandoned request could arrive late, and set the files of the next Send aside.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), 3*dialTimeout)
@@ -220,8 +224,8 @@ func (c *Client) isEmpty() bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// retry calls try with the present servers until it succeeds, or c.Timeout is over. Until there has been a server,
-// the timeout is at most limit.
+// retry calls try with the current server addresses until it succeeds or c.Timeout passes. The shorter limit applies as
+// long as DNS lists no server at all, as during a first install.
 func (c *Client) retry(ctx context.Context, limit time.Duration, try func(addrs []string) error) error {
 	for began := time.Now(); ; {
 		addrs, err := c.servers(ctx)

@@ -77,7 +77,8 @@ type stopWait struct {
 	named time.Time // When the servers last had an address.
 }
 
-// givesUp reports whether w has lasted too long, or the servers have lost their name, as after `helm uninstall`.
+// givesUp reports whether a stopping server should exit although it still has an archive: it waited for holdTimeout, or
+// its DNS name has been gone for DNSTimeout, as after `helm uninstall`. The first call starts both timers in w.
 func (s *Server) givesUp(ctx context.Context, w *stopWait) bool {
 	now := time.Now()
 	if w.began.IsZero() {
@@ -105,7 +106,8 @@ func (s *Server) mayHaveName(ctx context.Context) bool {
 
 func (s *Server) path() string { return filepath.Join(s.Dir, "handover.tar") }
 
-// tryClose reports whether s offers no archive, and has set none aside lately. Once s offers none, it accepts none.
+// tryClose reports whether a stopping server may exit. It must stay while it offers an archive, and for holdTimeout
+// after setting one aside, so that an operator can copy that file. Once the server is empty, it refuses new archives.
 func (s *Server) tryClose() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,6 +120,7 @@ func (s *Server) isEmpty() bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
+// get sends the archive, or 204 No Content if there is none.
 func (s *Server) get(w http.ResponseWriter, r *http.Request) {
 	if s.isEmpty() {
 		reply(w, nil)
@@ -126,6 +129,8 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request) {
 	http.ServeFile(w, r, s.path())
 }
 
+// put stores the request body as the archive to offer. A server that is about to exit refuses, so that the client tries
+// another.
 func (s *Server) put(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,7 +167,8 @@ func (s *Server) discard(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, outcome) // A client without an answer assumes that the archive remains.
 }
 
-// holds reports whether the archive is known to have id.
+// holds reports whether the archive has the given id, which is the content of its first file. An unreadable archive
+// matches no id.
 func (s *Server) holds(id string) bool {
 	f, err := os.Open(s.path())
 	if err != nil {
