@@ -13,7 +13,8 @@ import (
 // stampFile is the file in the state directory that says how far the database has come.
 const stampFile = "database.state"
 
-// openDatabase returns the database, or nil if there is none.
+// openDatabase opens the PostgreSQL store, or returns nil if none is configured. With a state directory, the store
+// records there the last commit that it saw, so that the next start notices a database that lost commits.
 func (r *registrar) openDatabase() (history.Database, error) {
 	if r.cfg.Database == nil {
 		return nil, nil

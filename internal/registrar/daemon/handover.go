@@ -54,7 +54,9 @@ func (c *credentials) registrars() *keys.Keyring {
 	return c.rings[keys.Registrar]
 }
 
-// takeOver fetches the history of the registrar's predecessor, and makes sure that no copy runs the same queue.
+// takeOver fetches the history that the previous registrar left at a handover server, and then gets that copy deleted,
+// so that the queue cannot run twice. It applies only to a history in a state directory. If no server answers, as in a
+// first install, the registrar starts empty.
 func (r *registrar) takeOver(ctx context.Context) error {
 	if r.cfg.Handover == "" || r.cfg.StateDir == "" || r.cfg.Database != nil {
 		return nil
@@ -86,8 +88,9 @@ func (r *registrar) holdQueue(ctx context.Context, why error) error {
 	return store.HoldDir(context.WithoutCancel(ctx), r.cfg.StateDir)
 }
 
-// handOver leaves the history of a registrar that has stopped for its successor. It gives up when Config.Abort is closed,
-// and only logs a failure.
+// handOver uploads the history of a stopped registrar to a handover server, where its successor finds it. A file that
+// is still open may change, and is not sent. The cluster has no registrar meanwhile, so only a history with runs gets
+// the long timeout. handOver gives up when Config.Abort is closed, and only logs a failure.
 func (r *registrar) handOver(ctx context.Context) {
 	if r.handover == nil {
 		return

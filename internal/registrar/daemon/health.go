@@ -58,7 +58,7 @@ func (r *registrar) serveCheckups(ctx context.Context) error {
 	return err
 }
 
-// askCheckup implements AskCheckup of [httpapi.Config].
+// askCheckup asks another registrar to run its health checks, and returns the result, as "tandem check" needs it.
 func (r *registrar) askCheckup(ctx context.Context, id identity.UUID) (httpapi.Checkup, error) {
 	ctx, stop := context.WithTimeoutCause(ctx, checkupTimeout, fmt.Errorf("it is silent for %v", checkupTimeout))
 	defer stop()

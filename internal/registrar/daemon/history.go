@@ -77,8 +77,9 @@ func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
 	return actors
 }
 
-// group describes the registrars for the history, without those that are too old. It also notes when this one first meets
-// another.
+// group describes the registrars among which the history needs a majority. Those of a release that is too old do not
+// count. Until this registrar first meets another, gossip says nothing about the size of the cluster, so the size is
+// estimated from the configuration.
 func (r *registrar) group() history.Group {
 	isReady := r.isReady() == nil // First, so that the members are at least those that made it ready.
 	g, voters := groupOf(withoutOld(r.discovery.Status())), r.voters()
@@ -94,7 +95,10 @@ func (r *registrar) group() history.Group {
 	return r.alone(g, time.Since(r.started))
 }
 
-// alone adjusts g for a registrar that has met no other since its start, which was age ago.
+// alone adjusts g for a registrar that started age ago and never met another. Without addresses to join, a registrar in
+// a default directory may serve alone: at once if no runs were waiting, and otherwise after returnTimeout. With such
+// addresses, it counts as one of at least two, and so has no majority. The exception is the sole voter in a default
+// directory, after joinTimeout.
 func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 	switch {
 	case len(r.cfg.Join) == 0:

@@ -93,7 +93,8 @@ func (r *registrar) certificate() (*x509.Certificate, error) {
 	return r.keys.encrypted().Expiring(), r.keys.encrypted().Check(r.cfg.NATS == "")
 }
 
-// certificates is [registrar.certificate], but includes the certificate of the operator.
+// certificates returns the certificate that expires first, among those of the cluster and the one that the operator
+// supplied for the API. The error reports problems with either.
 func (r *registrar) certificates() (*x509.Certificate, error) {
 	first, err := r.certificate()
 	brought, fault := r.cfg.Brought.Check()

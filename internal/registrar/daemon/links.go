@@ -12,8 +12,9 @@ import (
 // NoLinks is the value of Config.DashboardURL for a registrar that tells nobody where its dashboard is.
 const NoLinks = "off"
 
-// dashboardAddress returns where users reach the dashboard. listening and gossip are the host:port of the HTTP API and of
-// the gossip, as they are bound and advertised.
+// dashboardAddress returns where users reach the dashboard. listening and gossip are the host:port of the HTTP API and
+// of the gossip, as they are bound and advertised. An explicit DashboardURL wins. A wildcard address is useless in a
+// link, so the advertised host replaces it.
 func (c *Config) dashboardAddress(listening, gossip string, isEncrypted bool) weblink.Address {
 	if c.DashboardURL != "" {
 		base, _ := weblink.Parse(c.DashboardURL) // NoLinks is no URL.

@@ -10,7 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
-// startBroker starts the built-in NATS server.
+// startBroker starts the embedded NATS server. It tries the ports first, to give a clear error if one is taken. A
+// server on the loopback interface does not advertise an outside host, at which nobody could reach it.
 func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	host, port, err := split(r.cfg.NATSListen)
 	if err == nil {

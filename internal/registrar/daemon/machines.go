@@ -16,8 +16,9 @@ import (
 
 // This file has what only the registrar of a server does: it knows machines.
 
-// admitMachine is [credentials.Admit] for a client that lacks the shared key. A machine with a key of its own gets the
-// access of a node, but only to some topics of the API. Any other client gets refusal.
+// admitMachine authenticates a NATS client that lacks the shared key. A machine that joined with a key of its own gets
+// the access of a node, but only to some topics of the API. Only servers know such keys, and only for the node role.
+// Any other client gets refusal, the error from checking the shared key.
 func (c *credentials) admitMachine(p *keys.Proof, refusal error) (*broker.Access, error) {
 	if c.server == nil || p.Role != keys.Node {
 		return nil, refusal
@@ -42,7 +43,8 @@ type guardedBus struct {
 	guard *machines.Guard // It is nil unless the registrar is that of a server.
 }
 
-// Subscribe implements [transport.Bus].
+// Subscribe subscribes handle to subject. At a server, requests first pass the guard, which limits what joined machines
+// may ask.
 func (b *guardedBus) Subscribe(subject, queue string, handle machines.Handler) (unsubscribe func(), err error) {
 	if b.guard != nil {
 		handle = b.guard.Protect(subject, handle)
@@ -51,7 +53,7 @@ func (b *guardedBus) Subscribe(subject, queue string, handle machines.Handler) (
 }
 
 // dialData opens r.data, the connection for events and requests. At a server, it also starts the guard that limits what
-// machines may ask there.
+// machines may ask there. The guard is needed only once a machine has a key of its own.
 func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	bus, err := r.dial(ctx, url, name, 0)
 	if err != nil {

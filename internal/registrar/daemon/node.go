@@ -80,6 +80,8 @@ func (s *sharedNode) use(ctx context.Context, linger time.Duration, f func(*clus
 	return f(n)
 }
 
+// acquire returns the node, starts it if necessary, and counts the caller as a user. The caller must lower that count
+// again.
 func (s *sharedNode) acquire(ctx context.Context) (_ *cluster.Node, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -36,8 +36,10 @@ func (r *registrar) refuseOldCluster(ctx context.Context) error {
 	return nil
 }
 
-// judgeCluster decides whether a registrar may start, which has looked for others for the time waited. err refuses the
-// start if another registrar is too old, and none is known to be recent. hasSeeds says that it was given some to join.
+// judgeCluster decides whether a starting registrar may go on, after looking for others for the time waited. One recent
+// registrar is enough, because the cluster is then already upgraded. If only old ones are known, err refuses the start.
+// While gossip may still bring members or versions, the decision is put off for a limited time. hasSeeds says that this
+// registrar was given addresses to join.
 func judgeCluster(s discovery.Status, hasSeeds bool, waited time.Duration) (isDecided bool, err error) {
 	others := slices.DeleteFunc(slices.Clone(s.Members), func(m discovery.Member) bool { return m.ID == s.ID || isReplaced(s, m) })
 	old := slices.IndexFunc(others, isOld)

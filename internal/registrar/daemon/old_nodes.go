@@ -106,8 +106,9 @@ type oldNodes struct {
 	byID map[identity.NodeID]*oldNode
 }
 
-// update follows the nodes of the registry that are of old releases, and forgets those that are gone. It returns those that
-// are due to be asked what they are.
+// update tracks the registry's nodes of old releases, and returns those that should now be asked whether they are ours
+// or a user's program. A node that is gone is forgotten. One of our own is remembered for namedFor, because a service
+// manager may keep restarting it, unless an upgraded node took its name.
 func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []identity.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

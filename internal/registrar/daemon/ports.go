@@ -85,7 +85,9 @@ func (f *findings) addf(format string, args ...any) {
 	f.all = append(f.all, fmt.Sprintf(format, args...))
 }
 
-// probe returns what this registrar cannot reach or refuses, in sentences for operators.
+// probe checks the network to other registrars and to silent nodes, and returns the problems as sentences for
+// operators. It also names processes that are too old. Each registrar is asked for its ports over NATS. If that fails,
+// it is reported as down if gossip misses it too, and otherwise its NATS route is the suspect.
 func (r *registrar) probe(ctx context.Context) []string {
 	s := r.discovery.Status()
 	f := findings{all: append(oldRegistrars(s), r.oldNodes.refusals()...)}
@@ -155,7 +157,8 @@ func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Mem
 	}
 }
 
-// probeNodes looks for nodes that are silent on NATS although their processes run.
+// probeNodes reports nodes that answer a gossip ping, but have no subscription on NATS, which points to a blocked port.
+// Nodes that were heard within silentAfter are skipped, because they may only be switching servers.
 func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 	heard := make(map[identity.UUID]bool)
 	members := r.ring.Members()

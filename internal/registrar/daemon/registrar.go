@@ -199,7 +199,8 @@ func (r *registrar) start(ctx context.Context) (err error) {
 // NATS is running by then, but a busy host may be slow.
 const brokerTimeout = time.Minute
 
-// dial connects to the registrar's NATS. Its error is a [*DialError].
+// dial connects to the registrar's NATS. The embedded server is known to be running, so it gets a generous timeout
+// unless ctx has a deadline. The error is a [*DialError].
 func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*transport.NATS, error) {
 	if _, ok := ctx.Deadline(); !ok && r.broker != nil {
 		limited, stop := context.WithTimeout(ctx, brokerTimeout)
@@ -346,7 +347,9 @@ func (r *registrar) ready() Ready {
 // ready without them.
 const joinTimeout = 10 * time.Second
 
-// isReady returns why answers may be out of date, or nil.
+// isReady returns why the registrar's answers may be out of date, or nil. It is not ready without a working registry,
+// or on the smaller side of a partition. After a start, it also waits for the other registrars and the links to their
+// NATS servers, but only for joinTimeout, because they may be down.
 func (r *registrar) isReady() error {
 	if err := errors.Join(r.discovery.Ready(), r.bus.Denied()); err != nil {
 		return err

@@ -75,8 +75,9 @@ func (r *registrar) claimDefaultDir() {
 	r.cfg.Logger.Warn("no default state directory", slog.Any("error", failures))
 }
 
-// label describes the registrar that has started with c. Nodes know a cluster by its NATS, so the other addresses
-// matter only if that has a new port at each start.
+// label returns the label by which a restarted registrar finds its default state directory again. The label needs an
+// address that is the same at each start. That of NATS is preferred, because nodes know a cluster by it. If its port is
+// random, another fixed port serves, or else the working directory.
 func (c Config) label(ready Ready) defaultdir.Label {
 	host, _ := os.Hostname() // Without it, the other fields still tell most registrars apart.
 	urls := strings.Split(address.Strip(ready.NATSURL), ",")
