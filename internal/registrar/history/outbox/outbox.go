@@ -47,7 +47,9 @@ func (b *Box) Put(entries []*store.Entry, isUrgent bool, done func(error)) {
 	}
 }
 
-// add reports whether all entries had room. Otherwise it does not keep done.
+// add merges entries into the box, and reports whether all fit. Only then is done kept. As the box fills, the least
+// valuable entries go first: events of routine ends that nobody waits for are skipped, then all events are refused, and
+// at the limit everything is.
 func (b *Box) add(entries []*store.Entry, done func(error)) (fits bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -86,7 +88,7 @@ func Merge(entries map[identity.UUID]*store.Entry, e *store.Entry) (grown int) {
 	return grown + e.Size()
 }
 
-// Await is an urgent Put that waits for the result.
+// Await adds entries, asks for delivery at once, and waits for the result or the end of ctx.
 func (b *Box) Await(ctx context.Context, entries []*store.Entry) error {
 	done := make(chan error, 1)
 	b.Put(entries, true, func(err error) { done <- err })
