@@ -54,8 +54,9 @@ var (
 // ParseAddress reads a URL as libpq does, with its variables and files.
 func ParseAddress(text string) (*Address, error) { return parseAddress(text, os.Getenv("PGPASSWORD")) }
 
-// parseAddress is ParseAddress with the password that applies if the URL has none. It refuses parameters that are unknown
-// or unsupported.
+// parseAddress parses a PostgreSQL URL. password applies if the URL has none. Unknown and unsupported parameters are
+// refused, and harmless ones of libpq are dropped. Errors never quote a malformed URL, because any part of it may be
+// the password.
 func parseAddress(text, password string) (*Address, error) {
 	scheme, rest, _ := strings.Cut(strings.TrimSpace(text), "://")
 	if scheme != "postgres" && scheme != "postgresql" {

@@ -12,7 +12,8 @@ import (
 // callAccount precedes the account of an owner in that of its failed calls. No owner has a slash.
 const callAccount = "/calls/"
 
-// Calls is [store.Store.Calls].
+// Calls returns the newest failed calls that q selects, at most q.Limit, and whether there are more. The index yields
+// only candidates, so pages are read and filtered until enough match.
 func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error) {
 	within, ok := store.SearchCalls(&q)
 	if !ok {

@@ -25,8 +25,10 @@ type member struct {
 	stranger     error     // Names that registrar, after strangerTime.
 }
 
-// admit returns why the registrar must not use the tables, or nil. registrars are those of its cluster. It also notes in
-// m.stranger if a registrar outside of these has had the leader term for strangerTime.
+// admit returns an error if the tables belong to another cluster. They are ours if one of registrars leads the queue,
+// or if the stored key fingerprints match ours. Clusters without keys all share one fingerprint, so there a newcomer
+// yields to a leader that it does not know. Gossip may lag, so such a leader is recorded in m.stranger only after
+// strangerTime.
 func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) error {
 	isKnown := slices.Contains(registrars, sum.holder)
 	isStrange := sum.isHeld && !isKnown
@@ -72,7 +74,8 @@ func checkRealm(has, wanted string) error {
 	return nil
 }
 
-// Assign gives a database that no registrar uses to the cluster with a fingerprint, and does as [Hold] does.
+// Assign transfers an unused database to the cluster with the given key fingerprint. It puts the queued runs on hold
+// until an operator releases them, and returns their number.
 func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, err error) {
 	if err := a.visit(ctx, commandTimeout, func(db executor) error { return needTables(ctx, db) }); err != nil {
 		return 0, err

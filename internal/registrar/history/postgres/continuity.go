@@ -44,7 +44,8 @@ func (m *memory) last() int64 {
 	return m.stamp
 }
 
-// add notes a stamp. It fails if a later server has been compared without it.
+// add records the stamp (sequence number) of a commit on server. It fails if the registrar already moved on to another
+// server, whose check for lost commits did not include this stamp.
 func (m *memory) add(server string, stamp int64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -77,7 +78,8 @@ func (s *Store) loadStamp() error {
 	return err
 }
 
-// saveStamp keeps the stamp for the next start. After a failure, the next look tries again.
+// saveStamp writes the number of the last commit seen to the state directory, if it changed. The next start uses it to
+// notice lost commits. After a failure, the next health check tries again.
 func (s *Store) saveStamp() {
 	stamp := s.seen.last()
 	if s.cfg.Stamp != nil && stamp != s.savedStamp && s.cfg.Stamp.Save(strconv.AppendInt(nil, stamp, 10)) == nil {
@@ -91,8 +93,10 @@ type location struct{ origin, server, timeline string }
 // witness returns the entry of a registrar in tandem_meta.witnesses.
 func (l location) witness(id identity.UUID) string { return id.String() + "@" + l.server }
 
-// judge returns why the open runs must go on hold, or "". Otherwise mustWait says that one of awaited has not compared
-// its stamp yet. seen is this registrar's stamp, and known are the registrars that may have a higher one.
+// judge decides whether the database may have lost commits, in which case queued runs could run twice. It returns the
+// reason to put them on hold, or "". seen is the highest commit stamp that this registrar saw. After a change of the
+// server, each registrar compares its own stamp and signs as a witness; mustWait says that one of awaited has yet to
+// sign. After a failover, the last leader and all of known must sign, because they may have seen later commits.
 func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (holdReason string, mustWait bool) {
 	isSilent := func(id identity.UUID) bool { return !slices.Contains(sum.witnesses, sum.witness(id)) }
 	switch was := sum.accepted; {

@@ -85,7 +85,9 @@ func (e executor) transact(ctx context.Context, f func(executor) error) error {
 	})
 }
 
-// send runs the statements that add queues, as one message and one transaction.
+// send runs the statements that add queues as one message and one transaction, after the executor's settings.
+// Statements are prepared only on a direct connection, because a pooler may send each transaction to another server
+// process.
 func (e executor) send(ctx context.Context, add func(*pgx.Batch)) error {
 	var b pgx.Batch
 	b.Queue(`SET transaction_isolation = 'read committed'`) // It ends with the transaction.
@@ -131,7 +133,7 @@ func (p pending) each(targets []any, f func() error) error {
 	})
 }
 
-// Scan implements [pgx.Row].
+// Scan runs the query and scans its row into targets. It returns [pgx.ErrNoRows] if there is none.
 func (p pending) Scan(targets ...any) error {
 	missing := pgx.ErrNoRows
 	if err := p.each(targets, func() error { missing = nil; return nil }); err != nil {
@@ -140,7 +142,9 @@ func (p pending) Scan(targets ...any) error {
 	return missing
 }
 
-// config returns how to make the next connection. It breaks when life ends, even if the database does not answer.
+// config returns the settings for a new connection, with freshly read credentials. By default, only a writable server
+// is accepted. After connecting, a query detects whether there is no pooler in between, which allows prepared
+// statements. The socket is closed when life ends, so that an unresponsive database cannot block a shutdown.
 func (a *Address) config(life context.Context, name string, timeout time.Duration) *pgx.ConnConfig {
 	cfg := a.fresh()
 	delete(cfg.RuntimeParams, "application_name") // pgbouncer would pass it on to clients that have none.
@@ -234,7 +238,8 @@ WHERE application_name = '` + registrarName + `' AND usename = session_user AND 
 	AND wait_event_type = 'Client' AND backend_xid IS NOT NULL AND xact_start < clock_timestamp() - interval '1s'
 	AND pid IN (SELECT pid FROM pg_locks WHERE relation IN ('tandem_entries'::regclass, 'tandem_term'::regclass, 'tandem_meta'::regclass))`
 
-// despiteLocks repeats a statement while it times out on locks, until ctx is done (P5).
+// despiteLocks retries statement after lock timeouts and deadlocks, until ctx is done. Before each retry, it terminates
+// the sessions of registrars that froze while holding locks, which would block all others (P5).
 func despiteLocks(ctx context.Context, db executor, statement func() error) error {
 	for {
 		err := statement()

@@ -15,7 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// read calls query once all that was put is written (P2). Its error is for clients.
+// read flushes the buffered writes and then calls query, so that a registrar reads its own writes (P2). The error is
+// safe to show to clients.
 func (s *Store) read(ctx context.Context, query func(context.Context) error) error {
 	return s.ask(ctx, func(ctx context.Context) error {
 		if s.outbox.Usage().Bytes > 0 {
@@ -27,7 +28,9 @@ func (s *Store) read(ctx context.Context, query func(context.Context) error) err
 	})
 }
 
-// ask is read for a query that does not depend on what was put.
+// ask calls query with a timeout, without flushing buffered writes. Clients must not learn where the database is, so
+// errors are replaced by general ones, and unexpected ones are logged. A failure triggers a health check, unless the
+// caller gave up or the outage is already known.
 func (s *Store) ask(ctx context.Context, query func(context.Context) error) error {
 	limited, stop := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer stop()
@@ -77,6 +80,8 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) (found
 	return found, err
 }
 
+// get returns the entry for each id in the same order, with nil for a missing one. Runs include their arguments, result
+// and output only if whole is set.
 func get(ctx context.Context, db executor, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	if len(ids) == 0 {
 		return nil, nil
@@ -100,12 +105,14 @@ func get(ctx context.Context, db executor, ids []identity.UUID, whole bool) ([]*
 	return found, nil
 }
 
-// Runs is [store.Store.Runs].
+// Runs returns the newest runs that match q and selects, at most q.Limit, and whether there are more.
 func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
 	return s.RunsOfTrees(ctx, nil, q, selects)
 }
 
-// RunsOfTrees is [store.Store.RunsOfTrees].
+// RunsOfTrees returns the newest runs that match q and selects, at most q.Limit, and whether there are more. If there
+// are roots, only they and their descendants count. SQL yields only candidates, so pages are read until enough pass
+// selects. A zero id ends the search, because as q.Before it would mean no bound.
 func (s *Store) RunsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
 	if q.ID != "" && !journal.IsID(q.ID) {
 		return nil, false, nil
@@ -164,7 +171,9 @@ func (f *filter) addTrees(roots []identity.UUID) {
 	f.add(`(ancestors IS NOT NULL AND string_to_array(rtrim(ancestors), ' ') && ?::text[] OR `+isRoot+`)`, texts)
 }
 
-// candidates returns the query for the newest runs that q may select, within the trees of roots if there are any.
+// candidates returns the query for the newest runs that q may select, within the trees of roots if there are any. The
+// query is shaped to use an index. If q filters by state, or by nothing that has an index, each state gets a subquery,
+// and the results are merged.
 func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql string, args []any) {
 	f := &filter{args: []any{limit}}
 	f.addTrees(roots)
@@ -223,8 +232,9 @@ func (f *filter) String() string {
 	return strings.Join(append([]string{"true"}, f.conditions...), " AND ")
 }
 
-// statesOf returns the stored states of the runs that q may select. They are among [journal.RunStates]. Those in onNodes
-// count only for runs on nodes, whose state may be unknown.
+// statesOf returns the stored states that q must search. An open run is shown as unknown while its node is silent, so a
+// query for unknown runs needs all open states. Those that are needed only for this reason are also in onNodes, because
+// they apply only to runs that have a node.
 func statesOf(q *journal.RunQuery) (states, onNodes []string) {
 	wanted := journal.RunStates
 	if q.States != "" {
@@ -258,7 +268,7 @@ func (s *Store) Covers(ctx context.Context, owner string) (oldest time.Time, tri
 	return oldest, trimmed, err
 }
 
-// Events is [store.Store.Events].
+// Events returns the newest events about an id, or about the ids that end with these digits; at most limit.
 func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entry, error) {
 	if !journal.IsID(id) {
 		return nil, nil
@@ -269,7 +279,8 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 		ORDER BY id DESC LIMIT $2)) ORDER BY id DESC`, digits(id), limit)
 }
 
-// Tallies is [store.Store.Tallies].
+// Tallies calls yield for each count of runs that q selects, grouped by batch, label, owner, actor and state. Runs
+// without a batch are found only by their label. yield must not keep its argument.
 func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error {
 	var f filter
 	if q.Label != "" {
@@ -304,12 +315,13 @@ func (s *Store) ids(ctx context.Context, sql string, args ...any) (ids []identit
 	return ids, nil
 }
 
-// OpenOn is [store.Store.OpenOn].
+// OpenOn returns the newest unfinished runs of a node, at most limit.
 func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error) {
 	return s.heads(ctx, `WHERE pinned AND kind = 'run' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit)
 }
 
-// CancelsFor is [store.Store.CancelsFor].
+// CancelsFor returns the newest undelivered cancels for a node, at most limit, and whether there are more. They are
+// sorted oldest first, so that a run names its first canceller.
 func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
 	found, err := s.heads(ctx, `WHERE pinned AND kind = 'cancel' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit+1)
 	for _, e := range slices.Backward(found[:min(len(found), limit)]) {
@@ -318,12 +330,12 @@ func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (
 	return cancels, len(found) > limit, err
 }
 
-// BusyNodes is [store.Store.BusyNodes].
+// BusyNodes returns the nodes that have unfinished runs.
 func (s *Store) BusyNodes(ctx context.Context) (map[identity.UUID]bool, error) {
 	return s.nodesWith(ctx, "run")
 }
 
-// NodesWithCancels is [store.Store.NodesWithCancels].
+// NodesWithCancels returns the nodes that have undelivered cancels.
 func (s *Store) NodesWithCancels(ctx context.Context) (map[identity.UUID]bool, error) {
 	return s.nodesWith(ctx, "cancel")
 }

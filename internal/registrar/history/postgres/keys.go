@@ -26,7 +26,8 @@ var holderQuery = `
 	WHERE e.key = $1 AND (` + isYoung("e") + ` OR ` + isYoung("r") + `)
 	ORDER BY started DESC, e.id DESC LIMIT 1`
 
-// scanHolder returns the result of holderQuery, or nil.
+// scanHolder decodes the row that holds an idempotency key, or returns nil if there is none. The row is a claim, or the
+// record of a run, which counts as a started claim.
 func scanHolder(r pgx.Row) (*journal.Claim, error) {
 	var found stored
 	var isStarted bool
@@ -56,7 +57,8 @@ func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.C
 	return holder, err
 }
 
-// Holders implements [dispatch.LeaderTerm].
+// Holders returns the claim that holds each idempotency key, or nil, in one round trip. It remembers the holders, so
+// that the next commit can check that they are unchanged.
 func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
 	holders := make([]*journal.Claim, len(keys))
 	ask := func(b *pgx.Batch) {
@@ -72,8 +74,9 @@ func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journ
 	return holders, err
 }
 
-// guardKey adds statements to b that end t if another run has got the key of e since Holders (P4). Registrars of release
-// 0.4 decide claims themselves, under the same lock.
+// guardKey adds statements to b that end the leader term, and so fail the commit, if another run took the idempotency
+// key of e after Holders read it (P4). A leftover registrar of release 0.4 can cause that: it grants keys without being
+// the leader, under the same advisory lock.
 func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
 	var c journal.Claim
 	if e.Record != nil {
@@ -88,7 +91,9 @@ func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
 	}
 }
 
-// AdmitsKey implements [dispatch.LeaderTerm]. It goes by the last round of pruning.
+// AdmitsKey returns [store.ErrNoRoomForKey] if owner may not store another idempotency key. The owner's usage is read
+// only when keys nearly fill their share, whose rest is reserved for owners with few keys. The sizes are those of the
+// last pruning.
 func (t *leaderTerm) AdmitsKey(ctx context.Context, owner string) error {
 	s := t.store
 	s.health.mu.Lock()

@@ -53,7 +53,8 @@ type leaderTerm struct {
 	renewing sync.WaitGroup
 }
 
-// Lead implements [dispatch.Store].
+// Lead waits until this registrar is the leader of the queue, and returns its term, which is renewed in the background.
+// Failures show in the status, and are retried until ctx is done.
 func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for {
 		t := &leaderTerm{store: s, id: identity.New(), holders: make(map[journal.Hash]identity.UUID)}
@@ -78,7 +79,9 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	}
 }
 
-// seek waits until t has begun, or a connection fails.
+// seek polls until this registrar gets the leader's lease, and then prepares the term for commits. The lease has a
+// connection of its own, so that a slow commit does not delay its renewal. The caller must close the connections after
+// an error.
 func (t *leaderTerm) seek(ctx context.Context) (err error) {
 	s := t.store
 	if err := s.usable(ctx); err != nil {
@@ -115,7 +118,8 @@ func (t *leaderTerm) seek(ctx context.Context) (err error) {
 	return t.extend(ctx)
 }
 
-// take tries to begin t.
+// take tries once to get the leader's lease. It fails with errOtherServer if the connection leads to another server
+// than the one that was checked for lost commits.
 func (t *leaderTerm) take(ctx context.Context) (isTaken bool, err error) {
 	ctx, stop := context.WithTimeout(ctx, t.store.cfg.Timeout)
 	defer stop()
@@ -141,7 +145,7 @@ func (t *leaderTerm) renew() {
 	}
 }
 
-// extend renews t once.
+// extend renews the leader's lease once. It fails if the database server changed, or another term began.
 func (t *leaderTerm) extend(ctx context.Context) error {
 	if err := t.store.seen.add(t.server, 0); err != nil {
 		return err
@@ -158,7 +162,8 @@ func (t *leaderTerm) extend(ctx context.Context) error {
 	})
 }
 
-// do runs statements of t. After an error, t is over.
+// do calls statements with a timeout, unless the term is over. Any error ends the term, because the leader can no
+// longer be sure what is stored. The result is then the reason for that end.
 func (t *leaderTerm) do(ctx context.Context, timeout time.Duration, statements func(context.Context) error) error {
 	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
@@ -173,7 +178,7 @@ func (t *leaderTerm) do(ctx context.Context, timeout time.Duration, statements f
 	return context.Cause(t.life)
 }
 
-// Open implements [dispatch.LeaderTerm]. The rows are read as they arrive.
+// Open calls yield for each unfinished run and each note that the queue still needs, as the rows arrive.
 func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
 	const sql = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE state IN ('` + keptState + `', 'queued', 'running', 'unknown') ORDER BY state, id`
 	return t.do(ctx, maintenanceTimeout, func(ctx context.Context) error {
@@ -181,7 +186,7 @@ func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
 	})
 }
 
-// Get implements [dispatch.LeaderTerm].
+// Get returns the entry for each id, or nil. Runs have their bodies only if whole is set. An error ends the term.
 func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (found []*store.Entry, err error) {
 	err = t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) (err error) {
 		found, err = get(ctx, t.work, ids, whole)
@@ -190,7 +195,9 @@ func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (
 	return found, err
 }
 
-// Commit implements [dispatch.LeaderTerm] (P5).
+// Commit stores changes, provided that the database still names this term as the leader's (P5). Without changes, it
+// only checks that. It remembers the commit's stamp, by which a later loss of the commit is noticed. An error ends the
+// term.
 func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
 	entries := make(batch, len(changes))
 	for _, e := range changes {
@@ -229,7 +236,7 @@ func asDeposed(err error) error {
 // Done implements [dispatch.LeaderTerm].
 func (t *leaderTerm) Done() <-chan struct{} { return t.life.Done() }
 
-// Close implements [dispatch.LeaderTerm].
+// Close ends the term and releases its lease, so that another registrar can lead at once.
 func (t *leaderTerm) Close() {
 	t.end(context.Canceled)
 	t.renewing.Wait()

@@ -53,7 +53,9 @@ func (s *Store) keepPruning() {
 	}
 }
 
-// pruneIfDue prunes, unless another registrar does or has just done so.
+// pruneIfDue prunes if the time stored in the database is due. Moving that time ahead acts as a lock among the
+// registrars. The next round is scheduled in proportion to how long counting took, because counting reads the whole
+// table.
 func (s *Store) pruneIfDue(ctx context.Context) error {
 	const schedule = `UPDATE tandem_meta SET tidy_at = now() + $1::interval`
 	// A time far ahead is from a clock that was wrong.
@@ -177,7 +179,9 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 	return s.remove(ctx, usages, store.Excess(s.cfg.Size, total, removable, routine), s.cfg.Size/128)
 }
 
-// remove removes excess bytes of these accounts, step bytes at a time.
+// remove frees excess bytes, at most step at a time, always from the account that must lose first. An account loses the
+// bodies of runs before whole entries. If a statement frees nothing, the remaining rows are locked or protected, and
+// are not tried again.
 func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64) error {
 	for excess > 0 {
 		u := slices.MaxFunc(usages, byWeight)
@@ -205,7 +209,8 @@ func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64)
 	return nil
 }
 
-// byWeight puts the account last that must lose first.
+// byWeight orders accounts for eviction, with the first victim last: events of routine ends go first, and then the
+// largest account. Accounts with nothing removable sort lowest.
 func byWeight(a, b *usage) int {
 	weight := func(u *usage) int64 {
 		switch {

@@ -125,7 +125,7 @@ func clean(s string, size int) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s[:min(len(s), size)], "\uFFFD"), "\x00", "\uFFFD")
 }
 
-// text is clean for a column that is null if it is empty.
+// text returns s as a valid value of at most about size bytes for a text column, or nil (NULL) if s is empty.
 func text(s string, size int) any {
 	if s == "" {
 		return nil
@@ -162,7 +162,8 @@ func account(owner string) string {
 	return clean(first, maxIndexed)
 }
 
-// accountOf returns whom e counts against.
+// accountOf returns the account whose usage includes e. Routine ends and failed calls have accounts apart from their
+// owners, because they are evicted separately.
 func accountOf(e *store.Entry) string {
 	if e.Event != nil && e.Event.IsRoutineEnd() {
 		return routineAccount
@@ -199,7 +200,9 @@ type body struct {
 	Data    []byte             `cbor:"5,keyasint,omitempty"`
 }
 
-// encode returns the head and the body of e. The body is nil if it would be empty.
+// encode splits e into the columns head and body. The body has the large data, which lists skip and the size limit may
+// delete; it is nil if there is none. The head already says what the record will lack then, so that deleting the body
+// needs no rewrite.
 func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
 	lean := *e
 	h := head{Entry: &lean}
@@ -249,7 +252,8 @@ func (s *stored) targets() []any {
 	return []any{&s.id, &s.version, &s.hasBody, &s.isRestored, &s.seconds, &s.head, &s.body}
 }
 
-// entry decodes s.
+// entry decodes a row and joins its head and body. If the row has no body, as after an eviction, the record says which
+// parts are missing.
 func (s *stored) entry() (*store.Entry, error) {
 	var h head
 	var b body

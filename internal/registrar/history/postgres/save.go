@@ -41,7 +41,9 @@ func (s saver) save(ctx context.Context, entries []*store.Entry) error {
 	return nil
 }
 
-// saveNew is save for entries that are probably new. It mostly takes one statement, and always checks the leader term.
+// saveNew stores entries that are probably new. It writes without reading first, unless an entry must inherit fields
+// from the stored one. Entries that conflict are then read, merged and written again. The first write happens even
+// without rows, because it checks the leader term.
 func (s saver) saveNew(ctx context.Context, entries []*store.Entry) (err error) {
 	rows := make([]row, len(entries))
 	for i, e := range entries {
@@ -67,7 +69,9 @@ SELECT ` + entryColumns + `CASE WHEN matters THEN e.head END, CASE WHEN matters 
 FROM unnest($1::uuid[], $2::bigint[], $3::boolean[]) n (id, version, needs) JOIN tandem_entries e USING (id),
 	LATERAL (SELECT e.version < n.version OR e.state = 'lost') m (matters)`
 
-// merge returns the rows that entries would change.
+// merge reads the stored versions of entries, and returns the merged rows that differ from them. Each row names the
+// version that it is based on, so that the write detects a concurrent change. The query omits the head of a row that
+// the entry cannot change. Runs that were declared lost are collected in s.declared.
 func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row, err error) {
 	ids := make([]pgtype.UUID, len(entries))
 	versions := make([]int64, len(entries))
@@ -137,7 +141,9 @@ var upsert = sync.OnceValue(func() string {
 		strings.Join(names, ", "), strings.Join(arrays, ", "), strings.Join(updates[1:], ", "), tailDigits)
 })
 
-// write writes rows in one message, and returns those of entries that have met another version.
+// write upserts rows in one transaction, and returns the entries that conflicted with a stored version and must be
+// merged again. With a leader term, the same transaction checks that the term lasts and that no idempotency key changed
+// hands.
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
 	ages := make([]pgtype.Interval, len(rows))
 	var arrays [len(columns)][]any

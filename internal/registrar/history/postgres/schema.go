@@ -16,8 +16,8 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// migrate brings the schema up to date. Registrars may do that at the same time. timeout is for finding
-// that nothing is to do.
+// migrate applies the missing migrations in one transaction. Registrars may call it at the same time, so the version is
+// read again under an advisory lock. timeout limits only the first check, which usually finds nothing to do.
 func migrate(ctx context.Context, db executor, timeout time.Duration) error {
 	names, err := fs.Glob(migrations, "migrations/*.sql")
 	if err != nil {

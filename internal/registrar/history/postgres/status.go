@@ -69,7 +69,8 @@ type summary struct {
 	name            string        // Of that registrar.
 }
 
-// watch looks at the database until the store closes.
+// watch checks the health of the database until the store closes: every watchEvery, and sooner on request or after a
+// failure. Checks are at least retryPause apart. The first one unblocks the callers that wait for a result.
 func (s *Store) watch() {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
@@ -94,7 +95,8 @@ func (s *Store) watch() {
 	}
 }
 
-// check looks at the database, and records the result.
+// check runs one health check of the database, and records the result. Checks take turns, so that an earlier result
+// cannot replace a later one. A check that ctx interrupts says nothing about the database, and is not recorded.
 func (s *Store) check(ctx context.Context) error {
 	select {
 	case s.health.turn <- struct{}{}:
@@ -119,7 +121,8 @@ func (s *Store) check(ctx context.Context) error {
 	return err
 }
 
-// record sets one of the two failures of s.health, and logs a change.
+// record stores err in *failure, which is s.health.failure or s.health.unsaved. It logs only when the first of the two
+// is set or the last is cleared, so an outage is logged once.
 func (s *Store) record(failure *error, err error) {
 	h := &s.health
 	h.mu.Lock()
@@ -174,7 +177,8 @@ const (
 	leaderIsAlive = `(renewed > clock_timestamp() - interval '2s' AND EXISTS (SELECT FROM pg_stat_get_activity(tandem_term.pid)))`
 )
 
-// look makes the database usable if necessary, and describes it.
+// look migrates the tables if necessary, checks that they belong to this cluster and lost no commits, and returns their
+// summary. The check may itself write to the tables, so it repeats until nothing is left to do.
 func (s *Store) look(ctx context.Context) (sum summary, err error) {
 	others := s.cfg.Others()
 	s.known = union(s.known, others)

@@ -15,7 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Backup is [store.Store.Backup]. No connection is in use while w blocks.
+// Backup writes all entries to w, up to the newest one at the time of the call. It reads them in pages, so no
+// connection is in use while w blocks.
 func (s *Store) Backup(ctx context.Context, w io.Writer, b store.Backup) error {
 	return store.WriteBackup(w, b, func(_ *store.Backup, yield func(*store.Entry) error) error {
 		last, err := s.ids(ctx, `SELECT id FROM tandem_entries ORDER BY id DESC LIMIT 1`)

@@ -28,8 +28,9 @@ func (s *Store) Put(entries []*store.Entry, done func(error)) {
 	s.outbox.Put(entries, done != nil, done)
 }
 
-// PutReport is Put that also calls lost for each open run among entries that was declared lost.
-// Without isQuick, the entries first wait a moment for others.
+// PutReport buffers the entries of a node's report, and calls done with the result of their commit. Before that, it
+// calls lost for each run that the node reports as open although it was declared lost. Without isQuick, the entries
+// wait briefly to share a write with others.
 func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store.Entry), done func(error)) {
 	var open []identity.UUID
 	for _, e := range entries {
@@ -47,12 +48,13 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 	})
 }
 
-// Write is [Store.Put] that waits until the entries, and all that were put before them, are committed.
+// Write adds entries, and waits until they and all earlier ones are committed.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	return s.outbox.Await(ctx, entries)
 }
 
-// write writes one round after the other, until the store closes.
+// write flushes the outbox until the store closes, and retries after failures. Unless a write is urgent, it first waits
+// for a random time: all registrars get the same reports, so usually one writes them and the others find them stored.
 func (s *Store) write() {
 	var logged uint64 // How many dropped entries the log has.
 	var loggedAt time.Time
@@ -87,7 +89,8 @@ func (s *Store) pause(d time.Duration, early <-chan struct{}) {
 	}
 }
 
-// flush writes all that waits.
+// flush writes the outbox, and passes the result to the callers that wait. They get only a general error, which is safe
+// for clients; the status has the details.
 func (s *Store) flush() error {
 	err := s.usable(s.life)
 	entries, finish := s.outbox.Round()
@@ -104,8 +107,9 @@ func (s *Store) flush() error {
 	return err
 }
 
-// writeRound writes entries, and removes them from the outbox. If the last round has failed or this one was slow, it also
-// waits for the standbys.
+// writeRound writes entries in chunks, and removes them from the outbox. After a failed or slow round, it also waits
+// for the synchronous standbys. Entries may then be visible from an interrupted commit, which a failover would still
+// lose.
 func (s *Store) writeRound(entries []*store.Entry) error {
 	s.declared = make(batch)
 	to := saver{db: s.own, declared: s.declared}
