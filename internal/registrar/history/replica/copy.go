@@ -62,8 +62,9 @@ func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 	return a, err
 }
 
-// answerCommit commits the entries of q, if this registrar is the leader that q names. The answer has the index that the
-// sender must apply before it sees them.
+// answerCommit commits entries that another registrar forwarded. It refuses unless this is the leader that q names, and
+// all commits of earlier terms are applied. An import, which comes from a file outside the Raft group, is first reduced
+// to what the group lacks. The answer has the log index that the sender must apply to see the entries.
 func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err error) {
 	n := s.member()
 	if n == nil {
@@ -84,8 +85,9 @@ func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err er
 	return answer{Applied: n.state().Applied}, cmp.Or(err, context.Cause(state.epoch))
 }
 
-// admit returns the entries of an import that the group lacks (L6). A hold alone adds nothing, because the group knows
-// best about its own runs. The runs that have not begun go on hold, unless isSolo says that no other file has had them.
+// admit returns the entries of a joining file that the Raft group lacks (L6). An entry that differs only by being on
+// hold is skipped, because the group knows best about its own runs. Queued runs may have run elsewhere, so they go on
+// hold, unless isSolo says that no other file ever had them.
 func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.Entry) {
 	held := 0
 	for _, e := range entries {
@@ -184,7 +186,8 @@ func (s *Store) merge(ctx context.Context, _ []identity.UUID, entries []*store.E
 	return s.file.Write(ctx, entries)
 }
 
-// fetch copies entries of another registrar into the file.
+// fetch requests the entries with ids from another registrar, and passes them to write. An answer may cover only the
+// first ids, so fetch repeats with the rest. Entries that are damaged at the source are recorded as missing.
 func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID, write copier) error {
 	for len(ids) > 0 {
 		a, err := s.ask(ctx, from, question{Get: ids})
@@ -202,7 +205,8 @@ func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID, writ
 	return nil
 }
 
-// push has a leader commit what only this file has.
+// push sends the leader the entries that are missing or older in its file, before this file joins its group. isSolo
+// says that no other file ever had them, so their queued runs need no hold.
 func (s *Store) push(leader hello, isSolo bool) error {
 	return s.compare(s.life, leader, func(page []difference) (err error) {
 		for ids := idsWhere(page, difference.isAhead); len(ids) > 0 && err == nil; {
@@ -214,8 +218,9 @@ func (s *Store) push(leader hello, isSolo bool) error {
 	})
 }
 
-// catchUp copies the leader's file, and lets n go on from the snapshot (L4). The copy may have later entries, which the
-// log brings again. If the log has moved on too far meanwhile, the next copy has only that part to fetch.
+// catchUp copies the leader's file for a member that is too far behind for the log, and then gives Raft the snapshot
+// message that was held back (L4). It fails if the sender of that message is gone or its term is over; Raft then sends
+// another. The copy may include later entries, which the log harmlessly repeats.
 func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
 	defer n.do(func() {
 		n.snapshot = nil

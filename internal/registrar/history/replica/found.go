@@ -9,8 +9,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// found gathers what all registrars have, and makes the file the first member of a new group (L5). That group serves when
-// enough others have joined it, so two founders do no harm. If commits may be lost, the waiting runs go on hold.
+// found creates a new Raft group with this file as its only member, after merging the files of all usable registrars
+// (L5). The group serves only when enough others join, so two founders do no harm. The very first group also recovers
+// the last decisions of release 0.4. If commits may be lost, queued runs go on hold, so that none runs twice.
 func (s *Store) found(v *view) error {
 	if err := s.leave(); err != nil {
 		return err
@@ -43,7 +44,8 @@ func (s *Store) found(v *view) error {
 	return s.enter(v, store.LogState{Roster: roster, Member: self.ID, Term: 1, Commit: 1, Applied: 1, AppliedTerm: 1, Last: 1}, decisions...)
 }
 
-// gather copies what another registrar has. A waiting run goes on hold if one of the two may have removed its end. It
+// gather merges another registrar's file into this one, before a group is founded. If only one file has a queued run,
+// and the other no longer reaches back that far, the run may have ended and expired there, so it goes on hold. gather
 // returns the last round in the other file, if that is of format 1.
 func (s *Store) gather(self, other hello) (lastRound, error) {
 	mayHaveRemoved := func(h hello, id identity.UUID) bool { return h.IsTrimmed && time.Since(identity.Born(id)) > h.Reach }

@@ -21,7 +21,9 @@ const (
 	helloTimeout = time.Second
 )
 
-// watchGroup polls the registrars and does what follows from that, until the store closes.
+// watchGroup polls the registrars and maintains the Raft group, until the store closes. Only the best-informed
+// registrar founds a group, and only after the conditions held without a break for the required time. Polls are
+// frequent until all registrars are working voters. A lasting outage is logged every ten minutes.
 func (s *Store) watchGroup() {
 	var couldFound time.Time // Since when, or zero.
 	var warned time.Time
@@ -89,8 +91,10 @@ func (s *Store) leave() error {
 	return nil
 }
 
-// act does the next step toward one group of all registrars: it founds a group, joins the best one, or stops a node whose
-// file is a copy. Within a group, the leader changes the members, and each member fetches what its file lacks.
+// act does the next step toward one group of all registrars: it founds a group, joins the best one, or stops a node
+// whose file is a copy. Within a group, the leader changes the members, and each member fetches what its file lacks.
+// The best-informed member starts the first election. A leader proposes a change only after applying an entry of its
+// own term, so that it knows the current members.
 func (s *Store) act(v *view, mayFound bool) error {
 	n, best := s.member(), v.best()
 	switch {
@@ -151,7 +155,8 @@ func (s *Store) nodeState() nodeState {
 	return nodeState{LogState: s.file.Log().LogState}
 }
 
-// hello returns what this registrar says about its file and its group in a poll.
+// hello describes this registrar's file and Raft state for the others. A file that was never in a group adds its last
+// round of release 0.4, which helps to choose the founder. The decisions of that round are fetched separately.
 func (s *Store) hello() hello {
 	status, state := s.file.Status(), s.nodeState()
 	h := hello{

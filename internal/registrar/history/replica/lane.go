@@ -43,7 +43,8 @@ func sizeOf(parcels []parcel) (size int) {
 	return size
 }
 
-// addLane records that the registrar at an address confirms pieces.
+// addLane creates the lane (paced send queue) for an address whose registrar acknowledges pieces. Addresses change with
+// restarts, so a full table is cleared; live peers are added again by their next message.
 func (l *link) addLane(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +57,9 @@ func (l *link) addLane(address string) {
 	l.lanes[address] = new(lane)
 }
 
-// enqueue gives p to the lane for address. It reports false if the caller should send p at once.
+// enqueue queues p for paced sending, so that bulk data does not delay heartbeats. It reports false if the caller
+// should send p at once: there is no lane, p is a small control message, or the lane is idle and p fits into its
+// window. Repeats and messages for a full lane are dropped, and reported as queued; their senders retry.
 func (l *link) enqueue(address string, p parcel) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,7 +85,8 @@ func (p parcel) repeats(earlier parcel) bool {
 	return p.position == earlier.position && len(earlier.data) > lag.Small/4
 }
 
-// drain sends the messages of a lane until none waits.
+// drain sends the queued messages of a lane as fast as the receiver acknowledges them, until none is left. It releases
+// the lock while sending. After a failure, it drops the lane with its messages, which senders repeat.
 func (l *link) drain(address string, to *lane) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

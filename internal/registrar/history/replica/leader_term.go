@@ -20,7 +20,8 @@ type leaderTerm struct {
 	end  context.CancelCauseFunc
 }
 
-// Lead implements [dispatch.Store].
+// Lead waits until this registrar is the Raft leader, and returns a term for serving the queue. It first commits an
+// empty command, so that the file has all that earlier terms committed.
 func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for ctx.Err() == nil {
 		change := s.changed.next()
@@ -61,6 +62,7 @@ func (t *leaderTerm) Get(_ context.Context, ids []identity.UUID, whole bool) ([]
 	return entries, t.failure(err)
 }
 
+// Holders returns the claim that holds each idempotency key, or nil. It fails if the term is over.
 func (t *leaderTerm) Holders(_ context.Context, keys []journal.Hash) (holders []*journal.Claim, err error) {
 	for _, key := range keys {
 		holders = append(holders, t.file.Holder(key)) // If the file fails meanwhile, so does the next commit.
@@ -68,6 +70,8 @@ func (t *leaderTerm) Holders(_ context.Context, keys []journal.Hash) (holders []
 	return holders, t.failure(nil)
 }
 
+// AdmitsKey returns an error if owner cannot store another idempotency key. A lack of room is an ordinary refusal. Any
+// other error is a failure of the file, and ends the term.
 func (t *leaderTerm) AdmitsKey(_ context.Context, owner string) error {
 	err := t.file.AdmitsKey(owner)
 	if errors.Is(err, store.ErrNoRoomForKey) {

@@ -86,8 +86,9 @@ func (l *link) send(address string, m message) {
 // serve receives the messages for this registrar.
 func (l *link) serve() (stop func(), err error) { return l.listen(l.self.String(), func([]byte) {}) }
 
-// listen confirms and joins the pieces that arrive for an address. It passes questions to answerAll, answers to ask, and
-// the messages of Raft to step.
+// listen subscribes to an address, and reassembles messages from their pieces. A piece out of order means that one was
+// lost, so it is ignored, and at most maxPartial incomplete messages are kept. Requests go to l.questions, answers to
+// the waiting caller, and Raft messages to step.
 func (l *link) listen(address string, step func([]byte)) (stop func(), err error) {
 	partial := make(map[uint64][]byte)
 	var partialAt time.Time // When partial has last grown.

@@ -71,7 +71,8 @@ type nodeState struct {
 
 func (s nodeState) leads() bool { return s.leader == s.Member }
 
-// startNode starts the member that l describes.
+// startNode starts a Raft node from the saved log l. The only member of a group elects itself at once, without waiting
+// for a timeout.
 func (s *Store) startNode(l store.Log) *node {
 	n := &node{s: s, file: l.File, saver: newSaver(l), results: make(map[uint64]chan uint64), heard: make(map[uint64]time.Time)}
 	n.LogState = l.LogState
@@ -114,7 +115,8 @@ func (n *node) state() nodeState {
 	return n.nodeState
 }
 
-// do calls f with the lock, unless n has stopped, and carries out what Raft then wants.
+// do calls f with n.mu held, and then processes all output of Raft. It does nothing once n is stopped. A replaced file
+// stops n, because the Raft state belonged to the old file.
 func (n *node) do(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -313,8 +315,9 @@ func (n *node) campaign() {
 	n.isFresh = false
 }
 
-// commit commits c within an epoch in which n leads, and waits until it is applied. If c is nil, commit only proves that
-// n still leads, and has applied all that is committed.
+// commit proposes c, and waits until it is applied. If c is nil, commit only confirms with a majority that n still
+// leads, and waits for all earlier commits. epoch is a context that ends when the leader or the term changes, which
+// fails the call. A command that followers could not receive or decode is refused.
 func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 	ctx, stop := within(ctx, epoch)
 	defer stop()
@@ -361,6 +364,7 @@ func within(ctx, epoch context.Context) (_ context.Context, stop func()) {
 	}
 }
 
+// awaitApplied waits until the log is applied up to index, or ctx is done.
 func (n *node) awaitApplied(ctx context.Context, index uint64) error {
 	for progress := n.progress.next(); n.state().Applied < index; progress = n.progress.next() {
 		if _, err := receive(ctx, progress); err != nil {
@@ -370,7 +374,8 @@ func (n *node) awaitApplied(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// followers returns what a leader knows about each other member. n.mu is held.
+// followers returns the progress of each other member, or nothing unless n leads. A member is current if it answered
+// within three heartbeats, and lags by at most maxLag entries. n.mu is held.
 func (n *node) followers() map[uint64]follower {
 	all := make(map[uint64]follower)
 	n.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
@@ -397,7 +402,8 @@ func (n *node) transfer() (isAsked bool) {
 	return best != 0
 }
 
-// handOver is transfer that waits for the election.
+// handOver asks the most up-to-date voter to take over as leader, and waits briefly for the change. That spares the
+// group an election timeout when this registrar stops.
 func (n *node) handOver(ctx context.Context) {
 	epoch, isAsked := n.state().epoch, false
 	n.do(func() { isAsked = n.transfer() })

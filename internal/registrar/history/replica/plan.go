@@ -85,7 +85,9 @@ func prefer(a, b bool) int {
 	return -1
 }
 
-// byKnowledge orders the files of one group. The last one speaks for the group, and founds the next.
+// byKnowledge orders the registrars of one group so that the best-informed comes last: a leader, then one with a usable
+// file, then the most applied entries, then the latest round of release 0.4. The oldest registrar wins a tie, so that
+// all make the same choice.
 func byKnowledge(a, b hello) int {
 	return cmp.Or(
 		prefer(a.leads(), b.leads()),
@@ -97,7 +99,9 @@ func byKnowledge(a, b hello) int {
 	)
 }
 
-// best returns who speaks for the group that all should be in. Files without a group count as one, which comes last.
+// best returns the best-informed registrar of the Raft group that all should join. A working group of several voters
+// wins, then the latest generation, the most voters, and the oldest group. Files without a group count as one group,
+// which ranks lowest.
 func (v *view) best() hello {
 	speakers := make(map[identity.UUID]hello)
 	for _, h := range slices.SortedFunc(slices.Values(v.all()), byKnowledge) {
@@ -119,7 +123,8 @@ func (v *view) best() hello {
 	})
 }
 
-// isCopy reports whether an older registrar has the same file, or the group has gone on without this one's knowledge (L3).
+// isCopy reports whether this file is a duplicate or an old copy, and so must not vote (L3). Either an older registrar
+// has the same member id, or the file believes it is alone in a group that another member leads.
 func (v *view) isCopy() bool {
 	own := v.self.Log
 	return own.Member != 0 && slices.ContainsFunc(v.others, func(h hello) bool {
@@ -139,7 +144,10 @@ func (v *view) size() int {
 	return max(v.Size, len(v.Others)+1, cmp.Or(v.Voters, v.lastSize()))
 }
 
-// founding reports whether the best registrar founds a group (L5), and for how long that must hold first.
+// founding reports whether a new Raft group is needed and possible: no group can elect a leader, and a majority of the
+// registrars has usable files (L5). wait is how long that must hold first. It is long while a file is missing whose
+// return could spare the queued runs a hold. It is short if a registrar was silent, or the answers may be from
+// different moments.
 func (v *view) founding() (wait time.Duration, ok bool) {
 	best, size := v.best(), v.size()
 	able := v.count(func(h hello) bool { return h.IsAble })

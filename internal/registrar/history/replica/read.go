@@ -23,7 +23,8 @@ const (
 
 var errSlow = errors.New("the history does not answer in time: the registrars are electing a leader, or their disks are slow")
 
-// sync waits until the file has all that is committed, and all that this registrar has put, except for events.
+// sync waits until the file has all that is committed, and all that this registrar has put, except for events. It fails
+// at once during a known outage.
 func (s *Store) sync(ctx context.Context) error {
 	if h := s.records.state(); h.isDown() {
 		return h.failure
@@ -36,7 +37,8 @@ func (s *Store) sync(ctx context.Context) error {
 	return nil
 }
 
-// read waits until the file is current, and returns what get finds there. With an error, that may be out of date.
+// read waits until the file is current, and returns what get finds there. With an error, that may be out of date. A
+// failure is delayed while other registrars work, because nodes take the first answer, and should get a good one.
 func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	file := s.file.File()
 	err := s.sync(ctx)
@@ -50,7 +52,8 @@ func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	return found, err
 }
 
-// isFinal reports whether the file has the last record of a run. Then a read of it need not wait for the log.
+// isFinal reports whether the file has the node's full report of a finished run. That record no longer changes, so a
+// read need not wait for the log. Only the file of a voter is trusted, because others may still be catching up.
 func (s *Store) isFinal(id identity.UUID) bool {
 	n, e := s.member(), s.file.Head(id)
 	if n == nil || !n.state().IsVoter() || e == nil {
@@ -59,7 +62,8 @@ func (s *Store) isFinal(id identity.UUID) bool {
 	return e.Record != nil && e.Record.Run.IsOver() && e.Source >= store.FromReport
 }
 
-// Get returns the entry for each id, or nil. The record of a run has its body only if whole is set.
+// Get returns the entry for each id, or nil. The record of a run has its body only if whole is set. The read waits for
+// the log, except for a single run whose record is final.
 func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	get := s.file.Head
 	if whole {
@@ -78,7 +82,9 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*st
 	})
 }
 
-// Runs is [store.Store.Runs]. Without a majority, it returns the runs that have ended, and an error.
+// Runs returns the newest runs that match q and selects, and whether there are more. A finished run that is asked for
+// by its full id needs no wait for the log. For a running one the wait is short, because its node can be asked instead.
+// Without a majority, open runs may be stale, so only finished ones are returned, with an error.
 func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
 	if q.ID != "" {
 		found, _ = s.file.Runs(q, selects)
@@ -106,7 +112,7 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 	return found, more, err
 }
 
-// Calls is [store.Store.Calls].
+// Calls returns the newest failed calls that q selects, and whether there are more. With an error, they may be stale.
 func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error) {
 	calls, err = read(ctx, s, func() (calls []journal.Run) {
 		calls, more = s.file.Calls(q)
@@ -128,7 +134,8 @@ func (s *Store) Covers(_ context.Context, owner string) (oldest time.Time, isTri
 	return oldest, status.IsTrimmed, err
 }
 
-// Events is [store.Store.Events].
+// Events returns the newest events about an id, at most limit. Events have an outbox of their own, for which reads do
+// not normally wait, so it is flushed first if it has a matching event.
 func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entry, error) {
 	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, errSlow)
 	defer stop()
@@ -138,23 +145,24 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 	return read(ctx, s, func() []*store.Entry { return s.file.Events(id, limit) })
 }
 
-// Tallies is [store.Store.Tallies].
+// Tallies waits until the file is current, and calls yield for each count of runs that q selects.
 func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error {
 	damage, err := read(ctx, s, func() error { return s.file.Tallies(q, yield) })
 	return cmp.Or(err, damage)
 }
 
-// Holder is [store.Store.Holder].
+// Holder waits until the file is current, and returns the claim that holds an idempotency key, or nil.
 func (s *Store) Holder(ctx context.Context, key journal.Hash) (*journal.Claim, error) {
 	return read(ctx, s, func() *journal.Claim { return s.file.Holder(key) })
 }
 
-// OpenOn is [store.Store.OpenOn].
+// OpenOn waits until the file is current, and returns the newest unfinished runs of a node, at most limit.
 func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error) {
 	return read(ctx, s, func() []*store.Entry { return s.file.OpenOn(node, limit) })
 }
 
-// CancelsFor is [store.Store.CancelsFor].
+// CancelsFor waits until the file is current, and returns at most limit undelivered cancels for a node, and whether
+// there are more.
 func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
 	cancels, err = read(ctx, s, func() (cancels []journal.KeptCancel) {
 		cancels, more = s.file.CancelsFor(node, limit)
@@ -163,12 +171,13 @@ func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (
 	return cancels, more, err
 }
 
-// BusyNodes is [store.Store.BusyNodes].
+// BusyNodes waits until the file is current, and returns the nodes that have unfinished runs.
 func (s *Store) BusyNodes(ctx context.Context) (map[identity.UUID]bool, error) {
 	return read(ctx, s, s.file.BusyNodes)
 }
 
-// NodesWithCancels is [store.Store.NodesWithCancels]. It may lag behind, because its callers repeat it.
+// NodesWithCancels returns the nodes that have undelivered cancels. It does not wait for the log, because its callers
+// poll.
 func (s *Store) NodesWithCancels(context.Context) (map[identity.UUID]bool, error) {
 	return s.file.NodesWithCancels(), nil
 }
@@ -178,8 +187,8 @@ func (s *Store) Backup(ctx context.Context, w io.Writer, b store.Backup) error {
 	return s.file.Backup(ctx, w, b)
 }
 
-// Limit is [store.Store.Limit].
+// Limit returns how many bytes the file may use.
 func (s *Store) Limit() int64 { return s.file.Limit() }
 
-// HasUnbegun is [store.Store.HasUnbegun].
+// HasUnbegun reports whether the local file may have a queued run that did not start yet.
 func (s *Store) HasUnbegun() bool { return s.file.HasUnbegun() }

@@ -31,6 +31,8 @@ type memoryLog struct {
 // Snapshot describes what is applied. The receiver copies the entries by itself.
 func (l memoryLog) Snapshot() (*raftpb.Snapshot, error) { return snapshotOf(*l.state), nil }
 
+// snapshotOf returns a Raft snapshot with the members and the applied position of s. It has no history entries, because
+// the receiver copies those from the file.
 func snapshotOf(s store.LogState) *raftpb.Snapshot {
 	members := &raftpb.ConfState{AutoLeave: new(false)}
 	for _, m := range s.Members {
@@ -60,6 +62,7 @@ func newSaver(l store.Log) saver {
 	return saver{wake: make(chan struct{}, 1), idle: time.NewTimer(saveAfter), saved: l.LogState, unsaved: l.Last + 1}
 }
 
+// loadLog fills Raft's in-memory log at a start. A snapshot stands for what is applied, and entries follow it.
 func (n *node) loadLog(entries []store.LogEntry) {
 	n.log = memoryLog{raft.NewMemoryStorage(), &n.LogState}
 	if n.Applied > 0 {
@@ -124,8 +127,9 @@ func (n *node) keepSaving() {
 	}
 }
 
-// save writes all that Raft waits for in one transaction, and then sends the responses. With isIdle, applied entries are
-// reason enough for one. A failure stops n.
+// save writes what Raft needs on disk in one transaction, and only then sends the responses that depend on it. Under
+// load it writes just the log, and lets applied entries gather for saveAfter or up to maxUnsaved bytes, so that they
+// share pages. With isIdle, applied entries are written even if Raft needs nothing. A failure stops n.
 func (n *node) save(isIdle bool) error {
 	n.mu.Lock()
 	l := store.Log{File: n.file, LogState: n.LogState}
@@ -168,7 +172,8 @@ func (n *node) write(l store.Log, onlyLog bool) error {
 	return n.s.file.SaveLog(ctx, l)
 }
 
-// compact drops old entries from memory. n.mu is held.
+// compact drops old applied entries from the in-memory log. It keeps minLog bytes, and up to maxLog while a follower
+// still needs them. A follower that is further behind must copy the file. n.mu is held.
 func (n *node) compact() {
 	const overhead = 128 // Bytes of an entry besides its data.
 	common := n.Applied  // All members have the entries up to here.

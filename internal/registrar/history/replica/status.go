@@ -31,7 +31,8 @@ func (s *Store) unavailable() error {
 	return errors.New("the history has no majority: too few registrars have caught up, can write, and reach each other")
 }
 
-// Status describes the file and the group.
+// Status returns the status of the file, with a fault if the Raft group is down. While the group works, it warns of
+// members that are silent or behind, because the next failure could then cost the majority.
 func (s *Store) Status() store.Status {
 	status, h := s.file.Status(), s.records.state()
 	status.Dropped += s.records.Usage().Dropped + s.events.Usage().Dropped

@@ -74,7 +74,9 @@ func (o *sender) round(flush func(*sender, []*store.Entry) error) error {
 	return err
 }
 
-// deliver does the rounds of o, until the store closes.
+// deliver flushes the outbox o until the store closes, and retries after failures. Unless entries are urgent, they wait
+// briefly to share a commit. A follower waits longer: the leader gets the same reports from the nodes, and usually
+// commits them first.
 func (s *Store) deliver(o *sender) {
 	for s.life.Err() == nil {
 		change := s.changed.next()
@@ -96,7 +98,8 @@ func (s *Store) leads() bool {
 	return n != nil && n.state().leads()
 }
 
-// flush commits the entries of o. If it succeeds, the file has all that was committed before the call (L1).
+// flush commits those of entries that the file lacks, in chunks, and removes all from the outbox o. It contacts the
+// leader even without entries, so after a success the file has all that was committed before the call (L1).
 func (s *Store) flush(o *sender, entries []*store.Entry) error {
 	n := s.member()
 	switch {
@@ -126,14 +129,16 @@ func (s *Store) flush(o *sender, entries []*store.Entry) error {
 	}
 }
 
-// isAlone reports whether no other registrar has a part in the history.
+// isAlone reports whether no other registrar shares the history, so that entries may bypass the log. An unreadable file
+// does not count, because it may list other members.
 func (s *Store) isAlone() bool {
 	state := s.nodeState()
 	hasNoPeers := state.IsAlone() || state.Generation == 0
 	return s.cfg.Group().needed() == 1 && hasNoPeers && !s.file.Status().IsUnreadable
 }
 
-// submit has the leader commit c, and waits until n has applied that. Without entries, it needs no disk.
+// submit commits c, through the leader if n is a follower, and waits until n applies it. Without entries, it only waits
+// for earlier commits, and writes nothing.
 func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 	state := n.state()
 	switch {
@@ -167,8 +172,9 @@ func (s *Store) Put(entries []*store.Entry, done func(error)) {
 	s.senderFor(entries).Put(entries, done != nil, done)
 }
 
-// PutReport is Put that also calls lost for each open run among entries that was declared lost. With isQuick, done does
-// not wait for the log.
+// PutReport buffers the entries of a node's report, and calls done with the result of their commit, or at once with
+// isQuick. It calls lost for each run that the node reports as open although it was declared lost. Only the leader
+// flushes at once, because followers get the same report.
 func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store.Entry), done func(error)) {
 	for _, e := range entries {
 		if !e.IsOpen() {
@@ -186,7 +192,7 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 	s.records.Put(entries, s.leads(), done)
 }
 
-// Write is [Store.Put] that waits.
+// Write adds entries, and waits until they are committed. After an error, they may still be written.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	err := s.senderFor(entries).Await(ctx, entries)
 	if len(entries) > 0 && entries[0].IsCall() && isReadable(err) { // Nobody relies on a call, so the own file will do.
