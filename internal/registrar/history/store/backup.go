@@ -66,10 +66,9 @@ func IsBackup(r *bufio.Reader) bool {
 	return string(start) == backupPrefix
 }
 
-// Backup writes every entry that s has when it is called, also those that still wait for the disk. An entry that changes
-// meanwhile may be written in its later version, and one that expires may be left out. b gives the names and why entries may be missing.
-//
-// No lock or transaction is held while w blocks.
+// Backup writes every entry that s has at the time of the call, including those still in memory. An entry that changes
+// meanwhile may appear in its later version, and one that expires may be left out. b describes the backup; problems of
+// the store are added to it. No lock or transaction is held while w blocks.
 func (s *Store) Backup(ctx context.Context, w io.Writer, b Backup) error {
 	return WriteBackup(w, b, func(b *Backup, yield func(*Entry) error) error {
 		if err := s.each(ctx, s.File(), everything, yield); err != nil {
@@ -150,6 +149,7 @@ type frameReader struct {
 	at   int       // How many bytes that is.
 }
 
+// read returns the next n bytes, and adds them to the checksum. Fewer bytes mean that the backup is truncated.
 func (r *frameReader) read(n int) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r.from, int64(n)))
 	r.sum.Write(data)
@@ -160,6 +160,7 @@ func (r *frameReader) read(n int) ([]byte, error) {
 	return data, err
 }
 
+// frame reads one length-prefixed frame. An implausible length or a wrong checksum is reported as damage.
 func (r *frameReader) frame() (f frame, err error) {
 	at := r.at
 	data, err := r.read(4)

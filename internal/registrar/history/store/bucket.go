@@ -25,7 +25,8 @@ type bucket struct {
 	pages *pages
 }
 
-// Bucket returns the bucket with that name.
+// Bucket returns the named bucket, after validating the pages that lead to it. Without a file, the bucket reads as
+// empty.
 func (t *txn) Bucket(name []byte) bucket {
 	if t.Tx == nil {
 		return bucket{}
@@ -37,7 +38,8 @@ func (t *txn) Bucket(name []byte) bucket {
 // root returns the first page of b. It is 0 for a small bucket, which was checked with the page that holds it.
 func (b bucket) root() uint64 { return uint64(b.bolt.Root()) }
 
-// check checks the path to key, and returns its leaf, or nil.
+// check validates the pages on the path to key, because bbolt can crash or loop on damaged ones. With around, it
+// includes their neighbors. It returns the leaf, or nil for an inline bucket, which has no pages of its own.
 func (b bucket) check(key []byte, around bool) page {
 	if b.root() == 0 {
 		return nil
@@ -114,6 +116,7 @@ func (c *cursor) First() (_, _ []byte) { return c.Seek([]byte{}) }
 func (c *cursor) Next() (_, _ []byte)  { return c.at(c.bolt.Next()) }
 func (c *cursor) Prev() (_, _ []byte)  { return c.at(c.bolt.Prev()) }
 
+// Last moves to the last key, after validating the pages that lead there. An inline bucket has none.
 func (c *cursor) Last() (_, _ []byte) {
 	if c.in.root() != 0 {
 		c.in.pages.edge(c.in.root(), true)

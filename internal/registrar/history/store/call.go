@@ -76,7 +76,8 @@ type CallSearch struct {
 	From, To identity.UUID // The range of the ids of their entries, without To.
 }
 
-// SearchCalls returns the search for q. It reports false if q selects no calls.
+// SearchCalls translates q into index terms and a range of ids for failed calls. The result yields candidates, which
+// the caller must still check against q. It reports false if no failed call can match.
 func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 	isOnlyForRuns := q.Active || q.Label != "" || q.Batch != (identity.UUID{}) // A failed call is over, and has no label or batch.
 	if isOnlyForRuns || q.ID != "" && !journal.IsID(q.ID) {

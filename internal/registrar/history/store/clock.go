@@ -49,7 +49,10 @@ func (j *jump) isCorrectedBy(by int64) bool {
 	return j.By < 0 && by > 0 && by >= -j.By/2
 }
 
-// advance returns c after elapsed, when the wall clock says wall. A jump of at most trusted counts.
+// advance returns c after elapsed monotonic time, when the wall clock says wall. A difference of a second or more
+// between the two is a jump. It first cancels earlier jumps in the other direction, because the clock was probably
+// corrected, and the rest is recorded. Only a jump of at most trusted ages the entries, so that a wrong clock cannot
+// expire the history.
 func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) clock {
 	c.Now += elapsed
 	by := wall.UnixMilli() - int64(c.Now) - c.Offset
@@ -72,7 +75,8 @@ func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) cl
 	return c
 }
 
-// ago returns the moment that was d ago, with the jumps that count.
+// ago returns the file's time d ago. Trusted forward jumps of the wall clock, such as short restarts, count as elapsed
+// time, although the file's own time stood still.
 func (c clock) ago(d time.Duration) moment {
 	m := c.Now.minus(d)
 	for _, j := range slices.Backward(c.Jumps) {

@@ -72,8 +72,9 @@ func Valid(entries []*Entry) []*Entry {
 	return slices.DeleteFunc(entries, func(e *Entry) bool { return e == nil || !e.IsValid() })
 }
 
-// Replace writes the entries that a leader has for ids, also in place of those that a merge would keep. If the leader
-// has none for an id, an entry stays only if it can expire.
+// Replace makes the entries with ids equal to the leader's copies, even where the local version is higher. If the
+// leader has no entry for an id, a local one that never expires, such as an open run, is removed. Others are left to
+// expire.
 func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Entry) error {
 	return s.await(ctx, entries, func(t *txn) (err error) {
 		copied := make(map[identity.UUID]bool)
@@ -95,8 +96,8 @@ func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Ent
 	})
 }
 
-// Copied records that s has all of another store, which reaches so far back. With isWhole, that one lacks nothing, so
-// the loss of a damaged file or log is over.
+// Copied records a finished copy of another store whose history goes back by reach, so that this store covers that
+// period too. isWhole says that the source lacks nothing, which clears the losses from a damaged file or log.
 func (s *Store) Copied(ctx context.Context, reach time.Duration, isWhole bool) error {
 	return s.await(ctx, nil, func(t *txn) error {
 		t.state.Since = min(t.state.Since, t.state.Clock.ago(reach)) // reach includes the times in which the file was closed.

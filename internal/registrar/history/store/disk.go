@@ -44,7 +44,8 @@ func (f *file) lacksRoom(err error) bool {
 	return isFull(err) || isFull(f.probe())
 }
 
-// probe tries whether the file can grow. Only the writer calls it, so bbolt does not use these pages meanwhile.
+// probe tests whether the file can grow, by writing zeros behind its last page. Only the writer calls it, so bbolt does
+// not use that space meanwhile.
 func (f *file) probe() error {
 	end := f.space().size
 	if end == 0 {
@@ -65,7 +66,8 @@ func (f *file) probe() error {
 // reserve returns how many bytes the reserve has.
 func (t *txn) reserve() int64 { return int64(len(t.Bucket(bucketReserve).Get(bucketReserve))) }
 
-// keepReserve lets the reserve grow with the file.
+// keepReserve grows the reserve to a quarter of the used size, up to maxReserve. The reserve is a value of zeros that
+// is deleted when the disk is full, because bbolt needs free pages even to remove entries. Small files have none.
 func (f *file) keepReserve() error {
 	s := f.space()
 	has, wants := s.reserve, min(s.used/4, maxReserve)
@@ -76,8 +78,9 @@ func (f *file) keepReserve() error {
 	return f.update(func(t *txn) error { return t.Bucket(bucketReserve).Put(bucketReserve, make([]byte, wants)) })
 }
 
-// roomToCount returns an error if counting the entries of an earlier release could take the last free pages. Such a file
-// has no reserve yet, so nothing could be removed after that.
+// roomToCount makes sure that the usage index of a file from an earlier release can be built. That could take the last
+// free pages of a full disk, after which nothing could be removed. So a large file with few free pages must get its
+// reserve first.
 func (f *file) roomToCount() error {
 	if s := f.space(); !f.snapshot().IsUncounted || s.used <= minCeiling || s.size-s.used >= 4*minReserve {
 		return nil
@@ -108,7 +111,9 @@ func (f *file) shrink(remove func(*txn, *budget) error) (more bool, err error) {
 	return false, err
 }
 
-// noteFailure records how a write went. Once the disk has been full for fullGrace, each failure lowers the limit.
+// noteFailure tracks for how long writes fail for lack of disk space; a success resets that. After fullGrace, the used
+// size becomes the limit of the file, so that old entries make room for new ones. With such a limit in place, each
+// further failure adjusts it at once.
 func (f *file) noteFailure(err error) {
 	if err == nil {
 		f.fullSince = 0

@@ -74,7 +74,8 @@ func (e *Entry) IsValid() bool {
 	return kinds == 1
 }
 
-// ID returns the id of e, which begins with its time and is the same at all registrars.
+// ID returns the id of e, which begins with its time and is the same at all registrars. An event has no id of its own,
+// so one is derived from its time, node and sequence number.
 func (e *Entry) ID() (id identity.UUID) {
 	switch {
 	case e.Record != nil:
@@ -102,6 +103,8 @@ func FirstID(t time.Time) (id identity.UUID) {
 func isOlder(a, b identity.UUID) bool { return bytes.Compare(a[:], b[:]) < 0 }
 
 // Version orders the entries that have one id. The highest wins, so registrars agree in whatever order they get them.
+// Notes are ordered by revision, and a released entry beats the unreleased one. Runs are ordered by Moves, then by
+// stage (queued, running, over), and then by how detailed their source is.
 func (e *Entry) Version() uint32 {
 	if e.Record == nil {
 		version := uint32(1)
@@ -225,7 +228,9 @@ func mergeRuns(old, next *Entry) *Entry {
 	return old
 }
 
-// complete returns e with what only the entry of an earlier state has, because the node's report is still missing.
+// complete returns the newer record e, with the fields that it lacks filled in from earlier. A node's report is
+// complete, except perhaps for the idempotency key. Records from lists and events lack the arguments and several
+// options.
 func complete(e, earlier *Entry) *Entry {
 	if e.Source == FromReport && earlier.HasKey() && !e.HasKey() {
 		return e.withKey(earlier.Record.Key, earlier.Record.Request)

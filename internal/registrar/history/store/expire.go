@@ -60,7 +60,8 @@ func (t *txn) occupant(s slot) (*item, error) {
 	return nil, t.count(e)
 }
 
-// isOccupied reports whether s is a slot of e, which may be nil.
+// isOccupied reports whether s, a row of the eviction index, still describes the entry e, which may be nil. Time, owner
+// and class must match, and a row for a body needs that body to exist.
 func (t *txn) isOccupied(s slot, e *item) bool {
 	if e == nil || e.stamp != s.stamp || e.owner() != s.owner {
 		return false
@@ -69,7 +70,9 @@ func (t *txn) isOccupied(s slot, e *item) bool {
 	return slices.Contains(e.classes(&t.state), s.class) && (!isBody || t.Bucket(bucketBodies).Get(s.id[:]) != nil)
 }
 
-// vacate removes what has the slot s. It reports whether that was a whole entry.
+// vacate frees what the row s of the eviction index stands for, and charges that to b. The row of a body removes only
+// the body. An entry whose key expired merely loses its protection, unless it is a claim, which has no other use.
+// isWhole reports that a whole entry was removed.
 func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	before := sum(t.state.Bytes, classes)
 	defer func() { b.spend(before - sum(t.state.Bytes, classes)) }()
@@ -85,7 +88,9 @@ func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	return true, t.remove(s.id, e)
 }
 
-// expire removes entries that are older than age, and ends the protection of old keys (S2, S4).
+// expire removes entries older than age, and ends the protection of idempotency keys older than KeyAge, until b is
+// spent (S2, S4). Keys age only while the file is open, so that no jump of the clock frees one early. Owners with
+// nothing left are forgotten.
 func (t *txn) expire(age time.Duration, b *budget) error {
 	t.state.Expired = max(t.state.Expired, t.state.Clock.ago(age))
 	for _, u := range t.usages() {
@@ -117,7 +122,9 @@ func byWeight(a, b usage) int {
 	return cmp.Or(cmp.Compare(a.bytes[routine], b.bytes[routine]), cmp.Compare(sum(a.bytes, classes), sum(b.bytes, classes)))
 }
 
-// evict removes about size bytes of failed calls, or else of the other entries.
+// evict frees about size bytes, within the budget b: of failed calls if isOfCalls is set, and otherwise of other
+// entries. Routine events go first, and then the data of whoever uses most, so the owners are reordered after each
+// removal. Keys and open runs stay.
 func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	hasNothing := func(u usage) bool { return sum(u.bytes, keyed) == 0 }
 	owners := slices.DeleteFunc(t.usages(), func(u usage) bool { return hasNothing(u) || u.isOfCalls() != isOfCalls })
@@ -149,7 +156,9 @@ func (t *txn) recount() {
 	}
 }
 
-// evictOne removes the oldest thing in the lowest class that an owner has (S8), and returns the owner's new usage.
+// evictOne removes the oldest entry or body of an owner's least valuable class (S8), and returns the new usage. It
+// records the time of what it removed, so that copies from other registrars do not bring that back. Only the loss of an
+// ordinary entry counts as shortening the history.
 func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	c := class(slices.IndexFunc(u.bytes[:], func(n int64) bool { return n > 0 }))
 	s, ok := t.first(u.owner, c)

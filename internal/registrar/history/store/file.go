@@ -133,8 +133,9 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 	return nil, err
 }
 
-// open opens the database, and checks it or sets it up. info describes the file as it was before. isAnew says that
-// a new file takes the place of a damaged one, which an earlier process may have set aside.
+// open opens the database, and checks it or sets it up. info describes the file as it was before. isAnew says that a
+// new file takes the place of a damaged one, which an earlier process may have set aside. If one of bbolt's two meta
+// pages is invalid, the last transaction may be lost, which the state records.
 func (f *file) open(info fs.FileInfo, isAnew bool) (err error) {
 	metas := 2
 	if info.Size() > 0 {
@@ -196,7 +197,8 @@ func (f *file) check(t *txn) error {
 	return nil
 }
 
-// create sets up an empty file.
+// create sets up an empty file. isAnew says that it replaces a damaged file, whose entries must still be salvaged. The
+// file has format 1 until it joins a Raft group.
 func (f *file) create(isAnew bool) error {
 	now := f.cfg.Wall().UnixMilli()
 	f.id = identity.New()
@@ -222,7 +224,8 @@ func (f *file) read(read func(*txn)) error {
 	return f.run(f.db.View, func(t *txn) error { read(t); return nil })
 }
 
-// view is read for answers that go on without the file. After a failure, it calls read again with a txn that has nothing.
+// view calls read in a read-only transaction. If the file is missing or fails, view calls read again with an empty
+// transaction, so that the caller can still answer from memory. read must therefore be repeatable.
 func (f *file) view(read func(*txn)) {
 	if f.read(read) != nil {
 		read(new(txn))
@@ -232,7 +235,8 @@ func (f *file) view(read func(*txn)) {
 // errUnchanged ends an update that has nothing to write.
 var errUnchanged = errors.New("unchanged")
 
-// update changes the file in one transaction, which is on disk when it returns nil.
+// update calls write in a transaction, and saves the file's state with it. The change is on disk when update returns
+// nil. write may return errUnchanged to roll back without an error, which saves a sync.
 func (f *file) update(write func(*txn) error) error {
 	var next state
 	err := f.run(f.db.Update, func(t *txn) error {
@@ -271,7 +275,8 @@ func (t *txn) prepare() error {
 	return nil
 }
 
-// run calls do in a transaction that begin makes.
+// run calls do in a transaction from begin, and turns panics from a damaged file into errors. Afterwards, it records
+// the unreadable entries for repair, and releases the mapped pages if enough were read, to keep resident memory low.
 func (f *file) run(begin func(func(*bolt.Tx) error) error, do func(*txn) error) error {
 	t := new(txn)
 	err := f.guard(func() error {

@@ -20,7 +20,8 @@ var newest = identity.UUID(bytes.Repeat([]byte{0xff}, len(identity.UUID{})))
 // A seeker returns the newest id of a set that is older than before, and false if there is none.
 type seeker func(before identity.UUID) (identity.UUID, bool)
 
-// seeker returns the seeker for the entries of a keyword.
+// seeker returns a function that steps through the ids indexed under a keyword, from new to old. bbolt seeks only
+// forward, so each step seeks its bound and goes back by one row.
 func (t *txn) seeker(of keyword) seeker {
 	if t.Tx == nil {
 		return anyOf()
@@ -106,7 +107,8 @@ type search struct {
 	limit    int
 }
 
-// find returns the newest entries of a search, without the bodies of records, and whether there are more.
+// find returns the newest entries of a search, without the bodies of records, and whether there are more. It merges the
+// file with the entries that still wait in memory, so readers see a write at once.
 func (s *Store) find(q search) (found []*Entry, more bool) {
 	if q.mayBe == nil {
 		q.mayBe = q.is
@@ -139,7 +141,8 @@ func (s *Store) unwritten() map[identity.UUID]*Entry {
 	return waiting
 }
 
-// inMemory is [Store.unwritten] for one id.
+// inMemory returns the entry with that id if it still waits to be written, or nil. Call it before reading the file, so
+// that an entry which is written in between is not missed.
 func (s *Store) inMemory(id identity.UUID) *Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +152,7 @@ func (s *Store) inMemory(id identity.UUID) *Entry {
 // Get returns the entry with that id, with all of its record, or nil.
 func (s *Store) Get(id identity.UUID) *Entry { return s.get(id, true) }
 
-// Head is [Store.Get] without the body of a record.
+// Head returns the entry with that id, or nil. A run comes without its arguments, result and output.
 func (s *Store) Head(id identity.UUID) *Entry { return s.get(id, false).withoutBody() }
 
 func (s *Store) get(id identity.UUID, whole bool) (e *Entry) {
@@ -172,7 +175,8 @@ func (e *Entry) withoutBody() *Entry {
 // maxMatches limits the entries that are read for the end of an id.
 const maxMatches = 4096
 
-// ending returns the candidates for the end of an id.
+// ending returns the candidates whose ids end with the digits of id. The index has the last four bytes of each id in
+// reverse, so a shorter suffix takes a scan by prefix.
 func (t *txn) ending(id string) seeker {
 	switch prefix, ok := endPrefix(id); {
 	case !ok:
@@ -201,8 +205,9 @@ func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*En
 	return s.RunsOfTrees(nil, q, selects)
 }
 
-// RunsOfTrees is [Store.Runs] among the runs that have one of roots as their id or in their lineage, if there are roots.
-// selects must check that, too.
+// RunsOfTrees returns the newest runs for which selects is true, at most q.Limit, and whether there are more. q and
+// roots only narrow the candidates, the latter to these runs and their descendants. selects must apply all filters
+// itself, because the indexes use short hashes, and entries in memory are not indexed.
 func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
 	within := search{
 		in: func(t *txn) seeker { return t.runs(&q, roots...) }, from: FirstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
@@ -215,7 +220,9 @@ func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects f
 	return s.find(within)
 }
 
-// runs returns the candidates for q, by all of its filters that have an index, and within the trees of roots if there are any.
+// runs returns the candidates for q, by all of its filters that have an index, and within the trees of roots if there
+// are any. Any open run on a node may be shown as unknown, so a query for that state includes them all. Without another
+// filter, the index of states serves to list all runs.
 func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 	if q.ID != "" {
 		return t.ending(q.ID)
@@ -293,7 +300,8 @@ func (s *Store) WithKey(key journal.Hash) []*Entry {
 	return found
 }
 
-// Holder returns a claim of key, or nil. It prefers one whose run has started. A damaged entry keeps its key.
+// Holder returns the claim that holds an idempotency key, or nil. It prefers one whose run started. If an entry indexed
+// under the key is unreadable, the key counts as taken, so that its work cannot run twice.
 func (s *Store) Holder(key journal.Hash) (holder *journal.Claim) {
 	for _, e := range s.WithKey(key) {
 		if r := e.Record; r != nil {

@@ -207,7 +207,8 @@ func (e *item) entry() *Entry {
 // get returns the entry with that id, or nil. The record of a run has its body only if whole is set.
 func (t *txn) get(id identity.UUID, whole bool) *Entry { return t.load(id, whole).entry() }
 
-// load is [txn.get] for an item.
+// load reads an entry with the time of its last change. It returns nil if the entry is absent or unreadable. With
+// whole, it adds the body of a run, or marks the run if that is unreadable. All damage is recorded in t for repair.
 func (t *txn) load(id identity.UUID, whole bool) *item {
 	t.reads++
 	value := t.Bucket(bucketEntries).Get(id[:])
@@ -242,7 +243,8 @@ func (t *txn) packed(name []byte) bucket {
 	return b
 }
 
-// index returns the bucket with the rows of a keyword.
+// index returns the bucket with the index rows of a keyword. Keywords that are inserted at random positions have a
+// bucket of their own, so that the pages of the others can be packed tightly.
 func (t *txn) index(of keyword) bucket {
 	if of == everything {
 		return t.Bucket(bucketEntries)

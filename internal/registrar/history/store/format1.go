@@ -59,7 +59,8 @@ func (s *Store) Register() (r Register) {
 	return r
 }
 
-// migrate gives the file the present format.
+// migrate raises the file to the current format, and deletes the election state of release 0.4, which the Raft log
+// replaces.
 func (t *txn) migrate() error {
 	if t.meta(metaFormat) == Format {
 		return nil

@@ -87,7 +87,8 @@ func (e *Entry) nodeKeyword() keyword {
 	return ""
 }
 
-// keywords returns the keywords of e, which may be nil.
+// keywords returns the index terms under which e is found. e may be nil. Released claims, cancels and notes have none,
+// because they are read only by id.
 func (e *Entry) keywords() (all []keyword) {
 	if e == nil {
 		return nil

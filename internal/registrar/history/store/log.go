@@ -80,7 +80,9 @@ type Log struct {
 // logPiece is how many bytes of a log entry one value has. bbolt needs adjacent free pages for a value.
 const logPiece = 128 << 10
 
-// Log returns the state of the log, and its entries after Applied. If damage may have changed them, Member is zero (S23).
+// Log returns the saved Raft state, and the log entries after Applied. If damage may have changed them, Member is zero:
+// a file that may have forgotten a vote or an entry must rejoin as a new member (S23). The only member of a group is
+// its own majority, so its whole log counts as committed.
 func (s *Store) Log() (l Log) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
@@ -160,11 +162,13 @@ func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
 	return s.writeLog(ctx, l, further, false)
 }
 
-// ExtendLog is a [Store.SaveLog] that lets the staged entries wait, and so writes only a few pages. They must all be in the
-// log, so l has the Applied and the Roster of the last SaveLog.
+// ExtendLog saves the Raft log l without the applied entries that wait in memory, and so writes only a few pages. These
+// must remain recoverable from the log, so l must have the Applied and the Roster of the last [Store.SaveLog].
 func (s *Store) ExtendLog(ctx context.Context, l Log) error { return s.writeLog(ctx, l, nil, true) }
 
-// writeLog is SaveLog, or with overtakes ExtendLog. It fails with [ErrOtherFile] if the file of l has been replaced.
+// writeLog saves l and further entries in one transaction, and counts the unreadable log entries as lost. With
+// overtakes, applied entries that wait in memory are not written first. If the file of l was replaced, the result is
+// [ErrOtherFile]; that must not fail the transaction, which other writes share.
 func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes bool) error {
 	var refusal error
 	apply := func(t *txn) error {

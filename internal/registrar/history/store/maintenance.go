@@ -31,8 +31,9 @@ func (c *maintenance) await(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-// stepMaintenance does one step of each task that is due, and reports whether it has more to do at once. failure is the result of
-// writing the queue; stepMaintenance returns that or its own.
+// stepMaintenance does one bounded step of each task that is due: checking the file, counting batches, expiry and
+// eviction. A new file restarts the schedule. failure is the result of the preceding write; after one, only tasks that
+// free space run. It reports whether more is due at once, and returns failure or its own error.
 func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, failure error) (isBusy bool, err error) {
 	now := time.Now()
 	if c.file != f {
@@ -112,7 +113,8 @@ func (s *Store) afterExpiry(f *file) error {
 }
 
 // evict removes failed calls if they exceed their share, or else other entries if the file is too large. It reports
-// whether it has done so.
+// whether it has done so. It removes a little more than necessary, so that not every write causes an eviction. Nothing
+// is evicted until the usage of all owners is counted.
 func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	st := f.snapshot()
 	var calls int64

@@ -26,6 +26,8 @@ type absence struct {
 	isDamaged bool
 }
 
+// add records that a version of an entry is damaged or was dropped. A known id keeps its first time and its highest
+// version. Beyond maxMissing ids, entries are only counted.
 func (m *missingSet) add(id identity.UUID, version uint32, isDamaged bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -40,7 +42,8 @@ func (m *missingSet) add(id identity.UUID, version uint32, isDamaged bool) {
 	m.all[id] = absence{max(a.version, version), cmp.Or(a.since, time.Now()), a.isDamaged || isDamaged}
 }
 
-// written notes that e is on disk. A copy ends the absence in any case, because other registrars have nothing better.
+// written removes e from the set after a write, if e is intact and at least as new as the lost version. A copy from
+// another registrar counts in any version, because nothing better exists.
 func (m *missingSet) written(e *Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

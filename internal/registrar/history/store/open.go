@@ -37,7 +37,8 @@ func (s *Store) BusyNodes() map[identity.UUID]bool { return s.nodesOf(byNode) }
 // NodesWithCancels returns the nodes for which there are pending cancels.
 func (s *Store) NodesWithCancels() map[identity.UUID]bool { return s.nodesOf(byCancel) }
 
-// nodesOf returns the nodes in the keywords of one kind.
+// nodesOf returns the nodes in the index of open runs (byNode) or pending cancels (byCancel), including entries still
+// in memory. It skips from node to node without reading all rows.
 func (s *Store) nodesOf(kind string) map[identity.UUID]bool {
 	nodes := make(map[identity.UUID]bool)
 	for _, e := range s.unwritten() {

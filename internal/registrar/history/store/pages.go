@@ -93,7 +93,8 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 	return p, meta
 }
 
-// span returns the header of a page, and how many bytes the page has.
+// span returns the header of a page, and how many bytes the page has. Pages 0 and 1 are meta pages, to which nothing
+// may point. A page must carry its own id, and end within the file.
 func (p *pages) span(id uint64) (header []byte, length int64) {
 	if id < 2 || id >= p.count {
 		damage("page %d is outside the file", id)
@@ -106,7 +107,8 @@ func (p *pages) span(id uint64) (header []byte, length int64) {
 	return header, int64(further+1) * p.size
 }
 
-// freelist returns where in the file the numbers of the free pages are, and how many.
+// freelist returns where in the file the numbers of the free pages are, and how many. In bbolt's format, a count of
+// 0xFFFF means that the real count follows the header.
 func (p *pages) freelist(meta []byte) (at, n int64) {
 	id := native.Uint64(meta[metaFreelist:])
 	header, length := p.span(id)
@@ -120,7 +122,8 @@ func (p *pages) freelist(meta []byte) (at, n int64) {
 	return int64(id)*p.size + at, int64(count)
 }
 
-// checkStart checks what bbolt reads when it opens a file.
+// checkStart validates what bbolt reads when it opens a file: the file must not be truncated, and the free pages must
+// be in ascending order and within the file.
 func (p *pages) checkStart(meta []byte) {
 	if p.count < native.Uint64(meta[metaEnd:]) {
 		damage("its end is missing")
@@ -265,7 +268,7 @@ func (g page) isValid() bool {
 	return true
 }
 
-// isValidBucket reports whether value describes a bucket.
+// isValidBucket reports whether value describes a bucket: it names a root page, or a valid leaf follows inline.
 func isValidBucket(value []byte) bool {
 	if len(value) < bucketHeader {
 		return false

@@ -11,7 +11,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// put merges next into the file, and reports whether that has changed anything.
+// put merges next into the file, and reports whether anything changed. Pinned entries, such as open runs, do not age,
+// and no update makes an entry older. A run without an idempotency key gets that of its claim. A copy from another
+// registrar does not bring back what the limits removed here, unless it still holds a key.
 func (t *txn) put(next *Entry) (changed bool, err error) {
 	old := t.load(next.ID(), true)
 	e := &item{Entry: Merge(old.entry(), next.WithoutSpent()), stamp: max(1, t.state.Clock.Now.minus(max(next.Age, 0)))}
@@ -91,7 +93,9 @@ func isResult(result []byte) bool {
 	return !slices.Contains([]string{"", "null", "{}"}, string(result))
 }
 
-// replace writes e in place of old, which may be nil.
+// replace writes e in place of old, which may be nil, and updates the indexes, usage and batch counts. A new, changed
+// or repaired entry also gets a new row in the bucket changes, which serves to detect lost pages. The body of a run is
+// stored apart, so that lists need not read it.
 func (t *txn) replace(old, e *item) (err error) {
 	id := e.ID()
 	h := t.header(id)

@@ -151,7 +151,8 @@ func (s *Store) mayHave(states string, is func(*Entry) bool) bool {
 	return isLogged || isFound || isUnread
 }
 
-// each is [Store.walk] for whole entries. It reads one at a time, because they may be large.
+// each calls yield for each whole entry indexed under a keyword, and for all entries still in memory, which yield must
+// filter. It reads one at a time, because entries may be large.
 func (s *Store) each(ctx context.Context, file identity.UUID, of keyword, yield func(*Entry) error) error {
 	return s.walk(file, []keyword{of}, func(ids []identity.UUID) error {
 		for one := range slices.Chunk(ids, 1) {

@@ -39,12 +39,13 @@ func Restore(ctx context.Context, r io.Reader, dir string) (b Backup, err error)
 	return b, err
 }
 
-// Check is [Restore] without its result. Only a copy of a file needs room, in the directory for temporary files.
+// Check verifies a backup, or a copy of a history file, without restoring it. A copy needs room in the directory for
+// temporary files.
 func Check(ctx context.Context, r io.Reader) (Backup, error) {
 	return Read(ctx, r, func(*Entry) error { return context.Cause(ctx) })
 }
 
-// DirHasUnbegun is [Store.HasUnbegun] for the directory of a stopped store.
+// DirHasUnbegun reports whether the stopped store in dir may have a queued run that did not start yet.
 func DirHasUnbegun(dir string) bool { return dirHas(dir, (*Store).HasUnbegun) }
 
 // DirHasRuns reports whether the directory of a stopped store may have a run in any state.
@@ -89,7 +90,8 @@ func Read(ctx context.Context, r io.Reader, yield func(*Entry) error) (Backup, e
 	return read(ctx, r, "", yield)
 }
 
-// read is [Read] with the directory that has room for a copy.
+// read calls yield for each entry of r, which is a backup or a bbolt file. bbolt cannot read a stream, so such a file
+// is first copied below dir. A bbolt file without entries is refused.
 func read(ctx context.Context, r io.Reader, dir string, yield func(*Entry) error) (Backup, error) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	if !isDatabase(in) {
@@ -102,7 +104,8 @@ func read(ctx context.Context, r io.Reader, dir string, yield func(*Entry) error
 	return Backup{Entries: b.Entries}, err
 }
 
-// ReadDir is [Read] for the file of a stopped store. It does not change that file, and needs room for a copy in dir.
+// ReadDir calls yield for each entry of the stopped store in dir. It works on a temporary copy in dir, so the file does
+// not change.
 func ReadDir(ctx context.Context, dir string, yield func(*Entry) error) (Backup, error) {
 	f, err := os.Open(filepath.Join(dir, FileName))
 	if err != nil {
@@ -112,7 +115,8 @@ func ReadDir(ctx context.Context, dir string, yield func(*Entry) error) (Backup,
 	return readCopy(ctx, f, dir, yield)
 }
 
-// readCopy calls yield for each entry of the file that r has. It works on a copy in a new directory below parent.
+// readCopy calls yield for each entry of the file that r has. It works on a copy in a new directory below parent. A
+// store falls back on a temporary file if the format is too new, which is how a later release is recognized.
 func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry) error) (b Backup, err error) {
 	dir, err := os.MkdirTemp(parent, "tandem-history-*")
 	if err != nil {

@@ -64,7 +64,8 @@ func (w *damagedFile) each(ctx context.Context, name []byte, yield func(k, v []b
 	return w.walk(ctx, root, 0, make(map[uint64]bool), yield)
 }
 
-// walk is [damagedFile.each] for the keys below g. seen has the branches that it has entered.
+// walk calls yield for the readable keys below the page g, and returns how many pages it had to skip. Damaged pages may
+// form a cycle, so depth is limited, and seen has the branches already entered.
 func (w *damagedFile) walk(ctx context.Context, g page, depth int, seen map[uint64]bool, yield func(k, v []byte)) (lost uint64) {
 	for i := 0; i < g.len() && ctx.Err() == nil; i++ {
 		var c page
@@ -127,7 +128,8 @@ func wasSalvaging(path string) bool {
 	return s.IsSalvaging
 }
 
-// asidePath returns where a damaged file goes. The file of a salvage that is not over stays.
+// asidePath returns the path to which a damaged file is moved. While an earlier damaged file is still being salvaged,
+// it must not be overwritten, so a second name is used.
 func (s *Store) asidePath(isSalvaging bool) string {
 	first, second := filepath.Join(s.cfg.Dir, damagedName), filepath.Join(s.cfg.Dir, secondName)
 	if isSalvaging && mayHaveData(first) {
@@ -146,7 +148,7 @@ func (s *Store) startSalvage(ctx context.Context, f *file) (end func()) {
 }
 
 // salvage copies what is readable in the files that were set aside into f (S15). If ctx ends first, the next file or
-// the next start does it again.
+// the next start does it again. Only if nothing was lost does f claim to reach back as far as the old file.
 func (s *Store) salvage(ctx context.Context, f *file) {
 	var old state
 	var lost uint64
@@ -235,7 +237,8 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 	}
 }
 
-// salvageEntries copies the entries of w, and returns its state.
+// salvageEntries copies the readable entries of a damaged file with their ages, and returns the state of that file. It
+// counts losses in w. A valid-looking page can hide entries, so their number is also compared with other buckets.
 func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) {
 	old, isKnown := w.state()
 	if !isKnown || old.Tx != w.tx { // An earlier release has written, or the state is damaged.
@@ -286,7 +289,8 @@ func (w *damagedFile) leastEntries(ctx context.Context) uint64 {
 	return max(changes, bodies)
 }
 
-// salvageKeys leaves a damaged entry for each lost one that had a key. So that key is not given away.
+// salvageKeys finds idempotency keys in the index of a damaged file whose entries are lost. It stores a placeholder for
+// each, so that the key stays taken and its work cannot run twice.
 func (s *Store) salvageKeys(ctx context.Context, w *damagedFile) {
 	if w.lost == 0 {
 		return

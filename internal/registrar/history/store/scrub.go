@@ -37,7 +37,9 @@ var stages = []struct {
 	{bucketLists, byCancel, (*txn).isRowUsed, (*txn).dropRow},
 }
 
-// step does a part of the scrub, and reports whether it is over.
+// step checks a bounded number of keys, repairs the wrong ones, and reports whether the whole pass is over. It checks
+// in a read-only transaction, so an intact file costs no write. After a whole pass, the usage of all entries is
+// counted.
 func (w *scrub) step(f *file) (isOver bool, err error) {
 	var keys [][]byte // Of what needs repair.
 	var next []byte
@@ -79,7 +81,9 @@ func (w *scrub) step(f *file) (isOver bool, err error) {
 	return isOver, nil
 }
 
-// isIndexed reads the entry with that key, and reports whether it has all of its rows.
+// isIndexed reports whether the entry with that key has all its rows in the indexes for eviction, changes and search.
+// An unreadable entry passes, because reindexing cannot repair it. A valid entry under a wrong key means that the
+// file's structure is damaged.
 func (t *txn) isIndexed(key []byte) bool {
 	if len(key) != len(identity.UUID{}) {
 		damage("an entry has the key %x", key)
@@ -109,7 +113,8 @@ func (t *txn) isLogged(e *item) bool {
 	return h.version == e.Version() && bytes.Equal(t.Bucket(bucketChanges).Get(number(h.change)), changeValue(id, h.version))
 }
 
-// addRows gives the entry with that key the rows that it lacks.
+// addRows adds the missing index rows of the entry with that key. If its header or its row in the bucket changes is
+// wrong, the whole entry is rewritten, which needs an intact body.
 func (t *txn) addRows(key []byte) error {
 	e := t.load(identity.UUID(key), false)
 	if e == nil {

@@ -66,7 +66,8 @@ func (s *state) date(n latest, isKnown bool, wall time.Time) (last int64) {
 	return last
 }
 
-// loadState returns the state of a file that has just been opened.
+// loadState returns the state of a newly opened file. The saved state is valid only if the last transaction wrote it.
+// Otherwise its times are estimated from the entries, and usage and batch counts are marked for recounting.
 func (t *txn) loadState(wall time.Time) (s state) {
 	isKnown := unseal(t.Bucket(bucketMeta).Get(metaState), &s)
 	if isKnown && s.Tx == t.ID() { // Otherwise release 0.3 has written, or the state is damaged.
@@ -126,7 +127,8 @@ func (t *txn) firstBorn() time.Time {
 	return time.Time{}
 }
 
-// stampOf returns the moment from which the age of e counts.
+// stampOf returns the time from which the age of e counts. Pinned entries do not age. Entries of earlier releases have
+// no stamp, so their wall-clock time is converted, but to no later than when this release adopted the file.
 func (s *state) stampOf(e *stored) moment {
 	switch {
 	case e.IsPinned():

@@ -102,8 +102,9 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// usableFile returns the file. It opens one if there is none, or if the last one has turned out to be broken. Only
-// Open and the writer call it.
+// usableFile returns the file. It opens one if there is none, or if the last one has turned out to be broken. Only Open
+// and the writer call it. A damaged file is moved aside to be salvaged, unless it is temporary. A file of a later
+// release is left untouched, and a temporary one is used instead.
 func (s *Store) usableFile() (f *file, err error) {
 	path, isSalvaging := filepath.Join(s.cfg.Dir, FileName), false
 	switch f = s.file.Load(); {

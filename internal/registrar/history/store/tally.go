@@ -12,7 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// tally returns sign times the tally of e, which may be nil. Its Runs are zero if e is in none.
+// tally returns the contribution of e to the counts of runs: sign is +1 to add it, or -1 to remove it. Only runs with a
+// batch or a label are counted. For anything else, including nil, the result is zero.
 func (e *Entry) tally(sign int) (t queue.Tally) {
 	if e == nil || e.Record == nil {
 		return t
@@ -30,7 +31,8 @@ func tallyKey(t *queue.Tally) []byte {
 	return slices.Concat(t.Batch[:], []byte(hashed(byLabel, t.Label)), sum[:16])
 }
 
-// retally counts next in place of old, before the entry with that id changes. Either may be nil.
+// retally updates the counts of runs before the entry old is replaced by next. Either may be nil. Ids that a recount
+// has yet to reach are skipped, because they would be counted twice.
 func (t *txn) retally(id identity.UUID, old, next *Entry) error {
 	if !isOlder(id, t.state.Tallied) || old != nil && old.tally(1) == next.tally(1) {
 		return nil
@@ -66,7 +68,8 @@ func (t *txn) addTally(change queue.Tally) error {
 	return b.Put(key, seal(change))
 }
 
-// tallyMore does one step of counting anew. The first steps remove the void tallies.
+// tallyMore does one bounded step of recounting the runs of batches. The first steps delete the invalid counts. Later
+// ones count the next entries, and record their progress in Tallied.
 func (t *txn) tallyMore() (err error) {
 	from := t.state.Tallied
 	if void := t.keys(bucketTallies, nil); from == (identity.UUID{}) && len(void) > 0 {
@@ -95,8 +98,9 @@ func (t *txn) keys(name, from []byte) (keys [][]byte) {
 	return keys
 }
 
-// Tallies calls yield for the tallies that q selects. It reads only the runs that the file has not counted yet. If a tally
-// is damaged, it fails, and has all counted anew.
+// Tallies calls yield for the counts of runs that q selects, which the caller must add up. It yields the stored counts,
+// the runs that a recount has yet to reach, and corrections, also negative ones, for entries still in memory. A damaged
+// count causes an error and starts a recount.
 func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error) {
 	pass := func(t queue.Tally) {
 		if t.Runs != 0 && selectsBatch(&q, t.Batch) && cmp.Or(q.Label, t.Label) == t.Label {

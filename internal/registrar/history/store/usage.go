@@ -128,6 +128,7 @@ type usage struct {
 	evicted, stripped moment
 }
 
+// usageOf decodes the usage of an owner from a list of varints. Missing or negative numbers read as zero.
 func usageOf(of owner, value []byte) usage {
 	u := usage{owner: of}
 	next := func() int64 {
@@ -161,6 +162,7 @@ func (u *usage) isEmpty(expired moment) bool {
 	return u.bytes == [classes]int64{} && max(u.evicted, u.stripped) <= expired
 }
 
+// setUsage stores the usage of an owner, or deletes it if nothing in it matters any more.
 func (t *txn) setUsage(u usage) error {
 	if u.isEmpty(t.state.Expired) {
 		return t.Bucket(bucketUsage).Delete(u.owner[:])
@@ -180,7 +182,8 @@ func sum(all [classes]int64, end class) (n int64) {
 	return n
 }
 
-// setSlot gives s that size. A size of zero removes it.
+// setSlot sets the size in the row s of the eviction index, and adjusts the usage of the owner and the file by the
+// difference. A size of zero removes the row.
 func (t *txn) setSlot(s slot, size int) (err error) {
 	b, key := t.packed(bucketSlots), s.key()
 	old := b.Get(key)
@@ -209,7 +212,8 @@ func (t *txn) setSlot(s slot, size int) (err error) {
 // overhead is roughly how many bytes an entry takes in the indexes and in pages that are not full.
 const overhead = 512
 
-// count gives an entry and its body their slots.
+// count adds an entry to the eviction index and to its owner's usage. The body of a run gets a row of its own, because
+// it is evicted earlier.
 func (t *txn) count(e *item) error {
 	s := slot{e.owner(), t.state.classOf(e.Entry, e.stamp), e.stamp, e.ID()}
 	if s.class == plain && e.HasKey() { // It has held its key until recently.
@@ -235,7 +239,8 @@ func (t *txn) uncount(e *item) error {
 	return nil
 }
 
-// classes returns those in which e may have a slot.
+// classes returns the classes in which e may have a row of the eviction index. An entry whose idempotency key just
+// expired may still be listed as keyed, and a run has a further row for its body.
 func (e *item) classes(s *state) []class {
 	all := []class{s.classOf(e.Entry, e.stamp)}
 	if all[0] == plain && e.HasKey() {

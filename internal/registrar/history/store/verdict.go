@@ -50,7 +50,8 @@ func mayStartUnreported(r *journal.Run) bool {
 	return isHandedOver || hasLimits
 }
 
-// LoseByTime is [Entry.Lose] for a run whose node has said nothing, so that it may have begun and succeeded.
+// LoseByTime returns the entry that marks the run e as lost because its node was silent for too long. The reason warns
+// that the run may have succeeded. A run from a backup has its own warning, and no known time of its end.
 func (e *Entry) LoseByTime(now time.Time, how string) *Entry {
 	verdict := e.Lose(time.Time{}, how)
 	if !e.Restored {
@@ -67,7 +68,8 @@ func (e *Entry) IsVerdict() bool { return e.Verdict == Given || e.Source == Decl
 // VerdictCancel is the reason of the cancel that a node gets for a run with a verdict. The run stays lost if it ends by that.
 const VerdictCancel = "the registrars have declared it lost"
 
-// under returns the run e, with its output, in the state of a verdict.
+// under returns a copy of the run e that keeps its output, but is lost for the reason in verdict. It applies when a
+// node returns and cancels a run that was declared lost. The warning that the run may have succeeded is then dropped.
 func (e *Entry) under(verdict *Entry) *Entry {
 	lost := *e
 	lost.Record, lost.Verdict = new(*e.Record), Given

@@ -129,7 +129,9 @@ func (s *Store) push(w write) {
 	s.queue = append(s.queue, w)
 }
 
-// finish ends a write that leaves the queue. s.mu is held.
+// finish accounts for a write that leaves the queue with the result err. A write without an entry notifies its caller.
+// An entry stays visible in memory until the last write for its id leaves, and counts as dropped after an error. s.mu
+// is held.
 func (s *Store) finish(w write, err error) {
 	if w.entry == nil {
 		trySend(w.done, err)
@@ -188,7 +190,8 @@ func (s *Store) run(ctx context.Context) {
 	}
 }
 
-// due returns the part of the queue that the next transaction writes. It is empty while staged entries can wait. s.mu is held.
+// due returns the range of s.queue for the next transaction. Staged entries, such as those that the Raft log already
+// protects, cause no write by themselves, and a write of only the log may pass them. s.mu is held.
 func (s *Store) due(f *file) (from, to int) {
 	if s.failure == nil { // After a failure, all entries are due, in their order.
 		first := slices.IndexFunc(s.queue, func(w write) bool { return !w.isStaged })
@@ -229,7 +232,8 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	return true, nil
 }
 
-// apply carries out writes.
+// apply carries out writes in order. It returns errUnchanged if none changed anything, so that the commit can be
+// skipped.
 func (t *txn) apply(writes []write) error {
 	result := errUnchanged
 	for _, w := range writes {
