@@ -9,7 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// CheckComplete returns an [*uncertain.Error] if a backup may lack what other registrars have.
+// CheckComplete returns an [*uncertain.Error] if a backup made now may be incomplete: records were lost, a trial read
+// fails, or the registrar uses a temporary file in place of the one in its state directory.
 func (h *History) CheckComplete() error {
 	f, _ := h.stored(journal.RunQuery{Limit: 1}, nodeSnapshot{}) // f.Incomplete has the error.
 	switch status := h.entries.Status(); {

@@ -15,8 +15,9 @@ func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) error {
 	return h.uncertainAfter(cmp.Or(h.checkCompared(), h.entries.Tallies(h.done, q, yield)))
 }
 
-// Batches returns up to two batches whose ids end with id, and that have a run of owner unless that is empty. An [*uncertain.Error] says
-// why the store may lack others.
+// Batches returns the batches whose ids end with id. It stops at two, which are enough to show that id is ambiguous.
+// Unless owner is empty, only batches with a run of that owner count. An [*uncertain.Error] says why the store may lack
+// others.
 func (h *History) Batches(id, owner string) (batches []identity.UUID, incomplete error) {
 	incomplete = h.Tallies(queue.TallyQuery{Digits: id}, func(t *queue.Tally) {
 		isVisible := owner == "" || journal.IsOwnedBy(t.By, owner)

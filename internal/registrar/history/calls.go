@@ -52,7 +52,8 @@ func (h *History) CountDroppedCalls(n uint64) { h.droppedByNodes.Add(n) }
 // droppedCalls returns how many failed calls this registrar or the nodes have dropped since it has started.
 func (h *History) droppedCalls() uint64 { return h.calls.Dropped() + h.droppedByNodes.Load() }
 
-// writeCalls stores the failed calls that arrive, until the history closes.
+// writeCalls stores failed calls until the history closes. It pauses after each write to stay within callsPerSecond, so
+// that a flood of failures cannot crowd out runs. Dropped calls are logged at most once a minute.
 func (h *History) writeCalls() {
 	var logged uint64 // How many dropped calls the log has.
 	var mayLog <-chan time.Time
@@ -99,7 +100,9 @@ func (h *History) storeCalls(records []*journal.RunRecord) {
 	}
 }
 
-// hidePrivate removes the details from records, unless the node of the actor says that the history may have them (C3).
+// hidePrivate removes the details of failed calls, unless the actor's node confirms that they may be stored (C3). A
+// pool may be private, and only its node knows that, so no answer counts as a refusal. Nodes that are dead or silent
+// are not asked.
 func (h *History) hidePrivate(records []*journal.RunRecord) {
 	c := h.nodeSnapshot()
 	actors := make(map[identity.NodeID][]identity.ActorID)
@@ -133,7 +136,8 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 	}
 }
 
-// addAncestors gives each call the ancestors of the nearest run above it. Its node knows only those up to that run.
+// addAncestors completes the ancestors of each failed call. The node knows them only up to the nearest run, so the rest
+// is copied from the stored record of that run. Runs of other owners are ignored.
 func (h *History) addAncestors(records []*journal.RunRecord) error {
 	var ids []identity.UUID
 	for _, r := range records {

@@ -21,8 +21,10 @@ func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func
 	trySend(h.receipts, func() { h.giveReceipt(from, r, send) })
 }
 
-// giveReceipt stores the report r, and then sends its receipt. That of a quick report has all cancels that are kept for
-// the node (H6). If anything fails or the cancels do not fit, it sends nothing, and the node repeats the report.
+// giveReceipt stores the report r and acknowledges it. A node needs the receipt of a quick report before it starts a
+// queued run, so that receipt carries all cancels that wait for the node (H6). Other reports are simply acknowledged
+// once they are committed. If anything fails or the cancels do not fit, nothing is sent, and the node repeats the
+// report.
 func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
 	if h.checkCompared() != nil {
 		return
@@ -92,7 +94,8 @@ func (h *History) dropCancels(node identity.UUID) {
 	h.releaseCancels(node, func([]journal.KeptCancel) bool { return true })
 }
 
-// releaseCancels passes the cancels for a node to isDone, some at a time, and stops keeping them while that is true.
+// releaseCancels passes the pending cancels of a node to isDone, a page at a time, and marks a page as no longer needed
+// if isDone returns true. It stops at the first failure, which leaves the rest pending.
 func (h *History) releaseCancels(node identity.UUID, isDone func([]journal.KeptCancel) bool) {
 	for {
 		cancels, more, err := h.entries.CancelsFor(h.done, node, journal.MaxCancels)

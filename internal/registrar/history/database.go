@@ -68,7 +68,8 @@ func (h *History) askOrigin(r Registrar, wait time.Duration) ([]byte, error) {
 	return h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(struct{}{}))
 }
 
-// checkCompared returns an error while the registrar must not vote, give receipts or lead (B2).
+// checkCompared returns an error until this registrar has verified that the others use the same database. Until then it
+// must not decide keys, acknowledge reports or lead, because two databases would mean two queues (B2).
 func (h *History) checkCompared() error {
 	if h.isCompared.Load() {
 		return nil
@@ -76,8 +77,10 @@ func (h *History) checkCompared() error {
 	return errors.New("it has not yet found that the other registrars have the same database")
 }
 
-// compareStores compares this registrar's store with that of the oldest one, until the history closes. If they differ, it
-// calls Config.Fail and returns. A registrar with a database decides nothing before the first comparison.
+// compareStores compares this registrar's store with that of the oldest one, until the history closes. If they differ,
+// it calls Config.Fail and returns. A registrar with a database decides nothing before the first comparison. Two
+// databases must differ maxMismatches times in a row, because registrars do not all notice at once that theirs was
+// replaced by a copy.
 func (h *History) compareStores() {
 	var alike Registrar
 	for mismatches, pause := 0, comparePause; ; {
@@ -101,8 +104,9 @@ func (h *History) compareStores() {
 	}
 }
 
-// compareWithOldest returns how the store of the oldest registrar that answers differs from this one's, or nil. alike is
-// a registrar that is known to have the same.
+// compareWithOldest returns an error if the oldest registrar that answers uses another store than this one. Only older
+// registrars are asked, so that a mismatch stops the newcomer. alike remembers the last registrar that matched, which
+// is not asked again.
 func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 	older := slices.DeleteFunc(slices.Clone(group.Others), func(r Registrar) bool { return slices.Compare(r.ID[:], h.cfg.Self.ID[:]) >= 0 })
 	slices.SortFunc(older, func(a, b Registrar) int { return slices.Compare(a.ID[:], b.ID[:]) })
@@ -131,7 +135,8 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 	return nil
 }
 
-// Lead implements [dispatch.Store].
+// Lead waits until this registrar may serve the queue, and returns its leader term. It first waits for the check that
+// all registrars use the same database, because two databases would each have a leader.
 func (h *History) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for h.checkCompared() != nil {
 		if err := sleep.For(ctx, comparePause/4); err != nil {

@@ -15,9 +15,9 @@ var (
 	ErrAlive     = errors.New("the node answers")
 )
 
-// DeclareDead takes somebody's word that the node with that name or uuid is dead, and returns how many runs are lost by
-// that. If the node comes back nevertheless, they are canceled. The error is a [*journal.AmbiguousError] if several
-// silent nodes have the name.
+// DeclareDead marks the open runs of a node as lost at an operator's request, and returns their number. name is the
+// node's name or uuid. A node that still answers is refused with [ErrAlive], and a name of several silent nodes with a
+// [*journal.AmbiguousError]. If the node comes back, its runs are canceled.
 func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lost int, err error) {
 	named, err := h.busyNodes(name)
 	if err != nil {

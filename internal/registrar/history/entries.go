@@ -95,7 +95,8 @@ type found struct {
 	Incomplete error     // Why it may lack something.
 }
 
-// stored returns the runs that q selects. If the error is not nil, f.Incomplete reports it, too.
+// stored reads the runs that q selects from the store, along with how far back the store reaches. err reports only a
+// failure to read the runs. f.Incomplete also covers other reasons to distrust the result.
 func (h *History) stored(q journal.RunQuery, c nodeSnapshot) (f found, err error) {
 	f.Entries, f.More, err = past{h.entries}.runsWithShared(h.done, q, c)
 	failure := err

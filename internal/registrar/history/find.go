@@ -23,7 +23,8 @@ func (h *History) Find(q journal.RunQuery) journal.RunList {
 	return all
 }
 
-// Page implements [journal.Finder].
+// Page returns one page of the runs that q selects, newest first. It reads the store, and asks the nodes of those runs
+// for their current state. It implements [journal.Finder].
 func (h *History) Page(q journal.RunQuery) journal.RunList {
 	if q.Limit = min(q.Limit, journal.MaxPage); q.Limit <= 0 {
 		return journal.RunList{}
@@ -63,7 +64,8 @@ type runOnNode struct{ run, node identity.UUID }
 
 func onNode(r *journal.Run) runOnNode { return runOnNode{r.ID, r.Node.UUID} }
 
-// list finds the runs of a query without an id.
+// list finds the runs of a query without an id. It first fetches runs from nodes that are not known to report them. If
+// a node then reveals a newer state, the store is read again, because the query may now select other runs.
 func (s *search) list() {
 	s.askAll(s.nodeSnapshot.where(node.mustBeAsked))
 	s.read()
@@ -92,8 +94,9 @@ func (s *search) lookUp() {
 	}
 }
 
-// read reads the runs from the store. Once that has failed, the answer is flagged as incomplete, and also has the runs with the id that
-// nodes have named. So running work can be followed and canceled meanwhile.
+// read loads the matching runs from the store. After one failure, the store is not tried again, and the answer counts
+// as incomplete. A query by id then falls back on what nodes said, so that running work can be followed and canceled
+// during an outage.
 func (s *search) read() {
 	if s.failure == nil {
 		s.found, s.failure = s.stored(s.q, s.nodeSnapshot)
@@ -141,7 +144,8 @@ func (s *search) askAll(nodes []identity.NodeID) {
 	})
 }
 
-// askNode is [History.ask] that records the answer, or that there was none.
+// askNode asks one node about runs, and records its answer in s.said and its liveness in the snapshot. A requested run
+// counts as missing at the node only if the answer is complete.
 func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity.UUID, wait time.Duration) {
 	ctx, stop := context.WithTimeout(s.done, maxWait) // Even if the answer makes progress.
 	defer stop()
@@ -160,7 +164,8 @@ func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity
 }
 
 // refresh asks the nodes of the runs that were found about these runs. Only they know whether they still have the
-// output, and who reads it. It reports whether the state of a run has changed.
+// output, and who reads it. It reports whether the state of a run has changed. A query by id waits longer than a list,
+// because its answer depends on that node.
 func (s *search) refresh() (isChanged bool) {
 	ids := make(map[identity.NodeID][]identity.UUID) // The newest first.
 	wait := shortWait
@@ -189,7 +194,10 @@ func (s *search) refresh() (isChanged bool) {
 	})
 }
 
-// judge returns the run of e, in the state that follows from what is known about its node.
+// judge returns the run of e as users should see it. The stored state holds if the run is over, waits in the queue, or
+// is on a node that answers. Otherwise the run is unknown. Shortly after an outage it is only flagged as unconfirmed,
+// because its end may still be on its way to the store. The last cases are for records that release 0.3 marked as lost
+// without changing their state.
 func (c nodeSnapshot) judge(e *store.Entry) journal.Run {
 	r := e.Record.Run
 	n, isAlive := c.nodes[r.Node]
@@ -215,8 +223,10 @@ func (c nodeSnapshot) judge(e *store.Entry) journal.Run {
 	return r
 }
 
-// result returns the runs that were found, corrected by what their nodes have just said. It asks the dispatcher when
-// unknown runs are settled and why queued ones wait. A run that its node lacks is noted as forgotten.
+// result builds the answer from the stored runs, corrected by what their nodes just said, which may be ahead of the
+// store. An open run that its node lacks is shown as unknown, and scheduled to be marked as lost. Summaries are left
+// out unless the query may see private data. If the store works, the dispatcher adds when unknown runs will be settled
+// and why queued ones wait.
 func (s *search) result() journal.RunList {
 	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: s.nodeSnapshot.managerNodes()}
 	if list.Oldest.IsZero() { // A list without it is from a registrar that keeps no history.
@@ -267,7 +277,8 @@ func (s *search) result() journal.RunList {
 	return list
 }
 
-// silent returns a silent node that matters for the answer.
+// silent returns an unresponsive node that makes the answer uncertain. For a list, or an id for which nodes had to be
+// searched, that is any node that may have runs. Otherwise only the nodes of the runs found matter.
 func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 	mayHideRuns := func(n node) bool {
 		if s.q.Batch != (identity.UUID{}) && n.confirms { // Such a node has no run of a batch that the registrars lack.
@@ -364,7 +375,8 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 	return events, incomplete
 }
 
-// readEvents returns the events that name id, and then those of their cancels.
+// readEvents returns the events that name id, then the other events of the cancels among them (a wave is one cancel),
+// and then those of the contexts involved. Each step is bounded, because one cancel may reach very many contexts.
 func (h *History) readEvents(id string) ([]*store.Entry, error) {
 	all, err := h.entries.Events(h.done, id, maxOwnEvents)
 	follow := func(most, limit int, of func(*journal.Event) identity.UUID) {

@@ -53,7 +53,9 @@ func (t *forgottenTable) takeDue() (runs []identity.UUID) {
 	return runs
 }
 
-// watchForgotten finds and settles forgotten runs, until the history closes.
+// watchForgotten handles runs that are open in the store but missing at their nodes, until the history closes. Only the
+// leader searches for them. It asks nodes that sent no recent report every auditEvery, and all nodes with open runs
+// every auditAllEvery.
 func (h *History) watchForgotten() {
 	audited, auditedAll := time.Now(), time.Now()
 	for sleep.For(h.done, watchEvery) == nil {
@@ -72,7 +74,8 @@ func (h *History) watchForgotten() {
 	}
 }
 
-// audit asks a node about its open runs, and notes those that it lacks.
+// audit asks a node about the runs that the store has as open there, and schedules the missing ones to be marked as
+// lost. Only a complete answer proves that a run is missing.
 func (h *History) audit(id identity.NodeID) {
 	open, err := h.entries.OpenOn(h.done, id.UUID, journal.MaxPage)
 	if err != nil || len(open) == 0 {
@@ -87,7 +90,9 @@ func (h *History) audit(id identity.NodeID) {
 	}
 }
 
-// settleForgotten calls the due runs lost that their nodes still lack. After an error, they are noted again.
+// settleForgotten asks nodes once more about the runs that they lacked forgottenAfter ago, and marks those as lost that
+// are still missing. Runs that ended meanwhile are skipped, and so are queued ones, which may be on their way to or
+// from the node. After an error, a later audit finds the runs again.
 func (h *History) settleForgotten() {
 	ids := h.forgotten.takeDue()
 	if len(ids) == 0 {

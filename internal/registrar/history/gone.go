@@ -28,6 +28,7 @@ type goneTable struct {
 	order []identity.UUID          // The oldest first, which a new one displaces.
 }
 
+// add records how a node ended. A full table drops its oldest node.
 func (t *goneTable) add(node identity.UUID, how string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,8 +54,9 @@ func (t *goneTable) how(node identity.UUID) string {
 	return t.all[node]
 }
 
-// takeGone handles the notice that a node has ended, in the background: it calls the runs of that node lost, and answers
-// with their number. The notice of another node is refused while the first still answers (H3).
+// takeGone handles the notice that a node ended, in the background: it marks the node's open runs as lost, and answers
+// with their number. A node is believed about itself. A notice from its successor is refused while the node still
+// answers, because the two may wrongly share a state directory (H3). Without an answer, the sender repeats the notice.
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 	trySend(h.deathNotices, func() {
 		how := "has died"
@@ -86,8 +88,9 @@ func (h *History) answers(node identity.NodeID) bool {
 	return err == nil
 }
 
-// loseRunsOf calls the open runs of a node lost that has ended, and returns their number. Then it drops the cancels that
-// were kept for the node. how follows its name in the reason of each run.
+// loseRunsOf marks the open runs of a dead node as lost, and returns their number. Runs with retries left go to the
+// dispatcher first, which can queue them again. At the end, the node's pending cancels are dropped. how follows the
+// node's name in the reason of each run.
 func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err error) {
 	for {
 		open, err := h.entries.OpenOn(h.done, node, journal.MaxPage)
@@ -111,7 +114,8 @@ func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err erro
 
 var errNoRetries = errors.New("no run may be retried")
 
-// loseAttempts leaves those runs of one node to the dispatcher that may be retried, and returns how many it has settled.
+// loseAttempts reports the runs with retries left to the dispatcher as lost, and returns how many it settled. runs must
+// belong to one node, and not be empty. The error is errNoRetries if none may be retried.
 func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err error) {
 	node := runs[0].Record.Run.Node
 	loss := queue.Loss{Node: node.UUID, How: how}
@@ -128,7 +132,8 @@ func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err e
 	return a.Count, err
 }
 
-// lose stores [store.Entry.Lose] for runs, and returns how many have not got a true end meanwhile.
+// lose marks runs as lost, and returns how many really are: the node's own report of an end wins, so the runs are read
+// back. An unchanged run is an error, because a caller that loops over open runs would never finish.
 func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost int, err error) {
 	if err := h.checkCompared(); err != nil {
 		return 0, err
@@ -156,8 +161,8 @@ func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost i
 	return lost, err
 }
 
-// recheck has the runs of a node fetched again, after a verdict about one of them. If the node answers, copyRuns cancels
-// that run.
+// recheck schedules a new fetch of a node's runs after one was marked as lost. If the node still has that run, the
+// fetch cancels it.
 func (h *History) recheck(id identity.NodeID) {
 	h.nodes.change(id, func(n *node) { n.isCopied = false })
 }

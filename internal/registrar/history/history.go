@@ -27,7 +27,7 @@ type Config struct {
 	Self Registrar
 	// HeardAt returns when the last heartbeat of a node has arrived, or zero. It may be nil.
 	HeardAt func(identity.NodeID) time.Time
-	// Nodes returns whether each node in the registry may be alive, and why some may be missing, or "".
+	// Nodes returns whether each node in the registry may be alive, and an error if some may be missing.
 	Nodes func() (isAlive map[identity.NodeID]bool, incomplete error)
 	// Group returns the present state of the registrars.
 	Group func() Group
@@ -220,7 +220,9 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 	return entries
 }
 
-// AddReport implements [journal.History].
+// AddReport stores a node's report, and calls confirm once the store accepts it. If the report has an open run that was
+// already declared lost, the node gets a cancel for it. Only reports about the sender's own runs, and empty ones,
+// update what is known about the node.
 func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
 	// Gateways and commands pass ends on, and keep no runs. A report of only keys or cancels may leave out Takes.
 	if len(r.Ends) == 0 && (len(r.Records) > 0 || len(r.Released)+len(r.Cancels) == 0) {

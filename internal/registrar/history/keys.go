@@ -23,7 +23,9 @@ func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
 	trySend(h.claims, func() { h.vote(c, expires, send) })
 }
 
-// vote answers c with the decision of the dispatcher, as a majority of one. Without a decision, the node repeats it.
+// vote answers the claim of an idempotency key with the dispatcher's decision, which counts as a majority of one. If
+// the disk cannot be written, vote can still name another run that holds the key, but must refuse a new claim. After
+// other failures it sends nothing, and the node repeats the claim.
 func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vote)) {
 	ctx, stop := context.WithDeadline(h.done, expires)
 	defer stop()
@@ -57,7 +59,7 @@ func (h *History) Holder(key journal.Hash) *journal.Claim {
 	return holder
 }
 
-// ReadHolder is Holder with the error of the read.
+// ReadHolder returns the claim that holds an idempotency key, or nil if there is none.
 func (h *History) ReadHolder(key journal.Hash) (*journal.Claim, error) {
 	return h.entries.Holder(h.done, key)
 }

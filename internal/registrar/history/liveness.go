@@ -41,7 +41,8 @@ func (h *History) watchLiveness() {
 	}
 }
 
-// checkNodes settles the runs of nodes that were reported as gone, tells the dispatcher which nodes are silent, and drops the
+// checkNodes does one round of liveness checks. It marks the runs of nodes that were reported dead as lost, because
+// such runs can reach the store after that report. Then it tells the dispatcher which nodes are silent, and drops
 // cancels that cannot be delivered.
 func (s *livenessMonitor) checkNodes() error {
 	busy, err := s.entries.BusyNodes(s.done)
@@ -70,8 +71,9 @@ func (s *livenessMonitor) checkNodes() error {
 	return s.expireCancels(answering)
 }
 
-// tell gives the dispatcher a report on liveness, if this registrar has the leader term. That names the silent nodes among busy. It also
-// has the open runs of those that are due to be read, and of nodes that flagForDispatcher has flagged.
+// tell reports to the dispatcher which of the nodes with open runs (busy) are silent. Only the leader does so. The
+// report includes a node's open runs when the node falls silent, every rereadAfter from then on, and when the node has
+// a new run that the dispatcher must track. A read counts as done only if the dispatcher accepts the report.
 func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identity.UUID]node) error {
 	if !s.isLeader() {
 		return nil
@@ -125,7 +127,8 @@ func (s *livenessMonitor) expireCancels(answering map[identity.UUID]node) error 
 	return nil
 }
 
-// forecast sets SettlesAt for the runs of silent nodes. It stays zero if no dispatcher answers, which then settles nothing.
+// forecast asks the dispatcher when the runs of silent nodes will be declared lost, and sets their SettlesAt. The field
+// stays zero if no dispatcher answers, or it knows no time.
 func (h *History) forecast(runs []journal.Run) {
 	var silent []*journal.Run
 	var ids []identity.UUID

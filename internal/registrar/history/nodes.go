@@ -79,8 +79,9 @@ func (h *History) reported(id identity.NodeID, r *journal.Report) {
 	})
 }
 
-// flagForDispatcher has the next check read the runs of a node, if its report r has an open run with limits or a parent that
-// was not queued. The dispatcher must follow such a run. It is called when r has been put.
+// flagForDispatcher marks a node whose report r has an open run that bypassed the queue, and has time limits or a
+// parent. The dispatcher must track such a run but never saw it, so the next liveness check passes the node's runs on.
+// Call it after putting r into the store.
 func (h *History) flagForDispatcher(from identity.NodeID, r *journal.Report) {
 	for i := range r.Records {
 		run := &r.Records[i].Run
@@ -131,8 +132,9 @@ func (c nodeSnapshot) where(is func(node) bool) []identity.NodeID {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !is(c.nodes[id]) })
 }
 
-// ask asks a node for the runs of q or those with ids, and stores them. It also records whether the node is silent, and
-// what it can do. It reports false if there is no answer, or too many questions wait for the node.
+// ask fetches the runs of q, or those with ids, from a node and stores them. It also records the node's abilities, and
+// whether it is silent; a timeout of a node that is known to be slow does not count. It reports false without an
+// answer, and at once if maxWaiting requests already wait for a stalled node.
 func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuery, ids []identity.UUID, wait time.Duration) (journal.RunList, bool) {
 	isCrowded := false
 	h.nodes.change(id, func(n *node) {

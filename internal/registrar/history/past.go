@@ -40,8 +40,9 @@ func (p past) newest(ctx context.Context, q journal.RunQuery, except map[identit
 	return found[0], err
 }
 
-// Roots returns root, and the descendants by which the rest of a deep tree is found. Long lineages lack their middle, so
-// they may lack root. With more than maxRoots, it fails.
+// Roots returns the ids under which all descendants of root are indexed. Usually that is root alone. But a long list of
+// ancestors omits its middle, so distant descendants may not name root, and are found through nearer ones. With more
+// than maxRoots ids, Roots fails.
 func (p past) Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error) {
 	roots := []identity.UUID{root}
 	e, err := p.newest(ctx, journal.RunQuery{Tree: root}, map[identity.UUID]bool{root: true})
@@ -65,7 +66,8 @@ func (p past) Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, e
 	return roots, nil
 }
 
-// runs is [Store.Runs] that also finds the distant descendants of a tree.
+// runs returns the runs that q selects. A very deep tree takes a search under several roots, because its distant
+// descendants may not list q.Tree among their ancestors.
 func (p past) runs(ctx context.Context, q journal.RunQuery, c nodeSnapshot) (all []*store.Entry, more bool, err error) {
 	if q.Tree == (identity.UUID{}) {
 		return p.entries.Runs(ctx, q, c.selector(&q))
@@ -105,8 +107,9 @@ func newestFirst(all []*store.Entry) []*store.Entry {
 	return slices.CompactFunc(all, func(a, b *store.Entry) bool { return a.ID() == b.ID() })
 }
 
-// TreeEnd returns nil while a descendant of root is open. Then it returns the failure of root, or else that of the newest
-// failed descendant, or else what success says.
+// TreeEnd returns the outcome of root and its descendants, or nil while any is open. A failure of root comes first, and
+// then that of the newest failed descendant. The tree counts as lost if it is too deep to search, or if the history may
+// have removed a failed run.
 func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error) {
 	owner := spread.OwnerOf(root.By)
 	open, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, Active: true, Limit: 1}, nodeSnapshot{})
@@ -128,7 +131,8 @@ func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, e
 	return p.success(ctx, owner, startOfTree(root))
 }
 
-// startOfTree returns a time before which root had no descendants.
+// startOfTree returns a time before which root had no descendants. That is when root started, unless it never did, or
+// an earlier attempt may have started children.
 func startOfTree(root *journal.Run) time.Time {
 	if root.Attempts != nil || root.Begun.IsZero() {
 		return root.Since

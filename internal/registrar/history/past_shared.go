@@ -21,8 +21,9 @@ const maxShared = 10_000
 
 var errTooManyShared = fmt.Errorf("%w: it has asked for too many runs that others have started", dispatch.ErrTooLarge)
 
-// Shared follows the links of the tree of root, and then those of the trees that they lead to. If owner is empty, it is
-// that of the run root.
+// Shared returns the runs that the tree of root shares with other trees, directly or through further shared runs. A run
+// is shared when a job asks to start it and gets an existing one; the store records that as a link. If owner is empty,
+// the owner of root is used.
 func (p past) Shared(ctx context.Context, root identity.UUID, owner string) (*dispatch.Shared, error) {
 	found, err := p.entries.Get(ctx, []identity.UUID{root}, false)
 	if err != nil {
@@ -56,7 +57,8 @@ type linkWalk struct {
 	costly int // How many of them have needed a search for further roots, or a read of buckets.
 }
 
-// follow adds the new runs to which the trees of roots have links, and returns the roots of their trees.
+// follow does one step of the search: it adds the unseen runs that the trees of roots share, and returns the roots for
+// the next step. A run that is gone or has another owner sets LacksRun, because its outcome cannot be used.
 func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []identity.UUID, _ error) {
 	ids, err := w.newLinks(ctx, roots)
 	if err != nil || len(ids) == 0 {
@@ -81,7 +83,8 @@ func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []id
 	return next, nil
 }
 
-// rootsOf returns the roots of the tree of a run. That takes a search only if lineages may lose the run.
+// rootsOf returns the ids under which the descendants of run are indexed. A run near the top of its tree stays in every
+// list of ancestors, so its own id is enough. A deeper run takes a search, and the number of those is limited.
 func (w *linkWalk) rootsOf(ctx context.Context, run identity.UUID, ancestors journal.Lineage) ([]identity.UUID, error) {
 	if len(ancestors.IDs()) < journal.LineageEnd {
 		return []identity.UUID{run}, nil
@@ -151,7 +154,9 @@ func (w *linkWalk) readPages(ctx context.Context, roots []identity.UUID) ([]*sto
 	return append(first, buckets...), err
 }
 
-// SharedEnd returns the newest failure in the trees of shared, or else what success says.
+// SharedEnd returns the outcome so far of the shared runs and their descendants, and whether any is still open. The
+// newest failure decides. Without one, the outcome is lost if the history may have removed a run, because that run may
+// have failed.
 func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.Outcome, isOpen bool, _ error) {
 	open, _, err := p.runsOfTrees(ctx, shared.Roots, journal.RunQuery{By: shared.Owner, Active: true, Limit: 1}, nodeSnapshot{})
 	if err != nil {

@@ -86,8 +86,9 @@ func (h *History) serversIn(c nodeSnapshot) []identity.NodeID {
 // standInWait is how long the store may take to find a queued run, and a node to open its stand-in.
 const standInWait = time.Second
 
-// StandIn is called before nodes are searched for the work with an id, or for that of an owner. If such a run is
-// queued, it has a node open a request that stands for it. The error says why the search may miss queued runs.
+// StandIn makes queued runs visible to a search of the nodes for an id, or for the work of an owner. No node has such a
+// run yet, so StandIn asks one to open a placeholder request, through which the run can be canceled. The error says why
+// the search may miss queued runs.
 func (h *History) StandIn(id, owner string) error {
 	if h.dispatcher.Load() == nil {
 		return nil

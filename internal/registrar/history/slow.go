@@ -15,7 +15,9 @@ const (
 	maxWait  = 6 * time.Second        // For an answer. The client of the question gives up after 8 seconds.
 )
 
-// withAnswerTimeout returns the context for a question to a node. It ends after wait, unless the node is only slow.
+// withAnswerTimeout returns the context for a request to a node. The timeout is wait, but grows up to maxWait while the
+// node's heartbeats keep arriving. Heartbeats use another connection, so they show that the answer is only stuck behind
+// other data.
 func (h *History) withAnswerTimeout(ctx context.Context, id identity.NodeID, wait time.Duration) (context.Context, context.CancelFunc) {
 	began := time.Now()
 	return lag.WithSlack(ctx, wait, func() time.Duration {

@@ -14,7 +14,9 @@ import (
 // wait for it with each page.
 const waitsPause = 2 * time.Second
 
-// explainWaits sets Waits for the queued runs, as far as the cause is known. entries has the entry of each run.
+// explainWaits sets Waits for the queued runs, as far as the cause is known. entries has the entry of each run. Causes
+// that the entry does not show are asked of the dispatcher. After a failure, it is not asked for waitsPause, so that a
+// long list does not time out on every page.
 func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 	var asked []*journal.Run
 	var waiters []queue.Waiter
