@@ -86,8 +86,7 @@ func (s search) addSilentNodes(x *journal.Explanation) {
 		return
 	}
 	// Clients show a reason as it is, so it needs the whole command.
-	forTandem := strings.NewReplacer("tandem evict --dead ", "tandem evict --dead ").Replace
-	texts := queue.DescribeSilent(queue.SilentNodesOf(s.Runs(q).Runs), time.Now(), forTandem)
+	texts := queue.DescribeSilent(queue.SilentNodesOf(s.Runs(q).Runs), time.Now(), func(hint string) string { return hint })
 	if x.Reason != "" {
 		texts = slices.Insert(texts, 0, x.Reason)
 	}

@@ -86,7 +86,7 @@ func reportSkipped(cmd console, r *batches.Retried) error {
 	if r.Skipped == 0 {
 		return nil
 	}
-	const hint = "--env gives variables again, and --no-input an empty input; the node exec --each that has made the batch repeats the others"
+	const hint = "--env gives variables again, and --no-input an empty input; the tandem exec --each that has made the batch repeats the others"
 	return cli.Errorf(cli.Failed, hint, "runs that cannot be repeated: %d", r.Skipped)
 }
 

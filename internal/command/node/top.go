@@ -25,7 +25,7 @@ import (
 
 const (
 	redrawInterval = time.Second
-	maxActors      = 5000 // how many actors are shown; registrar list finds the others
+	maxActors      = 5000 // how many actors are shown; tandem actors finds the others
 )
 
 func topCommand() *cobra.Command {

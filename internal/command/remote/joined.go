@@ -52,7 +52,7 @@ func (c *joined) Attach(ctx context.Context, run journal.Run, v runs.View, r run
 	return c.runs.Attacher().Attach(ctx, run, v, r)
 }
 
-// Group also registers the jobs as one request, so that node cancel ends all of them by that id or by their owner.
+// Group also registers the jobs as one request, so that tandem cancel ends all of them by that id or by their owner.
 func (c *joined) Group(ctx context.Context, id identity.UUID) (context.Context, func()) {
 	group, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unwatch := context.AfterFunc(ctx, func() {

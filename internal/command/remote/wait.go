@@ -220,7 +220,7 @@ func (w *waiter) listEnded(ctx context.Context) ([]journal.Run, error) {
 	return last, nil
 }
 
-// StatusOf returns the exit code that node exec would have had for a run that has ended.
+// StatusOf returns the exit code that tandem exec would have had for a run that has ended.
 func StatusOf(run *journal.Run) cli.Code {
 	switch {
 	case run.State == journal.RunOK:
