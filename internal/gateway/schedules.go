@@ -76,7 +76,7 @@ func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*o
 		return nil, err
 	}
 	all, err := schedulesOf(ctx, n).List(ctx, by)
-	return &output[Schedules]{Schedules{apiVersion, all}}, ExplainSchedule(err)
+	return &output[Schedules]{Schedules{apiVersion, all}}, explainSchedule(err)
 }
 
 type putScheduleInput struct {
@@ -96,7 +96,7 @@ func (g *Gateway) putSchedule(ctx context.Context, in *putScheduleInput) (*outpu
 	ctx, stop := context.WithTimeout(g.withOrigin(ctx, n, true), endTimeout)
 	defer stop()
 	state, err := schedulesOf(ctx, n).Put(ctx, in.Name, &in.Body)
-	return &output[Schedule]{Schedule{apiVersion, state}}, ExplainSchedule(err)
+	return &output[Schedule]{Schedule{apiVersion, state}}, explainSchedule(err)
 }
 
 type changeScheduleInput struct {
@@ -116,11 +116,11 @@ func (g *Gateway) changeSchedule(ctx context.Context, in *changeScheduleInput, a
 		return nil, refusal
 	}
 	state, err := c.Change(ctx, in.Name, in.By, action)
-	return &output[Schedule]{Schedule{apiVersion, state}}, ExplainSchedule(err)
+	return &output[Schedule]{Schedule{apiVersion, state}}, explainSchedule(err)
 }
 
-// ExplainSchedule returns the problem for an error of a [schedules.Client], or nil.
-func ExplainSchedule(err error) error {
+// explainSchedule returns the problem for an error of a [schedules.Client], or nil.
+func explainSchedule(err error) error {
 	switch {
 	case err == nil:
 		return nil
