@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -26,7 +27,11 @@ func (s Schedules) List(ctx context.Context, owner string) ([]queue.ScheduleStat
 // Put adds a schedule, or replaces the one with that name.
 func (s Schedules) Put(ctx context.Context, name string, d *schedules.Definition) (state queue.ScheduleState, err error) {
 	r := request{method: http.MethodPut, path: pathSchedules + "/" + segment(name), header: http.Header{"Content-Type": {web.JSON}}}
-	if r.body, err = json.Marshal(d); err == nil {
+	var body bytes.Buffer
+	encoder := json.NewEncoder(&body)
+	encoder.SetEscapeHTML(false) // The argument is stored as it arrives, and escapes would count against its limit.
+	if err = encoder.Encode(d); err == nil {
+		r.body = body.Bytes()
 		err = s.Client.call(ctx, r, &state)
 	}
 	return state, err
