@@ -19,9 +19,12 @@ import (
 
 // joined is a [Cluster] of which the command is a node. It sends its requests to a gateway in its own process.
 //
-// It overrides only the methods that start, feed, follow and end the jobs of the command, and those that read the
-// records of runs. Jobs would be slower as HTTP streams. And a run must stay reachable while no registrar answers, which
-// takes fields of its record that the HTTP API does not show.
+// It overrides the methods for which the HTTP API would behave differently:
+//   - Jobs and the output of runs are streams, which that gateway cannot serve.
+//   - The routes for a run or a batch first look up its id at a registrar. The command must be able to feed, follow and
+//     cancel its own runs while none answers.
+//   - JSON omits fields of a run that say how to reach it: whether the queue has it, and whether its node is silent.
+//   - The route that shows the tree and the arguments of a run also downloads its result, which may be large.
 type joined struct {
 	viaGateway
 	node *cluster.Node
