@@ -62,9 +62,9 @@ const (
 	changeTimeout = time.Hour
 )
 
-// withTimeout limits the wait for a gateway that may have frozen. An in-process gateway needs no such limit.
-func (c gatewayBatches) withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	if c.gw.IsInProcess() {
+// withGatewayTimeout limits the wait for a gateway that may have frozen. An in-process gateway needs no such limit.
+func withGatewayTimeout(ctx context.Context, gw *client.Client, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if gw.IsInProcess() {
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeout(ctx, timeout)
@@ -93,21 +93,21 @@ func explainBatchProblem(err error) error {
 }
 
 func (c gatewayBatches) Describe(ctx context.Context, ref batches.Ref) (batches.Batch, error) {
-	ctx, stop := c.withTimeout(ctx, countTimeout)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	b, err := c.gw.Batch(ctx, ref)
 	return b, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) Recent(ctx context.Context, label, by string, limit int) (batches.BatchList, error) {
-	ctx, stop := c.withTimeout(ctx, countTimeout)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	list, err := c.gw.Batches(ctx, label, by, limit)
 	return list, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) Change(ctx context.Context, ref batches.Ref, change batches.Change) (batches.Batch, error) {
-	ctx, stop := c.withTimeout(ctx, countTimeout)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	b, err := c.gw.ChangeBatch(ctx, ref, change)
 	return b, explainBatchProblem(err)
@@ -119,28 +119,28 @@ func (c gatewayBatches) Cancel(ctx context.Context, ref batches.Ref, reason stri
 }
 
 func (c gatewayBatches) Retry(ctx context.Context, ref batches.Ref, r batches.Retry) (batches.Retried, error) {
-	ctx, stop := c.withTimeout(ctx, changeTimeout)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, changeTimeout)
 	defer stop()
 	result, err := c.gw.RetryBatch(ctx, ref, r)
 	return result, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (journal.Run, bool, error) {
-	ctx, stop := c.withTimeout(ctx, countTimeout)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	repeat, isNew, err := c.gw.RetryRun(ctx, run.ID, r)
 	return repeat, isNew, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) Release(ctx context.Context, r batches.Release) (int, error) {
-	ctx, stop := c.withTimeout(ctx, changeTimeout)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, changeTimeout)
 	defer stop()
 	n, err := c.gw.Release(ctx, r)
 	return n, explainBatchProblem(err)
 }
 
 func (c gatewayBatches) SetSize(ctx context.Context, size queue.Size) error {
-	ctx, stop := c.withTimeout(ctx, describeTimeout)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, describeTimeout)
 	defer stop()
 	return explainBatchProblem(c.gw.SizeBatch(ctx, size))
 }

@@ -32,7 +32,7 @@ type Canceled struct {
 }
 
 func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (Canceled, error) {
-	ctx, stop := context.WithTimeout(ctx, CancelTimeout)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, CancelTimeout)
 	defer stop()
 	var result Canceled
 	answer, err := c.gw.CancelActor(gateway.CollectCanceled(ctx, &result.What), name, all, why)

@@ -13,8 +13,11 @@ import (
 
 // Jobs returns the jobs and runs of q that run or wait now.
 func (c *Client) Jobs(ctx context.Context, q listing.Query) (list listing.List, err error) {
-	ctx, stop := lag.WithTimeout(ctx, pageTimeout)
-	defer stop()
+	if !c.IsInProcess() { // A joined command may read many pages over a slow link, each with a timeout of its own.
+		var stop context.CancelFunc
+		ctx, stop = lag.WithTimeout(ctx, pageTimeout)
+		defer stop()
+	}
 	query := url.Values{"limit": {strconv.Itoa(q.Limit)}}
 	if q.By != "" {
 		query.Set("by", q.By)
