@@ -49,7 +49,7 @@ func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) e
 		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
 		switch {
 		case errors.Is(err, cluster.ErrUnreachable): // No registrar listens, so waiting for a connection does not help.
-			return &refusalError{text, errUnserved}
+			return cmp.Or[error](context.Cause(ctx), &refusalError{text, errUnserved})
 		case errors.Is(err, cluster.ErrClosed), time.Now().After(giveUp), sleep.For(limited, findPause) != nil:
 			return cmp.Or[error](context.Cause(ctx), &refusalError{text, cluster.ErrUnreachable})
 		}
