@@ -56,12 +56,15 @@ func printBrief(w io.Writer, results []*result, limit int) bool {
 func causes(results []*result) []*result {
 	var failed, unfinished []*result
 	for _, r := range results {
-		switch {
-		case !r.failed:
-		case slices.ContainsFunc(results, r.includesFailed) && !slices.ContainsFunc(r.output, telling[0].MatchString):
-		case r.running && !slices.ContainsFunc(r.output, traceStart.MatchString):
+		if !r.failed {
+			continue
+		}
+		if slices.ContainsFunc(results, r.includesFailed) && !slices.ContainsFunc(r.output, telling[0].MatchString) {
+			continue
+		}
+		if r.running && !slices.ContainsFunc(r.output, traceStart.MatchString) {
 			unfinished = append(unfinished, r)
-		default:
+		} else {
 			failed = append(failed, r)
 		}
 	}
@@ -86,7 +89,8 @@ func withRaces(failed, results []*result) []*result {
 			continue
 		}
 		failed = slices.DeleteFunc(failed, func(f *result) bool {
-			return f == r || f.pkg == r.pkg && len(f.output) == 1 && f.mentions("race detected during execution")
+			isBystander := f.pkg == r.pkg && len(f.output) == 1 && f.mentions("race detected during execution")
+			return f == r || isBystander
 		})
 		failed = slices.Insert(failed, 0, r)
 	}
@@ -99,7 +103,10 @@ func (r *result) mentions(text string) bool {
 
 // includesFailed reports whether other is a failed test of the package r, or a failed subtest of the test r.
 func (r *result) includesFailed(other *result) bool {
-	return other.failed && other != r && other.pkg == r.pkg && (r.test == "" || strings.HasPrefix(other.test, r.test+"/"))
+	if !other.failed || other == r || other.pkg != r.pkg {
+		return false
+	}
+	return r.test == "" || strings.HasPrefix(other.test, r.test+"/")
 }
 
 // tellingLines returns at most n lines of the output, in their order.
@@ -110,7 +117,10 @@ func (r *result) tellingLines(n int) []string {
 	}
 	var chosen []int
 	choose := func(i int) {
-		if len(chosen) < n && i < len(lines) && !slices.Contains(chosen, i) && !quotedLog.MatchString(lines[i]) {
+		if len(chosen) >= n || i >= len(lines) {
+			return
+		}
+		if !slices.Contains(chosen, i) && !quotedLog.MatchString(lines[i]) {
 			chosen = append(chosen, i)
 		}
 	}

@@ -61,9 +61,14 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		results, err = goTest(append([]string{"-shuffle=on"}, packages...), stderr)
 	}
 	scenarios, bad := parseScenarios(scenarioText)
+	if results == nil || bad != nil {
+		if err = errors.Join(err, bad); err != nil {
+			fmt.Fprintln(stderr, "conformance:", err)
+		}
+		return exitMisuse
+	}
 	var ok bool
 	switch {
-	case results == nil || bad != nil:
 	case *brief > 0:
 		ok = printBrief(stdout, results, *brief)
 	case *failures:
@@ -71,13 +76,10 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	default:
 		ok = report(stdout, scenarios, results)
 	}
-	if err = errors.Join(err, bad); err != nil {
+	if err != nil {
 		fmt.Fprintln(stderr, "conformance:", err)
 	}
-	switch {
-	case results == nil || bad != nil:
-		return exitMisuse
-	case err != nil || !ok:
+	if err != nil || !ok {
 		return exitFailed
 	}
 	return exitOK

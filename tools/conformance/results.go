@@ -110,7 +110,8 @@ func (r *result) apply(ev event) {
 // print appends line to the output, unless it is a status line of go test.
 func (r *result) print(line string) {
 	t := strings.TrimSpace(line)
-	if t == "" || t == "FAIL" || strings.HasPrefix(t, "=== ") || strings.HasPrefix(t, "--- ") {
+	isStatus := t == "FAIL" || strings.HasPrefix(t, "=== ") || strings.HasPrefix(t, "--- ")
+	if t == "" || isStatus {
 		return
 	}
 	r.output = append(r.output, line)

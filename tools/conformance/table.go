@@ -63,8 +63,10 @@ func (r *row) add(res *result, label string) {
 		r.tests = append(r.tests, label)
 	}
 	r.failed = r.failed || res.failed
+	if res.parent {
+		return
+	}
 	switch {
-	case res.parent:
 	case res.passed || res.failed:
 		i := fabricOf(res)
 		r.ran, r.marks[i] = true, over[i]

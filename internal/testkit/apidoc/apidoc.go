@@ -87,10 +87,11 @@ func (d *Document) check(described *response, resp *http.Response, body []byte) 
 	}
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	content, ok := described.Content[kind]
+	isUnstructured := kind == "text/plain" || kind == "application/octet-stream"
 	switch {
 	case !ok && len(body) > 0:
 		return fmt.Errorf("the type %q is missing", kind)
-	case len(content.Schema) == 0 || len(body) == 0 || kind == "text/plain" || kind == "application/octet-stream":
+	case len(content.Schema) == 0 || len(body) == 0 || isUnstructured:
 		return nil
 	case strings.HasSuffix(kind, "/json") || strings.HasSuffix(kind, "+json"):
 		return d.validate(content.Schema, body)
