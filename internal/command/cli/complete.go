@@ -21,7 +21,9 @@ func IsPlainWord(name string) bool {
 	for i, r := range name {
 		// Some letters are invisible.
 		isLetter := unicode.IsLetter(r) && !unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r)
-		if !isLetter && !unicode.IsDigit(r) && r != '_' && (i == 0 || !strings.ContainsRune("-./:@+", r)) {
+		isWordCharacter := isLetter || unicode.IsDigit(r) || r == '_'
+		isInnerPunctuation := i > 0 && strings.ContainsRune("-./:@+", r)
+		if !isWordCharacter && !isInnerPunctuation {
 			return false
 		}
 	}

@@ -51,7 +51,7 @@ func CheckPeers(flag string, addrs []string) error {
 // nats://host:port.
 func CheckRoutes(flag string, routes []string) error {
 	for _, route := range routes {
-		if u, err := url.Parse(route); err != nil || u.Scheme != "nats" || u.Hostname() == "" || u.Port() == "" {
+		if !isRoute(route) {
 			return Errorf(Usage, fmt.Sprintf("give the cluster ports of other registrars' NATS, like --%s nats://10.0.0.1:6222", flag),
 				"--%s %q: not nats://host:port", flag, address.Hide(route))
 		}
@@ -80,4 +80,12 @@ func (v withDays) Set(text string) error {
 		return err
 	}
 	return v.Value.Set(d.String())
+}
+
+func isRoute(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
+	return u.Scheme == "nats" && u.Hostname() != "" && u.Port() != ""
 }

@@ -142,7 +142,8 @@ func helpCommand(top *cobra.Command) *cobra.Command {
 func suggest(cmd *cobra.Command, name string) (path string) {
 	// The user may have left out the word registrar, or added it.
 	Walk(cmd.Root(), func(other *cobra.Command) {
-		if isProgram(cmd) && other.Name() == name && other.IsAvailableCommand() && other.HasParent() && isProgram(other.Parent()) {
+		isTopCommand := other.IsAvailableCommand() && other.HasParent() && isProgram(other.Parent())
+		if isProgram(cmd) && isTopCommand && other.Name() == name {
 			path = other.CommandPath()
 		}
 	})

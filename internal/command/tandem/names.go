@@ -51,11 +51,12 @@ func hideEarlier(cmd *cobra.Command) {
 		cmd.Hidden = true
 	}
 	for _, f := range earlier.flags {
-		switch {
-		case !f.isOf(cmd):
-		case f.name != "":
+		if !f.isOf(cmd) {
+			continue
+		}
+		if f.name != "" {
 			cli.RenameFlag(cmd, f.old, f.name)
-		default:
+		} else {
 			cli.HideFlags(cmd, f.old)
 		}
 	}

@@ -76,8 +76,11 @@ func Explain(err error) error {
 
 // ExplainServer is [Explain] for a request that only the registrar of a server answers.
 func ExplainServer(err error) error {
-	switch e, ok := errors.AsType[*httpapi.StatusError](err); {
-	case !ok:
+	e, ok := errors.AsType[*httpapi.StatusError](err)
+	if !ok {
+		return Explain(err)
+	}
+	switch {
 	case e.Type == "urn:tandem:no-server":
 		return cli.Errorf(cli.Failed, "list the nodes with: tandem nodes; for a cluster that machines can join, use tandem server; with your own keys, make a token with: tandem keys token", "%w", e)
 	case e.Type == "urn:tandem:scope":
