@@ -113,7 +113,8 @@ func CheckRealm(realm string) error {
 		return fmt.Errorf("realm %.64q is %d bytes long, want 1 to 63", realm, len(realm))
 	}
 	for _, r := range realm {
-		if r != '-' && (r < 'a' || r > 'z') && (r < '0' || r > '9') {
+		isLetter, isDigit := 'a' <= r && r <= 'z', '0' <= r && r <= '9'
+		if !isLetter && !isDigit && r != '-' {
 			return fmt.Errorf("realm %q contains %q, want only a-z, 0-9 and hyphens", realm, r)
 		}
 	}
