@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // The versions of the messages between nodes and registrars. Processes of different releases receive the same
@@ -137,25 +138,17 @@ func (f foundActor) Entry() Entry {
 }
 
 // decoder has tight limits, so that a malformed message cannot use much memory or stack.
-var decoder = must(cbor.DecOptions{
+var decoder = must.Get(cbor.DecOptions{
 	MaxNestedLevels:  8,
 	MaxArrayElements: maxElements,
 	MaxMapPairs:      32,
 }.DecMode())
 
 // marshal encodes a message or a saved state. It panics if v cannot be encoded, which would be a bug.
-func marshal(v any) []byte { return must(cbor.Marshal(v)) }
+func marshal(v any) []byte { return must.Get(cbor.Marshal(v)) }
 
 // unmarshal decodes data into v. It refuses data that is nested too deeply or has too many elements.
 func unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
-
-// must panics on an error that only a bug in this program can cause, never input.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return v
-}
 
 // updateMessages returns the messages that carry the parts of a snapshot.
 func updateMessages(parts []update) []*message {

@@ -8,6 +8,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // A sizeLimits bounds the parts of a box. The fields named inner apply to nested boxes, which are causes and
@@ -35,7 +36,7 @@ func fit(b *box) (data []byte) {
 	for i := range cuts {
 		b.trim(&cuts[i], 0)
 		if i > 0 || data == nil {
-			data = must(cbor.Marshal(b))
+			data = must.Get(cbor.Marshal(b))
 		}
 		if len(data) <= maxBox {
 			break

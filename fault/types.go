@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/value"
 )
 
@@ -205,7 +206,7 @@ func (k *kind) decode(detail []byte) (known, err error) {
 }
 
 // own holds the types of this package, which every Types includes. Never change a released label.
-var own = must(newTypes(nil,
+var own = must.Get(newTypes(nil,
 	Value("closed", ErrClosed),
 	Value("not_found", ErrNotFound),
 	Value("no_endpoint", ErrNoEndpoint),

@@ -4,6 +4,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // Bounds of an error on the wire. Longer parts are cut by the sender and refused by the receiver.
@@ -53,19 +54,12 @@ type mark struct {
 	Detail []byte `cbor:"2,keyasint,omitempty"`
 }
 
-var decoder = must(cbor.DecOptions{
+var decoder = must.Get(cbor.DecOptions{
 	MaxNestedLevels:  64,
 	MaxArrayElements: 1024,
 	MaxMapPairs:      64,
 	UTF8:             cbor.UTF8DecodeInvalid, // Errors may contain file names, which need not be UTF-8.
 }.DecMode())
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return v
-}
 
 // Marshal is [Types.Marshal] without registered types.
 func Marshal(err error, self identity.ActorID) []byte { return own.Marshal(err, self) }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // A handlerBus keeps the handlers of its subscriptions, and passes what they publish to check.
@@ -43,7 +44,7 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 		answerers[string(seed)] = subjects
 		f.Add(seed)
 	}
-	encode := func(q any) []byte { return must(encoder.Marshal(q)) }
+	encode := func(q any) []byte { return must.Get(encoder.Marshal(q)) }
 	add(encode(Short(fuzzID)), s.explain(), s.work())
 	add(encode(ownerQuestion{Short(fuzzID), "alice"}), s.explainFor())
 	add(encode(ownerQuestion{ID: Short(fuzzID)}))
@@ -77,10 +78,10 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 		}
 		c := &Collector{cfg: CollectorConfig{Bus: bus}, subjects: s}
 		l := &Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) { return nil, []identity.ActorID{fuzzChild} }}
-		defer must(l.Serve())()
-		defer must(c.ServeHistory(fuzzFinder{}))()
-		defer must(c.ServeExplanationsFor(explain))()
-		defer must(c.ServeExplanations(func(id string) (*Explanation, error) { return explain(id, "anyone") }))()
+		defer must.Get(l.Serve())()
+		defer must.Get(c.ServeHistory(fuzzFinder{}))()
+		defer must.Get(c.ServeExplanationsFor(explain))()
+		defer must.Get(c.ServeExplanations(func(id string) (*Explanation, error) { return explain(id, "anyone") }))()
 		for subject, handle := range bus.handlers {
 			handle(subject, subject, data)
 		}
@@ -89,12 +90,12 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 
 func FuzzRegistrarAnswer_canBeShown(f *testing.F) {
 	for _, a := range []any{
-		explainAnswer{Explanation: must(json.Marshal(must(Explain(fuzzEvents(), fuzzID.String()))))},
+		explainAnswer{Explanation: must.Get(json.Marshal(must.Get(Explain(fuzzEvents(), fuzzID.String()))))},
 		explainAnswer{Failure: "several", IsAmbiguous: true, Matches: []string{"a", "b"}},
 		historyAnswer{Record: &RunRecord{Run: fuzzRun, Args: []byte(`{"stdin":"secret"}`), Result: []byte("1")}},
 		Located{Targets: []Target{{fuzzChild, fuzzID, "work", fuzzParent}}},
 	} {
-		f.Add(must(encoder.Marshal(a)))
+		f.Add(must.Get(encoder.Marshal(a)))
 	}
 	n := NewNode(fuzzNode)
 	n.subjects = newSubjects("")

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
@@ -142,7 +143,7 @@ func (c *Collector) receiveCalls(r *callReport, reply string) {
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) PublicActors(ctx context.Context, node identity.UUID, actors []identity.ActorID) ([]identity.UUID, error) {
-	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Public: actors})))
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Public: actors})))
 	if err != nil {
 		return nil, fmt.Errorf("ask node %v what its pools keep: %w", node, err)
 	}

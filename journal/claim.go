@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -169,11 +170,11 @@ func (n *Node) vote(ctx context.Context, c Claim) (other *Claim, err error) {
 func (n *Node) hasOnlyRunIndex(ctx context.Context) bool {
 	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 	defer stop()
-	nothing := must(encoder.Marshal(RunQuery{}))
+	nothing := must.Get(encoder.Marshal(RunQuery{}))
 	if _, err := n.bus.Request(ctx, n.subjects.runs(), nothing); err != nil {
 		return false
 	}
-	_, err := n.bus.Request(ctx, n.subjects.history()+hedge.ToAll, must(encoder.Marshal(historyQuestion{})))
+	_, err := n.bus.Request(ctx, n.subjects.history()+hedge.ToAll, must.Get(encoder.Marshal(historyQuestion{})))
 	return isUnserved(err)
 }
 

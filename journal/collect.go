@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/journal/internal/hints"
 )
@@ -300,7 +301,7 @@ type Load struct {
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) Running(ctx context.Context, node identity.UUID) (Load, error) {
-	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Running: true})))
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Running: true})))
 	if err != nil {
 		return Load{}, fmt.Errorf("ask node %v what runs: %w", node, err)
 	}
@@ -310,7 +311,7 @@ func (c *Collector) Running(ctx context.Context, node identity.UUID) (Load, erro
 // fetch asks a node for the events of g, and retries if the request fails. The answer may cover only the
 // start of the gap.
 func (c *Collector) fetch(g gap) (b *batch, err error) {
-	data := must(encoder.Marshal(g.question))
+	data := must.Get(encoder.Marshal(g.question))
 	for range fetchTries {
 		ctx, stop := lag.WithTimeout(c.done, answerTimeout)
 		b, err = c.ask(ctx, g.node, data)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // maxExplains is how many explanations a registrar works on at a time for nodes.
@@ -76,13 +77,13 @@ func (c *Collector) encodeExplanation(x *Explanation, err error) []byte {
 		if text, err = json.Marshal(x); err != nil {
 			break
 		}
-		if answer := must(encoder.Marshal(explainAnswer{Explanation: text})); len(answer) <= c.cfg.Bus.MaxPayload() || len(x.Path)+len(x.Others) == 0 {
+		if answer := must.Get(encoder.Marshal(explainAnswer{Explanation: text})); len(answer) <= c.cfg.Bus.MaxPayload() || len(x.Path)+len(x.Others) == 0 {
 			return answer
 		}
 		// The counts still say how many there are.
 		x.Path, x.Others = x.Path[:len(x.Path)/2], x.Others[:len(x.Others)/2]
 	}
-	return must(encoder.Marshal(failureOf(err)))
+	return must.Get(encoder.Marshal(failureOf(err)))
 }
 
 // Explain asks a registrar who has stopped what has that id; see the function [Explain]. The error matches

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // A cannedBus gives the same answer to every request. It keeps the last message that was published.
@@ -62,9 +63,9 @@ func mustShow(t *testing.T, v any) {
 func FuzzBatch(f *testing.F) {
 	events := fuzzEvents()
 	for i := range events {
-		f.Add(must(encoder.Marshal(batch{Version: wireVersion, Node: fuzzNode, To: 99, Events: events[i:min(i+3, len(events))]})))
+		f.Add(must.Get(encoder.Marshal(batch{Version: wireVersion, Node: fuzzNode, To: 99, Events: events[i:min(i+3, len(events))]})))
 	}
-	f.Add(must(encoder.Marshal(batch{
+	f.Add(must.Get(encoder.Marshal(batch{
 		Version: wireVersion, Node: fuzzNode, Running: 1, Pools: []Pool{{Actor: fuzzChild, Workers: 2, Share: 0.5}},
 		Runs: &RunList{Runs: []Run{fuzzRun}, More: true}, Direct: []identity.UUID{fuzzID}, Output: []byte("output"),
 	})))
@@ -110,7 +111,7 @@ func FuzzQuestionsAndAnswers(f *testing.F) {
 		RunList{Runs: []Run{fuzzRun}, More: true, Keepers: []identity.NodeID{fuzzNode}},
 		Located{Targets: []Target{{fuzzChild, fuzzID, "work", fuzzParent}, {Actor: fuzzChild}}, Silent: []identity.NodeID{fuzzNode}, Doubt: "new"},
 	} {
-		f.Add(must(encoder.Marshal(v)))
+		f.Add(must.Get(encoder.Marshal(v)))
 	}
 	f.Add([]byte(TraceID{1}.String()))
 	n := NewNode(fuzzNode)

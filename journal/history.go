@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
@@ -76,9 +77,9 @@ func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string)
 	giver, givesReceipts := h.(ReceiptGiver)
 	switch {
 	case r.Receipt && givesReceipts && reply != "":
-		giver.GiveReceipt(node, r, func(receipt Receipt) { _ = c.cfg.Bus.Publish(reply, "", must(encoder.Marshal(receipt))) })
+		giver.GiveReceipt(node, r, func(receipt Receipt) { _ = c.cfg.Bus.Publish(reply, "", must.Get(encoder.Marshal(receipt))) })
 	case r.Claim != nil:
-		h.Vote(*r.Claim, func(v Vote) { _ = c.cfg.Bus.Publish(c.subjects.votes(node.UUID), "", must(encoder.Marshal(v))) })
+		h.Vote(*r.Claim, func(v Vote) { _ = c.cfg.Bus.Publish(c.subjects.votes(node.UUID), "", must.Get(encoder.Marshal(v))) })
 	default:
 		h.AddReport(node, r, func() {
 			if reply != "" {
@@ -105,7 +106,7 @@ type NodeRuns struct {
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, ids []identity.UUID) (NodeRuns, error) {
-	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Runs: &q, IDs: ids, Queued: true})))
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Runs: &q, IDs: ids, Queued: true})))
 	switch {
 	case err != nil:
 		return NodeRuns{}, fmt.Errorf("ask node %v for its runs: %w", node, err)
@@ -119,7 +120,7 @@ func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, 
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) IsRunning(ctx context.Context, node, id identity.UUID) (bool, error) {
-	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Running: true, ID: id.String()})))
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Running: true, ID: id.String()})))
 	if err != nil {
 		return false, fmt.Errorf("ask node %v what runs: %w", node, err)
 	}
@@ -146,7 +147,7 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 	bus := c.cfg.Bus
 	fit := func(answer any, page *RunList) []byte {
 		for {
-			if data := must(encoder.Marshal(answer)); len(data) <= bus.MaxPayload() || !page.halve() {
+			if data := must.Get(encoder.Marshal(answer)); len(data) <= bus.MaxPayload() || !page.halve() {
 				return data
 			}
 		}
@@ -210,7 +211,7 @@ func isUnserved(err error) bool { return errors.Is(err, fault.ErrUnreachable) }
 func (n *Node) askAndRetry(ctx context.Context, subject string, question, answer any) error {
 	ctx, stop := lag.WithTimeout(ctx, historyTimeout)
 	defer stop()
-	request := must(encoder.Marshal(question))
+	request := must.Get(encoder.Marshal(question))
 	for giveUp := (time.Time{}); ; {
 		data, err := hedge.Ask(ctx, n.bus, subject, request, slowLookup)
 		if err == nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/journal/internal/hints"
 )
 
@@ -137,7 +138,7 @@ func (l *Locator) match(is func(identity.ActorID) bool) (nodes []identity.NodeID
 // encode encodes found, or as much of it as fits into a message.
 func (l *Locator) encode(found Located) []byte {
 	for {
-		data := must(encoder.Marshal(found))
+		data := must.Get(encoder.Marshal(found))
 		if len(data) <= l.Bus.MaxPayload() || len(found.Targets)+len(found.Silent) == 0 {
 			return data
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/journal/internal/blocks"
 )
 
@@ -40,17 +41,17 @@ type packedEvent struct {
 }
 
 // exactEncoder keeps nanoseconds, whereas encoder rounds times to microseconds.
-var exactEncoder = must(cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode())
+var exactEncoder = must.Get(cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode())
 
 // packEvents is a [blocks.Packer] for events that have passed [batch.check].
 func packEvents(events []Event) func() []Event {
 	var buf bytes.Buffer
-	w := must(flate.NewWriter(&buf, flate.DefaultCompression))
+	w := must.Get(flate.NewWriter(&buf, flate.DefaultCompression))
 	enc := exactEncoder.NewEncoder(w)
 	for i := range events {
-		must(0, enc.Encode(packedEvent{Node: events[i].Node, Event: &events[i]}))
+		must.Get(0, enc.Encode(packedEvent{Node: events[i].Node, Event: &events[i]}))
 	}
-	must(0, w.Close())
+	must.Get(0, w.Close())
 	data, n := bytes.Clone(buf.Bytes()), len(events)
 	return func() []Event { return unpackEvents(data, n) }
 }
@@ -60,7 +61,7 @@ func unpackEvents(data []byte, n int) []Event {
 	dec := decoder.NewDecoder(flate.NewReader(bytes.NewReader(data)))
 	for i := range events {
 		p := packedEvent{Event: &events[i]}
-		must(0, dec.Decode(&p))
+		must.Get(0, dec.Decode(&p))
 		events[i].Node = p.Node
 	}
 	return events

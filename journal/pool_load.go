@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
@@ -35,7 +36,7 @@ type PoolLoad struct {
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) Pools(ctx context.Context, node identity.UUID, jobsOf string) ([]PoolLoad, error) {
-	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Running: true, Pools: true, JobsOf: jobsOf})))
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Running: true, Pools: true, JobsOf: jobsOf})))
 	if err != nil {
 		return nil, fmt.Errorf("ask node %v for its pools: %w", node, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
@@ -41,7 +42,7 @@ func TestAnswerPools_measuresOnlyTheNamedPoolWithinItsLimits(t *testing.T) {
 	}
 	var sent, got batch
 	n.answerPools("p", &sent)
-	if err := decoder.Unmarshal(must(encoder.Marshal(sent)), &got); err != nil {
+	if err := decoder.Unmarshal(must.Get(encoder.Marshal(sent)), &got); err != nil {
 		t.Fatal(err)
 	}
 	jobs := 0

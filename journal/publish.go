@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/fairbox"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal/internal/outbox"
 )
@@ -284,7 +285,7 @@ func (n *Node) send(b *batch) error {
 func (n *Node) encode(b *batch) []byte {
 	b.Version, b.Node = wireVersion, n.id
 	for {
-		data := must(encoder.Marshal(b))
+		data := must.Get(encoder.Marshal(b))
 		if len(data) > n.bus.MaxPayload() && (b.Runs.halve() || b.halvePoolWork()) {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // A KeptCancel is a cancel of runs whose node could not be reached. Registrars keep it until that node has it. It
@@ -204,7 +205,7 @@ func (n *Node) takeCancels(cancels []KeptCancel) bool {
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) (isTaken bool, err error) {
-	b, err := c.ask(ctx, node, must(encoder.Marshal(question{Cancels: cancels})))
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Cancels: cancels})))
 	if err != nil {
 		return false, fmt.Errorf("give node %v its cancels: %w", node, err)
 	}

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 func FuzzHideStdin_hidesWhatAPoolWouldRead(f *testing.F) {
@@ -44,7 +46,7 @@ func FuzzHideStdin_leavesACutSummaryWithoutInput(f *testing.F) {
 	f.Add("stdin", uint(17))
 	f.Add("a", uint(30))
 	f.Fuzz(func(t *testing.T, arg string, size uint) {
-		text := `{"args":[` + string(must(json.Marshal(arg))) + `],"a":{"stdin":12345}}`
+		text := `{"args":[` + string(must.Get(json.Marshal(arg))) + `],"a":{"stdin":12345}}`
 		want := text[:size%uint(len(text))] + "…"
 		r := Run{Summary: want}
 		r.HideStdin()
@@ -56,9 +58,9 @@ func FuzzHideStdin_leavesACutSummaryWithoutInput(f *testing.F) {
 
 // Nil stands for a plain confirmation, so no other message may yield it.
 func FuzzReceipt(f *testing.F) {
-	f.Add(must(encoder.Marshal(Receipt{Registrar: fuzzID, Voters: 3, Cancels: []KeptCancel{{Run: fuzzID}}})))
-	f.Add(must(encoder.Marshal(Vote{Attempt: fuzzID})))
-	f.Add(must(encoder.Marshal(nil)))
+	f.Add(must.Get(encoder.Marshal(Receipt{Registrar: fuzzID, Voters: 3, Cancels: []KeptCancel{{Run: fuzzID}}})))
+	f.Add(must.Get(encoder.Marshal(Vote{Attempt: fuzzID})))
+	f.Add(must.Get(encoder.Marshal(nil)))
 	n := NewNode(fuzzNode)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n.receiveVote("", "", data)

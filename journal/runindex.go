@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 const (
@@ -82,7 +83,7 @@ func (x *RunIndex) Serve() (stop func(), err error) {
 			return nil
 		}
 		for page := x.page(q); ; {
-			if data := must(encoder.Marshal(page)); len(data) <= bus.MaxPayload() || !page.halve() {
+			if data := must.Get(encoder.Marshal(page)); len(data) <= bus.MaxPayload() || !page.halve() {
 				return data
 			}
 		}
@@ -99,7 +100,7 @@ func (x *RunIndex) Find(q RunQuery) RunList {
 func (x *RunIndex) Output(ctx context.Context, r Run) ([]byte, error) {
 	ctx, stop := lag.WithTimeout(ctx, locateAll)
 	defer stop()
-	b, err := x.Collector.ask(ctx, r.Node.UUID, must(encoder.Marshal(question{Output: r.ID})))
+	b, err := x.Collector.ask(ctx, r.Node.UUID, must.Get(encoder.Marshal(question{Output: r.ID})))
 	if err != nil {
 		return nil, fmt.Errorf("ask node %v for the output of run %v: %w", r.Node, r.ID, err)
 	}

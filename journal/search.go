@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // Limits of a search, in which a registrar asks all nodes on behalf of one node.
@@ -33,7 +34,7 @@ func askAll(bus Bus, subjects subjects, nodes []identity.NodeID, q question, tot
 	defer cancel()
 	ctx, stop := lag.WithTimeout(ctx, locateAll)
 	defer stop()
-	request := must(encoder.Marshal(q))
+	request := must.Get(encoder.Marshal(q))
 	wait := locateWait
 	if total == 1 { // A single node delays no others, so it gets the whole time.
 		wait = locateAll

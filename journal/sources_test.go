@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -15,7 +16,7 @@ func TestCollector_forgetsSilentNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bus := transport.NewMemory().Attach()
 		defer bus.Close()
-		c := must(Collect(CollectorConfig{Bus: bus}))
+		c := must.Get(Collect(CollectorConfig{Bus: bus}))
 		defer c.Close()
 		stays := &batch{Node: identity.NodeID{UUID: identity.New()}, To: 7}
 		c.advance(stays)

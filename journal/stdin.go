@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 // A program takes its standard input also as the member stdin of an argument. Secrets belong there, so no
@@ -31,7 +33,7 @@ func (r *RunRecord) HideStdin() {
 	if json.Unmarshal(r.Options, &options) == nil && options != nil {
 		delete(options, "no_input")
 		options["had_input"] = json.RawMessage("true")
-		r.Options = must(json.Marshal(options))
+		r.Options = must.Get(json.Marshal(options))
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
@@ -157,18 +158,11 @@ type question struct {
 const maxBatch = 256
 
 var (
-	encoder = must(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
-	decoder = must(cbor.DecOptions{
+	encoder = must.Get(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
+	decoder = must.Get(cbor.DecOptions{
 		MaxNestedLevels: 8, MaxArrayElements: 2 * maxBatch, MaxMapPairs: 32, UTF8: cbor.UTF8DecodeInvalid,
 	}.DecMode())
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return v
-}
 
 // check returns an error unless b is valid: the events must be in order, and about actors of the node with
 // that uuid. It also fills in each event's Node, converts times to UTC and shortens long texts.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
@@ -74,7 +75,7 @@ func (n *Node) answerWork(owner string, b *batch) {
 		waiting = slices.DeleteFunc(n.waiting(), func(i work.Item) bool { return !isSelected(i.Opener, owner) })
 	}
 	b.Waiting = firstItems(waiting, maxBatch)
-	for len(b.Waiting.Items) > 0 && len(must(encoder.Marshal(b.Waiting))) > n.bus.MaxPayload()/2 { // The contexts get the rest.
+	for len(b.Waiting.Items) > 0 && len(must.Get(encoder.Marshal(b.Waiting))) > n.bus.MaxPayload()/2 { // The contexts get the rest.
 		halveItems(b.Waiting)
 	}
 }
@@ -119,7 +120,7 @@ func (l *Locator) serveWork(request []byte) []byte {
 		list.Doubt = uncertainty
 	}
 	for {
-		data := must(encoder.Marshal(list))
+		data := must.Get(encoder.Marshal(list))
 		if len(data) <= l.Bus.MaxPayload() || len(list.Items) == 0 {
 			return data
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -29,19 +30,12 @@ func NoticeSubject(realm string, node identity.UUID) string {
 func prefix(realm string) string { return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) }
 
 var (
-	encoder = must(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
-	decoder = must(cbor.DecOptions{MaxNestedLevels: 16, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
+	encoder = must.Get(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
+	decoder = must.Get(cbor.DecOptions{MaxNestedLevels: 16, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
 )
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return v
-}
-
 // Marshal encodes a message, or the request of a run.
-func Marshal(v any) []byte { return must(encoder.Marshal(v)) }
+func Marshal(v any) []byte { return must.Get(encoder.Marshal(v)) }
 
 // Unmarshal is the reverse of [Marshal]. It ignores fields that it does not know.
 func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }

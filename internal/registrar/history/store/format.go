@@ -11,6 +11,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -94,19 +95,12 @@ func (b body) putInto(r *journal.RunRecord) {
 const MaxEntries = 128 << 10
 
 var (
-	encoder = must(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
-	decoder = must(cbor.DecOptions{MaxNestedLevels: 16, MaxArrayElements: MaxEntries, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
+	encoder = must.Get(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
+	decoder = must.Get(cbor.DecOptions{MaxNestedLevels: 16, MaxArrayElements: MaxEntries, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
 )
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return v
-}
-
 // Marshal encodes entries, and messages that have some.
-func Marshal(v any) []byte { return must(encoder.Marshal(v)) }
+func Marshal(v any) []byte { return must.Get(encoder.Marshal(v)) }
 
 // Unmarshal is the reverse of [Marshal].
 func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }

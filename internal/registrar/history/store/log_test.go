@@ -13,6 +13,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -66,7 +67,7 @@ func TestLog_S23_hasNoMemberAfterDamage(t *testing.T) {
 		cfg := Config{Dir: t.TempDir()}
 		s, path := open(t, cfg), filepath.Join(cfg.Dir, FileName)
 		check(t, errors.Join(s.SaveLog(t.Context(), logWith(s, waiting(2*logPiece))), s.Close()))
-		data := must(os.ReadFile(path))
+		data := must.Get(os.ReadFile(path))
 		harm(data)
 		check(t, os.WriteFile(path, data, 0o600))
 		for range 2 {
@@ -172,7 +173,7 @@ func harmedLog(t *testing.T, harm func(*bolt.Tx) error) (cfg Config, runs []*Ent
 		l.Entries = append(l.Entries, LogEntry{Index: index, Term: 1, Data: Marshal(Command{Entries: []*Entry{run}})})
 	}
 	check(t, errors.Join(s.SaveLog(t.Context(), l), s.Close()))
-	db := must(bolt.Open(filepath.Join(s.cfg.Dir, FileName), 0o600, nil))
+	db := must.Get(bolt.Open(filepath.Join(s.cfg.Dir, FileName), 0o600, nil))
 	check(t, errors.Join(db.Update(harm), db.Close()))
 	return s.cfg, runs
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -23,7 +24,7 @@ func TestReadDir_holdsWhatMayHaveBeenDecided(t *testing.T) {
 		file := s.Status().ID
 		register := &Register{Voters: 3, Decisions: Marshal([]*Entry{waiting(decided, 1)}), MustHold: mustHold}
 		err := s.await(t.Context(), []*Entry{waiting(decided, 0), waiting(other, 0)}, func(tx *txn) error {
-			return must(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(register))
+			return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(register))
 		})
 		if err != nil || s.Close() != nil {
 			t.Fatal("the file is not written:", err)
@@ -44,10 +45,10 @@ func TestRestore_hasTheLastDecisionsInAFileOfFormat1(t *testing.T) {
 	s, run := open(t, Config{Dir: t.TempDir()}), waiting(1)
 	canceled := changed(run, func(_ *Entry, r *journal.Run) { r.State = journal.RunCanceled })
 	check(t, s.await(t.Context(), []*Entry{run}, func(tx *txn) error {
-		return must(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(Register{Voters: 1, Decisions: Marshal([]*Entry{canceled})}))
+		return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(Register{Voters: 1, Decisions: Marshal([]*Entry{canceled})}))
 	}))
 	check(t, s.Close())
-	dir, _ := restoredDir(t, must(os.ReadFile(filepath.Join(s.cfg.Dir, FileName))))
+	dir, _ := restoredDir(t, must.Get(os.ReadFile(filepath.Join(s.cfg.Dir, FileName))))
 	if open(t, Config{Dir: dir}).Get(run.ID()).IsOpen() {
 		t.Error("the cancel is lost")
 	}

@@ -12,6 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -53,7 +54,7 @@ func TestOpen_S15_salvagesAfterAStopBeforeTheNewFile(t *testing.T) {
 	for name, leave := range map[string]func(path string) error{
 		"no file":       func(string) error { return nil },
 		"an empty file": func(path string) error { return os.WriteFile(path, nil, 0o600) },
-		"no buckets":    func(path string) error { return must(bolt.Open(path, 0o600, nil)).Close() },
+		"no buckets":    func(path string) error { return must.Get(bolt.Open(path, 0o600, nil)).Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -80,7 +81,7 @@ func TestOpen_S15_keepsTheFirstFileAfterDamageDuringASalvage(t *testing.T) {
 		pass(time.Second) // Otherwise this store would begin the salvage.
 		check(t, s.await(t.Context(), nil, func(tx *txn) error { tx.state.IsSalvaging = true; return nil }))
 		check(t, s.Close())
-		first, second := m.without(bucketLists), image{data: must(os.ReadFile(path))}.without(bucketLists)
+		first, second := m.without(bucketLists), image{data: must.Get(os.ReadFile(path))}.without(bucketLists)
 		check(t, os.WriteFile(path+".damaged", first, 0o600))
 		check(t, os.WriteFile(path, second, 0o600))
 		s = open(t, s.cfg)
@@ -88,7 +89,7 @@ func TestOpen_S15_keepsTheFirstFileAfterDamageDuringASalvage(t *testing.T) {
 		if countKept(s, m.runs) != len(m.runs) || countKept(s, later.runs) != len(later.runs) || s.Status().IsSalvaging {
 			t.Errorf("it has %d and %d runs, and the status %+v", countKept(s, m.runs), countKept(s, later.runs), s.Status())
 		}
-		if !bytes.Equal(must(os.ReadFile(path+".damaged")), first) {
+		if !bytes.Equal(must.Get(os.ReadFile(path+".damaged")), first) {
 			t.Error("the first file was replaced")
 		}
 	})
@@ -139,7 +140,7 @@ func TestSalvage_S20_keepsTheAgesOfAnEarlierRelease(t *testing.T) {
 				check(t, open(t, cfg).Close())
 				asEarlierRelease(t, path, runs)
 				if !hasState {
-					db := must(bolt.Open(path, 0o600, nil))
+					db := must.Get(bolt.Open(path, 0o600, nil))
 					check(t, db.Update(func(tx *bolt.Tx) error { return tx.Bucket(bucketMeta).Delete(metaState) }))
 					check(t, db.Close())
 				}
