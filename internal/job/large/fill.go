@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
@@ -95,7 +96,7 @@ func (v *Value) collect(ctx context.Context, s Sender) error {
 	isDue := make(chan struct{}, 1)
 	took := work.Divert(ctx, func(payload []byte) {
 		if isLast := v.add(payload); unread.Add(1) >= int64(inFlight.Size/2) || isLast {
-			wake(isDue)
+			chans.Signal(isDue)
 		}
 	})
 	for {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/chans"
 )
 
 const (
@@ -104,11 +106,11 @@ func (v *Value) leave() {
 func (v *Value) update() {
 	isPartReady := !v.wantsAll && v.written-v.read >= partSize
 	if v.err != nil || v.written == v.size || isPartReady {
-		wake(v.hasData)
+		chans.Signal(v.hasData)
 	}
 	hasNeededRoom := v.needed > 0 && v.room() >= v.needed
 	if v.err != nil || v.wantsAll || hasNeededRoom {
-		wake(v.hasRoom)
+		chans.Signal(v.hasRoom)
 	}
 	if v.users > 0 || v.err == nil && v.read < v.size {
 		return
@@ -117,13 +119,6 @@ func (v *Value) update() {
 		windows.Put(v.window)
 	}
 	v.window, v.buf = nil, nil
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // room returns how many more bytes fit into buf. mu is held.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
@@ -49,7 +50,7 @@ func (t *Table) watch() {
 		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun && began.Sub(w.since) >= minPause }):
 			again = time.After(d.scan(waits))
 		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun }):
-			signal(t.changed)
+			chans.Signal(t.changed)
 		}
 		pause = d.pauseAfter(time.Since(began))
 		select {

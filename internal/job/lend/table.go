@@ -179,11 +179,3 @@ func (t *Table) poolOf(job identity.UUID) Pool {
 	}
 	return nil
 }
-
-// signal wakes the receiver of c without waiting.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
@@ -61,7 +62,7 @@ func (j *Waiter) Wait(work Work, c Client) *Wait {
 		t.byWork[work.ID] = append(t.byWork[work.ID], w)
 		w.loan = t.nearbyLoan(w)
 	})
-	signal(t.changed)
+	chans.Signal(t.changed)
 	return w
 }
 
@@ -106,7 +107,7 @@ func (w *Wait) Close() {
 		if len(t.byWork[id]) == 0 {
 			delete(t.byWork, id)
 		}
-		signal(t.changed)
+		chans.Signal(t.changed)
 	})
 }
 
@@ -145,7 +146,7 @@ func (w *Wait) change(edit func()) {
 	defer t.mu.Unlock()
 	before := w.loan
 	edit()
-	defer signal(w.changed)
+	defer chans.Signal(w.changed)
 	needsLoan := w.needsLoan()
 	if w.stop != nil && (!needsLoan || w.loan != before) {
 		w.stop()

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -18,7 +19,7 @@ const maxReceipts = 256
 
 // GiveReceipt implements [journal.ReceiptGiver].
 func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
-	trySend(h.receipts, func() { h.giveReceipt(from, r, send) })
+	chans.TrySend(h.receipts, func() { h.giveReceipt(from, r, send) })
 }
 
 // giveReceipt stores the report r and acknowledges it. A node needs the receipt of a quick report before it starts a

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -58,7 +59,7 @@ func (t *goneTable) how(node identity.UUID) string {
 // with their number. A node is believed about itself. A notice from its successor is refused while the node still
 // answers, because the two may wrongly share a state directory (H3). Without an answer, the sender repeats the notice.
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
-	trySend(h.deathNotices, func() {
+	chans.TrySend(h.deathNotices, func() {
 		how := "has died"
 		isRepeat := h.gone.how(g.Node.UUID) != "" // It was checked before, but the answer came too late.
 		switch {

@@ -151,14 +151,6 @@ func (h *History) work(tasks <-chan func()) {
 	}
 }
 
-// trySend sends v unless c is full.
-func trySend[T any](c chan<- T, v T) {
-	select {
-	case c <- v:
-	default:
-	}
-}
-
 // Close stops the history, and writes what has arrived.
 func (h *History) Close() error {
 	h.awaitCalls()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -20,7 +21,7 @@ const claimTimeout = 5 * time.Second
 // Vote implements [journal.History].
 func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
 	expires := time.Now().Add(claimTimeout)
-	trySend(h.claims, func() { h.vote(c, expires, send) })
+	chans.TrySend(h.claims, func() { h.vote(c, expires, send) })
 }
 
 // vote answers the claim of an idempotency key with the dispatcher's decision, which counts as a majority of one. If

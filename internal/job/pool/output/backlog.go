@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/job"
 )
 
@@ -52,7 +53,7 @@ func (b *Backlog) Add(o job.Output) {
 	last := &b.pieces[len(b.pieces)-1]
 	last.Stdout, last.Stderr = append(last.Stdout, o.Stdout...), append(last.Stderr, o.Stderr...)
 	b.size += sizeOf(o)
-	signal(b.added)
+	chans.Signal(b.added)
 }
 
 // awaitRoom waits up to maxStall for the reader to make room. After a timeout, the reader counts as behind, and is not
@@ -106,7 +107,7 @@ func (b *Backlog) next() (o job.Output, ok bool) {
 		b.isBehind = false
 		return o, false
 	}
-	signal(b.taken)
+	chans.Signal(b.taken)
 	return o, true
 }
 
@@ -125,10 +126,3 @@ func joins(last, next job.Output) bool {
 }
 
 func sizeOf(o job.Output) int { return len(o.Stdout) + len(o.Stderr) }
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -58,7 +59,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	c.lastStart = time.Now()
 	taken.reserver.reservations--
 	taken.reserver.starting++
-	signal(taken.reserver.changed)
+	chans.Signal(taken.reserver.changed)
 	c.mu.Unlock()
 	if size := s.Spec.Size(); size > c.maxArgs { // It would come back for ever.
 		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, c.maxArgs)
@@ -98,7 +99,7 @@ func (a *assignment) leave() {
 		a.worker.Release()
 	}
 	a.reserver.starting--
-	signal(a.reserver.changed)
+	chans.Signal(a.reserver.changed)
 }
 
 // giveBack returns a run that certainly did not begin to the queue, with the next request to the dispatcher. It pauses
@@ -108,7 +109,7 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version})
 	c.free(taken.reserver.pool)
 	taken.reserver.pause = true
-	signal(c.wake)
+	chans.Signal(c.wake)
 }
 
 // addEnd saves the end of a queued run in the outbox, and adds it to the next request to the dispatcher. A large record
@@ -122,7 +123,7 @@ func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}
 	c.ended = append(c.ended, ended{record: record, pool: taken.reserver.pool})
-	signal(c.wake)
+	chans.Signal(c.wake)
 }
 
 // forbidRetry marks the unconfirmed end of an attempt as final, also on disk, because a cancel has arrived just after it.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -92,7 +93,7 @@ func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	}
 	for _, r := range n.Unbegun {
 		c.unbegun[r.Run] = r.Version
-		signal(c.wake)
+		chans.Signal(c.wake)
 	}
 }
 
@@ -102,7 +103,7 @@ func (c *consumer) close() {
 	for _, s := range c.reservers {
 		s.stop()
 	}
-	signal(c.wake)
+	chans.Signal(c.wake)
 }
 
 // isOpen reports whether the node still takes runs. It needs no lock.
@@ -114,13 +115,13 @@ func (c *consumer) holds(id identity.UUID) bool { return c.held[id] }
 // addReservation makes the next request ask for a run for the reserved worker. c.mu is held.
 func (c *consumer) addReservation(p *reservation) {
 	c.reservations = append(c.reservations, p)
-	signal(c.wake)
+	chans.Signal(c.wake)
 }
 
 // decline makes the next request tell the dispatcher why an actor does not take offered runs. c.mu is held.
 func (c *consumer) decline(key offerKey, why queue.Want) {
 	c.declined[key] = why
-	signal(c.wake)
+	chans.Signal(c.wake)
 }
 
 // exchangeAll sends requests to the dispatcher, one at a time, whenever there is something to send. It returns when ctx
@@ -299,7 +300,7 @@ func (p *reservation) giveUp() {
 		p.worker.Release()
 	}
 	p.reserver.reservations--
-	signal(p.reserver.changed)
+	chans.Signal(p.reserver.changed)
 }
 
 // settleRequest applies the dispatcher's answer a to req. It forgets the ends and returns that are now stored, passes

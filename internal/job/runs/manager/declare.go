@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
@@ -43,7 +44,7 @@ func (d *declarer) set(p queue.Pool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.pools[p.Name] = p
-	signal(d.changed)
+	chans.Signal(d.changed)
 }
 
 // find returns the declaration of the pool with that name, or nil.
@@ -79,7 +80,7 @@ func (d *declarer) run(ctx context.Context) {
 		_, err := d.dispatcher.Ask(ctx, r)
 		if err != nil && !isRepeat {
 			_ = sleep.For(ctx, retryPause) // The next round notices the stop.
-			signal(d.changed)
+			chans.Signal(d.changed)
 		}
 		if !slices.ContainsFunc(pools, func(p queue.Pool) bool { return len(p.Schedules) > 0 }) {
 			continue

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -91,7 +92,7 @@ func (t *leaseTable) add(run *journal.Run, since process.Instant) *lease {
 	}
 	l := &lease{length: run.LostAfter, since: since}
 	t.byRun[run.ID] = l
-	signal(t.changed)
+	chans.Signal(t.changed)
 	return l
 }
 
@@ -110,7 +111,7 @@ func (t *leaseTable) due() []identity.UUID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.byRun) > 0 {
-		signal(t.changed)
+		chans.Signal(t.changed)
 	}
 	now := t.now()
 	for _, l := range t.byRun {

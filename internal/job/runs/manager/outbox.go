@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
@@ -111,7 +112,7 @@ func (o *outbox) addEnd(record journal.RunRecord) {
 		end.record = record
 	}
 	o.ends[record.Run.ID] = end
-	signal(o.changed)
+	chans.Signal(o.changed)
 }
 
 // release drops the note and the lease of a run whose end is stored, or that has not begun. o.mu is held.
@@ -151,7 +152,7 @@ func (o *outbox) watchEnds(ctx context.Context) {
 			}
 		}
 		if len(o.ends) > 0 {
-			signal(o.changed)
+			chans.Signal(o.changed)
 		} else {
 			probes.misses = 0
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -85,7 +86,7 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 	s.offer = o
 	s.offers++
 	s.offered = time.Now()
-	signal(s.changed)
+	chans.Signal(s.changed)
 }
 
 // takeLent asks the queue for one specific run. A job that waits for this run lends its worker, so that the run can
@@ -108,14 +109,6 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 
 // isLent reports whether r holds a worker that a waiting job lends to one specific run.
 func (r *reserver) isLent() bool { return r.only != identity.UUID{} }
-
-// signal wakes the receiver of c without waiting.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
 
 // run reserves one worker after another while the dispatcher offers runs, and passes each to the consumer. It pauses
 // after a failure, unless the offer merely expired. It first fetches pending cancels, so that these cannot hit runs

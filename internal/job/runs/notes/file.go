@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -97,7 +98,7 @@ func (f *File) add(n note) {
 	} else {
 		delete(f.due, n.Run)
 	}
-	signal(f.mustWrite)
+	chans.Signal(f.mustWrite)
 }
 
 // Size returns the bytes of the notes of all runs that are not forgotten.
@@ -205,12 +206,4 @@ func (f *File) Close(p Parting) error {
 		f.rewrite()
 	}
 	return f.failed()
-}
-
-// signal wakes the receiver of c without waiting.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 )
@@ -73,7 +74,7 @@ func (f *File) write() {
 	f.change(func() {
 		f.written = taken
 		if f.wanted > f.synced {
-			signal(f.mustSync)
+			chans.Signal(f.mustSync)
 		}
 	})
 }
@@ -128,7 +129,7 @@ func (f *File) sync() {
 		f.change(func() { f.synced = max(f.synced, written) })
 	case !errors.Is(err, fs.ErrClosed): // Otherwise a synced file has replaced it.
 		f.fail(err)
-		signal(f.mustWrite)
+		chans.Signal(f.mustWrite)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -41,9 +42,9 @@ func (b *Box) Put(entries []*store.Entry, isUrgent bool, done func(error)) {
 	if !b.add(entries, done) && done != nil {
 		done(store.ErrBusy)
 	}
-	signal(b.Wake)
+	chans.Signal(b.Wake)
 	if isUrgent {
-		signal(b.Urgent)
+		chans.Signal(b.Urgent)
 	}
 }
 
@@ -146,11 +147,4 @@ func (b *Box) Usage() Usage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.usage
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

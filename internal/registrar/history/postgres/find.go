@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -43,10 +44,10 @@ func (s *Store) ask(ctx context.Context, query func(context.Context) error) erro
 	case errors.Is(err, errUnusable) || ctx.Err() != nil:
 		return errUnusable
 	case limited.Err() != nil:
-		signal(s.health.wake)
+		chans.Signal(s.health.wake)
 		return errors.New("the database of the history does not answer in time")
 	default:
-		signal(s.health.wake)
+		chans.Signal(s.health.wake)
 		// Log: The database has refused a read, or has a damaged row. The client is told that its answer may be
 		// incomplete.
 		s.cfg.Logger.Warn("history is not read", slog.Any("error", s.cfg.Address.explain(err)))

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
@@ -68,7 +69,7 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 		t.hangUp()
 		if errors.Is(err, errOtherServer) { // The watcher may still be connected to the earlier one.
 			s.reconnect()
-			signal(s.health.wake)
+			chans.Signal(s.health.wake)
 		}
 		if ctx.Err() == nil && s.usable(ctx) == nil { // Otherwise the watcher reports it.
 			s.note(&s.health.unled, err)

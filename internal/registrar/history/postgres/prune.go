@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
@@ -107,7 +108,7 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 		others AS (UPDATE tandem_accounts SET key_bytes = 0 WHERE key_bytes > 0 AND account <> ALL ($2)),
 		gone AS (DELETE FROM tandem_accounts WHERE key_bytes = 0 AND account <> ALL ($2) AND (evicted IS NULL OR evicted < (SELECT expired FROM tandem_meta)))
 		UPDATE tandem_meta SET bytes = $1, key_bytes = (SELECT coalesce(sum(key_bytes), 0) FROM n)`, total, accounts, keys)
-	signal(s.health.wake)
+	chans.Signal(s.health.wake)
 	return counting, err
 }
 

@@ -140,11 +140,3 @@ func (s *Store) Close() error {
 
 // Limit returns how many bytes the entries may use.
 func (s *Store) Limit() int64 { return s.cfg.Size }
-
-// signal wakes the receiver of c without waiting.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

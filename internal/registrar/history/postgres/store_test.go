@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -193,7 +194,7 @@ func TestStore_P7_refusesAnotherRealmAndALaterSchema(t *testing.T) {
 	first, other := open(t, url, Config{Realm: "red"}), start(t, url, Config{Realm: "blue"})
 	awaitProblem(t, other, `belongs to the realm "red"`)
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET version = 99`)
-	signal(first.health.wake)
+	chans.Signal(first.health.wake)
 	awaitProblem(t, first, "later release")
 	for _, s := range []*Store{first, other} {
 		_, err := s.BusyNodes(t.Context())

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -73,9 +74,9 @@ func (s *Store) write() {
 			return
 		}
 		if s.flush() != nil {
-			signal(s.health.wake)
+			chans.Signal(s.health.wake)
 			s.pause(retryPause, nil)
-			signal(s.outbox.Wake)
+			chans.Signal(s.outbox.Wake)
 		}
 	}
 }

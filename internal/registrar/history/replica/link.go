@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -119,11 +120,11 @@ func (l *link) listen(address string, step func([]byte)) (stop func(), err error
 		l.addLane(m.Home)
 		switch {
 		case m.Question != nil:
-			trySend(l.questions, m)
+			chans.TrySend(l.questions, m)
 		case m.Answer != nil:
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			trySend(l.calls[m.Call], m.Answer)
+			chans.TrySend(l.calls[m.Call], m.Answer)
 		default:
 			step(m.Raft)
 		}

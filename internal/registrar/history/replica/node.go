@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -168,7 +169,7 @@ func (n *node) handle(ready raft.Ready) {
 		}
 	}
 	for _, read := range ready.ReadStates {
-		trySend(n.results[binary.BigEndian.Uint64(read.RequestCtx)], read.Index)
+		chans.TrySend(n.results[binary.BigEndian.Uint64(read.RequestCtx)], read.Index)
 	}
 }
 
@@ -254,7 +255,7 @@ func (n *node) apply(e *raftpb.Entry) {
 		n.putOff = time.Time{} // Only the keys in the file count toward their share.
 	}
 	n.s.file.Stage(entries)
-	trySend(n.results[c.ID], e.GetIndex())
+	chans.TrySend(n.results[c.ID], e.GetIndex())
 }
 
 // keepTicking gives Raft its messages and its time, until n stops.

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -99,7 +100,7 @@ func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 	}
 	n.mustSave = n.mustSave || mustSave
 	n.responses = append(n.responses, m.GetResponses()...)
-	trySend(n.wake, struct{}{})
+	chans.TrySend(n.wake, struct{}{})
 }
 
 // logged returns the entries from first to last. n.mu is held.

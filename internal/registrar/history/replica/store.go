@@ -146,14 +146,6 @@ func (p *broadcast) send() {
 	}
 }
 
-// trySend sends v unless c is full or nil.
-func trySend[T any](c chan<- T, v T) {
-	select {
-	case c <- v:
-	default:
-	}
-}
-
 // receive waits for a value of c until ctx is done.
 func receive[T any](ctx context.Context, c <-chan T) (v T, err error) {
 	select {

@@ -16,6 +16,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 )
 
 // FileName is the name of the file in the state directory.
@@ -97,7 +98,7 @@ func (f *file) guard(do func() error) (err error) {
 				f.isStuck.Store(true)
 			}
 			f.broken.Store(broken)
-			signal(f.wake) // The writer replaces the file.
+			chans.Signal(f.wake) // The writer replaces the file.
 			err = broken
 		}
 	}()

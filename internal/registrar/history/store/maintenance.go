@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/chans"
 )
 
 // maintenance says what the writer has to do besides writing the queue.
@@ -49,7 +51,7 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 	}
 	if !isBusy && failure == nil && f.snapshot().Tallied != newest {
 		failure = f.update((*txn).tallyMore)
-		signal(s.wake)
+		chans.Signal(s.wake)
 	}
 	// Removing comes also after a failure, because it makes room on a full disk.
 	isTick, isFailing := !now.Before(c.expireAt), failure != nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -57,7 +58,7 @@ func (s *Store) Put(entries []*Entry) {
 			s.push(write{entry: merged}) // It has all that waits, because an earlier write may be displaced.
 		}
 	}
-	signal(s.wake)
+	chans.Signal(s.wake)
 }
 
 // Write waits until entries are on disk, and all that came before them. After an error, they may still be written.
@@ -87,14 +88,14 @@ func (s *Store) enqueue(entries []*Entry, last write) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure != nil {
-		trySend(last.done, s.failure)
+		chans.TrySend(last.done, s.failure)
 		return
 	}
 	for _, e := range entries {
 		s.push(write{entry: e})
 	}
 	s.queue = append(s.queue, last)
-	signal(s.wake)
+	chans.Signal(s.wake)
 }
 
 // feed stages one of many entries. It waits for the disk whenever enough of them have gathered.
@@ -108,17 +109,6 @@ func (s *Store) feed(ctx context.Context, e *Entry) error {
 	}
 	return nil
 }
-
-// trySend sends v unless c is full or nil.
-func trySend[T any](c chan<- T, v T) {
-	select {
-	case c <- v:
-	default:
-	}
-}
-
-// signal wakes the receiver of c without waiting.
-func signal(c chan<- struct{}) { trySend(c, struct{}{}) }
 
 // push queues the write of an entry, and shows that to readers. s.mu is held.
 func (s *Store) push(w write) {
@@ -134,7 +124,7 @@ func (s *Store) push(w write) {
 // is held.
 func (s *Store) finish(w write, err error) {
 	if w.entry == nil {
-		trySend(w.done, err)
+		chans.TrySend(w.done, err)
 		return
 	}
 	s.size -= w.entry.Size()
