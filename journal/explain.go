@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 )
 
 // An Explanation says who stopped some work, when and why, and what else the cancel reached.
@@ -339,22 +340,19 @@ const minID = 6
 
 // IsID reports whether text is an ID, or enough of one for [Explain].
 func IsID(text string) bool {
-	d := digits(text)
+	d := idtext.Digits(text)
 	return len(d) >= minID && len(d) <= 32 && strings.Trim(d, "0123456789abcdef") == ""
 }
-
-// digits returns the hex digits of id, in lower case and without hyphens.
-func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }
 
 // A subject is what an ID stands for: of is "context", "cancel", "actor" or "trace", and id is the full ID.
 type subject struct{ of, id string }
 
 // resolve finds the one full ID in events that begins or ends with id. events must be sorted by time.
 func resolve(events []Event, id string) (subject, error) {
-	short := digits(id)
+	short := idtext.Digits(id)
 	found := make(map[string]string)
 	match := func(of, full string) {
-		if all := digits(full); found[full] == "" && (strings.HasPrefix(all, short) || strings.HasSuffix(all, short)) {
+		if all := idtext.Digits(full); found[full] == "" && (strings.HasPrefix(all, short) || strings.HasSuffix(all, short)) {
 			found[full] = of
 		}
 	}

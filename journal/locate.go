@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/journal/internal/hints"
 )
@@ -218,7 +219,7 @@ func (e *Event) opener() identity.ActorID {
 // matches reports whether the text of full ends with id. A prefix is not enough to cancel something, because
 // it is a timestamp that all work started at that time shares.
 func matches(full identity.UUID, id string) bool {
-	return strings.HasSuffix(digits(full.String()), digits(id))
+	return strings.HasSuffix(idtext.Digits(full.String()), idtext.Digits(id))
 }
 
 // Locate asks the registrars of a realm for the work whose id is id or ends with id. If several things match,
@@ -287,7 +288,7 @@ func choose(targets []Target, id string) ([]Target, error) {
 
 // wholeID returns the UUID of which id has all digits, or zero.
 func wholeID(id string) (whole identity.UUID) {
-	if whole.UnmarshalText([]byte(digits(id))) != nil {
+	if whole.UnmarshalText([]byte(idtext.Digits(id))) != nil {
 		return identity.UUID{}
 	}
 	return whole

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/must"
 )
@@ -117,7 +118,7 @@ func (x *RunIndex) page(q RunQuery) RunList {
 	past := c.runs.find(&q)
 	nodes, uncertainty := x.Nodes()
 	// A full id names one run, so only the node of that run needs to be asked.
-	if len(past) == 1 && digits(q.ID) == digits(past[0].ID.String()) {
+	if len(past) == 1 && idtext.Digits(q.ID) == idtext.Digits(past[0].ID.String()) {
 		nodes = slices.DeleteFunc(nodes, func(n identity.NodeID) bool { return n.UUID != past[0].Node.UUID })
 	}
 	answers, silent := askAll(c.cfg.Bus, c.subjects, nodes, question{Runs: &q}, len(nodes))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -41,7 +42,7 @@ func (s search) explainRunning(ctx context.Context, id string, unknown error) (*
 		return &journal.Explanation{ID: t.Actor.UUID.String(), Of: "actor", Job: t.Opener.UUID, Actor: t.Actor, Outcome: journal.OutcomeRunning}, nil
 	}
 	x := &journal.Explanation{ID: t.Context.String(), Of: "context", Actor: t.Actor, Endpoint: t.Endpoint, Opener: t.Opener, Outcome: journal.OutcomeRunning}
-	if !endsWith(t.Context, id) {
+	if !idtext.EndsWith(t.Context, id) {
 		x.Job = t.Opener.UUID
 	}
 	return x, nil

@@ -2,9 +2,9 @@ package lookup
 
 import (
 	"context"
-	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/listing"
@@ -100,7 +100,7 @@ func (r Resolver) WholeID(ctx context.Context, suffix string, activeJobs func() 
 	}
 	var ids []identity.UUID
 	for _, j := range list.Jobs {
-		if j.ID != (identity.UUID{}) && endsWith(j.ID, suffix) {
+		if j.ID != (identity.UUID{}) && idtext.EndsWith(j.ID, suffix) {
 			ids = append(ids, j.ID)
 		}
 	}
@@ -118,12 +118,5 @@ func (r Resolver) WholeID(ctx context.Context, suffix string, activeJobs func() 
 
 // ParseID reports whether text has all digits of an id, and stores that in id.
 func ParseID(text string, id *identity.UUID) bool {
-	return id.UnmarshalText([]byte(digitsOf(text))) == nil
+	return id.UnmarshalText([]byte(idtext.Digits(text))) == nil
 }
-
-// endsWith reports whether the digits of id end with those of text.
-func endsWith(id identity.UUID, text string) bool {
-	return strings.HasSuffix(digitsOf(id.String()), digitsOf(text))
-}
-
-func digitsOf(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }

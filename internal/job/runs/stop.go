@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
@@ -168,7 +168,7 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 			return err
 		}
 		id := job.ID(t.Opener, t.Context)
-		if endsWith(id, o.ID) {
+		if idtext.EndsWith(id, o.ID) {
 			continue
 		}
 		// The order names a context, whose opener may be an actor that has the same name as the owner.
@@ -339,7 +339,7 @@ func workOf(t journal.Target, id string) Work {
 		return Work{Kind: KindRequest, ID: t.Opener.UUID, Opener: t.Opener}
 	case t.Context == (identity.UUID{}):
 		return Work{Kind: KindActor, ID: t.Actor.UUID, Actor: t.Actor}
-	case endsWith(t.Context, id):
+	case idtext.EndsWith(t.Context, id):
 		return Work{Kind: KindContext, ID: t.Context, Actor: t.Actor, Endpoint: t.Endpoint, Opener: t.Opener}
 	}
 	return Work{Kind: KindJob, ID: t.Opener.UUID, Actor: t.Actor, Endpoint: t.Endpoint, Opener: t.Opener}
@@ -421,14 +421,6 @@ func describeBatch(id string, canceled int) string {
 
 // wholeID returns the UUID of which id has all digits.
 func wholeID(id string) (whole identity.UUID, ok bool) {
-	err := whole.UnmarshalText([]byte(digits(id)))
+	err := whole.UnmarshalText([]byte(idtext.Digits(id)))
 	return whole, err == nil && whole != identity.UUID{}
 }
-
-// endsWith reports whether the digits of whole end with those of id.
-func endsWith(whole identity.UUID, id string) bool {
-	return strings.HasSuffix(digits(whole.String()), digits(id))
-}
-
-// digits returns an id in lower case and without hyphens.
-func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -165,7 +166,7 @@ func (f *filter) addTrees(roots []identity.UUID) {
 	}
 	var texts []string
 	for _, root := range roots {
-		texts = append(texts, digits(root.String()))
+		texts = append(texts, idtext.Digits(root.String()))
 	}
 	f.args = append(f.args, uuids(roots))
 	isRoot := fmt.Sprintf(`id = ANY ($%d) AND kind = 'run'`, len(f.args))
@@ -191,10 +192,10 @@ func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql str
 	}
 	if q.Tree != (identity.UUID{}) {
 		const isBelow = `ancestors IS NOT NULL AND string_to_array(rtrim(ancestors), ' ') @> ARRAY[?::text]`
-		f.add(`(`+isBelow+` OR id = ?::text::uuid AND kind = 'run')`, digits(q.Tree.String()))
+		f.add(`(`+isBelow+` OR id = ?::text::uuid AND kind = 'run')`, idtext.Digits(q.Tree.String()))
 	}
 	if q.ID != "" {
-		f.add(`requested IS NOT NULL AND right(id::text, 6) = right(?, 6) AND replace(id::text, '-', '') LIKE '%' || ?`, digits(q.ID))
+		f.add(`requested IS NOT NULL AND right(id::text, 6) = right(?, 6) AND replace(id::text, '-', '') LIKE '%' || ?`, idtext.Digits(q.ID))
 	}
 	hasIndex := len(f.conditions) > 0
 	if q.Before != (identity.UUID{}) {
@@ -252,9 +253,6 @@ func statesOf(q *journal.RunQuery) (states, onNodes []string) {
 	return states, onNodes
 }
 
-// digits returns the hex digits of an id, or of the end of one.
-func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }
-
 // Covers returns how far back the database has all runs of an owner, or of all owners, and whether a limit has set that.
 func (s *Store) Covers(ctx context.Context, owner string) (oldest time.Time, trimmed bool, err error) {
 	if time.Since(s.outbox.Usage().RefusedAt) < settleTime { // Its node may not have repeated the run.
@@ -277,7 +275,7 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 	// Only the ids are sorted, because a cancel may have very many events.
 	return s.heads(ctx, `WHERE id = ANY (ARRAY (
 		SELECT id FROM (SELECT id FROM tandem_entries WHERE tails @> ARRAY[right($1, 6)] AND strpos(subjects, $1 || ' ') > 0 OFFSET 0) m
-		ORDER BY id DESC LIMIT $2)) ORDER BY id DESC`, digits(id), limit)
+		ORDER BY id DESC LIMIT $2)) ORDER BY id DESC`, idtext.Digits(id), limit)
 }
 
 // Tallies calls yield for each count of runs that q selects, grouped by batch, label, owner, actor and state. Runs
@@ -293,7 +291,7 @@ func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*que
 		f.add(`batch = ?`, uuid(q.Batch))
 	}
 	if q.Digits != "" {
-		f.add(`right(batch::text, 6) = right(?, 6) AND replace(batch::text, '-', '') LIKE '%' || ?`, digits(q.Digits))
+		f.add(`right(batch::text, 6) = right(?, 6) AND replace(batch::text, '-', '') LIKE '%' || ?`, idtext.Digits(q.Digits))
 	}
 	sql := `SELECT batch, label, repeats, owner, actor, state, sum(runs), max(newest)::uuid, min(since), coalesce(max(ended), '0001-01-01Z')
 		FROM tandem_tallies WHERE ` + f.String() + ` GROUP BY 1, 2, 3, 4, 5, 6 HAVING sum(runs) <> 0`

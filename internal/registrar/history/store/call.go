@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -49,7 +50,7 @@ func (e *Entry) Call() journal.Run {
 const callTail = 6
 
 func tailWord(id string) string {
-	d := digits(id)
+	d := idtext.Digits(id)
 	return "e" + d[max(0, len(d)-callTail):]
 }
 

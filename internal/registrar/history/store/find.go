@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -211,7 +212,7 @@ func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*En
 func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
 	within := search{
 		in: func(t *txn) seeker { return t.runs(&q, roots...) }, from: FirstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
-		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || endsWith(e.ID(), digits(q.ID))) },
+		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || idtext.EndsWith(e.ID(), q.ID)) },
 		is:    func(e *Entry) bool { return e.Record != nil && selects(e) },
 	}
 	if until := FirstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, within.to) {
@@ -281,9 +282,9 @@ func (s *Store) Events(id string, limit int) []*Entry {
 
 // Explains returns a function that reports whether an entry belongs to the result of [Store.Events].
 func Explains(id string) func(*Entry) bool {
-	d := digits(id)
+	d := idtext.Digits(id)
 	return func(e *Entry) bool {
-		return e.Event != nil && slices.ContainsFunc(Subjects(e.Event), func(of [16]byte) bool { return endsWith(of, d) })
+		return e.Event != nil && slices.ContainsFunc(Subjects(e.Event), func(of [16]byte) bool { return idtext.EndsWith(of, d) })
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -58,16 +59,13 @@ func endKeyword(id [16]byte) keyword {
 	return keyword(append([]byte(byEnd), id[15], id[14], id[13], id[12]))
 }
 
-// digits returns the hex digits of an id, or of the end of one.
-func digits(id string) string { return strings.ToLower(strings.ReplaceAll(id, "-", "")) }
-
 // endPrefix returns the start of the keywords of all ids that end with the digits of id. It reports false if id is not
 // the end of an id.
 func endPrefix(id string) (keyword, bool) {
 	if !journal.IsID(id) {
 		return "", false
 	}
-	d := digits(id)
+	d := idtext.Digits(id)
 	end, _ := hex.DecodeString(d[len(d)-min(8, len(d)&^1):]) // IsID has checked the digits.
 	slices.Reverse(end)
 	return keyword(byEnd + string(end)), true
@@ -142,6 +140,3 @@ func Subjects(e *journal.Event) [][16]byte {
 	}
 	return slices.DeleteFunc(ids, func(id [16]byte) bool { return id == [16]byte{} })
 }
-
-// endsWith reports whether the text of id ends with the digits d.
-func endsWith(id [16]byte, d string) bool { return strings.HasSuffix(hex.EncodeToString(id[:]), d) }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -133,7 +134,7 @@ func selectsBatch(q *queue.TallyQuery, batch identity.UUID) bool {
 	if batch == (identity.UUID{}) && q.Label == "" {
 		return false
 	}
-	return cmp.Or(q.Batch, batch) == batch && endsWith(batch, digits(q.Digits))
+	return cmp.Or(q.Batch, batch) == batch && idtext.EndsWith(batch, q.Digits)
 }
 
 // readTallies passes on the candidates for q. It reports false if one is damaged.
