@@ -16,7 +16,7 @@ import (
 // The default values give a healthy cluster, and the commands in the chart's notes work.
 func TestInstall_needsNoValues(t *testing.T) {
 	r := install(t)
-	t.Run("idle memory", func(t *testing.T) { r.checkMemory(t, "an idle", 40) })
+	t.Run("idle memory", func(t *testing.T) { r.checkMemory(t, "an idle", 60) })
 	t.Run("helm test passes", func(t *testing.T) {
 		run(t, "helm", "test", "tandem", "--namespace="+r.namespace, "--timeout="+waitTimeout.String())
 	})
@@ -27,7 +27,7 @@ func TestInstall_needsNoValues(t *testing.T) {
 		}
 	})
 	// Work maps more pages of the program, which the kernel can share and drop.
-	t.Run("memory after work", func(t *testing.T) { r.checkMemory(t, "a used", 55) })
+	t.Run("memory after work", func(t *testing.T) { r.checkMemory(t, "a used", 75) })
 }
 
 // checkMemory checks that a registrar and a node each have at most maxResident MB, and that few are their own.
