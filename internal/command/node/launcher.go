@@ -69,7 +69,8 @@ func AddStartFlags(cmd *cobra.Command) *Launcher {
 // Fix keeps variables and the settings file from changing the settings that have these flags.
 func (l *Launcher) Fix(flags ...string) { l.fixed = append(l.fixed, flags...) }
 
-// FixCluster keeps them from changing the node's cluster, keys and state directory, which the command has chosen.
+// FixCluster keeps variables and the settings file from changing the cluster, keys and state directory that the command
+// has chosen.
 func (l *Launcher) FixCluster() {
 	l.Fix("join", "state-dir")
 	l.Fix(accessFlags...)

@@ -1,4 +1,4 @@
-// Package workercheck tests whether a program works as a worker, for the command "node worker check". It starts the
+// Package workercheck tests whether a program works as a worker, for the command "tandem worker check". It starts the
 // program as a pool would, and then sends it frames one at a time.
 package workercheck
 

@@ -140,7 +140,7 @@ func (p *poolActor) stop(ctx context.Context, why error) error {
 // slowStart is how long a pool may take to start before the node logs that it is waiting.
 const slowStart = 2 * time.Second
 
-// A node logs these messages for a pool that starts slowly. node local prints them, too.
+// A node logs these messages for a pool that starts slowly. tandem local prints them, too.
 const (
 	MsgLoading = "workers are loading"
 	MsgLoaded  = "workers are ready"
