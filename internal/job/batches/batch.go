@@ -27,7 +27,8 @@ func (s Selection) Query() journal.RunQuery {
 	return journal.RunQuery{Batch: s.ID, Label: s.OnlyLabel, By: s.OnlyBy}
 }
 
-// Has reports whether a run that [Selection.Query] selects belongs to s.
+// Has reports whether run, a result of [Selection.Query], belongs to s. A selection without an ID means only runs
+// outside any batch, which a query cannot express.
 func (s Selection) Has(run *journal.Run) bool {
 	return s.ID != identity.UUID{} || run.Batch == identity.UUID{}
 }
@@ -35,7 +36,7 @@ func (s Selection) Has(run *journal.Run) bool {
 // IsBatch reports whether s has all runs that its owner has in a batch.
 func (s Selection) IsBatch() bool { return s.OnlyLabel == "" }
 
-// Name names s for people.
+// Name describes s for use in messages: a whole batch, a label outside any batch, or a label within a batch.
 func (s Selection) Name() string {
 	switch {
 	case s.IsBatch():

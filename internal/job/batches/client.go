@@ -37,7 +37,11 @@ type Change struct {
 	AtOnce *int // Zero removes the limit.
 }
 
-// Change applies change to the queued runs of s, and describes s. Runs that have begun go on.
+// Change pauses, resumes or limits the queued runs of s, and returns the new state of the batch. Started runs continue.
+//
+// The queue keeps these settings per batch and owner, so Change refuses a narrower selection, such as one label or the
+// name alice/bob. If the queue has no run of the batch, a pause or a limit fails with [ErrNotQueued]. Lifting either
+// succeeds, because there is nothing to lift.
 func (c Client) Change(ctx context.Context, s Selection, change Change) (Batch, error) {
 	if !s.IsBatch() {
 		return Batch{}, errorf(ErrInvalid, "only a whole batch can be paused or limited, and the %s is not known to stand for one", s.Name())
@@ -69,7 +73,8 @@ type Release struct {
 	Actor, By  string
 }
 
-// Release lets the selected runs begin, and returns their number.
+// Release lets the selected runs start, and returns their number. It applies to queued runs that are on hold because
+// they were restored from a backup. r must have either All or a filter, so an empty request cannot release everything.
 func (c Client) Release(ctx context.Context, r Release) (int, error) {
 	if r.All == (r.Run+r.Batch+r.Actor+r.By != "") {
 		return 0, errorf(ErrInvalid, "select either all runs, or some by their run, batch, actor or owner")
@@ -95,7 +100,10 @@ func (c Client) Release(ctx context.Context, r Release) (int, error) {
 // maxAtOnce is how many runs are being canceled or queued at a time.
 const maxAtOnce = 32
 
-// Cancel cancels the runs of s in the name that ctx carries, and returns their number when their work has ended.
+// Cancel cancels the runs of s on behalf of the caller in ctx, waits for them to end, and returns their number.
+//
+// A whole batch is canceled with one request, and a label run by run. If a command was still submitting runs to the
+// batch, Cancel stops that command and cancels the batch again, to catch the runs that were added in between.
 func (c Client) Cancel(ctx context.Context, s Selection, reason string, kill bool) (int, error) {
 	client := runs.Client{Node: c.node, Kill: kill, Wave: identity.New()}
 	if !s.IsBatch() {
@@ -132,7 +140,8 @@ func (c Client) stopAdding(ctx context.Context, s Selection, reason string) bool
 	return true
 }
 
-// cancelEach cancels the runs of s one by one. It goes on after a failure.
+// cancelEach cancels the unfinished runs of s individually, and counts those that had not ended by themselves. It
+// continues after a failure, and returns the first error.
 func cancelEach(ctx context.Context, client runs.Client, s Selection, reason string) (int, error) {
 	q := s.Query()
 	q.Active, q.Limit = true, math.MaxInt32

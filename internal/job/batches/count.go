@@ -43,7 +43,12 @@ type repeat struct {
 	owner string
 }
 
-// Count describes a selection by its tallies. It looks up only runs that work now or were repeated, and [Batch.Run].
+// Count returns the counts and the state of the selected runs. It adds up the store's tallies, which are running
+// totals, so it need not read every run.
+//
+// Tallies do not show which nodes are unresponsive, so Count first lists the started runs to find those in the state
+// unknown. At the end, it looks up the newest run in the batch's state as an example. A batch is never reported as
+// successful while runs or jobs may be missing.
 func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	c := counter{
 		Batch: Batch{Selection: of}, source: s,
@@ -88,7 +93,8 @@ func (c *counter) isRepeated(r *journal.Run) bool {
 	return hasFailed(r) && c.repeats[repeat{r.ID, job.Owner(r.By)}]
 }
 
-// add counts t if it belongs to the selection. If its runs repeat another one, add notes that one for correct.
+// add adds the tally t to the counts if its runs belong to the selection. If they are retries of an earlier run, add
+// remembers that run, so that its failure can be subtracted later.
 func (c *counter) add(t *queue.Tally) {
 	if !c.selects(runOf(t)) {
 		return
@@ -117,7 +123,9 @@ func (c *counter) keepIfSame(text *string, other string) {
 	}
 }
 
-// correct leaves out the failed runs that others repeat, and counts the runs of silent nodes as unknown.
+// correct adjusts the counts for runs whose stored state is misleading. A failed run that was retried no longer counts.
+// An unfinished run in silent, whose node does not answer, counts as unknown. A run may have changed its state since
+// the tallies were read, so a count of zero is left alone.
 func (c *counter) correct(silent map[identity.UUID]bool) {
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(c.special)), 4*journal.MaxPage) {
 		found, incomplete := c.source.Store.Counted(ids)
@@ -143,7 +151,9 @@ func (c *counter) correct(silent map[identity.UUID]bool) {
 	}
 }
 
-// compareSizes finds the jobs that have no run. Each owner has a size of its own, since anybody may add to a batch.
+// compareSizes counts the jobs that clients announced but did not submit. Each owner announces a separate size, because
+// anybody may add to a batch. A client counts as still submitting if it set the size or added a run within [AddPause],
+// unless it was stopped.
 func (c *counter) compareSizes() {
 	for owner, has := range c.owners {
 		size, age, incomplete := c.source.Store.Size(c.ID, owner)
@@ -156,7 +166,10 @@ func (c *counter) compareSizes() {
 	}
 }
 
-// conclude sets what follows from the counts. list says how far back the history reaches.
+// conclude derives the totals and the state of the batch from the counts. list says how far back the history reaches.
+//
+// An announced size covers all runs of an owner, so it is not compared with a narrower selection. The batch is over
+// only if all runs ended, the counts are complete, and no client is still submitting.
 func (c *counter) conclude(list *journal.RunList) {
 	if c.IsBatch() && job.Owner(c.OnlyBy) == c.OnlyBy {
 		c.compareSizes()
@@ -191,8 +204,13 @@ const (
 // HasTime reports whether the id of a batch tells when it was made. Clients choose it, and only version 7 does.
 func HasTime(batch identity.UUID) bool { return batch[6]>>4 == 7 }
 
-// MayLackRuns reports whether the history from which list comes may have dropped runs of a batch. The first run that is
-// left was requested at since. The id alone cannot show that, since its client chooses it, by a clock of its own.
+// MayLackRuns reports whether the history that produced list may have dropped early runs of a batch. since is when the
+// oldest remaining run was requested.
+//
+// A batch whose id was made after the start of the history is complete. An older id proves nothing, because clients
+// choose ids by their own clocks, so since decides. If the history was trimmed and the id is older, a first run shortly
+// after the cut suggests that earlier runs were dropped. If nothing was trimmed, the run must predate the history by
+// more than clocks may differ.
 func MayLackRuns(list *journal.RunList, batch identity.UUID, since time.Time) bool {
 	if list.Oldest.IsZero() || HasTime(batch) && !identity.Born(batch).Before(list.Oldest) {
 		return false

@@ -39,12 +39,12 @@ type Finder struct {
 	Queue *queue.Client
 	// Local, unless it is nil, answers in place of the registrars.
 	Local *Source
-	// Owns, unless it is nil, is [runs.Client.Owns].
+	// Owns reports whether owner has work with that id. It may be nil.
 	Owns func(ctx context.Context, id, owner string) (bool, error)
 }
 
-// ask has q answered by Local if that is set, or else by a registrar. Without Queue, it works out the answer from lists
-// of runs.
+// ask answers q from f.Local if that is set, and otherwise asks a registrar. A finder that has neither computes the
+// answer from lists of runs, which cannot be searched by the last digits of a batch's id.
 func (f Finder) ask(ctx context.Context, q question) (a answer, err error) {
 	switch {
 	case f.Local != nil:
@@ -78,7 +78,8 @@ func (f Finder) askSure(ctx context.Context, q question, what string) (answer, e
 	}
 }
 
-// Find returns the runs that ref stands for.
+// Find returns the runs that ref names. Unless ref.Kind says which is meant, text that looks like an id is tried as an
+// id first, and then as a label. Labels are looked up per owner, so they need ref.By or ref.Me.
 func (f Finder) Find(ctx context.Context, ref Ref) (Selection, error) {
 	if ref.Kind != KindLabel && journal.IsID(ref.Text) {
 		s, err := f.findID(ctx, ref)
@@ -101,8 +102,12 @@ func (f Finder) Find(ctx context.Context, ref Ref) (Selection, error) {
 	return s, err
 }
 
-// findID returns the runs that the id of ref stands for. It asks whether ref.Me uses that id only if the runs of other
-// owners may be in the way.
+// findID returns the runs of the batch with the id in ref.
+//
+// Clients choose batch ids, so several owners may use the same one. If the caller, ref.Me, is among them, the id means
+// only the caller's runs, unless ref names an owner or asks for all. Checking that costs a request, which is sent only
+// if the id is ambiguous or the newest run belongs to somebody else. If the check is inconclusive, the other owner's
+// batch is returned only if the user will see a warning with it.
 func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 	newest, err := f.findNewest(ctx, ref)
 	var found Selection
@@ -134,7 +139,9 @@ func (f Finder) warnsAbout(ctx context.Context, s Selection) bool {
 	return err == nil && list.Doubt != ""
 }
 
-// findNewest returns the newest run of the batch that has the id of ref.
+// findNewest returns the newest run of the batch with the id in ref. If ref has only the last digits, it looks up the
+// whole id first, and retries briefly while an empty answer may be incomplete. The zero id means "no batch", and never
+// matches.
 func (f Finder) findNewest(ctx context.Context, ref Ref) (none journal.Run, _ error) {
 	ids := make([]identity.UUID, 1)
 	if ids[0].UnmarshalText([]byte(strings.ReplaceAll(ref.Text, "-", ""))) != nil {
@@ -162,8 +169,9 @@ func (f Finder) findNewest(ctx context.Context, ref Ref) (none journal.Run, _ er
 // maxNamed is how many batches an error names.
 const maxNamed = 5
 
-// findLabel returns the runs of owner with that label in the one batch where some have not ended, or else in the batch of
-// the newest. All that have no batch count as one batch.
+// findLabel returns the runs that a label of owner names. Labels can be reused, so it picks the one batch in which such
+// runs are unfinished, or else the batch of the newest such run. Runs outside any batch count as one batch. If all runs
+// of owner in the batch have the label, the result is the whole batch, which can be paused and limited.
 func (f Finder) findLabel(ctx context.Context, label, owner string) (Selection, error) {
 	a, err := f.askSure(ctx, question{Search: &search{Label: label, By: owner, Active: true, Limit: maxNamed}}, label)
 	switch {
@@ -207,7 +215,7 @@ func (f Finder) isWholeBatch(ctx context.Context, s Selection) (bool, error) {
 	return false, err
 }
 
-// names lists the batches of a.
+// names lists the batches of a for an error message. The zero id stands for runs outside any batch.
 func names(a answer) string {
 	var all []string
 	for _, id := range a.IDs {
@@ -223,6 +231,7 @@ func names(a answer) string {
 	return strings.Join(all, ", ")
 }
 
+// count asks for the counts of a selection, and returns them with times in UTC. Without an answer, the batch is zero.
 func (f Finder) count(ctx context.Context, c countQuery) (Batch, error) {
 	a, err := f.ask(ctx, question{Count: &c})
 	b := *cmp.Or(a.Batch, new(Batch))
@@ -233,7 +242,9 @@ func (f Finder) count(ctx context.Context, c countQuery) (Batch, error) {
 // queueTimeout keeps a queue without a dispatcher from delaying the counts for long.
 const queueTimeout = 4 * time.Second
 
-// Describe counts the runs of s.
+// Describe returns the counts of s, together with the pause and the limit that the queue keeps for its batch. If only
+// the queue fails to answer, the counts are returned with a warning in Doubt. Finding no run is an error, which says
+// whether the search was complete.
 func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 	queued, failure := f.askQueue(ctx, s)
 	b, err := f.count(ctx, countQuery{s})
@@ -256,7 +267,8 @@ func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 	return b, nil
 }
 
-// askQueue returns what the queue knows of the batch of s, which may be nothing.
+// askQueue returns the queue's state of the batch of s, by sending a change that changes nothing. The result is zero if
+// there is no queue, s has no batch, or the queue has no run of the batch.
 func (f Finder) askQueue(ctx context.Context, s Selection) (queue.Batch, error) {
 	if f.Queue == nil || s.ID == (identity.UUID{}) {
 		return queue.Batch{}, nil
@@ -280,8 +292,9 @@ type BatchList struct {
 	Doubt   string  `json:"doubt,omitempty" doc:"Why batches may be missing."`
 }
 
-// Recent returns up to limit batches. label and by, unless they are empty, select those that have such a run. Without by,
-// a batch in which me has runs counts only these.
+// Recent returns up to limit batches, the one with the newest run first. If label or by is set, a batch must have a run
+// with that label or owner. If the caller, me, shares a batch with other owners, only the caller's runs are counted.
+// The zero id stands for runs outside any batch, and is skipped.
 func (f Finder) Recent(ctx context.Context, label, by, me string, limit int) (BatchList, error) {
 	a, err := f.ask(ctx, question{Search: &search{Label: label, By: by, Limit: limit + 1}})
 	if err != nil {

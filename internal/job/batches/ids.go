@@ -60,7 +60,8 @@ func (x IDs) IsContested(id, owner string) bool {
 	return isOwn
 }
 
-// hasBatch reports whether a batch with id has a run whose caller selects accepts.
+// hasBatch reports whether a batch with id, which may be only the last digits, has a run whose starter satisfies
+// selects. incomplete says why false may be wrong.
 func (x IDs) hasBatch(id string, selects func(by string) bool) (has bool, incomplete error) {
 	q := queue.TallyQuery{Digits: id}
 	if batch, ok := parseID(id); ok {

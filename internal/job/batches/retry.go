@@ -71,8 +71,9 @@ func (r *Retry) Check() error {
 	return nil
 }
 
-// Retry queues a new run for each failed run of s that no other run repeats. If s has runs of several owners, it takes
-// only those of me. It may be called again after an error, and by several callers at once.
+// Retry queues a new run for each failed run of s that was not retried yet. If s has runs of several owners, it takes
+// only those of the caller, me. Environment variables may be secrets, so they go to another owner's runs only if s
+// names that owner. Retry may be called again after an error, and by several callers at once.
 func (c Client) Retry(ctx context.Context, s Selection, me string, r Retry) (Retried, error) {
 	if err := r.Check(); err != nil {
 		return Retried{}, err
@@ -142,7 +143,9 @@ type failure struct {
 	mayGoOn   string // Why it may not have ended.
 }
 
-// findFailures reads all runs of the batch of s. It fails if some may be missing, because these may be repeats.
+// findFailures returns the failed runs of s that were not retried yet, the oldest first. If s has several owners, it
+// returns only the runs of me. It reads the whole batch, and fails if the list may be incomplete, because a missing run
+// could be a retry.
 func findFailures(ctx context.Context, list runs.Lister, s Selection, me string) (failures, error) {
 	f := failures{Selection: s}
 	isRepeated, isOwner := make(map[repeat]bool), make(map[string]bool)
@@ -180,6 +183,9 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 	return f, nil
 }
 
+// failureOf summarizes the failed run r. It sets kind if r is retried only on request: a lost run may have done its
+// work, and a replaced or canceled run was stopped on purpose. That does not apply to a run that never started, or that
+// only the drain of its node canceled.
 func failureOf(r *journal.Run) failure {
 	f := failure{repeat: repeat{r.ID, job.Owner(r.By)}, hasGroup: r.Group != "", isDrained: r.Drained}
 	switch {
@@ -208,7 +214,8 @@ type retrier struct {
 	isUsed map[string]bool // By the name of a variable.
 }
 
-// newRetrier returns a retrier for runs of owner. batch is zero for a run that has none.
+// newRetrier returns a retrier for runs of owner. It reads the batch's current concurrency limit from the queue, so
+// that the new runs do not restore an older one. batch is zero for a run outside any batch.
 func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner string, r Retry) (*retrier, error) {
 	x := &retrier{client: runs.Client{Node: c.node}, Retry: r, env: make(map[string]string), isUsed: make(map[string]bool)}
 	maps.Copy(x.env, r.Env)
@@ -226,7 +233,9 @@ func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner strin
 	return x, nil
 }
 
-// repeatAll queues the jobs of all in their order. It stops at an error that is not that of one run.
+// repeatAll retries the given runs concurrently, and collects the outcome in x.result. It leaves out optional kinds of
+// failures that the request does not name. Runs that belong to a group are queued one at a time, to keep their order.
+// An error that is not specific to one run stops further retries.
 func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 	g, going := errgroup.WithContext(ctx)
 	g.SetLimit(maxAtOnce)
@@ -247,7 +256,7 @@ func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 			if f.hasGroup {
 				defer func() { <-inOrder }()
 			}
-			return x.repeat(ctx, f, id) // Not with going, which would leave the other runs in doubt.
+			return x.repeat(ctx, f, id) // With ctx, so that one failure does not interrupt the other requests.
 		})
 	}
 	err := cmp.Or(g.Wait(), context.Cause(ctx))
@@ -260,7 +269,9 @@ func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 	return err
 }
 
-// repeat queues the job of f as the run id, or notes why not.
+// repeat queues the job of f as a new run with the given id, and counts the outcome. A run that may still be working,
+// or that cannot be retried for a reason of its own, is skipped, so that the others can proceed. If the queue returns
+// another id, another request has already retried the run.
 func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error {
 	if f.mayGoOn != "" {
 		x.skip(f, f.mayGoOn)
@@ -293,6 +304,7 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 	return nil
 }
 
+// skip counts f as not retried. Only the first maxReasons reasons are kept, to bound the size of the answer.
 func (x *retrier) skip(f failure, why string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -309,8 +321,11 @@ var (
 	errAfter  = errorf(ErrInvalid, "the history no longer has the work for whose end it has waited; start the run again yourself")
 )
 
-// queue queues the job of the run ended as the run id, in the name of its owner. If another request has done that, the
-// result has another id.
+// queue rebuilds the request of the run ended from its record, and queues it as the run id on behalf of the same owner.
+// An idempotency key lets each run be retried only once: a later request gets the first retry, which has another id.
+//
+// It fails if the key of the run's entity cannot be recovered, if the work that the run waited for is no longer known,
+// or if the queue returns an unrelated open run with the same unique text.
 func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journal.Run, spec job.Spec, err error) {
 	record, err := x.client.Record(ctx, journal.Run{ID: ended})
 	if err != nil {

@@ -44,7 +44,8 @@ const (
 
 var topic = runs.Topic{Name: "batches", Slow: time.Second, Timeout: answerTimeout}
 
-// Serve answers the questions of nodes from s until stop is called. The functions of s must not fail.
+// Serve answers the questions of nodes about batches from s until stop is called. A node resends its question while it
+// waits, so identical messages share one computation. The functions of s must not fail.
 func Serve(bus journal.Bus, realm string, s Source) (stop func(), err error) {
 	serving, cancel := context.WithCancel(context.Background())
 	var answers singleflight.Group
@@ -78,6 +79,7 @@ func (s *Source) serve(ctx context.Context, data []byte) []byte {
 	return queue.Marshal(a)
 }
 
+// answer answers the one request in q: a search, a count, or a lookup of batches by the last digits of their ids.
 func (s *Source) answer(ctx context.Context, q question) (a answer, err error) {
 	switch {
 	case q.Search != nil:

@@ -31,8 +31,8 @@ type Source struct {
 	Repeated func(run identity.UUID)
 }
 
-// each passes the runs that q selects to visit, the newest first, until that returns false. q.Limit is the size of the
-// first page. The result is the last page, with the doubt of any.
+// each calls visit for the runs that q selects, the newest first, until visit returns false. q.Limit is the size of the
+// first page. It returns the last page, whose Doubt is set if any page may be incomplete.
 func each(ctx context.Context, list runs.Lister, q journal.RunQuery, visit func(*journal.Run) bool) (journal.RunList, error) {
 	for doubt := ""; ctx.Err() == nil; {
 		page, err := list(ctx, q)
@@ -62,7 +62,9 @@ type search struct {
 	Limit  int    `cbor:"4,keyasint,omitempty"`
 }
 
-// search returns the ids of batches, by the age of their newest runs. With a label, zero stands for runs without one.
+// search returns the ids of the batches that have runs matching q, the one with the newest run first. In a search by
+// label, the zero id stands for runs outside any batch. The started runs are listed first only to bring the store up to
+// date, and to learn whether it may be incomplete.
 func (s *Source) search(ctx context.Context, q search) (answer, error) {
 	wanted := journal.RunQuery{Label: q.Label, By: q.By, Active: q.Active}
 	list, err := s.List(ctx, atWork(wanted))
@@ -97,6 +99,7 @@ type listed struct {
 	failed map[identity.UUID]journal.Run
 }
 
+// newListed returns a store that computes its answers by paging through list until ctx is done.
 func newListed(ctx context.Context, list runs.Lister) listed {
 	read := func(q journal.RunQuery, visit func(*journal.Run) bool) (journal.RunList, error) {
 		return each(ctx, list, q, visit)
