@@ -75,7 +75,11 @@ type Query struct {
 	NoRuns bool
 }
 
-// Jobs lists what q selects. The caller must remove the Summary of runs that its client may not read.
+// Jobs lists the unfinished jobs and runs that q selects. It merges the runs that registrars store with the work that
+// nodes report. Nodes report runs like other jobs, so the runs are needed even with q.NoRuns, to filter them out. If
+// the work of nodes cannot be listed, the result has only runs, and says so.
+//
+// The caller must remove the Summary of runs that its client may not read.
 func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 	list := runs.Client{Node: n}.List
 	active, err := ActiveRuns(ctx, list, q)
@@ -108,8 +112,12 @@ func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 // maxPages limits the questions of identifyRuns.
 const maxPages = 16
 
-// identifyRuns finds out which items are the work of runs that active lacks, because nodes report them like jobs. It adds
-// these runs to active. It removes the items of runs that have ended, and those for which maxPages do not suffice.
+// identifyRuns finds the items in found that belong to runs missing from active. Nodes report runs like other jobs, and
+// active may be truncated or slightly older.
+//
+// It pages through the runs, starting each page at the newest undecided id. A page decides all ids down to its oldest
+// run. Unfinished runs are added to active. Items of ended runs are removed, and so are items still undecided after
+// maxPages, which could otherwise be mistaken for plain jobs.
 func identifyRuns(ctx context.Context, list runs.Lister, q Query, active *journal.RunList, found *work.List) error {
 	open := make(map[identity.UUID]bool) // The ids that may be those of runs.
 	for i := range found.Items {
@@ -176,7 +184,9 @@ func ActiveRuns(ctx context.Context, list func(context.Context, journal.RunQuery
 	return active, err
 }
 
-// Merge returns a list of at most limit jobs, in which each run and each job stands once.
+// Merge combines the runs from the registrars and the work that nodes report into a list of at most limit jobs. Running
+// jobs come before waiting ones, and older before newer. Work that both sources have is listed once. Jobs without an id
+// cannot be matched, so each gets an entry.
 func Merge(active *journal.RunList, found work.List, limit int) List {
 	list := List{Jobs: []ActiveJob{}, More: active.More || found.More}
 	list.Doubt = strings.Join(slices.DeleteFunc(slices.Compact([]string{active.Doubt, found.Doubt}), func(s string) bool { return s == "" }), "; ")
@@ -215,6 +225,7 @@ func Merge(active *journal.RunList, found work.List, limit int) List {
 	return list
 }
 
+// ofRun converts a run to a list entry. A waiting run shows why it waits, and any other run shows its node.
 func ofRun(r *journal.Run) ActiveJob {
 	j := ActiveJob{
 		ID: r.ID, Kind: KindRun, State: r.State, Actor: r.Actor.Name, Endpoint: r.Endpoint, By: r.By, Since: r.Since.UTC(),
@@ -229,6 +240,8 @@ func ofRun(r *journal.Run) ActiveJob {
 	return j
 }
 
+// ofItem converts work that a node reports to a list entry. Work that an actor started is listed under the id of its
+// context, because the id of the actor would cancel all of that actor's work.
 func ofItem(i *work.Item) ActiveJob {
 	j := ActiveJob{
 		ID: i.Context, Kind: KindJob, State: Running, Actor: i.Actor.Name, Endpoint: i.Endpoint, Node: i.Actor.Node.Name,
