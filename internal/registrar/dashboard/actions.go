@@ -39,6 +39,8 @@ type uncanceled struct {
 	Why string `json:"why"`
 }
 
+// cancelRuns cancels the runs that the user selected in a list. An id that is unknown, or that u may not cancel, is
+// reported in the result, and does not keep the other runs from being canceled.
 func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, err error) {
 	var in struct {
 		cancelForm
@@ -77,7 +79,8 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 	return result, err
 }
 
-// stopRuns cancels all as one cancel.
+// stopRuns cancels the given runs concurrently, waits up to endTimeout for each, and counts the outcomes. All share one
+// cancel id, the wave, so that explanations show them as a single cancel.
 func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []journal.Run) canceledRuns {
 	ctx = n.As(ctx, c.By, identity.New())
 	wave := identity.New()
@@ -111,7 +114,7 @@ func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []jour
 	return result
 }
 
-// inParallel calls f for each number below n, and returns when all calls have.
+// inParallel calls f for 0 to n-1, with at most maxAtOnce calls at a time, and waits for all of them.
 func inParallel(n int, f func(i int)) {
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxAtOnce)
@@ -131,6 +134,8 @@ type canceledBatch struct {
 	Ending   bool `json:"ending,omitempty"` // All are known to be canceled, but some have not ended yet.
 }
 
+// cancelBatch cancels the runs of the batch in the path, and waits for them to end. A timeout may only mean that runs
+// are slow to clean up, so the remaining runs are then checked individually.
 func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, err error) {
 	c, err := readCancel(r, u)
 	if err != nil {
@@ -159,8 +164,9 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 	return result, nil
 }
 
-// confirmCancel finds out whether the runs of a batch that have not ended are canceled. Nodes answer the cancel of a batch
-// only when its runs have ended, so their silence does not show that.
+// confirmCancel is called when the cancel of a batch, sent at begun, timed out. Nodes answer such a cancel only after
+// its runs end, so the timeout does not tell whether it arrived. confirmCancel cancels each unfinished run again, and
+// counts the runs that the same user canceled since begun. It fails if it cannot list all unfinished runs at once.
 func (d *Dashboard) confirmCancel(ctx context.Context, n *cluster.Node, c *lookup.Cancel, s batches.Selection, begun time.Time) (result canceledBatch, err error) {
 	q := s.Query()
 	q.Active, q.Limit = true, maxAtOnce
@@ -192,6 +198,7 @@ func (d *Dashboard) resumeBatch(r *http.Request, u user) (batches.Batch, error) 
 	return d.setPaused(r, u, false)
 }
 
+// setPaused pauses or resumes the queued runs of the batch in the path, and returns the batch's new state.
 func (d *Dashboard) setPaused(r *http.Request, u user, isPaused bool) (none batches.Batch, err error) {
 	ctx, done := d.act(maxAction)
 	defer done()
@@ -203,6 +210,7 @@ func (d *Dashboard) setPaused(r *http.Request, u user, isPaused bool) (none batc
 	return batches.Client{Finder: d.finder()}.Change(ctx, selected, batches.Change{Paused: &isPaused})
 }
 
+// retryBatch queues the failed runs of the batch in the path again. It continues if the browser disconnects.
 func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried, err error) {
 	var in struct {
 		Also    []string `json:"also"`
@@ -246,7 +254,8 @@ func (d *Dashboard) retryRun(r *http.Request, u user) (again journal.Run, err er
 	return again, err
 }
 
-// withOrigin returns ctx with the token of r, with which the jobs of new runs call others.
+// withOrigin attaches the token of r, if there is one, to ctx. Runs that are started with ctx can call other actors
+// while that token is valid.
 func withOrigin(ctx context.Context, r *http.Request) context.Context {
 	if token, ok := web.TokenOf(r.Context()); ok {
 		return grant.Origin{Ref: token, IsListed: true}.Attach(ctx)

@@ -32,7 +32,8 @@ type batchStats struct {
 	isRepeated map[identity.UUID]bool
 }
 
-// read adds the newest n runs of q that are in one of the states, and that no other repeats.
+// read adds the newest n runs that match q and one of the states. Runs that were retried are skipped, so each page is
+// enlarged by their number.
 func (s *batchStats) read(q journal.RunQuery, n int, states ...string) {
 	q.States, q.Private = strings.Join(states, ","), true
 	for more := true; more && n > 0; {
@@ -59,8 +60,12 @@ func (s *batchStats) add(run *journal.Run) {
 	}
 }
 
-// causeOf returns the cause of run, if the user may read that. pattern is its generalized message. After maxCauses
-// records, it guesses the cause from that where it can.
+// causeOf returns the error type or error line of a failed run, if the user may read it. pattern is the run's message
+// with numbers and paths masked.
+//
+// Each cause costs a read of the store. After maxCauses reads, programs, which have an exit status, get a placeholder,
+// and functions get the type last seen with the same pattern. A new pattern is still read, until maxTracked patterns
+// are known.
 func (s *batchStats) causeOf(run *journal.Run, pattern string) cause {
 	if !hasCause(run, s.user) {
 		return cause{}

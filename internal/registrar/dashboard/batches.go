@@ -29,6 +29,8 @@ func (d *Dashboard) finder() batches.Finder {
 	return batches.Finder{List: list, Queue: d.cfg.Queue, Local: &batches.Source{List: list, Store: h}}
 }
 
+// listBatches returns the latest batches that u may see. The cache key includes the user's owner, because a batch that
+// the user shares with others counts only the user's runs.
 func (d *Dashboard) listBatches(r *http.Request, u user) (list batches.BatchList, err error) {
 	limit, err := limitOf(r, usualBatches, batches.MaxList)
 	if err != nil {

@@ -66,7 +66,8 @@ func readCancel(r *http.Request, u user) (lookup.Cancel, error) {
 	return form.parse(r, u)
 }
 
-// act returns the context of an action, which goes on if its browser leaves. After done, pages see the result.
+// act returns the context for a request that changes something. The context does not end when the browser disconnects.
+// done releases it and clears the cached answers, so that pages show the change at once.
 func (d *Dashboard) act(timeout time.Duration) (ctx context.Context, done func()) {
 	ctx, stop := context.WithTimeout(d.life, timeout)
 	return ctx, func() {
@@ -76,7 +77,8 @@ func (d *Dashboard) act(timeout time.Duration) (ctx context.Context, done func()
 	}
 }
 
-// cancel cancels an actor, a job or a run.
+// cancel cancels the actor, job or run in the path. It answers 204 if the work ended, and 202 if it is still cleaning
+// up. If descendants of the work continue, the body has their number, and 200 replaces 204.
 func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error {
 	c, err := readCancel(r, u)
 	if err != nil {
@@ -114,7 +116,9 @@ func mayGoOn(err error) *web.Problem {
 	return lookup.DashboardCancel.Problem(uncertain.Because("it may not have been canceled: " + err.Error()))
 }
 
-// setTarget sets the target of c to what id stands for.
+// setTarget sets the target of c to the actor or the work that id names. Only users who may cancel everyone's work can
+// target an actor. For a user who sees only one owner's work, the last digits of an id are expanded within that work,
+// so that others' ids can neither match nor appear in an error.
 func (d *Dashboard) setTarget(ctx context.Context, c *lookup.Cancel, id string, u user) error {
 	if u.Only == "" {
 		for _, a := range d.cfg.Look().Actors {

@@ -19,12 +19,14 @@ type cause struct {
 	pattern string // Line without the files that the program was given.
 }
 
-// hasCause reports whether causeOf must read the record of run.
+// hasCause reports whether run failed with an error whose details u may read.
 func hasCause(run *journal.Run, u user) bool {
 	return run.State == journal.RunFailed && u.Viewer.Reads(run.By)
 }
 
-// causeOf returns the cause of run, if u may read that.
+// causeOf reads from the record of a failed run what its reason lacks: the error type of a function, or the error line
+// of a program. Only programs have an exit status. The result is empty if u may not read the record, or if it is
+// unavailable.
 func causeOf(h History, run *journal.Run, u user) cause {
 	if !hasCause(run, u) {
 		return cause{}
@@ -72,7 +74,9 @@ func errorLine(output []journal.RunFrame) string {
 	return clipMessage(line)
 }
 
-// searchLines returns the last line of text that speaks of an error, and the last that is not empty.
+// searchLines scans the end of a program's output. found is the last line that mentions an error and is not indented
+// like a stack trace. last is the last nonempty line. Generic summaries such as "exit status 1" count only if nothing
+// precedes them.
 func searchLines(text string) (found, last string) {
 	lines := strings.FieldsFunc(colors().ReplaceAllString(text, ""), func(c rune) bool { return c == '\n' || c == '\r' })
 	for _, line := range lines[max(0, len(lines)-maxErrorLines):] {
@@ -88,7 +92,8 @@ func searchLines(text string) (found, last string) {
 	return found, last
 }
 
-// withoutFiles replaces those arguments of a program in line that look like names of files.
+// withoutFiles masks those arguments of a program in line that have a file extension, so that the same error for
+// different files falls into one group. arguments is the run's stored JSON request.
 func withoutFiles(line string, arguments []byte) string {
 	var program struct{ Args []string }
 	_ = json.Unmarshal(arguments, &program) // They may not be kept.

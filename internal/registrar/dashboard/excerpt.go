@@ -49,7 +49,11 @@ const kindGap = "gap"
 
 var kindNames = map[runs.Kind]string{runs.Value: "value", runs.Stdout: "stdout", runs.Stderr: "stderr"}
 
-// add adds the next frame, or returns errFull.
+// add appends a frame of output as text. A full excerpt returns errFull, unless it shows the tail of the log. A tail is
+// marked as Skipped if it starts after the attempt's first frame, or reaches its limit of lines.
+//
+// A UTF-8 character may be split between frames, so its first bytes are held back for the next frame of the same
+// stream. An oversized frame is truncated.
 func (e *excerpt) add(f runs.Frame) error {
 	if e.size >= maxExcerpt && !e.isTail {
 		return errFull
@@ -88,6 +92,8 @@ func (e *excerpt) addGap(_, to uint64) error {
 	return nil
 }
 
+// put appends p. An excerpt of the log's tail then drops its oldest pieces until it fits, but always keeps the newest.
+// Gaps do not count toward the size.
 func (e *excerpt) put(p piece) {
 	e.Pieces, e.size = append(e.Pieces, p), e.size+pieceCost+len(p.Text)
 	for e.isTail && e.size > maxExcerpt && len(e.Pieces) > 1 {
@@ -99,7 +105,8 @@ func (e *excerpt) put(p piece) {
 	}
 }
 
-// finish notes that no frame follows. lacksEnd says that some may be lost.
+// finish marks the end of the log. A UTF-8 character that is still incomplete becomes a replacement character. If
+// lacksEnd is set, later output may be lost, which a final gap shows.
 func (e *excerpt) finish(lacksEnd bool) {
 	for i, begun := range e.After.begun {
 		if begun != "" {
@@ -112,7 +119,7 @@ func (e *excerpt) finish(lacksEnd bool) {
 	}
 }
 
-// wholeCharacters returns the length of text without a character that only begins at its end.
+// wholeCharacters returns the length of text without an incomplete UTF-8 character at its end.
 func wholeCharacters(text []byte) int {
 	for i := len(text) - 1; i >= 0 && i > len(text)-utf8.UTFMax; i-- {
 		if utf8.RuneStart(text[i]) && !utf8.FullRune(text[i:]) {
@@ -136,7 +143,8 @@ func (p position) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, `"%d.%x.%x"`, p.seq, p.begun[0], p.begun[1]), nil
 }
 
-// parsePosition is the reverse of [position.MarshalJSON], without quotes. The empty text is the start.
+// parsePosition parses a position in a log: a frame number, optionally followed by the hex bytes of an incomplete UTF-8
+// character for stdout and for stderr, as in 17.e282. The empty text is the start of the log.
 func parsePosition(text string) (p position, err error) {
 	if text == "" {
 		return p, nil

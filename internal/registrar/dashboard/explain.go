@@ -34,7 +34,8 @@ func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, erro
 	})
 }
 
-// explainCall returns the explanation that leads to the page of a failed call, which is that of a run.
+// explainCall reports whether id names exactly one failed call that u may see. Calls are shown on the page for runs, so
+// the result is a stub that names the call as a run.
 func (d *Dashboard) explainCall(id string, u user) (_ *journal.Explanation, ok bool) {
 	found := d.cfg.History.Scan(journal.RunQuery{ID: id, By: u.Sees, Limit: 2, Calls: true}).Runs
 	if len(found) != 1 || !found[0].Call {
@@ -43,7 +44,8 @@ func (d *Dashboard) explainCall(id string, u user) (_ *journal.Explanation, ok b
 	return &journal.Explanation{ID: found[0].ID.String(), Of: runs.KindRun, Outcome: found[0].State}, true
 }
 
-// explainRun explains run as far as u may see that. Without events, the run itself says who has canceled it.
+// explainRun explains who canceled run. If no events explain it, the run's own record does. A user who sees only one
+// owner's work gets only the steps that involve run, because the same cancel may have reached other owners.
 func (d *Dashboard) explainRun(ctx context.Context, run *journal.Run, u user) *journal.Explanation {
 	x, err := d.cfg.Explainer.Explain(ctx, run.ID.String(), lookup.Rights{})
 	switch {
@@ -57,7 +59,8 @@ func (d *Dashboard) explainRun(ctx context.Context, run *journal.Run, u user) *j
 	return own
 }
 
-// stepsOf returns the steps of a cancel that lead to a run, or from it. One cancel may reach the work of several owners.
+// stepsOf returns the steps in the path of a cancel that lead to run or start from it. The other steps may concern
+// other owners, so depths are recomputed without them, and counts of tasks are cleared.
 func stepsOf(run *journal.Run, path []journal.Step) (own []journal.Step) {
 	for _, step := range path {
 		if step.Actor.UUID != run.ID && step.By.UUID != run.ID {

@@ -38,8 +38,12 @@ type failures struct {
 	total  int
 }
 
-// add counts a run that has not succeeded in the group of its error. Beyond maxTracked groups, a new error counts only for
-// the total. causeOf gets the generalized message of a failed run, and returns what its record adds.
+// add counts an unsuccessful run in the group of its error. Runs are grouped by state, by message with numbers and
+// paths masked, and by canceller or error type. For a program, the error line of its output takes the place of the
+// message. causeOf returns that type or line for a masked message.
+//
+// A group shows its exact message until a run with a different one joins. Beyond maxTracked groups, a new error counts
+// only toward the total.
 func (f *failures) add(run *journal.Run, causeOf func(pattern string) cause) {
 	f.total++
 	message := messageOf(run)
@@ -66,7 +70,7 @@ func (f *failures) add(run *journal.Run, causeOf func(pattern string) cause) {
 		}
 		g = &failureGroup{State: run.State, Error: title(key.kind, message), message: message}
 		f.byKey[key], f.groups = g, append(f.groups, g)
-	case message != g.message: // Otherwise the group shows its numbers.
+	case message != g.message: // The runs share only the masked message.
 		g.Error = title(key.kind, key.pattern)
 	}
 	g.Count++
@@ -94,7 +98,8 @@ func title(kind, message string) string {
 	return kind + ": " + message
 }
 
-// messageOf returns the start of the reason of run, without the name of the actor that has failed. That names its node, too.
+// messageOf returns the start of the reason of run. It strips the prefix "actor@node: " from an error, so that the same
+// error on different nodes has the same message.
 func messageOf(run *journal.Run) string {
 	message := run.Reason
 	if source, rest, ok := strings.Cut(message, ": "); ok && run.State == journal.RunFailed && strings.HasPrefix(source, run.Actor.Name+"@") {
@@ -114,7 +119,8 @@ func clipMessage(message string) string {
 // codeWords are the words after which a number tells errors apart.
 var codeWords = []string{"status", "code", "signal", "errno", "error", "http"}
 
-// generalize replaces the numbers, ids, paths and names of nodes in message.
+// generalize masks the numbers, ids, paths and node names in message, so that errors which differ only in these are
+// grouped together. A short word after one like "status" is kept, because such a code tells errors apart.
 func generalize(message string) string {
 	var b strings.Builder
 	previous := ""
@@ -141,6 +147,9 @@ func generalize(message string) string {
 
 func isSeparator(c rune) bool { return c <= ' ' || strings.ContainsRune(`"'()[]{}<>,;=`+"`", c) }
 
+// generalizeWord masks what varies between occurrences of an error in one word: a URL, a Unix or Windows path, the node
+// in actor@node, a number or time, or a hex id. A word with one inner slash and no dot, like I/O, is not a path. In any
+// other word, only the numbers are masked.
 func generalizeWord(word string) string {
 	hasDigit := strings.ContainsFunc(word, unicode.IsDigit)
 	switch slashes := strings.Count(word, "/"); {

@@ -30,6 +30,7 @@ type jobInfo struct {
 	Node     string        `json:"node,omitempty"`
 }
 
+// listJobs returns the running and waiting jobs that are not runs. Users who see the same work share a cached answer.
 func (d *Dashboard) listJobs(r *http.Request, u user) (jobList, error) {
 	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (jobList, error) {
 		found, err := d.findJobs(ctx, u.Only, maxJobs)

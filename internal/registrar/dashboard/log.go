@@ -14,6 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
+// showLog returns the part of a run's log that follows the position in the parameter after. Without that parameter, it
+// returns the tail of the log.
 func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
 	q := questionOf(r, u, r.URL.Query().Get("after"))
 	at, err := parsePosition(q.detail)
@@ -29,7 +31,8 @@ func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
 	})
 }
 
-// readLog fills e with the output that run has now.
+// readLog fills e with the output that run has now, without waiting for more. A queued run has nothing to read. If the
+// run's node is known to be unresponsive, it is not asked, and e says why.
 func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (excerpt, error) {
 	if run.IsSilent() {
 		e.Doubt = run.Reason
@@ -71,7 +74,9 @@ const (
 	lineLost = "[the run is lost, and so is any output that follows]\n"
 )
 
-// saveLog answers with all output that is kept, as a file. The parameter attempt selects an earlier attempt.
+// saveLog sends all kept output of a run as a download. The parameter attempt selects an earlier attempt. The headers
+// are set at the first write, so that an early failure can still become an error response. Later failures and missing
+// output are noted in the file, each on a line of its own.
 func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) error {
 	run, release, err := d.beginDownload(r, u)
 	if err != nil {

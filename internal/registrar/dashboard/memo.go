@@ -45,8 +45,10 @@ func newMemo(life context.Context, size int, timeout time.Duration) *memo {
 	return &memo{life: life, size: size, timeout: timeout, entries: make(map[any]*entry)}
 }
 
-// recall returns the result of find, or that of another call with an equal key. The key must have everything on which the
-// result depends, including the user. The caller must not modify the result.
+// recall returns the cached answer for key, and calls find if there is no fresh one. Concurrent requests share that
+// call. If the call is slow and a stale answer exists, recall returns the stale answer.
+//
+// key must include everything that the answer depends on, also the user. The caller must not modify the result.
 func recall[T any](ctx context.Context, m *memo, key any, find func(context.Context) (T, error)) (none T, err error) {
 	last, next, err := m.begin(key, func(ctx context.Context) (any, error) { return find(ctx) })
 	if err != nil {
@@ -69,7 +71,9 @@ func recall[T any](ctx context.Context, m *memo, key any, find func(context.Cont
 	return value, last.err
 }
 
-// begin returns the last answer for key if that may still be given, and a search unless it is fresh.
+// begin looks up key in the cache. last is the cached answer, unless it is missing or too stale to use. If last is not
+// fresh, next is the search for a new answer, which begin starts unless one is running. begin fails if a new key finds
+// no room, or if the dashboard is closed.
 func (m *memo) begin(key any, find func(context.Context) (any, error)) (last, next *search, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -98,12 +102,14 @@ func (m *memo) begin(key any, find func(context.Context) (any, error)) (last, ne
 	return e.last, e.next, nil
 }
 
+// run performs the search s, caches its answer in e, and wakes the waiting requests. The longer the search took, the
+// longer its answer stays fresh, which bounds the load from expensive pages. Errors are not cached.
 func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error)) {
 	ctx, stop := context.WithTimeout(m.life, m.timeout)
 	defer stop()
 	begun := time.Now()
 	s.value, s.err = find(ctx)
-	// Waiting for a silent node takes long, too, so the rest has a bound.
+	// Waiting for a silent node takes long, too, so the time of reuse has a bound.
 	s.fresh = time.Now().Add(min(max(minFresh, restFactor*time.Since(begun)), maxStale))
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,8 +120,8 @@ func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error))
 	close(s.done)
 }
 
-// makeRoom removes answers that are too old, and the oldest if m is still full. It reports whether there is room. m.mu is
-// held.
+// makeRoom evicts expired answers, and then the oldest answer if the cache is still full. Entries with a running search
+// are kept. It reports whether there is room for a new entry. m.mu must be held.
 func (m *memo) makeRoom() bool {
 	maps.DeleteFunc(m.entries, func(_ any, e *entry) bool {
 		return e.next == nil && (e.last == nil || time.Since(e.last.fresh) > maxStale)

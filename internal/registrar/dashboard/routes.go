@@ -106,7 +106,9 @@ func (d *Dashboard) Mount(mux *http.ServeMux) {
 	}
 }
 
-// Rules returns the functions for the fields Exempts and Defers of the [web.Guard] of mux.
+// Rules returns two predicates for the [web.Guard] in front of mux. exempts matches the dashboard's static pages and
+// files, which need no token. defers matches its other routes, which check scopes themselves because access depends on
+// who owns the work.
 func Rules(mux *http.ServeMux) (exempts, defers func(*http.Request) bool) {
 	find := func(r *http.Request) (route, bool) {
 		_, pattern := mux.Handler(r)

@@ -43,11 +43,14 @@ type question struct {
 	pattern, id, detail string
 }
 
-// questionOf returns the question of r, which depends on detail, too.
+// questionOf returns the cache key for r: its user, its route, the id in its path, and any further detail that the
+// answer depends on.
 func questionOf(r *http.Request, u user, detail string) question {
 	return question{u, r.Pattern, r.PathValue("id"), detail}
 }
 
+// showRun returns the data for the page of a run. If u may not read the run's contents, the answer says why. Without a
+// token there is no owner, so the guard's own reason is shown instead.
 func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 	q := questionOf(r, u, "")
 	details, err := recall(r.Context(), d.logs, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
@@ -60,6 +63,8 @@ func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 	return details, err
 }
 
+// describeRun returns the run with that id, and who canceled it. It adds the arguments, the result and the error only
+// if u may read them. A missing result is reported as gone only if all reads succeeded.
 func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDetails, error) {
 	run, err := d.resolve(u).Run(id)
 	if err != nil {
@@ -80,7 +85,8 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	return details, nil
 }
 
-// valuesOf returns the function that makes the result and the messages of run readable, if they may be tagged values.
+// valuesOf returns a function that formats the result and the messages of run for people. The run's record tells
+// whether they may use the encoding of package tagged.
 func (d *Dashboard) valuesOf(run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
 		record, _ := d.cfg.History.ReadRecord(queue.RecordID(&run))
@@ -108,6 +114,8 @@ func (d *Dashboard) ErrorOf(run journal.Run) (_ *runs.Failure, incomplete error)
 	return errorOf(&c.end), c.incomplete
 }
 
+// errorOf returns the error to show for end, or nil if the run is unfinished, succeeded, or was canceled without a
+// stack trace.
 func errorOf(end *runs.End) *runs.Failure {
 	if !end.Run.IsOver() || end.Run.State == journal.RunOK {
 		return nil
@@ -126,7 +134,10 @@ type contents struct {
 	incomplete error // Why something may be missing that is still kept.
 }
 
-// contentsOf reads the record of run, and asks its node for what the record lacks.
+// contentsOf returns the arguments and the outcome of run from its stored record. For an ended run, it also asks the
+// run's node if the record lacks a wanted result, or a part of an error that the node still keeps. That answer is used
+// only if the node still has the run, or the record has its end. Arguments count as gone only if the store could be
+// read.
 func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult bool) contents {
 	record, incomplete := d.cfg.History.ReadRecord(queue.RecordID(&run))
 	if record == nil {
@@ -157,7 +168,8 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 	return c
 }
 
-// attach is [runs.Attacher.Attach] on the node of the dashboard.
+// attach passes the output of run that v selects to r, and returns the run's state at the end. It reads through the
+// registrar's own node.
 func (d *Dashboard) attach(ctx context.Context, run journal.Run, v runs.View, r runs.Reader) (end runs.End, err error) {
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) error {
 		end, err = runs.Attacher{Node: n}.Attach(ctx, run, v, r)

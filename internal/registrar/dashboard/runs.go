@@ -39,7 +39,8 @@ type runFilter struct {
 	pool, function, node, schedule, group string
 }
 
-// hasNames reports whether run has all names that f asks for.
+// hasNames reports whether run matches the pool, function, node, schedule and group of f. An empty filter matches all
+// runs. An entity also matches the name of its pool.
 func (f *runFilter) hasNames(run *journal.Run) bool {
 	is := func(want, got string) bool { return want == "" || want == got }
 	if !is(f.pool, run.Actor.Name) && f.pool != poolOf(run.Actor.Name) {
@@ -70,6 +71,8 @@ type runList struct {
 	Searched int           `json:"searched,omitempty"`
 }
 
+// listRuns returns a page of the runs that the parameters of r select. A batch may be named by the last digits of its
+// id. A user who is limited to one owner gets that owner's runs, or an empty list when asking for somebody else's.
 func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	f, err := filterOf(r, u)
 	if digits := r.URL.Query().Get("batch"); err == nil && digits != "" && !lookup.ParseID(digits, &f.query.Batch) {
@@ -125,8 +128,9 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	return f, err
 }
 
-// searchRuns returns the newest runs that f selects. It stops early when it has looked at maxSearched runs, or read
-// maxCauses records. Next then says where to go on.
+// searchRuns returns the newest runs that f selects. The history has no index for text and names, so such a search
+// scans further runs in large pages. To bound its cost, it stops after maxSearched runs, or after reading maxCauses
+// records of failures. Searched then says how far it got. Next is the cursor for continuing, if runs remain.
 func (d *Dashboard) searchRuns(f *runFilter) runList {
 	list := runList{Runs: []listedRun{}}
 	words := strings.Fields(f.text)
@@ -196,7 +200,8 @@ func (r *listedRun) hasWords(words []string) bool {
 	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
 }
 
-// poolOf returns the name of the pool of an actor, as its settings have it.
+// poolOf returns the configured name of an actor's pool: KIND for an entity named entity:KIND:KEY, and otherwise the
+// actor's own name.
 func poolOf(actor string) string {
 	if !actorname.IsEntity(actor) {
 		return actor

@@ -17,6 +17,7 @@ type scheduleList struct {
 	Schedules []queue.ScheduleState `json:"schedules"`
 }
 
+// listSchedules returns the schedules that u may see. Users who see the same work share a cached answer.
 func (d *Dashboard) listSchedules(r *http.Request, u user) (scheduleList, error) {
 	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (list scheduleList, err error) {
 		ctx, stop := context.WithTimeout(ctx, readTimeout)

@@ -23,7 +23,9 @@ type happened struct {
 	Left    int               `json:"left,omitempty"` // How many events of cancels were left out.
 }
 
-// choose returns the newest events of cancels, of lost links and of processes, within the limits of a message.
+// choose returns the message with the newest events that the page shows, as an observer may see them. Events of
+// cancels, which have a Wave, are limited separately from those of lost links and processes, so that neither can crowd
+// out the other.
 func choose(entries []journal.Entry[journal.Event]) (msg happened) {
 	cancels, others := 0, 0
 	for i := range slices.Backward(entries) {

@@ -57,7 +57,8 @@ func (*Dashboard) file(w http.ResponseWriter, r *http.Request) {
 	serveFile(w, r, name, text)
 }
 
-// serveFile answers with text, or with 304 if the browser has it.
+// serveFile sends text, or status 304 if the browser already has it. A file whose path has the current version never
+// changes, so browsers may cache it for a year. They must revalidate all others.
 func serveFile(w http.ResponseWriter, r *http.Request, name string, text []byte) {
 	w.Header().Set("Content-Security-Policy", policy)
 	w.Header().Set("Referrer-Policy", "no-referrer")

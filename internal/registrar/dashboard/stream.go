@@ -76,8 +76,9 @@ func (d *Dashboard) poll(w http.ResponseWriter, at cursor) {
 	}{at.String(), messages})
 }
 
-// stream sends the current state, then changes, until the client or the registrar is gone. A request with the
-// parameter after is a poll instead.
+// stream sends the state of the cluster and then its changes, until the client disconnects or the registrar stops.
+// After each update, it pauses in proportion to the update's cost, and then waits for an event or the next tick. A
+// request with the parameter after gets a single JSON answer instead.
 func (d *Dashboard) stream(w http.ResponseWriter, r *http.Request) {
 	if q := r.URL.Query(); q.Has("after") {
 		d.poll(w, parseCursor(q.Get("after")))
@@ -120,6 +121,7 @@ func (d *Dashboard) stream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// send writes messages to out, and flushes them together.
 func send(out *web.Stream, messages ...message) error {
 	for _, m := range messages {
 		if err := out.Send(m.Type, "", m.Data); err != nil {
@@ -144,8 +146,9 @@ func awaitEvent[T any](ring *journal.Ring[T], at uint64) <-chan struct{} {
 // closedChan is a channel that is always closed.
 var closedChan = func() <-chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// advance returns the messages that follow at, and moves it behind them. It starts over with a greeting if at is
-// from another dashboard, or if events after it are no longer kept.
+// advance returns the messages that a page at the cursor at lacks, and updates the cursor. Nodes and actors are sent
+// only if their hashes changed. The page is told to start over if its cursor is from another registrar process, or if
+// it missed events that are no longer kept.
 func (d *Dashboard) advance(at *cursor) []message {
 	messages := []message{}
 	events, changed := d.cfg.Journal.Since(at.journal, maxBatch), d.cfg.Registry.Since(at.registry, maxBatch)
@@ -173,7 +176,8 @@ func (d *Dashboard) advance(at *cursor) []message {
 	return messages
 }
 
-// begin returns the greeting and past events, and moves at behind them.
+// begin returns the first messages for a new page: a greeting, recent cancels and other past events. It moves the
+// cursor at past these events.
 func (d *Dashboard) begin(at *cursor) []message {
 	// If a ring is empty, its number must be from before it was read, or an event in between would be skipped.
 	at.journal, at.registry = d.cfg.Journal.Last(), d.cfg.Registry.Last()

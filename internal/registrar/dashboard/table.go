@@ -39,8 +39,8 @@ func (d *Dashboard) actors(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(t) // The page is gone if it fails.
 }
 
-// tableOf sorts the actors that match every word of filter. A word matches a part of the actor's
-// name, node, endpoints, state or uuid.
+// tableOf returns the first maxRows actors that match every word of filter, sorted by the column order, descending if
+// down is set. actors must be sorted by name, so that order needs no sorting.
 func tableOf(actors []discovery.Record, filter, order string, down bool) table {
 	words := strings.Fields(strings.ToLower(filter))
 	selected := make([]*discovery.Record, 0, len(actors))
@@ -67,6 +67,9 @@ func tableOf(actors []discovery.Record, filter, order string, down bool) table {
 // minID is the length from which a word can match a part of a uuid.
 const minID = 6
 
+// matches reports whether each of the lowercase words occurs in the actor's name, node, state, endpoints or uuid. Short
+// words are not compared with the uuid, where they would match by chance. The name of a group, like feed-#, matches its
+// members.
 func matches(r *discovery.Record, words []string) bool {
 	if len(words) == 0 {
 		return true

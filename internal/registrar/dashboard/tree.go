@@ -33,6 +33,7 @@ type branch struct {
 	Run   *listedRun    `json:"run,omitempty"` // Nil for a call that has not failed, and for a run that is not kept.
 }
 
+// showTree returns the ancestors and descendants of the run or job whose whole id is in the path.
 func (d *Dashboard) showTree(r *http.Request, u user) (tree, error) {
 	q := questionOf(r, u, "")
 	var id identity.UUID

@@ -13,7 +13,11 @@ import (
 // A user is who sent a request, with the rights for its route.
 type user = lookup.Rights
 
-// admit returns the user of r, or the reason why a does not allow r.
+// admit checks r against the access rule of its route, and returns the user's rights.
+//
+// A token with the scope a.all reaches everyone's work. Otherwise, a token with the scope call reaches its owner's
+// work, if the route allows that. Such a user must not even learn of other work, unless the token also has the scope
+// observe. A read-only dashboard refuses all changes.
 func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 	if a == anyone {
 		return u, nil

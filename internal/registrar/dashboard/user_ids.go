@@ -8,8 +8,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// withOwnIDs confines u to its own work if r names an id that both u and another owner use. A user who may change the work
-// of all still reaches all of it.
+// withOwnIDs limits u to the user's own work if r names an id that another owner uses too. Clients choose ids, and
+// another owner's work must not hide the user's.
+//
+// Nothing changes if u is already limited, or if r is an action that u may apply to everyone's work. Ids in the filters
+// of a list count only if the list names no owner.
 func (d *Dashboard) withOwnIDs(r *http.Request, a access, u user) user {
 	if u.Sees != "" || a.changes && u.Only == "" {
 		return u

@@ -72,6 +72,8 @@ type encoder struct {
 	last *encodedView
 }
 
+// encode returns v as JSON, with hashes that tell whether a page already has it. The result is reused until the time of
+// the view changes. Its source is never zero, so it differs from that of an empty cursor.
 func (e *encoder) encode(v View) *encodedView {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -87,6 +89,7 @@ func (e *encoder) encode(v View) *encodedView {
 	return e.last
 }
 
+// encode returns v as JSON. It panics on failure, because it is called only with types that can be encoded.
 func encode(v any) json.RawMessage {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -95,7 +98,9 @@ func encode(v any) json.RawMessage {
 	return text
 }
 
-// healthOf returns the uuids of the nodes that pages show, and the health of all.
+// healthOf counts the nodes of v by state, and lists up to maxNodes of them, preferring suspect ones. shown has the
+// uuids of the listed nodes. A healthy node that hosts no work, such as a command, counts as a client. Membership in
+// the gossip ring tells an idle node from a client, so the ring is read only if some node has no actors.
 func healthOf(v View) (shown map[identity.UUID]bool, h health) {
 	h = health{Registrar: v.Registrar, Degraded: v.Degraded, Now: v.Taken, Nodes: []nodeInfo{}}
 	inRing := make(map[identity.UUID]bool)
