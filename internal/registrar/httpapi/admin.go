@@ -76,6 +76,7 @@ type evictInput struct {
 	Body Eviction
 }
 
+// evict removes an unresponsive node and its actors from the registry, on behalf of the client.
 func (s *Server) evict(ctx context.Context, in *evictInput) (*answer[Evicted], error) {
 	node, err := in.UUID.parse()
 	if err != nil {
@@ -97,7 +98,8 @@ type drainInput struct {
 	Force bool `query:"force" doc:"Drain the registrar even if it is that of the only server."`
 }
 
-// drainRegistrar drains this registrar. That of the only running server needs force.
+// drainRegistrar prepares this registrar to stop. Draining the only server would keep all jobs from starting, so that
+// needs force, unless it is already draining. Only the registrar of a server enrolls machines.
 func (s *Server) drainRegistrar(ctx context.Context, in *drainInput) (*answer[Drained], error) {
 	before := s.cfg.Registrar.Status()
 	isOnlyServer := s.cfg.Enrolling.Handler != nil && len(before.Members) < 2

@@ -147,6 +147,7 @@ func headers() map[string]*huma.Param {
 	return all
 }
 
+// listOperation describes GET /v1/actors. Its handler writes the response itself, so the schema must be declared here.
 func (s *Server) listOperation(api huma.API) huma.Operation {
 	op := operation("list-actors", "/v1/actors", "List actors", http.StatusServiceUnavailable)
 	op.Description = "The list has all actors, unless there is a limit. With an index, the answer waits for a change."
@@ -164,6 +165,8 @@ type listInput struct {
 	Blocking
 }
 
+// listActors returns a page of the selected actors. If the request has an index, it first waits for a change after that
+// index. The list may be long, so it is encoded while it is sent.
 func (s *Server) listActors(ctx context.Context, in *listInput) (*huma.StreamResponse, error) {
 	reset, err := s.wait(ctx, in.Query, in.Blocking)
 	if ctx.Err() != nil {
@@ -229,6 +232,8 @@ type actorInput struct {
 	UUID uuidParam `path:"uuid"`
 }
 
+// getActor returns the actor with a uuid. If the registrar may be out of date, a 404 says so, because the actor may
+// exist nevertheless.
 func (s *Server) getActor(_ context.Context, in *actorInput) (*headed[Actor], error) {
 	id, err := in.UUID.parse()
 	if err != nil {
@@ -250,6 +255,8 @@ func (s *Server) getActor(_ context.Context, in *actorInput) (*headed[Actor], er
 	return nil, huma.ErrorWithHeaders(web.Problemf(http.StatusNotFound, "not-found", "no actor has uuid %s%s", id, because), h)
 }
 
+// listNodes returns all known nodes. Evicted nodes are not expected to report, so they do not count toward the
+// staleness of the answer.
 func (s *Server) listNodes(context.Context, *struct{}) (*headed[Nodes], error) {
 	v := s.view()
 	nodes := s.cfg.Registrar.Nodes()
@@ -263,6 +270,7 @@ func (s *Server) listNodes(context.Context, *struct{}) (*headed[Nodes], error) {
 	return answerWith(v, head, Nodes{head, nodes}), nil
 }
 
+// listRegistrars returns the live registrars, and marks the one that answers.
 func (s *Server) listRegistrars(context.Context, *struct{}) (*headed[Registrars], error) {
 	v := s.view()
 	list := Registrars{Head: v.head(0), Known: v.known(), Registrars: []Peer{}}
@@ -280,6 +288,8 @@ func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) 
 	return answerWith(v, v.head(0), s.status(v)), nil
 }
 
+// status returns the registrar's state in v, with its readiness, its warnings, and any problems with its tokens or its
+// certificate.
 func (s *Server) status(v view) Status {
 	status := Status{
 		API: apiVersion, Index: v.index.String(), Status: v.Status,

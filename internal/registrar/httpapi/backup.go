@@ -47,6 +47,9 @@ type backupInput struct {
 	Stale bool `query:"allow_stale" doc:"Also if the registrar is not ready, or may lack what the others have."`
 }
 
+// getBackup streams a backup of the history to an admin. If the registrar may lack records, it refuses unless the
+// client allows a stale backup. A failure during the transfer aborts the connection, so that the client cannot mistake
+// a part for the whole.
 func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamResponse, error) {
 	if refusal := web.Require(ctx, keys.Admin); refusal != nil {
 		return nil, refusal
@@ -85,7 +88,8 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 	}}, nil
 }
 
-// sendBackup writes a backup to w. It ends when the server stops, so that a slow client cannot use up the grace.
+// sendBackup writes a backup to w. When the server stops, it cancels the backup and interrupts a blocked write, so that
+// a slow client cannot delay the shutdown.
 func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomplete error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
@@ -133,7 +137,7 @@ type backupBody struct {
 	timeout time.Duration
 }
 
-// Read implements [io.Reader].
+// Read reads the next part of the backup. It aborts the request if the registrar sends nothing for b.timeout.
 func (b *backupBody) Read(p []byte) (int, error) {
 	late := time.AfterFunc(b.timeout, func() { b.stop(context.DeadlineExceeded) })
 	defer late.Stop()

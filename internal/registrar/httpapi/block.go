@@ -95,8 +95,11 @@ func jitter(d time.Duration) time.Duration {
 	return rand.N(d / 16)
 }
 
-// isAwaited reports whether events have changed what q selects. If the events alone do not show that, it compares
-// a new fingerprint with before, and updates before.
+// isAwaited reports whether events changed the result of the blocking query q.
+//
+// For a simple query, a relevant event is proof enough. Otherwise the result is hashed again and compared with before,
+// which is updated. An event that preceded the earlier hash cannot show up in that comparison, so it counts as a
+// change.
 func (s *Server) isAwaited(q Query, events []journal.Entry[discovery.Event], before *fingerprint) bool {
 	unclear := false
 	for i := range events {

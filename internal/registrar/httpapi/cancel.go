@@ -51,6 +51,8 @@ type cancelOutput struct {
 	Body   Canceled
 }
 
+// cancel cancels the work with an id, wherever it runs. A malformed id is reported as not found, and so is any id if
+// this registrar cannot cancel.
 func (s *Server) cancel(ctx context.Context, in *cancelInput) (*cancelOutput, error) {
 	if s.cfg.Cancel == nil || !journal.IsID(in.ID) {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "nothing that runs has the id %.40q", in.ID)
@@ -71,6 +73,7 @@ type cancelOwnerInput struct {
 	Why
 }
 
+// cancelOwner cancels all work of one owner, on all nodes.
 func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancelOutput, error) {
 	if err := identity.CheckName(in.By); err != nil {
 		return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "by: %v", err)
@@ -81,7 +84,8 @@ func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancel
 	return s.stopWork(ctx, in.By, lookup.Cancel{Owner: in.By, Reason: in.Reason, Kill: in.Kill})
 }
 
-// stopWork carries out c in the client's name. what is the ID or owner to report in the response.
+// stopWork performs the cancel c on behalf of the client. The status is 200 if the work ended, and 202 if it is still
+// cleaning up. what is the id or owner to name in the response.
 func (s *Server) stopWork(ctx context.Context, what string, c lookup.Cancel) (*cancelOutput, error) {
 	c.By, c.Rights.Viewer = web.Caller(ctx), viewer.Of(ctx)
 	goOn, err := s.cfg.Cancel(ctx, c)

@@ -22,6 +22,8 @@ type Reach struct {
 	Problems []string `json:"problems" doc:"Closed ports of other registrars, dead registrars, and nodes that run without NATS."`
 }
 
+// getReach probes the ports of the other registrars, and returns the problems found. A probe can take seconds, so at
+// most maxProbes run at once.
 func (s *Server) getReach(ctx context.Context, _ *struct{}) (*answer[Reach], error) {
 	select {
 	case s.probes <- struct{}{}:

@@ -37,6 +37,9 @@ func (s *Server) Checkup(ctx context.Context) (Checkup, error) {
 	return Checkup{reach.Body, s.status(s.view())}, nil
 }
 
+// getCheckup returns the state and the connection problems of the registrar with a uuid. It forwards the question if
+// that is another registrar, so a client that reaches one can check all. A registrar that does not offer checkups is
+// reported as not found.
 func (s *Server) getCheckup(ctx context.Context, in *actorInput) (*answer[Checkup], error) {
 	id, err := in.UUID.parse()
 	if err != nil {

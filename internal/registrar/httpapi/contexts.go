@@ -85,7 +85,9 @@ type nodeLoad struct {
 	err error
 }
 
-// take returns a poll of the nodes that are up. If fresh is set, the poll started after the call.
+// take returns what runs on each node that is up. It reuses a poll that started while this call waited for the lock,
+// or, unless fresh is set, one that ended within pollAge. Otherwise it polls the nodes concurrently. The entry of a
+// node that does not answer has an error.
 func (c *loadCache) take(s *Server, fresh bool) []nodeLoad {
 	came := time.Now()
 	c.mu.Lock()
@@ -130,6 +132,8 @@ type contextsInput struct {
 	Cache string `header:"Cache-Control" maxLength:"255" doc:"With no-cache, all nodes are asked again. Otherwise their answers may be up to a second old."`
 }
 
+// listContexts returns the oldest running contexts and the pools, optionally only those of one node or actor. Nodes
+// that did not answer are listed as silent, so the client knows that work may be missing.
 func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Contexts], error) {
 	v := s.view()
 	list := Contexts{Head: v.head(0), Contexts: []Running{}, Direct: DirectPeers{}}
@@ -169,7 +173,9 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 	return answerWith(v, list.Head, list), nil
 }
 
-// nameJobs sets the Job of each context.
+// nameJobs sets the Job of each context to the id by which users cancel it. That is usually the id of the request that
+// opened the context. If a registered actor opened it, the context's own id is used, because the actor's id would
+// cancel all of the actor's work.
 func (s *Server) nameJobs(contexts []Running) {
 	isListed := make(map[string]bool)
 	isActor := make(map[identity.UUID]bool)

@@ -37,6 +37,8 @@ type declareDeadInput struct {
 	Body Declaration
 }
 
+// declareDead marks the runs of an unresponsive node as lost, because an operator says that the node is dead. It
+// refuses if the node answers. A registrar without a history has no such runs, and answers 404.
 func (s *Server) declareDead(ctx context.Context, in *declareDeadInput) (*answer[DeclaredDead], error) {
 	result, err := DeclaredDead{API: apiVersion}, history.ErrNotSilent
 	if s.cfg.DeclareDead != nil {

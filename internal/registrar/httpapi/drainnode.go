@@ -44,6 +44,8 @@ type drainNodeInput struct {
 	Body NodeDrain `required:"false"`
 }
 
+// drainNode asks a node to finish its work and exit, and returns the deadline without waiting. Draining the last server
+// needs force, because no job could start afterwards. A node that does not serve drain requests gets status 409.
 func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[DrainingNode], error) {
 	id, err := in.UUID.parse()
 	if err != nil {

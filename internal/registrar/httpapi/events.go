@@ -89,6 +89,8 @@ func (s *Server) eventsOperation(api huma.API) huma.Operation {
 	return op
 }
 
+// events returns the selected events of nodes as a JSON list, or as a stream if the client accepts one. In a stream,
+// control messages such as heartbeats take the form of events, so that clients decode only one type.
 func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamResponse, error) {
 	if web.StreamOf(in.Accept) == "" {
 		v := s.view()
@@ -110,7 +112,8 @@ func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamRespons
 	})
 }
 
-// sendEvents writes the events so far that in selects, then new ones as they happen.
+// sendEvents streams the past events that the request selects, and then new ones as they happen. The request's limit
+// applies only to the past events.
 func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) error {
 	ring := s.cfg.Journal.Ring()
 	send := func(events []journal.Entry[journal.Event]) error {
@@ -149,8 +152,9 @@ func isControlKind(kind journal.Kind) bool {
 	return slices.Contains([]string{TypeReset, TypeSnapshotEnd, TypeHeartbeat, TypeEnd}, string(kind))
 }
 
-// selected returns the events from number from+1 to number to that in selects: the newest, up
-// to its limit, and how many more there are.
+// selected returns the events with numbers in (from, to] that match the request. If they exceed its limit, it returns
+// the newest, and more counts the others. Events that a client could mistake for control messages of the stream are
+// dropped.
 func (in *eventsInput) selected(events []journal.Entry[journal.Event], from, to uint64) (selected []journal.Entry[journal.Event], more int) {
 	f := journal.Filter(in.EventQuery)
 	for i := range events {
@@ -166,7 +170,8 @@ func (in *eventsInput) selected(events []journal.Entry[journal.Event], from, to 
 	return selected, 0
 }
 
-// happenings returns the list that in asks for.
+// happenings returns the selected events, with the index from which a client can continue. An index from another
+// registrar process is ignored, because each process numbers its events anew.
 func (s *Server) happenings(v view, in *eventsInput) Happenings {
 	all := s.cfg.Journal.Ring().All()
 	head := v.head(0)

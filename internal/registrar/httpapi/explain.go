@@ -37,7 +37,9 @@ type explainInput struct {
 // interrupted, so an explanation that was slow already is sent without them.
 const detailsDeadline = 1500 * time.Millisecond
 
-// explain says who stopped the work with an id, and adds what the history has about it.
+// explain says who stopped the work with an id, and adds details from the history, such as earlier attempts. If the
+// client and another owner both use the id, only the client's work is searched. A failure to read the details is no
+// error: Detailed is then false, and the client can look them up itself.
 func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explained], error) {
 	v := s.view()
 	forDetails, stop := context.WithTimeout(ctx, detailsDeadline)

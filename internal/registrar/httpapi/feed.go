@@ -34,8 +34,8 @@ func IsIndex(text string) bool {
 	return ok && err == nil
 }
 
-// parseIndex undoes String. For any other text it returns an index of no run, with which readers
-// start over.
+// parseIndex parses an index of the form RUN-N. Malformed text yields the zero index, which matches no registrar, so
+// its reader starts over.
 func parseIndex(text string) index {
 	run, number, _ := strings.Cut(text, "-")
 	n, err := strconv.ParseUint(number, 10, 63)

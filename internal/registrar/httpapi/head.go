@@ -58,6 +58,8 @@ func (v view) alive() int { return max(len(v.Members), 1) }
 // known returns how many registrars there should be.
 func (v view) known() int { return max(v.Known, v.alive()) }
 
+// head returns the fields with which every answer begins. staleness is the longest time since a node in the answer was
+// heard from.
 func (v view) head(staleness time.Duration) Head {
 	return Head{
 		API: apiVersion, Registrar: v.Name, Index: v.index.String(),

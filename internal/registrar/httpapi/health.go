@@ -18,6 +18,7 @@ func (s *Server) livez(context.Context, *struct{}) (*answer[web.Health], error) 
 	return &answer[web.Health]{web.Healthy}, nil
 }
 
+// readyz answers 503 while the registrar is stopping or its answers may be out of date.
 func (s *Server) readyz(context.Context, *struct{}) (*answer[web.Health], error) {
 	if err := s.notReady(); err != nil {
 		return nil, web.Problemf(http.StatusServiceUnavailable, "not-ready", "%v", err)
@@ -44,6 +45,8 @@ type check struct {
 
 func (c check) warns() bool { return c.err != nil && c.isWarning }
 
+// checks runs the checks of /healthz. Tokens and the certificate are checked only if they are configured. A registrar
+// without gossip lists no members, but counts itself as alive.
 func (s *Server) checks() []check {
 	status := s.cfg.Registrar.Status()
 	checks := []check{
@@ -67,7 +70,9 @@ func (s *Server) checks() []check {
 	return checks
 }
 
-// gradedChecks runs the checks that can end in a warning, and writes the same results to status.
+// gradedChecks runs the checks whose problems may be mere warnings, and also records their results in status. The
+// history grades its own problem. A problem with the voters is a failure only without a majority, and clock skew is
+// always a warning.
 func (s *Server) gradedChecks(status *Status) (checks []check) {
 	if s.cfg.History != nil {
 		history := s.cfg.History.Status()
@@ -133,6 +138,8 @@ func describeHealth(op *huma.Operation) {
 	op.Responses["503"].Content["text/plain"] = text // With verbose.
 }
 
+// healthz runs all checks, and answers 503 if one fails. Warnings do not fail. With verbose, the body has a line for
+// each check.
 func (s *Server) healthz(_ context.Context, in *healthInput) (*plain, error) {
 	var list strings.Builder
 	var failed []string

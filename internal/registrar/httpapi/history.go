@@ -34,8 +34,8 @@ func describeHistory(status store.Status) HistoryStatus {
 	return h
 }
 
-// ownerMeant returns the owner of the request of ctx if both that and another owner have work with id, and otherwise "".
-// Such an id means only the client's own work.
+// ownerMeant returns the owner to whom a lookup of id must be limited, or "" for no limit. Clients choose ids, so two
+// owners may use the same one. If the client is one of them, the id means only the client's own work.
 func (s *Server) ownerMeant(ctx context.Context, id string) string {
 	h, ok := s.cfg.History.(batches.History)
 	if me := web.Owner(ctx); ok && (batches.IDs{History: h}).IsContested(id, me) {

@@ -21,6 +21,8 @@ type LeaseQuery struct {
 	Limit int    `query:"limit" minimum:"0" maximum:"1000000" doc:"Maximum number of leases. 0 is no limit."`
 }
 
+// listLeases returns who holds the names of singletons and entities. The list is empty if this registrar does not vote
+// on names.
 func (s *Server) listLeases(_ context.Context, q *LeaseQuery) (*headed[Leases], error) {
 	v := s.view()
 	list := Leases{Head: v.head(0), Leases: []lease.Lease{}}

@@ -60,7 +60,7 @@ var orders = map[string]func(a, b *discovery.Record) int{
 	"registered": func(a, b *discovery.Record) int { return discovery.CompareAge(a.Entry, b.Entry) },
 }
 
-// byName is the order of [discovery.Registrar.List].
+// byName orders actors by name, then by the name of their node, then by uuid, as [discovery.Registrar.List] does.
 func byName(a, b *discovery.Record) int {
 	return cmp.Or(
 		cmp.Compare(a.Actor.Name, b.Actor.Name),
@@ -68,8 +68,9 @@ func byName(a, b *discovery.Record) int {
 	)
 }
 
-// selected returns all actors that q selects, in its order, on all pages. The records are
-// shared and must not be changed.
+// selected returns all actors that q selects, in the order of q and without paging. A query without a name or a node
+// needs the whole registry, so it uses a shared snapshot that reflects the given number of events. Both sources are
+// already sorted by name. The caller must not modify the records.
 func (s *Server) selected(q Query, events uint64) (records []*discovery.Record) {
 	var there []discovery.Record
 	if q.Name == "" && q.Node == "" {
@@ -113,8 +114,9 @@ func cursor(sort string, r *discovery.Record) string {
 
 var errCursor = errors.New("this is not the value of next from an answer to the same query")
 
-// page returns the page of records that q asks for, and the cursor of the next page, or "" if
-// it is the last one.
+// page returns the page of the sorted records that q asks for, and the cursor of the next page, or "" after the last. A
+// cursor holds the sort keys of the previous page's last actor, so it still works if that actor is gone, but not with
+// another order.
 func (q Query) page(records []*discovery.Record) (page []*discovery.Record, next string, err error) {
 	sort := cmp.Or(q.Sort, "name")
 	if q.Cursor != "" {

@@ -44,6 +44,8 @@ func noServer() *web.Problem {
 		WithHint("list the nodes with: tandem nodes; make a token with: tandem keys token")
 }
 
+// listMachines returns the machines that joined the server's cluster, including absent ones. If the list may be
+// incomplete, the answer is marked as degraded.
 func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machines], error) {
 	if s.cfg.Machines == nil {
 		return nil, noServer()
@@ -62,6 +64,7 @@ type removeMachineInput struct {
 	Body MachineRemoval `required:"false"`
 }
 
+// removeMachine removes a machine from the server's cluster, which invalidates its key, and records who asked and why.
 func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*answer[RemovedMachine], error) {
 	if s.cfg.Machines == nil {
 		return nil, noServer()

@@ -23,6 +23,7 @@ type metrics struct {
 	handler  http.Handler
 }
 
+// newMetrics returns the metrics of the server, the Go runtime and the process, in a registry of their own.
 func newMetrics(of *Server) *metrics {
 	m := &metrics{of: of, requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tandem_http_requests_total", Help: "HTTP requests, by route and status code. Code 499 counts requests whose clients disconnected.",

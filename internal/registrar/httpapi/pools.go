@@ -81,6 +81,8 @@ type poolsInput struct {
 	Function string `query:"function" maxLength:"255" doc:"With history=true: the samples count only the ended jobs of this endpoint."`
 }
 
+// listPools returns the pools and their queues, optionally with the samples of the last hour. Requests within a second
+// share one poll of the nodes.
 func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], error) {
 	v := s.view()
 	list := s.pools.shared(in.Name, func() Pools { return s.describePools(in.Name) })
@@ -91,7 +93,9 @@ func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], e
 	return answerWith(v, list.Head, list), nil
 }
 
-// describePools asks for the pools and the queue of that name, or for all if it is empty.
+// describePools polls the nodes and the queue, and returns the totals of each pool. If name is set, it returns only
+// that pool, with its running jobs and its endpoints. If the queue does not answer, the pools are still listed, along
+// with the error.
 func (s *Server) describePools(name string) Pools {
 	found := s.pools.collect(name, func(ctx context.Context) (queue.Status, error) { return s.queue.look(ctx, poolTimeout) })
 	list := Pools{Pools: found.byName(time.Now()), Silent: found.silent}
@@ -122,7 +126,8 @@ type poolReport struct {
 	queueErr error
 }
 
-// byName returns the sums for each name, sorted by name.
+// byName returns the totals for each name that has a pool or a queue, sorted by name. A name that an unresponsive node
+// reported earlier is included, and marked as partial.
 func (s *poolReport) byName(now time.Time) []NamedPool {
 	pools, queues := make(map[string][]journal.PoolLoad), make(map[string]*queue.Queue)
 	for _, p := range s.pools {
@@ -144,7 +149,11 @@ func (s *poolReport) byName(now time.Time) []NamedPool {
 	return list
 }
 
-// sumPools sums up the pools and the queue of one name. q may be nil.
+// sumPools adds up the pools and the queue of one name. q may be nil.
+//
+// A job may wait at several pools, so each pool contributes only its share. Queued runs count as waiting once they are
+// due. The queue's count of running runs is used only without pools, which would include the same runs. WaitSeconds
+// stays nil if jobs wait only on old nodes, which do not report for how long.
 func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool {
 	sum := NamedPool{Queue: q, Nodes: []journal.Pool{}}
 	var waiting float64
@@ -190,7 +199,8 @@ func wholeJobs(shares float64) int {
 	return int(math.Ceil(shares - imprecision))
 }
 
-// samples returns the numbers of each name of which s knows something.
+// samples returns the totals to record in the history of pools. It leaves a gap where a zero would mislead: for all
+// names if the queue did not answer, and for a name that is known only from unresponsive nodes.
 func (s *poolReport) samples(now time.Time) []NamedPool {
 	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrNoQueue) { // Any number of runs may wait.
 		return nil

@@ -16,6 +16,7 @@ type JobCounts struct {
 	RunWaitSeconds *float64 `json:"run_wait_seconds,omitempty" doc:"How long the runs among them had waited on average, since they were due."`
 }
 
+// jobCountsOf converts c for the API. The average wait is omitted if none of the jobs was a run.
 func jobCountsOf(c work.Counts) JobCounts {
 	counts := JobCounts{Ended: c.Ended, Failed: c.Failed}
 	if c.Runs > 0 {
@@ -42,8 +43,9 @@ type poolTotals struct {
 	ends map[string]work.Counts
 }
 
-// since returns for each name what has ended since the previous call. If a pool is older than the counter, its first
-// report counts as nothing, because those jobs may be of any time.
+// since returns, by pool name, the jobs that ended since the previous call. Pools report running totals, so it
+// subtracts each pool's previous report. A first report counts only if the pool started after the counter and within
+// sampleAge. Otherwise its jobs could have ended at any time, and it serves only as the baseline.
 func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][]work.Ends {
 	maps.DeleteFunc(c.pools, func(_ identity.UUID, p poolTotals) bool { return now.Sub(p.at) > sampleAge })
 	if c.pools == nil {

@@ -48,8 +48,11 @@ type point struct {
 	ends             []work.Ends // Only endpoints of which a job has ended.
 }
 
-// add adds a sample of each of pools, and drops what is older than sampleAge. If there are too many names, one that has
-// jobs replaces the one that has been without them for the longest time.
+// add records a sample of each pool, and drops samples older than sampleAge.
+//
+// Two limits bound the memory. Beyond maxCounts counts of endpoints, a sample keeps only its pool's total, and is
+// marked as partial. Beyond maxSeries names, a new name is recorded only if it has jobs, and replaces the name that was
+// idle longest.
 func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 	if s.names == nil {
 		s.names = make(map[string]*nameSeries)
@@ -121,7 +124,8 @@ func (s *poolSeries) of(name, function string, now time.Time) (samples []PoolSam
 	return samples
 }
 
-// functionsOf sums up the samples of a pool for each of its endpoints.
+// functionsOf returns the jobs of the last hour for each endpoint of pool, sorted by name. Current endpoints without
+// jobs are included. Counts without an endpoint are totals of the whole pool, and are left out.
 func (s *poolSeries) functionsOf(pool *NamedPool, now time.Time) (all []PoolFunction) {
 	sums := make(map[string]work.Counts)
 	add := func(ends []work.Ends) {
@@ -156,6 +160,7 @@ func sumOf(ends []work.Ends, endpoint string) (sum work.Counts) {
 	return sum
 }
 
+// add appends a sample of pool, and drops the oldest samples beyond maxSamples. An unknown wait is stored as -1.
 func (n *nameSeries) add(now time.Time, pool *NamedPool) {
 	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial, ends: pool.ends}
 	if pool.WaitSeconds != nil {

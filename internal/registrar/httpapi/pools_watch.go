@@ -46,7 +46,8 @@ type poolHost struct {
 	names     []string  // Of the pools in its last answer.
 }
 
-// mayHave reports whether h may have a pool of that name, or any pool if name is empty.
+// mayHave reports whether the node may have a pool of that name, or any pool if name is empty. A node is unsettled
+// after it registers an actor, which may be a pool that it has not reported yet.
 func (h *poolHost) mayHave(name string) bool {
 	if !h.isSettled {
 		return true
@@ -69,7 +70,7 @@ func newPoolWatch(cfg *Config, snapshots *snapshotter) *poolWatch {
 	return w
 }
 
-// sample adds to the series until stop is called.
+// sample polls the pools and the queue every sampleEvery, and records their numbers, until the watch is stopped.
 func (w *poolWatch) sample() {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
@@ -124,7 +125,9 @@ func (w *poolWatch) dropOldAnswers() {
 	maps.DeleteFunc(w.answers, func(_ string, a *sharedPools) bool { return !a.made.IsZero() && time.Since(a.made) >= pollAge })
 }
 
-// withHistory returns a copy of pools with their samples. It adds name if only samples of that are left.
+// withHistory returns a copy of pools with their samples of the last hour. If name is set, it adds the counts for each
+// endpoint, and includes that pool even if only its samples are left. If function is set, the samples count only that
+// endpoint's ended jobs.
 func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []NamedPool {
 	now := time.Now()
 	w.mu.Lock()
@@ -142,8 +145,11 @@ func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []Name
 	return pools
 }
 
-// collect calls look, and asks the nodes that may have a pool of that name for their pools and for its jobs. If name is
-// empty, it asks all nodes that may have pools.
+// collect concurrently reads the state of the queue with look, and polls the nodes that may have a pool of that name,
+// or any pool if name is empty. Nodes that are not up or do not answer are reported as silent.
+//
+// It remembers the pools of each node, so that later polls can skip nodes. That list is trusted only if the poll began
+// at least settleTime after the node's newest actor was seen.
 func (w *poolWatch) collect(name string, look func(context.Context) (queue.Status, error)) *poolReport {
 	ctx, stop := context.WithTimeout(w.ctx, pollTimeout)
 	defer stop()
@@ -188,7 +194,9 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 	return s
 }
 
-// nodesFor returns the nodes that may have a pool of that name, or any pool if name is empty.
+// nodesFor returns the nodes that may have a pool of that name, or any pool if name is empty. If the registry changed,
+// it first looks for new actors, which may be pools. It also forgets expired answers, and nodes that left or were
+// evicted.
 func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
 	w.mu.Lock()
 	defer w.mu.Unlock()

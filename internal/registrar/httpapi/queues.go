@@ -25,6 +25,8 @@ func queuesOperation() huma.Operation {
 	return op
 }
 
+// listQueues returns the counts of queued runs. The status is 501 if the registrars keep no queue, and 503 if none of
+// them serves it at the moment.
 func (s *Server) listQueues(ctx context.Context, _ *struct{}) (*answer[Queues], error) {
 	switch status, err := s.queue.look(ctx, queue.AnswerTimeout); {
 	case errors.Is(err, queue.ErrNoQueue):
@@ -111,7 +113,9 @@ func (a *queueAsker) look(ctx context.Context, timeout time.Duration) (queue.Sta
 	return queue.Status{}, queue.ErrNoDispatcher
 }
 
-// question returns the question that is under way, or a new one. It returns nil after close.
+// question returns the pending request for the queue's status, or starts a new one. It returns nil after close. If the
+// previous request recently found no dispatcher, the new one inherits its start time, so that callers do not wait a
+// full timeout again.
 func (a *queueAsker) question() *queueQuestion {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -50,7 +50,8 @@ func submit[T any](ctx context.Context, c *Client, path string, body any) (v T, 
 	return ask[T](ctx, c, request{method: http.MethodPost, path: path, body: text})
 }
 
-// ask returns the answer to r.
+// ask sends r, and decodes the JSON answer. An answer that cannot be decoded counts as an unreachable registrar, unless
+// the end of ctx cut it short.
 func ask[T any](ctx context.Context, c *Client, r request) (v T, err error) {
 	body, base, err := c.open(ctx, r)
 	if err != nil {
@@ -66,9 +67,11 @@ func ask[T any](ctx context.Context, c *Client, r request) (v T, err error) {
 	return v, nil
 }
 
-// open returns the body of the first successful answer, and the address of that registrar. It
-// begins with the registrar that answered last, and gives each an equal share of the time. A
-// request that changes something goes to another registrar only if it was not sent.
+// open sends r to the registrars in turn, and returns the body and the address of the first that succeeds. It starts
+// with the one that answered last, and gives each an equal share of the remaining time.
+//
+// Any status but 503 is final. A request other than GET moves on only if it was never sent, because it must not take
+// effect twice. If all fail, a timeout or a 503 is reported in preference to a connection error.
 func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from string, err error) {
 	var slow error
 	var all []string
@@ -103,7 +106,8 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 	return nil, "", cmp.Or(slow, err)
 }
 
-// try asks the registrar at base. The answer has to begin within timeout.
+// try sends r to the registrar at base, and returns the body of a successful answer of the expected type. The timeout
+// applies only until the answer begins, so streams can last longer. Closing the body ends the request.
 func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time.Duration) (body io.ReadCloser, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer func() {
@@ -158,7 +162,9 @@ func (b *answerBody) Close() error {
 // shown returns a registrar's address without secrets, for use in messages.
 func shown(base *url.URL) string { return address.Hide(base.String()) }
 
-// refusal returns the error of an answer that is not successful.
+// refusal converts an unsuccessful response with the media type kind to an error. A problem document becomes a
+// [*StatusError]. Anything else is not from a registrar's API, and becomes an [*UnreachableError]. A 400 without a type
+// is how Go's TLS server answers plain HTTP.
 func refusal(base *url.URL, resp *http.Response, kind string) error {
 	var problem huma.ErrorModel
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxLine)).Decode(&problem); err != nil || kind != web.ProblemJSON {
@@ -174,7 +180,8 @@ func refusal(base *url.URL, resp *http.Response, kind string) error {
 	return &StatusError{resp.StatusCode, problem.Type, problem.Detail, resp.Header.Get(headerDegraded)}
 }
 
-// failure returns an [*UnreachableError], unless the registrar was only too slow.
+// failure converts the error of a request that got no response. If ctx ended and the error is not from dialing, the
+// registrar may only be slow, so the result wraps the cause of ctx. Otherwise it is an [*UnreachableError].
 func failure(ctx context.Context, base *url.URL, err error) error {
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err // It repeats the address.

@@ -89,7 +89,7 @@ type runsInput struct {
 	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of runs, the newest."`
 }
 
-// query returns the query that in stands for.
+// query converts the parameters of the request to a query for runs. A time may be absolute, or a duration before now.
 func (in *runsInput) query() (q journal.RunQuery, err error) {
 	q = journal.RunQuery{Calls: in.Calls, By: in.By, Active: in.Active, Label: in.Label, Limit: in.Limit, Private: true}
 	if q.States, err = runs.ParseStates(in.State); err != nil {
@@ -116,6 +116,9 @@ func (in *runsInput) query() (q journal.RunQuery, err error) {
 	return q, err
 }
 
+// listRuns returns a page of the selected runs. If the request names a batch or tree id that both the client and
+// another owner use, it lists the client's runs by default. Reasons for waiting are looked up only if the list can have
+// queued runs.
 func (s *Server) listRuns(ctx context.Context, in *runsInput) (*headed[Runs], error) {
 	q, err := in.query()
 	if err != nil {
@@ -146,6 +149,7 @@ func (s *Server) findRun(ctx context.Context, in *runInput) (journal.Run, error)
 	return run, nil
 }
 
+// getRun returns a run. It adds the details of the run's error only for the owner and admins.
 func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails], error) {
 	v := s.view()
 	run, err := s.findRun(ctx, in)
@@ -159,6 +163,7 @@ func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails],
 	return answerWith(v, answer.Head, answer), nil
 }
 
+// runOutput returns a run with the end of its output and its error. Only the run's owner and admins may read these.
 func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput], error) {
 	v := s.view()
 	run, err := s.findRun(ctx, in)

@@ -210,7 +210,8 @@ func (s *Server) Close(ctx context.Context) error {
 	return s.web.Close(ctx)
 }
 
-// scopeOf returns the scope that a token needs for a request that changes something.
+// scopeOf returns the scope that a token needs for a request that changes something. Every DELETE route is a cancel,
+// and all other changes are for admins.
 func scopeOf(r *http.Request) keys.Scope {
 	if r.Method == http.MethodDelete {
 		return keys.Cancel

@@ -49,7 +49,8 @@ func (s *snapshotter) get(events uint64) *snapshot {
 	return s.take()
 }
 
-// take returns a snapshot that was begun after the call.
+// take returns a snapshot that was started after the call. Only one snapshot is taken at a time. Callers that arrive
+// meanwhile share the next one, which the first of them takes.
 func (s *snapshotter) take() *snapshot {
 	s.mu.Lock()
 	shot := s.next

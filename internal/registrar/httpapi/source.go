@@ -53,7 +53,9 @@ func (f feedSource[T]) send(ctx context.Context, s *Server, out *stream, from st
 	}
 }
 
-// start begins a stream, and returns the number of the last event that it has sent.
+// start begins a stream, and returns the number of the event after which it continues. A new client gets the current
+// state. A client that resumes at the index from needs no state, unless that index is from another registrar process or
+// too old.
 func (f feedSource[T]) start(from string, out *stream) (at uint64, err error) {
 	if from == "" {
 		at = f.ring.Last() // Read the position before the state, so that no event is lost in between.

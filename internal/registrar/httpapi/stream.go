@@ -104,7 +104,8 @@ func (s *Server) streamed(accept string, send func(ctx context.Context, out *str
 	}}, nil
 }
 
-// follow writes to out what the registry has, then what changes.
+// follow streams the nodes and actors that q selects, and then their changes. If from is a usable index, the stream
+// resumes there instead.
 func (s *Server) follow(ctx context.Context, q Query, from string, out *stream) error {
 	source := feedSource[discovery.Event]{
 		ring: s.feed.Ring, run: s.feed.run,
@@ -177,7 +178,8 @@ func (o *stream) sendControl(e Event) error {
 	return o.Send(e.Type, e.Index, o.control(e))
 }
 
-// beat sends a heartbeat, which also tells the reader that it can resume after the index at.
+// beat sends a heartbeat, which also tells the reader that it can resume after the index at. Server-sent events carry
+// it as a comment. JSON lines have no comments, so there it is an event.
 func (o *stream) beat(at string) error {
 	if o.Lines() {
 		return errors.Join(o.sendControl(Event{Type: TypeHeartbeat, Index: at}), o.Flush())

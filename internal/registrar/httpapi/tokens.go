@@ -108,7 +108,7 @@ func (l LocalTokens) RevokeTokens(ctx context.Context, r Revocation) (Tokens, er
 	return list, err
 }
 
-// tell brings a change to all servers, and says which have missed it.
+// tell sends the changed tokens to the other servers. It returns a text that says which were not reached, or "".
 func (l LocalTokens) tell(ctx context.Context) string {
 	telling, stop := context.WithTimeout(ctx, 2*enroll.TellTimeout)
 	defer stop()
@@ -148,6 +148,8 @@ type makeTokenInput struct {
 	Body          TokenRequest
 }
 
+// makeToken validates the request of an admin, and creates a token. The request must carry a bearer token, not a
+// browser's session. An expiry must be in the future, and its year must have four digits, as JSON times require.
 func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[NewToken], error) {
 	// A stolen cookie must not yield rights that outlast its token.
 	if scheme, _, _ := strings.Cut(in.Authorization, " "); s.cfg.Server != nil && !strings.EqualFold(scheme, "Bearer") {
@@ -173,6 +175,7 @@ func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[New
 	})
 }
 
+// revokeTokens revokes the selected tokens for an admin, and logs each one.
 func (s *Server) revokeTokens(ctx context.Context, in *answer[Revocation]) (*answer[Tokens], error) {
 	return withLocalTokens(ctx, s, func(l LocalTokens) (Tokens, error) {
 		list, err := l.RevokeTokens(context.WithoutCancel(ctx), in.Body) // The client's own token may be among them.
@@ -184,17 +187,17 @@ func (s *Server) revokeTokens(ctx context.Context, in *answer[Revocation]) (*ans
 	})
 }
 
-// Tokens is [LocalTokens.Tokens] at a server.
+// Tokens returns all tokens of the server's cluster, without their secrets.
 func (c *Client) Tokens(ctx context.Context) (Tokens, error) {
 	return get[Tokens](ctx, c, "v1/tokens", nil)
 }
 
-// MakeToken is [LocalTokens.MakeToken] at a server.
+// MakeToken asks the server to create a token. Only this answer has the token's secret.
 func (c *Client) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
 	return submit[NewToken](ctx, c, "v1/tokens", r)
 }
 
-// RevokeTokens is [LocalTokens.RevokeTokens] at a server.
+// RevokeTokens asks the server to revoke the tokens that r selects, and returns them.
 func (c *Client) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) {
 	return submit[Tokens](ctx, c, "v1/tokens/revoke", r)
 }
