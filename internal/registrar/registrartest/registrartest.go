@@ -17,7 +17,9 @@ func Start(t testing.TB) (url string) {
 	return StartWithKeys(t, "")
 }
 
-// StartWithKeys is Start for a cluster with that directory of keys.
+// StartWithKeys starts a registrar that uses the keys in dir, or none if dir is empty. It waits until the registrar is
+// ready, and returns the URL at which nodes join. The registrar listens on free local ports, and stops when the test
+// ends.
 func StartWithKeys(t testing.TB, dir string) (url string) {
 	t.Helper()
 	const free = "127.0.0.1:0"
