@@ -149,10 +149,10 @@ type failure struct {
 func findFailures(ctx context.Context, list runs.Lister, s Selection, me string) (failures, error) {
 	f := failures{Selection: s}
 	isRepeated, isOwner := make(map[repeat]bool), make(map[string]bool)
-	patient := func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
+	listAll := func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
 		return runs.ListAll(ctx, list, q)
 	}
-	_, err := each(ctx, patient, journal.RunQuery{Batch: s.ID, Limit: journal.MaxPage}, func(r *journal.Run) bool {
+	_, err := each(ctx, listAll, journal.RunQuery{Batch: s.ID, Limit: journal.MaxPage}, func(r *journal.Run) bool {
 		owner := job.Owner(r.By)
 		if r.Repeats != (identity.UUID{}) && r.Repeats != r.ID {
 			isRepeated[repeat{r.Repeats, owner}] = true
@@ -237,11 +237,11 @@ func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner strin
 // failures that the request does not name. Runs that belong to a group are queued one at a time, to keep their order.
 // An error that is not specific to one run stops further retries.
 func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
-	g, going := errgroup.WithContext(ctx)
+	g, untilFailure := errgroup.WithContext(ctx)
 	g.SetLimit(maxAtOnce)
 	inOrder := make(chan struct{}, 1) // A group takes its order from the arrival of its runs.
 	for _, f := range all {
-		if going.Err() != nil {
+		if untilFailure.Err() != nil {
 			break
 		}
 		if f.kind != "" && !slices.Contains(x.Also, f.kind) {

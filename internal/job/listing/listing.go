@@ -119,19 +119,19 @@ const maxPages = 16
 // run. Unfinished runs are added to active. Items of ended runs are removed, and so are items still undecided after
 // maxPages, which could otherwise be mistaken for plain jobs.
 func identifyRuns(ctx context.Context, list runs.Lister, q Query, active *journal.RunList, found *work.List) error {
-	open := make(map[identity.UUID]bool) // The ids that may be those of runs.
+	undecided := make(map[identity.UUID]bool) // The ids that may be those of runs.
 	for i := range found.Items {
-		open[ofItem(&found.Items[i]).ID] = true
+		undecided[ofItem(&found.Items[i]).ID] = true
 	}
-	delete(open, identity.UUID{})
+	delete(undecided, identity.UUID{})
 	for i := range active.Runs {
-		delete(open, active.Runs[i].ID)
+		delete(undecided, active.Runs[i].ID)
 	}
 	hasEnded := make(map[identity.UUID]bool)
 	// A complete list lacks only runs that have begun since. They are among the newest, and may have ended by now.
 	query := journal.RunQuery{By: q.By, Active: active.More, Limit: journal.MaxPage, Private: true}
-	for pages := 0; len(open) > 0 && pages < maxPages; pages++ {
-		query.Before = successor(slices.MaxFunc(slices.Collect(maps.Keys(open)), compareIDs))
+	for pages := 0; len(undecided) > 0 && pages < maxPages; pages++ {
+		query.Before = successor(slices.MaxFunc(slices.Collect(maps.Keys(undecided)), compareIDs))
 		page, err := list(ctx, query)
 		if err != nil {
 			return err
@@ -139,20 +139,20 @@ func identifyRuns(ctx context.Context, list runs.Lister, q Query, active *journa
 		active.Doubt = cmp.Or(active.Doubt, page.Doubt)
 		for _, r := range page.Runs {
 			hasEnded[r.ID] = r.IsOver()
-			if open[r.ID] && !r.IsOver() {
+			if undecided[r.ID] && !r.IsOver() {
 				active.Runs = append(active.Runs, r)
 			}
 		}
 		if !page.More || !active.More {
-			clear(open)
+			clear(undecided)
 		} else if len(page.Runs) > 0 {
 			oldest := page.Runs[len(page.Runs)-1].ID
-			maps.DeleteFunc(open, func(id identity.UUID, _ bool) bool { return compareIDs(id, oldest) >= 0 })
+			maps.DeleteFunc(undecided, func(id identity.UUID, _ bool) bool { return compareIDs(id, oldest) >= 0 })
 		}
 	}
 	found.Items = slices.DeleteFunc(found.Items, func(i work.Item) bool {
 		id := ofItem(&i).ID
-		return open[id] || hasEnded[id]
+		return undecided[id] || hasEnded[id]
 	})
 	return nil
 }

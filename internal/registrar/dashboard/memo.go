@@ -14,8 +14,8 @@ const (
 	readTimeout = 10 * time.Second       // For reading from a node.
 	listTimeout = time.Minute            // For counting runs.
 	minFresh    = 500 * time.Millisecond // How long an answer is reused at least.
-	restFactor  = 4                      // It is reused for this many times as long as it took to find.
-	patience    = 300 * time.Millisecond // How long a request waits for a new answer if there is an old one.
+	freshFactor = 4                      // It is reused for this many times as long as it took to find.
+	refreshWait = 300 * time.Millisecond // How long a request waits for a new answer if there is an old one.
 	maxStale    = 10 * time.Second       // How long an answer may still be given when it is no longer fresh.
 )
 
@@ -55,14 +55,14 @@ func recall[T any](ctx context.Context, m *memo, key any, find func(context.Cont
 		return none, err
 	}
 	if next != nil {
-		var tired <-chan time.Time
+		var useStale <-chan time.Time
 		if last != nil {
-			tired = time.After(patience)
+			useStale = time.After(refreshWait)
 		}
 		select {
 		case <-next.done:
 			last = next
-		case <-tired:
+		case <-useStale:
 		case <-ctx.Done():
 			return none, context.Cause(ctx)
 		}
@@ -110,7 +110,7 @@ func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error))
 	begun := time.Now()
 	s.value, s.err = find(ctx)
 	// Waiting for a silent node takes long, too, so the time of reuse has a bound.
-	s.fresh = time.Now().Add(min(max(minFresh, restFactor*time.Since(begun)), maxStale))
+	s.fresh = time.Now().Add(min(max(minFresh, freshFactor*time.Since(begun)), maxStale))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e.last, e.next = s, nil

@@ -35,7 +35,7 @@ func TestMemo_sharesAnswersAndDoesNotWaitLong(t *testing.T) {
 			tabs.Wait()
 		}
 		expect("at first", 1)
-		time.Sleep(restFactor * time.Second)
+		time.Sleep(freshFactor * time.Second)
 		expect("while the next search runs", 1)
 		if _, err := ask("b"); err == nil {
 			t.Error("a full memo takes another question")

@@ -93,7 +93,7 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 		if isStatus && status.Status != http.StatusServiceUnavailable || ctx.Err() != nil {
 			return nil, "", err
 		}
-		if left := !isUnreachable || !unreachable.dialing; left && r.method != http.MethodGet {
+		if mayBeSent := !isUnreachable || !unreachable.dialing; mayBeSent && r.method != http.MethodGet {
 			return nil, "", err
 		}
 		if !isUnreachable {
