@@ -13,7 +13,8 @@ import (
 
 // This file reads for the queue and for backups. These reads fail if the file does, because a missing run could run twice.
 
-// Limit returns how many bytes the file may use.
+// Limit returns how many bytes the file may use. While no file is open, it returns the limit that one would have:
+// without a directory, that of a temporary file.
 func (s *Store) Limit() int64 {
 	if f := s.file.Load(); f != nil {
 		return s.limit(f)
@@ -36,8 +37,8 @@ func (e *Entry) Held() *Entry {
 	return &held
 }
 
-// WithoutSpent returns e without what the queue no longer needs: the request of a run that has begun or ended, and the
-// data of a released note.
+// WithoutSpent returns e without what the queue no longer needs: the request (Waiting) of a run that left the queue, or
+// the data of a note that the queue released. Entries are immutable, so it changes only a copy.
 func (e *Entry) WithoutSpent() *Entry {
 	switch {
 	case e.Waiting != nil && (e.Record == nil || e.Record.Run.State != journal.RunQueued):
@@ -57,18 +58,22 @@ func (e *Entry) withoutData() *Entry {
 	return &lean
 }
 
-// read reads the file with that id.
+// read calls read in a read-only transaction. id is that of the file which the caller expects. If that file was
+// replaced after damage, the error is [ErrOtherFile].
 func (s *Store) read(id identity.UUID, read func(*txn)) error {
 	f := s.file.Load()
 	if f != nil && f.id != id {
 		return ErrOtherFile
 	}
+	// f is nil while no file is open, for which f.read returns an error.
 	return f.read(read)
 }
 
-// Lookup returns the entry for each id, or nil, from the file with that id.
+// Lookup returns the entry for each id, or nil, including changes that are not on disk yet. Only with whole do runs
+// have their bodies: arguments, result and output. Lookup fails if the store's file no longer has the id file.
 func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*Entry, error) {
 	found := make([]*Entry, len(ids))
+	// Read memory first, so that an entry which is written meanwhile is not missed.
 	s.mu.Lock()
 	for i, id := range ids {
 		found[i] = s.waiting[id].merged
@@ -88,12 +93,13 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*
 // openPage is how many entries one transaction of a long read takes.
 const openPage = 1024
 
-// Unsettled calls yield for each open run without its body, and for each note that is not released. Parts come without
-// their data. file is as for [Store.Lookup]. No transaction is open while yield runs.
+// Unsettled calls yield for each unfinished run, without its arguments and output, and for each note that the queue
+// still needs. It fails if the store's file no longer has the id file. No transaction is open while yield runs.
 func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*Entry)) error {
 	err := s.walk(file, []keyword{hashed(byState, journal.RunQueued), hashed(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
 		entries, err := s.Lookup(file, ids, false)
 		for _, e := range entries {
+			// The ids are only candidates, and a run may have ended meanwhile.
 			if err == nil && e != nil && e.IsOpen() {
 				yield(e)
 			}
@@ -104,9 +110,11 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*E
 		return err
 	}
 	return s.each(ctx, file, byNote, func(e *Entry) error {
+		// Unwritten entries of any kind get here too. A note is pinned until the queue releases it.
 		if e.Note == nil || !e.IsPinned() {
 			return nil
 		}
+		// A part is a piece of a large request, so its data would take much memory.
 		if e.Note.Kind == NotePart {
 			e = e.withoutData()
 		}
@@ -120,13 +128,16 @@ func (s *Store) Queued(visit func([]identity.UUID) error) error {
 	return s.walk(s.File(), []keyword{hashed(byState, journal.RunQueued)}, visit)
 }
 
-// Hold puts those of the runs on hold that have not begun, and returns their number. The file must not be in a group.
+// Hold puts the runs with these ids on hold if they are still queued, so that they wait for an operator to release
+// them. It returns their number. The file must not be in a Raft group, because the writes bypass the log.
 func (s *Store) Hold(ctx context.Context, ids []identity.UUID) (n int, err error) {
 	for len(ids) > 0 && err == nil {
-		entries, _, read := s.Copies(ids, maxBytes)
-		ids = ids[read:]
+		// Read about maxBytes of entries at a time.
+		entries, _, consumed := s.Copies(ids, maxBytes)
+		ids = ids[consumed:]
 		var held []*Entry
 		for _, e := range entries {
+			// Restored marks a run that is on hold already.
 			if e.IsUnbegun() && !e.Restored {
 				held = append(held, e.Held())
 			}
@@ -142,21 +153,24 @@ func (s *Store) HasUnbegun() bool {
 	return s.mayHave(journal.RunQueued, (*Entry).IsUnbegun)
 }
 
-// mayHave reports whether the file or its log may have a run in one of states for which is returns true.
-func (s *Store) mayHave(states string, is func(*Entry) bool) bool {
+// mayHave reports whether the file, or the unapplied part of its Raft log, may have a run for which matches returns
+// true. states narrows the search of the file, unless it is empty. If the file cannot be searched, the result is true.
+func (s *Store) mayHave(states string, matches func(*Entry) bool) bool {
 	file := s.File()
-	isLogged := slices.ContainsFunc(s.Log().unapplied(), is)
-	_, isFound := s.Runs(journal.RunQuery{States: states}, is) // The limit is zero, so any run is one more.
-	isUnread := file == identity.UUID{} || file != s.File()    // There is no file, or it was replaced during the search.
+	isLogged := slices.ContainsFunc(s.Log().unapplied(), matches)
+	// The second result reports matches beyond the query's limit, which is zero here.
+	_, isFound := s.Runs(journal.RunQuery{States: states}, matches)
+	isUnread := file == identity.UUID{} || file != s.File() // There is no file, or it was replaced during the search.
 	return isLogged || isFound || isUnread
 }
 
-// each calls yield for each whole entry indexed under a keyword, and for all entries still in memory, which yield must
-// filter. It reads one at a time, because entries may be large.
+// each calls yield for each entry indexed under a keyword, including its body, and for all unwritten entries, which
+// yield must filter. It reads one at a time, because entries may be large. file is the id of the expected file.
 func (s *Store) each(ctx context.Context, file identity.UUID, of keyword, yield func(*Entry) error) error {
 	return s.walk(file, []keyword{of}, func(ids []identity.UUID) error {
 		for one := range slices.Chunk(ids, 1) {
 			found, err := s.Lookup(file, one, true)
+			// The entry is nil if it is damaged, or was removed meanwhile.
 			if err == nil && found[0] != nil {
 				err = yield(found[0])
 			}
@@ -168,11 +182,12 @@ func (s *Store) each(ctx context.Context, file identity.UUID, of keyword, yield 
 	})
 }
 
-// walk calls visit with the ids that have one of the keywords, in order and some at a time, up to the one that was the
-// newest when it began. Then it visits the other ids that were in memory, whatever their keywords.
+// walk calls visit with the ids indexed under any of the keywords, in ascending order and a page at a time. Unwritten
+// entries are not indexed, so their ids come last, whatever their keywords. file is the id of the expected file.
 func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identity.UUID) error) error {
-	waiting := s.unwritten()
+	unwritten := s.unwritten()
 	var from, last identity.UUID
+	// Stop at the highest id that exists now, so that new entries cannot prolong the walk.
 	err := s.read(file, func(t *txn) { last, _ = t.seeker(everything)(newest) })
 	for err == nil {
 		var ids []identity.UUID
@@ -185,25 +200,28 @@ func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identi
 			return err
 		}
 		if len(ids) == 0 {
-			return visit(slices.Collect(maps.Keys(waiting)))
+			return visit(slices.Collect(maps.Keys(unwritten)))
 		}
 		slices.SortFunc(ids, func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
+		// Each keyword gave at most a page, so only the first page of their union is sure to have no gaps.
 		ids = ids[:min(len(ids), openPage)]
 		from = successor(ids[len(ids)-1])
 		for _, id := range ids {
-			delete(waiting, id)
+			delete(unwritten, id)
 		}
 		err = visit(ids)
 	}
 	return err
 }
 
-// idsOf returns a page of the ids of a keyword, from first to last.
+// idsOf returns a page of the ids indexed under a keyword, from first to last inclusive. The key of an index row is the
+// keyword followed by the id.
 func (t *txn) idsOf(of keyword, first, last identity.UUID) (ids []identity.UUID) {
 	c, end := t.index(of).Cursor(), row(of, last)
 	for k, _ := c.Seek(row(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < openPage; k, _ = c.Next() {
 		ids = append(ids, identity.UUID(k[len(of):]))
 	}
-	t.reads += len(ids) / 16 // Rows are next to each other, so they map fewer pages than single reads.
+	// The count of reads decides when mapped pages are released. Adjacent rows share pages, so 16 count as one.
+	t.reads += len(ids) / 16
 	return ids
 }

@@ -28,12 +28,14 @@ func Restore(ctx context.Context, r io.Reader, dir string) (b Backup, err error)
 	s := Open(unlimited(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
 	b, err = read(ctx, r, dir, func(e *Entry) error {
+		// An unfinished run may have begun or ended since the backup. The hold keeps it from running twice.
 		if e.Record != nil && !e.Record.Run.IsOver() {
 			e = e.Held()
 		}
 		return s.feed(ctx, e)
 	})
 	if err == nil {
+		// Flush the entries. IsRestored makes the next Open take its own time as the start of the history.
 		err = s.await(ctx, nil, func(t *txn) error { t.state.IsRestored = true; return nil })
 	}
 	return b, err
@@ -60,11 +62,14 @@ func dirHas(dir string, finds func(*Store) bool) bool {
 	}
 	s := Open(unlimited(dir))
 	status := s.Status()
+	// Lasts is false if the store could not use the file. IsSalvaging means that the file was damaged.
 	has := !status.Lasts || status.IsSalvaging || finds(s)
 	return s.Close() != nil || has
 }
 
-// HoldDir puts the queued runs in the directory of a stopped store on hold. The file leaves its group.
+// HoldDir puts the queued runs of the stopped store in dir on hold, so that they wait for an operator to release them.
+// These writes bypass the Raft log, and make the file differ from its replicas. So the file first leaves its Raft
+// group.
 func HoldDir(ctx context.Context, dir string) (err error) {
 	s := Open(unlimited(dir))
 	defer func() { err = errors.Join(err, s.Close()) }()
@@ -101,6 +106,7 @@ func read(ctx context.Context, r io.Reader, dir string, yield func(*Entry) error
 	if err == nil && b.Entries == 0 {
 		err = badBackup("it has no records")
 	}
+	// The other fields describe the file's place in its cluster, which only ReadDir reports.
 	return Backup{Entries: b.Entries}, err
 }
 
@@ -140,33 +146,40 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 	wasSetAside := statErr == nil
 	isDamaged := wasSetAside || s.missing.count() > 0 || errors.As(err, new(*brokenError))
 	switch {
+	// If the file is unreadable although the disk reported no failure, its content is at fault.
 	case isDamaged, status.IsUnreadable && status.Failure == nil:
 		return b, badBackup("it is damaged, or is another database than a history")
 	case err != nil:
 		return b, cmp.Or(status.Failure, err)
+	// The store fell back on a temporary file.
 	case !status.Lasts:
 		return b, badBackup("it is of a later release")
 	}
 	return b, nil
 }
 
-// export calls yield for each entry, also if it is only in the log or the register. Runs are on hold if their last change
-// may not be committed.
+// export calls yield for each entry, and returns a description of the file. It includes entries that are only in the
+// Raft log, or in the register, where release 0.4 kept its last round of decisions. A queued run whose latest change is
+// uncertain is exported on hold, so that it cannot run twice.
 func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, error) {
 	l, register := s.Log(), s.Register()
 	if l.unreadable > 0 {
 		return Backup{}, &brokenError{"its log is unreadable"}
 	}
+	// The size of the cluster comes from Raft, or else from what earlier releases recorded.
 	b := Backup{File: l.File, Voters: cmp.Or(len(l.Voters()), register.Voters, s.peers()+1), Oldest: s.Status().Oldest}
-	if !l.IsVoter() && register.Voters == 0 { // It may lack any decision.
+	// A file without a vote may lack any decision, which a zero id tells the caller.
+	if !l.IsVoter() && register.Voters == 0 {
 		b.File = identity.UUID{}
 	}
+	// The last round may not be committed. mustHold says that decisions may be lost, which affects all queued runs.
 	decisions, mustHold := register.Decided()
 	for i, e := range decisions {
 		if e.IsUnbegun() {
 			decisions[i] = e.Held()
 		}
 	}
+	// Staging makes these entries visible to the read below.
 	s.Stage(append(decisions, l.unapplied()...))
 	err := s.each(ctx, l.File, everything, func(e *Entry) error {
 		b.Entries++
@@ -178,7 +191,8 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 	return b, err
 }
 
-// peers returns from how many registrars a file of format 1 has copied.
+// peers returns from how many other registrars the file copied entries before it used Raft. Each key of the bucket
+// cursors is the id of another file, followed by the name of its registrar.
 func (s *Store) peers() int {
 	names := make(map[string]bool)
 	s.file.Load().view(func(t *txn) {

@@ -30,7 +30,8 @@ type damagedFile struct {
 	isShort bool              // It has had more entries than can be found, so an absent one may be lost.
 }
 
-// openDamagedFile reads the buckets of a file, and calls [damage] if it finds none.
+// openDamagedFile finds the buckets of a damaged bbolt file, by walking the root page that its newest valid meta page
+// names. It panics with a [*brokenError] if either page is unreadable.
 func openDamagedFile(handle *os.File) *damagedFile {
 	length, _ := handle.Seek(0, io.SeekEnd) // After a failure, the file reads as no database.
 	p, meta := readPages(handle, length)
@@ -43,7 +44,8 @@ func openDamagedFile(handle *os.File) *damagedFile {
 	return w
 }
 
-// root returns the first page of a bucket.
+// root returns the root page of a bucket, or panics with a [*brokenError] if that is unreadable. In bbolt's format, the
+// value of a bucket begins with the id of its root page. If that is 0, the page follows inline.
 func (w *damagedFile) root(name []byte) page {
 	value := w.buckets[string(name)]
 	switch {
@@ -68,29 +70,34 @@ func (w *damagedFile) each(ctx context.Context, name []byte, yield func(k, v []b
 // form a cycle, so depth is limited, and seen has the branches already entered.
 func (w *damagedFile) walk(ctx context.Context, g page, depth int, seen map[uint64]bool, yield func(k, v []byte)) (lost uint64) {
 	for i := 0; i < g.len() && ctx.Err() == nil; i++ {
-		var c page
+		var child page
 		switch {
 		case g.isLeaf():
 			yield(g.key(i), g.value(i))
-		case depth == maxDepth || seen[g.child(i)] || !survives(func() { c = w.below(g, i) }):
+		// This also loads child. A damaged page panics, which is caught here.
+		case depth == maxDepth || seen[g.child(i)] || !survives(func() { child = w.below(g, i) }):
 			lost++
 		default:
-			if !c.isLeaf() {
+			if !child.isLeaf() {
 				seen[g.child(i)] = true
 			}
-			lost += w.walk(ctx, c, depth+1, seen, yield)
+			lost += w.walk(ctx, child, depth+1, seen, yield)
 		}
 	}
 	return lost
 }
 
-// get returns the value of a key, or nil. ok is false if damage hides it.
+// get returns the value of key in the named bucket, or nil. ok is false if a page on the way is damaged; the panic that
+// this causes is caught.
 func (w *damagedFile) get(name, key []byte) (value []byte, ok bool) {
 	ok = survives(func() {
 		g := w.root(name)
 		if !g.isLeaf() {
+			// The bucket's value begins with the id of its root page. A single read need not check the neighboring
+			// pages.
 			g = w.descend(native.Uint64(w.buckets[string(name)]), key, false)
 		}
+		// search returns the nearest element, which may have another key.
 		if i := g.search(key); g.len() > 0 && bytes.Equal(g.key(i), key) {
 			value = g.value(i)
 		}
@@ -106,7 +113,8 @@ func (w *damagedFile) state() (s state, ok bool) {
 	return s, true
 }
 
-// readDamagedFile calls read with the file at path, and reports whether it could.
+// readDamagedFile calls read with the damaged file at path. It reports false if the file cannot be opened, or if damage
+// hides its list of buckets; the panic that this causes is caught.
 func readDamagedFile(path string, read func(*damagedFile)) bool {
 	handle, err := os.Open(path)
 	if err != nil {
@@ -139,7 +147,8 @@ func (s *Store) asidePath(isSalvaging bool) string {
 	return first
 }
 
-// startSalvage begins a salvage into f. end stops it, and waits for that.
+// startSalvage begins to copy the readable entries of damaged files into f, in the background. end stops that, and
+// waits.
 func (s *Store) startSalvage(ctx context.Context, f *file) (end func()) {
 	ctx, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -153,7 +162,8 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 	var old state
 	var lost uint64
 	read := func(w *damagedFile) {
-		s.salvageLog(ctx, w) // First, so that no run is seen to wait that a node has.
+		// The Raft log has the newest changes. It comes first, so that no run appears queued that a node already has.
+		s.salvageLog(ctx, w)
 		old = s.salvageEntries(ctx, w)
 		s.salvageKeys(ctx, w)
 		lost += w.lost
@@ -161,17 +171,22 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 	if !readDamagedFile(filepath.Join(s.cfg.Dir, damagedName), read) {
 		lost++
 	}
+	// A second file exists if the replacement was damaged too, before its salvage was over.
 	if second := filepath.Join(s.cfg.Dir, secondName); mayHaveData(second) {
 		readDamagedFile(second, read)
-		lost++ // It may have replaced another one.
+		// That file may have overwritten an earlier one of its name, so assume a loss.
+		lost++
 	}
 	s.retryWrite(ctx, func(t *txn) error {
 		if s.file.Load() != f { // The next file has a salvage of its own.
 			return nil
 		}
 		t.state.IsSalvaging = false
+		// Status reports this loss to the operator.
 		t.state.SetAside = lost
 		t.state.SetAsideAt = t.state.Clock.Now
+		// Since is where a file's history begins, or zero if that is unknown. Each file has its own clock, so carry
+		// over the length of time that the old one covered after expiry and eviction.
 		if lost == 0 && old.Since != 0 {
 			t.state.Since = t.state.Clock.Now.minus(old.Clock.Now.since(max(old.Since, old.Expired, old.Evicted)))
 		}
@@ -191,7 +206,8 @@ func (s *Store) retryWrite(ctx context.Context, apply func(*txn) error) {
 	}
 }
 
-// salvageLog copies the entries that w may have only in its log, and counts those that are missing.
+// salvageLog copies the changes in the Raft log of w, which may not have been applied to its entries yet. It adds the
+// number of unreadable log entries to w.lost.
 func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 	sealed, ok := w.get(bucketMeta, metaLog)
 	if ok && sealed == nil && w.buckets[string(bucketLog)] == nil { // It has never had a log.
@@ -202,10 +218,12 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 	if !isKnown {
 		l = Log{} // So nothing counts as committed.
 	}
+	// The only member of a group is its own majority, so its whole log is committed.
 	if l.IsAlone() {
 		l.Commit = l.Last
 	}
-	var pieces [][]byte // Of each entry, joined.
+	// A log entry is stored in pieces, whose keys begin with its 8-byte index. Each element joins those of one entry.
+	var pieces [][]byte
 	var index []byte
 	lost := w.each(ctx, bucketLog, func(k, v []byte) {
 		if index == nil || !bytes.HasPrefix(k, index) {
@@ -226,11 +244,13 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 			found[e.Index] = true
 		}
 	}
-	if isKnown { // This also counts the entries that have left no trace.
+	// The log's state says which entries must exist. That gives an exact count, even if whole pages are gone.
+	if isKnown {
 		lost = l.Last - l.Applied - uint64(len(found))
 	}
 	w.lost += lost
 	for _, e := range l.unapplied() {
+		// After a failure, e stays queued in memory. Wait until the disk has it.
 		if s.feed(ctx, e) != nil {
 			s.retryWrite(ctx, nil)
 		}
@@ -241,7 +261,9 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 // counts losses in w. A valid-looking page can hide entries, so their number is also compared with other buckets.
 func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) {
 	old, isKnown := w.state()
-	if !isKnown || old.Tx != w.tx { // An earlier release has written, or the state is damaged.
+	// If the state is damaged, or an earlier release wrote without updating it, estimate the file's clock from its
+	// entries.
+	if !isKnown || old.Tx != w.tx {
 		var n latest
 		w.each(ctx, bucketEntries, func(_, v []byte) { n.add(decode(nil, v)) })
 		old.date(n, isKnown, s.cfg.Wall())
@@ -257,11 +279,13 @@ func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) 
 		e.Age = old.ageOf(old.stampOf(e))
 		if e.Record != nil {
 			id := e.ID()
-			// An entry without a moment is of an earlier release, and does not say whether it has a body.
+			// The body of a run, with its arguments and output, is stored apart. An entry without a Stamp is from an
+			// earlier release, and does not say whether it has one. So a failed lookup must count as a lost body.
 			if sealed, ok := w.get(bucketBodies, id[:]); !ok && e.Stamp == 0 || !e.addBody(sealed) {
 				e.Entry = *e.withDamagedBody()
 			}
 		}
+		// After a failure, e stays queued in memory. Wait until the disk has it.
 		if s.feed(ctx, &e.Entry) != nil {
 			s.retryWrite(ctx, nil)
 		}
@@ -273,7 +297,8 @@ func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) 
 	return old
 }
 
-// leastEntries returns how many entries w has had, judging by their changes and their bodies.
+// leastEntries returns a lower bound on how many entries w had before the damage. Each entry has one row in the bucket
+// changes, and at most one in the bucket bodies. Malformed rows do not count.
 func (w *damagedFile) leastEntries(ctx context.Context) uint64 {
 	var changes, bodies uint64
 	w.each(ctx, bucketChanges, func(k, v []byte) {
@@ -297,14 +322,18 @@ func (s *Store) salvageKeys(ctx context.Context, w *damagedFile) {
 	}
 	var rows [][]byte
 	w.each(ctx, bucketIDs, func(k, _ []byte) {
+		// Skip the rows of other indexes. A key's row is the byte byKey, a hash, and the id of the entry.
 		if len(k) != len(row(hashed(byKey, ""), newest)) || string(k[:1]) != byKey {
 			return
 		}
 		value, ok := w.get(bucketEntries, k[len(k)-len(newest):])
+		// An entry is lost if its page is unreadable (!ok) or it does not decode. An absent entry counts as lost only
+		// if the file is known to lack some.
 		mayHaveExisted := value != nil || w.isShort
 		if !ok || mayHaveExisted && decode(nil, value) == nil {
 			rows = append(rows, bytes.Clone(k))
 		}
+		// Bound the size of a transaction.
 		if len(rows) == maxWrites {
 			s.retryWrite(ctx, blockKeys(rows))
 			rows = nil
@@ -313,7 +342,9 @@ func (s *Store) salvageKeys(ctx context.Context, w *damagedFile) {
 	s.retryWrite(ctx, blockKeys(rows))
 }
 
-// blockKeys returns a write that adds these rows of keys, each with a damaged entry, unless the file has that entry.
+// blockKeys returns a write that keeps idempotency keys taken although their entries are lost. Each of rows is a key's
+// index row, which ends with the id of its entry. Unless the file has that entry, the write adds the row and a bare
+// header. That reads as a damaged entry, whose key counts as taken, and is listed for repair.
 func blockKeys(rows [][]byte) func(*txn) error {
 	return func(t *txn) (err error) {
 		for _, k := range rows {
@@ -326,8 +357,9 @@ func blockKeys(rows [][]byte) func(*txn) error {
 	}
 }
 
-// isSetAside reports whether the loss of a damaged file still matters: the history would have its entries, and the
-// operator has not removed it.
+// isSetAside reports whether the entries lost with a damaged file, which st.SetAside counts, must still be reported.
+// That ends when they would have expired anyway, but not within the first hour. It also ends when the operator accepts
+// the loss by removing the damaged file.
 func (s *Store) isSetAside(st *state) bool {
 	if st.SetAside == 0 || st.Clock.Now.since(st.SetAsideAt) > max(s.cfg.Age, time.Hour) {
 		return false

@@ -37,11 +37,11 @@ var stages = []struct {
 	{bucketLists, byCancel, (*txn).isRowUsed, (*txn).dropRow},
 }
 
-// step checks a bounded number of keys, repairs the wrong ones, and reports whether the whole pass is over. It checks
-// in a read-only transaction, so an intact file costs no write. After a whole pass, the usage of all entries is
-// counted.
+// step checks a bounded number of keys in the bucket of the current stage, repairs the wrong ones, and reports whether
+// the last stage is over. It checks in a read-only transaction, so an intact file costs no write.
 func (w *scrub) step(f *file) (isOver bool, err error) {
 	var keys [][]byte // Of what needs repair.
+	// next is the key at which the next step resumes. It stays nil at the end of the stage.
 	var next []byte
 	stage := stages[w.stage]
 	err = f.run(f.db.View, func(t *txn) error {
@@ -62,6 +62,7 @@ func (w *scrub) step(f *file) (isOver bool, err error) {
 		return false, err
 	}
 	isOver = w.stage == len(stages)-1 && next == nil
+	// IsUncounted says that the usage lacks the entries of an earlier release. A whole pass adds them, and clears it.
 	if len(keys) > 0 || isOver && f.snapshot().IsUncounted {
 		err = f.update(func(t *txn) (err error) {
 			for _, k := range keys {
@@ -83,30 +84,34 @@ func (w *scrub) step(f *file) (isOver bool, err error) {
 
 // isIndexed reports whether the entry with that key has all its rows in the indexes for eviction, changes and search.
 // An unreadable entry passes, because reindexing cannot repair it. A valid entry under a wrong key means that the
-// file's structure is damaged.
+// file's structure is damaged. isIndexed then panics with a [*brokenError].
 func (t *txn) isIndexed(key []byte) bool {
 	if len(key) != len(identity.UUID{}) {
 		damage("an entry has the key %x", key)
 	}
 	id := identity.UUID(key)
 	e := t.load(id, true)
-	if e == nil { // It now counts as missing.
+	// The entry is unreadable, and load has recorded that. Decoding without the key shows whether it is only misplaced.
+	if e == nil {
 		if moved := decode(nil, t.Bucket(bucketEntries).Get(key)); moved != nil {
 			damage("entry %v has the key %x", moved.ID(), key)
 		}
 		return true
 	}
-	has := func(c class) bool { return t.Bucket(bucketSlots).Get(slot{e.owner(), c, e.stamp, id}.key()) != nil }
+	hasSlot := func(c class) bool { return t.Bucket(bucketSlots).Get(slot{e.owner(), c, e.stamp, id}.key()) != nil }
 	own := t.state.classOf(e.Entry, e.stamp)
-	if !has(own) && !has(keyed) {
+	// A slot is a row of the eviction index. It may still be in the class keyed if the idempotency key just expired.
+	if !hasSlot(own) && !hasSlot(keyed) {
 		return false
 	}
-	isBodyCounted := has(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil
+	// The body of a run, if there is one, has a slot of its own.
+	isBodyCounted := hasSlot(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil
 	return isBodyCounted && t.isLogged(e) &&
 		!slices.ContainsFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, id)) == nil })
 }
 
-// isLogged reports whether the header and the changes have the version of e.
+// isLogged reports whether the stored header of e, and the row of the bucket changes that it names, have the version of
+// e.
 func (t *txn) isLogged(e *item) bool {
 	id := e.ID()
 	h := t.header(id)
@@ -117,6 +122,7 @@ func (t *txn) isLogged(e *item) bool {
 // wrong, the whole entry is rewritten, which needs an intact body.
 func (t *txn) addRows(key []byte) error {
 	e := t.load(identity.UUID(key), false)
+	// The entry is absent or unreadable.
 	if e == nil {
 		return nil
 	}
@@ -124,11 +130,13 @@ func (t *txn) addRows(key []byte) error {
 		return t.replace(nil, t.load(e.ID(), true))
 	}
 	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, e.ID())) != nil })
+	// Add the rows for search and eviction. If e is the claim of an idempotency key, its run gets that key too.
 	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.count(e), t.passKey(e))
 }
 
-// isChangeUsed reports whether the change with that key is the last one of its entry. An entry and its change are
-// removed together. So if the entry is absent, a page that looks right has taken the place of others.
+// isChangeUsed reports whether a row of the bucket changes is the one that its entry's header names. An entry and its
+// row are removed together, so a row without an entry proves that pages were lost. isChangeUsed then panics with a
+// [*brokenError].
 func (t *txn) isChangeUsed(key []byte) bool {
 	id, ok := changedID(key, t.Bucket(bucketChanges).Get(key))
 	if !ok || t.Bucket(bucketEntries).Get(id[:]) == nil {
@@ -137,7 +145,8 @@ func (t *txn) isChangeUsed(key []byte) bool {
 	return bytes.Equal(number(t.header(id).change), key)
 }
 
-// dropUnusedChange deletes a change that a damaged header no longer names. Otherwise it would outlast its entry.
+// dropUnusedChange deletes a row of the bucket changes, unless it is gone or its entry's header names it. Rows are
+// removed through that header, so after damage to the header, the row would outlast its entry.
 func (t *txn) dropUnusedChange(key []byte) error {
 	if t.Bucket(bucketChanges).Get(key) == nil || t.isChangeUsed(key) {
 		return nil
@@ -145,7 +154,8 @@ func (t *txn) dropUnusedChange(key []byte) error {
 	return t.Bucket(bucketChanges).Delete(key)
 }
 
-// changedID returns the id in a row of the changes. ok is false if the row does not have the form of a change.
+// changedID returns the entry's id in a row of the bucket changes, which maps a sequence number to an id and a version.
+// ok is false if the key or the value has the wrong length.
 func changedID(key, value []byte) (id identity.UUID, ok bool) {
 	if len(key) != len(number(0)) || len(value) != len(changeValue(id, 0)) {
 		return id, false
@@ -163,14 +173,15 @@ func (t *txn) dropSlot(key []byte) error {
 	return err
 }
 
-// isRowUsed reports whether an entry has that row of an index, or may have it and is damaged.
+// isRowUsed reports whether an index row, whose key is a keyword followed by an id, must stay. It must if that entry
+// has the keyword, or exists but is unreadable.
 func (t *txn) isRowUsed(key []byte) bool {
-	at := len(key) - len(identity.UUID{})
-	if at < 1 {
+	idStart := len(key) - len(identity.UUID{})
+	if idStart < 1 {
 		return false
 	}
-	e := t.get(identity.UUID(key[at:]), false)
-	return slices.Contains(e.keywords(), keyword(key[:at])) || e == nil && t.Bucket(bucketEntries).Get(key[at:]) != nil
+	e := t.get(identity.UUID(key[idStart:]), false)
+	return slices.Contains(e.keywords(), keyword(key[:idStart])) || e == nil && t.Bucket(bucketEntries).Get(key[idStart:]) != nil
 }
 
 func (t *txn) dropRow(key []byte) error { return t.index(keyword(key)).Delete(key) }

@@ -40,7 +40,8 @@ type state struct {
 	LostCommitsAt moment `cbor:"26,keyasint,omitempty"`
 }
 
-// lostCommits returns LostCommits, until they are given up like other damaged entries.
+// lostCommits returns how many entries of the Raft log were lost to damage. Like other losses, they are reported only
+// for KeyAge, the life of an idempotency key.
 func (s *state) lostCommits() uint64 {
 	if s.Clock.Now.since(s.LostCommitsAt) > KeyAge {
 		return 0
@@ -55,13 +56,16 @@ func (s *state) lostCommits() uint64 {
 // So the registrar's clock alone cannot make entries older than they are. But each entry has the time of its node: if
 // that clock was behind, the entry counts as older by as much (S20).
 func (s *state) date(n latest, isKnown bool, wall time.Time) (last int64) {
+	// n has the latest times among the entries. Its time is zero without any.
 	if last = n.time; last == 0 || last > wall.UnixMilli() {
 		last = wall.UnixMilli()
 	}
 	if !isKnown {
+		// Start the file's own clock at its usual first value, but not before the stamp of any entry.
 		now := max(firstMoment, n.stamp)
 		*s = state{Clock: clock{Now: now, Offset: last - int64(now)}}
 	}
+	// Shift converts Unix milliseconds to the file's clock, and Adopted caps the result.
 	s.Shift, s.Adopted = last-int64(s.Clock.Now), s.Clock.Now
 	return last
 }
@@ -73,14 +77,19 @@ func (t *txn) loadState(wall time.Time) (s state) {
 	if isKnown && s.Tx == t.ID() { // Otherwise release 0.3 has written, or the state is damaged.
 		return s
 	}
-	last := s.date(t.newest(), isKnown, wall)
+	nowMillis := s.date(t.newest(), isKnown, wall)
 	if !isKnown {
+		// Earlier releases stored when the file began (since), and up to when entries expired (floor).
 		since := max(t.meta(metaSince), t.meta(metaFloor))
-		if first := t.firstBorn().UnixMilli(); since > last && t.meta(metaFloor) <= last && first > 0 {
+		// A start in the future means that the wall clock was ahead then. The oldest entry, if any, is a better
+		// estimate.
+		if first := t.firstBorn().UnixMilli(); since > nowMillis && t.meta(metaFloor) <= nowMillis && first > 0 {
 			since = first // The file was made while the clock was ahead.
 		}
+		// Convert from Unix milliseconds to the file's own clock.
 		s.Since = min(moment(since-s.Clock.Offset), s.Clock.Now)
 	}
+	// Zero makes the batches be counted again.
 	s.Tallied = identity.UUID{}
 	s.IsUncounted, s.Bytes = true, [classes]int64{}
 	for _, u := range t.usages() {
@@ -97,7 +106,8 @@ type latest struct {
 	stamp moment
 }
 
-// add takes e into account, unless it is nil.
+// add raises n to the times of e, unless e is nil. A pinned entry, such as an open run, does not age and has no real
+// stamp, so only the creation time in its id counts.
 func (n *latest) add(e *stored) {
 	if e == nil {
 		return
@@ -108,7 +118,8 @@ func (n *latest) add(e *stored) {
 	}
 }
 
-// newest returns the latest times among the last entries.
+// newest returns the latest times among the maxWrites entries with the highest ids. Ids begin with their creation time,
+// so this estimates when the file was last used, without reading all of it.
 func (t *txn) newest() (n latest) {
 	c := t.Bucket(bucketEntries).Cursor()
 	k, v := c.Last()
@@ -136,10 +147,12 @@ func (s *state) stampOf(e *stored) moment {
 	case e.Stamp != 0 && e.Stamp != never:
 		return e.Stamp
 	}
+	// The minimum is 1, because 0 means no stamp.
 	return max(1, min(moment(e.touched()-s.Shift), s.Adopted))
 }
 
-// ageOf returns the Age of an entry with that moment.
+// ageOf returns the Age of an entry that last changed at stamp. It is zero for the stamp never, of entries that do not
+// age. Otherwise it is positive, because an Age of zero would mark the entry as new.
 func (s *state) ageOf(stamp moment) time.Duration {
 	if stamp == never {
 		return 0

@@ -40,7 +40,7 @@ type Status struct {
 	IsWarning bool
 }
 
-// AddFault adds a present fault to Problem. It ignores nil.
+// AddFault appends a present fault to Problem, which is then no longer a mere warning. It ignores nil.
 func (s *Status) AddFault(err error) {
 	if err != nil {
 		s.AddWarning(err)
@@ -48,7 +48,8 @@ func (s *Status) AddFault(err error) {
 	}
 }
 
-// AddWarning adds advice or a past loss to Problem. err must not be nil.
+// AddWarning adds advice or a past loss to Problem. err must not be nil. IsWarning is set only for the first problem,
+// so that an earlier fault is not downgraded.
 func (s *Status) AddWarning(err error) {
 	if s.Problem == nil {
 		s.Problem = err
@@ -58,7 +59,7 @@ func (s *Status) AddWarning(err error) {
 	s.Problem = fmt.Errorf("%w; also, %w", s.Problem, err)
 }
 
-// Status returns the state of s.
+// Status returns the size and the reach of the history, and the problems that an operator should know of.
 func (s *Store) Status() Status {
 	s.mu.Lock()
 	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Lost: s.missing.count(), Failure: s.failure}
@@ -69,14 +70,18 @@ func (s *Store) Status() Status {
 	status.EvictedCalls = s.evictedCalls.Load()
 	s.reportMissing(&status)
 	f := s.file.Load()
-	_ = f.read(func(t *txn) { // After a failure, ID is zero.
+	// If there is no file or the read fails, ID stays zero, which is tested below.
+	_ = f.read(func(t *txn) {
 		st := &t.state
 		status.ID = f.id
 		status.Lasts = !f.temporary
 		status.Bytes = f.used(t)
 		status.IsSalvaging = st.IsSalvaging
 		status.Oldest, status.Reach = t.reach(st.Evicted)
+		// Since is when the history began. Expired and Evicted are the times up to which the limits on age and size
+		// removed entries.
 		status.IsTrimmed = st.Expired > st.Since || st.Evicted > 0
+		// The history is short if the size limit removed entries that the age limit would still keep.
 		status.Short, status.Evicted = st.Evicted > 0 && st.Evicted >= st.Clock.ago(s.cfg.Age), st.Evictions
 		if s.isSetAside(st) {
 			status.Lost += st.SetAside
@@ -95,7 +100,8 @@ func (s *Store) Status() Status {
 	return status
 }
 
-// reportMissing adds the lost records to the problem of status. Damaged ones are a fault, because they block their keys.
+// reportMissing adds the lost records to the problem of status. If at least one is damaged, that is a fault, because
+// its idempotency key stays blocked. Records that were only never written are a warning.
 func (s *Store) reportMissing(status *Status) {
 	if status.Lost == 0 {
 		return
@@ -110,30 +116,37 @@ func (s *Store) reportMissing(status *Status) {
 	}
 }
 
-// reportRoom adds what the limit on the size costs now to the problem of status. A full disk is a fault.
+// reportRoom adds the worst current effect of the size limit to the problem of status. It is a fault if the disk is
+// full or starts are refused, and otherwise a warning.
 func (s *Store) reportRoom(f *file, st *state, status *Status) {
 	limit := s.limit(f)
 	advice, add := "raise --history-size", status.AddWarning
+	// The ceiling is a lower limit that is set only while the disk is full.
 	if f.ceiling.Load() > 0 {
 		advice, add = "make room on its disk", status.AddFault
 	}
 	switch {
+	// Test the worst case, in which one owner has all idempotency keys.
 	case !HasRoomForKey(limit, st.Bytes[keyed], st.Bytes[keyed]):
 		status.AddFault(fmt.Errorf("the history has no room for more keys, so starts with a new Idempotency-Key are refused; %s", advice))
 	case status.Short:
 		add(fmt.Errorf("the history is full, and reaches back only to %s; %s, or lower --history-age", status.Oldest.Format(time.RFC3339), advice))
 	case f.ceiling.Load() > 0:
 		add(fmt.Errorf("the disk of the history is full, so old results and records make room for new ones; %s, or lower --history-size", advice))
+	// The classes from keyed up cannot be evicted. Report them if they take more than the queue is allowed.
 	case status.Bytes > limit && sum(st.Bytes, classes)-sum(st.Bytes, keyed) > QueueShare(limit):
 		add(fmt.Errorf("open runs and keys make the history larger than its limit; %s", advice))
 	}
 }
 
-// reach returns how far back the file has all entries, if the size limit has removed those up to evicted (S11).
+// reach returns since when the file has all entries, and how long ago that was at least. That is the latest of the
+// file's start, the end of what expired, and the moment after evicted, the newest entry that the size limit removed
+// (S11).
 func (t *txn) reach(evicted moment) (oldest time.Time, ago time.Duration) {
 	st := &t.state
 	oldest, latest := st.Clock.wall(max(st.Since, st.Expired, evicted+1))
-	// The two differ by long times in which the file was closed, or by a wrong clock. Only an entry proves the first.
+	// The file's own time maps to a range of wall-clock times, because a long downtime looks like a wrong clock. Claim
+	// the latest, unless the creation time of the oldest entry proves an earlier one.
 	if first := t.firstBorn(); first.IsZero() || first.After(latest) {
 		oldest = latest
 	} else if first.After(oldest) {
@@ -146,19 +159,23 @@ func (t *txn) reach(evicted moment) (oldest time.Time, ago time.Duration) {
 // maxDamagedCompared is how many damaged entries are compared with a query. With more, any query may lack one.
 const maxDamagedCompared = 256
 
-// Covers returns how far back the store has all runs that q selects, as in [Status], and whether one of them may be
-// damaged.
+// Covers returns since when the store has all runs that q selects, and whether one of them may be damaged.
 func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 	ids := s.missing.some(maxDamagedCompared, func(a absence) bool { return a.isDamaged })
 	oldest = s.opened.UTC()
-	_ = s.file.Load().read(func(t *txn) { // The status shows a failure.
+	// Without a readable file, the store covers only the time since it was opened. Status reports the failure.
+	_ = s.file.Load().read(func(t *txn) {
 		evicted := t.state.Evicted
+		// The size limit evicts by owner, so the runs of one owner may reach further back.
 		if q.By != "" {
 			evicted = t.usage(ownerOf(q.By)).evicted
 		}
 		oldest, _ = t.reach(evicted)
+		// With too many damaged entries to compare, assume that q selects one.
 		isDamaged = len(ids) == maxDamagedCompared
 		for _, id := range ids {
+			// Seek the highest candidate for q up to id. If that is id, the index selects an entry that may be
+			// unreadable.
 			found, _ := t.runs(&q)(successor(id))
 			isDamaged = isDamaged || found == id && t.get(id, false) == nil
 		}
@@ -169,10 +186,12 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 // ErrNoRoomForKey says that keys have used up their share of the size. The text follows the name of a registrar.
 var ErrNoRoomForKey = errors.New("its history has no room for more keys")
 
-// AdmitsKey returns why the store cannot keep a further key of an owner for KeyAge, or nil.
+// AdmitsKey returns why the store cannot keep another idempotency key of an owner, or nil. That depends on the bytes
+// that all keys use, and on those of the owner's keys.
 func (s *Store) AdmitsKey(owner string) (err error) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
+		// Tx is nil if there is no readable file.
 		if t.Tx == nil {
 			err = ErrNotSaved
 		} else if !HasRoomForKey(s.limit(f), t.state.Bytes[keyed], t.usage(ownerOf(owner)).bytes[keyed]) {

@@ -83,6 +83,7 @@ func Open(cfg Config) *Store {
 		cfg.Wall = time.Now
 	}
 	s := &Store{cfg: cfg, opened: cfg.Wall(), wake: make(chan struct{}, 1), waiting: make(map[identity.UUID]waiter)}
+	// Open the file now, so that reads work at once. After a failure, the writer tries again.
 	_, err := s.usableFile()
 	s.settle(err)
 	ctx, stop := context.WithCancel(context.Background())
@@ -91,12 +92,13 @@ func Open(cfg Config) *Store {
 	return s
 }
 
-// Close writes what waits, and closes the file.
+// Close stops the writer, which first writes the queued entries, and closes the file if there is one.
 func (s *Store) Close() error {
 	s.stop()
 	s.writing.Wait()
 	if f := s.file.Swap(nil); f != nil {
-		_ = f.update(func(*txn) error { return nil }) // This saves the clock. Without it, entries only seem younger.
+		// Even an empty update saves the file's clock. If it fails, entries only seem younger after the next start.
+		_ = f.update(func(*txn) error { return nil })
 		return f.close()
 	}
 	return nil
@@ -112,9 +114,11 @@ func (s *Store) usableFile() (f *file, err error) {
 		f, err = s.openFile(s.cfg.Dir)
 	case f.broken.Load() == nil:
 		return f, nil
+	// The empty directory name asks for a new temporary file.
 	case f.temporary:
 		_ = s.file.Swap(nil).close() // It is of no use any more.
 		f, err = s.openFile("")
+	// The file in the directory is damaged. Its error leads to the replacement below.
 	default:
 		_ = s.file.Swap(nil).close()
 		isSalvaging = f.snapshot().IsSalvaging
@@ -122,6 +126,7 @@ func (s *Store) usableFile() (f *file, err error) {
 		f = nil
 	}
 	if errors.As(err, new(*brokenError)) && s.cfg.Dir != "" {
+		// If an earlier damaged file was still being salvaged into this one, it must not be overwritten.
 		aside := s.asidePath(isSalvaging || wasSalvaging(path))
 		// Log: The registrar has moved the file to `moved_to`, reads what it can from there, and copies the rest from
 		// other registrars. Check the disk.
@@ -145,7 +150,8 @@ func (s *Store) usableFile() (f *file, err error) {
 	return f, err
 }
 
-// hasFile reports whether there is a file that may have entries, or has been one.
+// hasFile reports whether entries may exist on disk, even if none can be read now: a file was open earlier, or the
+// directory has a current or a damaged one.
 func (s *Store) hasFile() bool {
 	if s.hadFile.Load() {
 		return true
@@ -162,7 +168,8 @@ func mayHaveData(path string) bool {
 	return info.Size() > 0
 }
 
-// limit returns how many bytes f may use.
+// limit returns how many bytes f may use: the configured size or its default, but at most the ceiling that a full disk
+// sets. That ceiling is zero while the disk has room.
 func (s *Store) limit(f *file) int64 {
 	limit := cmp.Or(s.cfg.Size, DefaultSize)
 	if f.temporary {

@@ -35,10 +35,12 @@ func tallyKey(t *queue.Tally) []byte {
 // retally updates the counts of runs before the entry old is replaced by next. Either may be nil. Ids that a recount
 // has yet to reach are skipped, because they would be counted twice.
 func (t *txn) retally(id identity.UUID, old, next *Entry) error {
+	// Only ids below Tallied are counted. An unchanged contribution needs no write.
 	if !isOlder(id, t.state.Tallied) || old != nil && old.tally(1) == next.tally(1) {
 		return nil
 	}
-	if old == nil && t.Bucket(bucketEntries).Get(id[:]) != nil { // It is damaged, so its tally is not known.
+	// The old entry exists but is unreadable. Its contribution cannot be subtracted, so all must be counted again.
+	if old == nil && t.Bucket(bucketEntries).Get(id[:]) != nil {
 		return t.voidTallies()
 	}
 	return cmp.Or(t.addTally(next.tally(+1)), t.addTally(old.tally(-1)))
@@ -50,7 +52,8 @@ func (t *txn) voidTallies() error {
 	return nil
 }
 
-// addTally adds change to its stored tally, and removes that when it has no runs left. A damaged one voids all.
+// addTally adds change, which may be negative, to the stored count of runs with the same batch, label, owner and state.
+// A count that reaches zero is deleted. If the stored count is damaged, all runs are counted again.
 func (t *txn) addTally(change queue.Tally) error {
 	if change.Runs == 0 {
 		return nil
@@ -72,14 +75,16 @@ func (t *txn) addTally(change queue.Tally) error {
 // tallyMore does one bounded step of recounting the runs of batches. The first steps delete the invalid counts. Later
 // ones count the next entries, and record their progress in Tallied.
 func (t *txn) tallyMore() (err error) {
+	// Entries with ids below Tallied are counted. Zero means that the stored counts are invalid.
 	from := t.state.Tallied
-	if void := t.keys(bucketTallies, nil); from == (identity.UUID{}) && len(void) > 0 {
-		for _, key := range void {
+	if invalid := t.keys(bucketTallies, nil); from == (identity.UUID{}) && len(invalid) > 0 {
+		for _, key := range invalid {
 			err = cmp.Or(err, t.Bucket(bucketTallies).Delete(key))
 		}
 		return err
 	}
 	keys := t.keys(bucketEntries, from[:])
+	// newest is above every id, and so ends the recount. But after a full page of keys, more may follow.
 	t.state.Tallied = newest
 	if len(keys) == maxWrites {
 		t.state.Tallied = successor(identity.UUID(keys[maxWrites-1]))
@@ -90,7 +95,8 @@ func (t *txn) tallyMore() (err error) {
 	return err
 }
 
-// keys returns the first keys of a bucket that are not below from, at most maxWrites.
+// keys returns the first keys of a bucket that are not below from, at most maxWrites. The keys are copies, so the
+// caller may change the bucket while it uses them.
 func (t *txn) keys(name, from []byte) (keys [][]byte) {
 	c := t.Bucket(name).Cursor()
 	for k, _ := c.Seek(append([]byte{}, from...)); k != nil && len(keys) < maxWrites; k, _ = c.Next() {
@@ -103,24 +109,26 @@ func (t *txn) keys(name, from []byte) (keys [][]byte) {
 // the runs that a recount has yet to reach, and corrections, also negative ones, for entries still in memory. A damaged
 // count causes an error and starts a recount.
 func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error) {
-	pass := func(t queue.Tally) {
+	yieldSelected := func(t queue.Tally) {
 		if t.Runs != 0 && selectsBatch(&q, t.Batch) && cmp.Or(q.Label, t.Label) == t.Label {
 			yield(&t)
 		}
 	}
-	waiting := s.unwritten()
+	unwritten := s.unwritten()
 	s.file.Load().view(func(t *txn) {
-		if t.state.Tallied != (identity.UUID{}) && !t.readTallies(&q, pass) {
+		// The stored counts cover the ids below Tallied. If that is zero, they are invalid.
+		if t.state.Tallied != (identity.UUID{}) && !t.readTallies(&q, yieldSelected) {
 			err = errors.New("it has a damaged count of runs, and counts them again")
 		}
+		// Count the remaining runs one by one, from the highest id down to Tallied.
 		seek := t.runs(&journal.RunQuery{Batch: q.Batch, Label: q.Label})
 		for id, ok := seek(newest); ok && !isOlder(id, t.state.Tallied); id, ok = seek(id) {
-			pass(t.get(id, false).tally(1))
+			yieldSelected(t.get(id, false).tally(1))
 		}
-		for id, e := range waiting {
+		for id, e := range unwritten {
 			old := t.get(id, false)
-			pass(Merge(old, e).tally(+1))
-			pass(old.tally(-1))
+			yieldSelected(Merge(old, e).tally(+1))
+			yieldSelected(old.tally(-1))
 		}
 	})
 	if err != nil {
@@ -129,7 +137,8 @@ func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error
 	return err
 }
 
-// selectsBatch reports whether q selects the tallies of batch. Runs without a batch are found only by their label.
+// selectsBatch reports whether q selects the tallies of batch. Runs without a batch are found only by their label. q
+// may name a batch by its id or by its last digits. Either filter matches all if it is unset.
 func selectsBatch(q *queue.TallyQuery, batch identity.UUID) bool {
 	if batch == (identity.UUID{}) && q.Label == "" {
 		return false
@@ -137,7 +146,8 @@ func selectsBatch(q *queue.TallyQuery, batch identity.UUID) bool {
 	return cmp.Or(q.Batch, batch) == batch && idtext.EndsWith(batch, q.Digits)
 }
 
-// readTallies passes on the candidates for q. It reports false if one is damaged.
+// readTallies calls pass for the stored counts of runs that may match q, and reports false if one is damaged. A key
+// begins with the id of the batch, followed by a hash of the label, so most other counts are skipped without decoding.
 func (t *txn) readTallies(q *queue.TallyQuery, pass func(queue.Tally)) bool {
 	var prefix []byte
 	if q.Batch != (identity.UUID{}) {

@@ -33,7 +33,8 @@ func ownerOf(name string) owner {
 	return owner([]byte(hashed("", name)))
 }
 
-// owner returns whom e counts against. Routine ends have an owner of their own, which is zero.
+// owner returns the hashed owner whose usage includes e. Events of ends that nobody asked for, such as that of an idle
+// entity, share the zero owner, so that they can be evicted first.
 func (e *Entry) owner() owner {
 	if e.Event != nil && e.Event.IsRoutineEnd() {
 		return owner{}
@@ -41,7 +42,8 @@ func (e *Entry) owner() owner {
 	return ownerOf(e.Owner())
 }
 
-// Owner returns who has caused e, or "".
+// Owner returns the owner of a run, a claim or a note, or who asked for the cancel in an event. Otherwise it returns
+// "".
 func (e *Entry) Owner() string {
 	switch {
 	case e.Record != nil:
@@ -57,7 +59,8 @@ func (e *Entry) Owner() string {
 	return who.Name
 }
 
-// IsPinned reports whether e has no age, and stays for as long as it is in this state.
+// IsPinned reports whether e is exempt from expiry and eviction: it is an unfinished run, a cancel that its node has
+// not received, or a note that the queue has not released. Kinds of notes that expire by age are never pinned.
 func (e *Entry) IsPinned() bool {
 	if e.Note != nil {
 		return !e.Released && !e.Note.Kind.ages()
@@ -65,7 +68,9 @@ func (e *Entry) IsPinned() bool {
 	return e.IsOpen() || e.isPending()
 }
 
-// HasKey reports whether e keeps work from running twice, and so must last for KeyAge.
+// HasKey reports whether e keeps work from running twice, and so must last for KeyAge. That applies to a run with an
+// idempotency key, an unreleased claim of such a key, and a released cancel. Until its release, a cancel is pinned, and
+// needs no such protection.
 func (e *Entry) HasKey() bool {
 	switch {
 	case e.Record != nil:
@@ -76,20 +81,24 @@ func (e *Entry) HasKey() bool {
 	return e.Cancel != nil && e.Released
 }
 
-// classOf returns the class of e without its body.
+// classOf returns the eviction class of e, which last changed at stamp. The body of a run has a class of its own.
 func (s *state) classOf(e *Entry, stamp moment) class {
 	switch {
+	// An idempotency key protects its entry until the key expires.
 	case e.HasKey() && s.holdsKey(stamp):
 		return keyed
+	// The entry does not age, like an open run.
 	case stamp == never:
 		return pinned
+	// Routine events, which have the zero owner, and failed calls are the least valuable.
 	case e.owner() == owner{}, e.IsCall():
 		return routine
 	}
 	return plain
 }
 
-// bodyClass returns the class of the body of an entry with that moment.
+// bodyClass returns the eviction class of a run's body. An open run has the stamp never, and its body holds its
+// arguments. The body of an ended run also holds its output.
 func bodyClass(stamp moment) class {
 	if stamp == never {
 		return openArgs
@@ -112,7 +121,8 @@ func (s slot) key() []byte {
 	return append(binary.BigEndian.AppendUint64(key, uint64(s.stamp)), s.id[:]...)
 }
 
-// slotOf is the reverse of [slot.key].
+// slotOf decodes a key of the eviction index: 6 bytes of owner, 1 of class, 8 of stamp, and the id. It panics with a
+// [*brokenError] if the key is malformed.
 func slotOf(key []byte) slot {
 	if len(key) != slotSize || class(key[6]) >= classes {
 		damage("a slot has the key %x", key)
@@ -128,7 +138,8 @@ type usage struct {
 	evicted, stripped moment
 }
 
-// usageOf decodes the usage of an owner from a list of varints. Missing or negative numbers read as zero.
+// usageOf decodes the usage of an owner from a list of varints. Missing or negative numbers read as zero. The list has
+// the bytes in each eviction class, and then the times of the newest evicted entry and body.
 func usageOf(of owner, value []byte) usage {
 	u := usage{owner: of}
 	next := func() int64 {
@@ -145,7 +156,7 @@ func usageOf(of owner, value []byte) usage {
 
 func (t *txn) usage(of owner) usage { return usageOf(of, t.Bucket(bucketUsage).Get(of[:])) }
 
-// usages returns the usage of each owner.
+// usages returns how much of the file each owner uses. It panics with a [*brokenError] if a key is malformed.
 func (t *txn) usages() (all []usage) {
 	c := t.Bucket(bucketUsage).Cursor()
 	for k, v := c.First(); k != nil; k, v = c.Next() {
@@ -162,7 +173,8 @@ func (u *usage) isEmpty(expired moment) bool {
 	return u.bytes == [classes]int64{} && max(u.evicted, u.stripped) <= expired
 }
 
-// setUsage stores the usage of an owner, or deletes it if nothing in it matters any more.
+// setUsage stores the usage of an owner as varints: the bytes in each class, and the times of the newest evicted entry
+// and body. It deletes the row if the owner uses no bytes, and all that was evicted would have expired by now.
 func (t *txn) setUsage(u usage) error {
 	if u.isEmpty(t.state.Expired) {
 		return t.Bucket(bucketUsage).Delete(u.owner[:])
@@ -187,13 +199,13 @@ func sum(all [classes]int64, end class) (n int64) {
 func (t *txn) setSlot(s slot, size int) (err error) {
 	b, key := t.packed(bucketSlots), s.key()
 	old := b.Get(key)
-	by := int64(size)
-	// The size is there twice, so that damage cannot spoil the sums.
+	delta := int64(size)
+	// The value is the size and its complement, 4 bytes each. A damaged value is ignored, so it cannot spoil the sums.
 	if len(old) == 8 && binary.BigEndian.Uint32(old) == ^binary.BigEndian.Uint32(old[4:]) {
-		by -= int64(binary.BigEndian.Uint32(old))
+		delta -= int64(binary.BigEndian.Uint32(old))
 	}
 	switch {
-	case size == 0 && old == nil, size > 0 && by == 0:
+	case size == 0 && old == nil, size > 0 && delta == 0:
 		return nil
 	case size == 0:
 		err = b.Delete(key)
@@ -204,8 +216,8 @@ func (t *txn) setSlot(s slot, size int) (err error) {
 		return err
 	}
 	u := t.usage(s.owner)
-	u.bytes[s.class] = max(u.bytes[s.class]+by, 0)
-	t.state.Bytes[s.class] = max(t.state.Bytes[s.class]+by, 0)
+	u.bytes[s.class] = max(u.bytes[s.class]+delta, 0)
+	t.state.Bytes[s.class] = max(t.state.Bytes[s.class]+delta, 0)
 	return t.setUsage(u)
 }
 
@@ -216,11 +228,13 @@ const overhead = 512
 // it is evicted earlier.
 func (t *txn) count(e *item) error {
 	s := slot{e.owner(), t.state.classOf(e.Entry, e.stamp), e.stamp, e.ID()}
-	if s.class == plain && e.HasKey() { // It has held its key until recently.
+	// The idempotency key has expired, so remove the row that e may still have in the protected class keyed.
+	if s.class == plain && e.HasKey() {
 		if err := t.setSlot(slot{s.owner, keyed, s.stamp, s.id}, 0); err != nil {
 			return err
 		}
 	}
+	// overhead estimates the room that e takes in the indexes. Only runs, which have a Record, have a body.
 	if err := t.setSlot(s, overhead+len(t.Bucket(bucketEntries).Get(s.id[:]))); err != nil || e.Record == nil {
 		return err
 	}
@@ -228,7 +242,8 @@ func (t *txn) count(e *item) error {
 	return t.setSlot(s, len(t.Bucket(bucketBodies).Get(s.id[:])))
 }
 
-// uncount removes the slots of an entry.
+// uncount removes an entry from the eviction index and from its owner's usage, by setting its size to zero in each
+// class in which it may have a row.
 func (t *txn) uncount(e *item) error {
 	s := slot{owner: e.owner(), stamp: e.stamp, id: e.ID()}
 	for _, s.class = range e.classes(&t.state) {
@@ -252,7 +267,8 @@ func (e *item) classes(s *state) []class {
 	return all
 }
 
-// first returns the oldest slot of an owner in a class.
+// first returns the oldest row of the eviction index for an owner and a class, if any. Keys sort by owner, class and
+// time.
 func (t *txn) first(of owner, c class) (slot, bool) {
 	prefix := append(of[:], byte(c))
 	if k, _ := t.Bucket(bucketSlots).Cursor().Seek(prefix); bytes.HasPrefix(k, prefix) {

@@ -23,6 +23,7 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	r.Reason = fmt.Sprintf("its node %v %s", r.Node, how)
 	r.Ended = ended.UTC().Truncate(time.Millisecond)
 	switch {
+	// The run is known only from a backup, so it may have ended at any time.
 	case e.Restored:
 		r.Reason += AfterBackup
 		r.Ended = time.Time{}
@@ -32,13 +33,17 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 		r.Reason = "never begun: " + r.Reason
 		r.NeverBegun = true
 	}
+	// Moves is the run's version. The node has not reported this queued run yet, and would do so ReportVersionStep
+	// above the assignment. A noted cancel has already added a part of that step.
 	if e.IsUnbegun() && e.Waiting != nil {
 		r.Moves += queue.ReportVersionStep
 		if e.Waiting.Cancel != nil {
 			r.Moves -= queue.CancelVersionStep
 		}
 	}
+	// To is the node to which the run was being handed over.
 	r.State, r.To = journal.RunLost, identity.NodeID{}
+	// FromEvent is the source with the lowest version. Merging fills in the arguments from the earlier record.
 	return &Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: FromEvent, Verdict: Given}
 }
 
@@ -53,6 +58,7 @@ func mayStartUnreported(r *journal.Run) bool {
 // LoseByTime returns the entry that marks the run e as lost because its node was silent for too long. The reason warns
 // that the run may have succeeded. A run from a backup has its own warning, and no known time of its end.
 func (e *Entry) LoseByTime(now time.Time, how string) *Entry {
+	// With a zero time, Lose never claims that the run did not begin. how follows the node's name in the reason.
 	verdict := e.Lose(time.Time{}, how)
 	if !e.Restored {
 		r := &verdict.Record.Run
@@ -72,6 +78,7 @@ const VerdictCancel = "the registrars have declared it lost"
 // node returns and cancels a run that was declared lost. The warning that the run may have succeeded is then dropped.
 func (e *Entry) under(verdict *Entry) *Entry {
 	lost := *e
+	// Entries are immutable, so copy the record. Given says that the registrars declared the loss, not the node.
 	lost.Record, lost.Verdict = new(*e.Record), Given
 	r := &lost.Record.Run
 	r.State, r.Reason = journal.RunLost, strings.TrimSuffix(verdict.Record.Run.Reason, queue.MayHaveSucceeded)

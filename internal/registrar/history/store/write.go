@@ -46,16 +46,20 @@ func (s *Store) Put(entries []*Entry) {
 	for _, e := range entries {
 		old := s.waiting[e.ID()].merged
 		merged := Merge(old, e)
+		// e adds nothing to the unwritten entry with its id.
 		if merged == old {
 			continue
 		}
-		if s.size >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd() { // These must not displace the rest (S6).
+		// With a backlog, skip routine events such as the end of an idle entity, so that they displace nothing else
+		// (S6).
+		if s.size >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd() {
 			continue
 		}
 		if s.size >= maxQueued {
 			s.drop(e)
 		} else {
-			s.push(write{entry: merged}) // It has all that waits, because an earlier write may be displaced.
+			// Queue the merged entry, because an earlier write for this id may be dropped if the disk fails.
+			s.push(write{entry: merged})
 		}
 	}
 	chans.Signal(s.wake)
@@ -69,8 +73,9 @@ func (s *Store) await(ctx context.Context, entries []*Entry, apply func(*txn) er
 	return s.awaitWrite(ctx, entries, write{apply: apply})
 }
 
-// awaitWrite queues entries and then last, which has no entry. It waits until these and all earlier writes are on disk,
-// except for staged entries if last overtakes them.
+// awaitWrite queues entries and then last, which has no entry, and waits until these and all earlier writes are on
+// disk. If last.overtakes is set, it does not wait for staged entries, which are written lazily. The end of ctx ends
+// only the wait.
 func (s *Store) awaitWrite(ctx context.Context, entries []*Entry, last write) error {
 	done := make(chan error, 1)
 	last.done = done
@@ -83,7 +88,8 @@ func (s *Store) awaitWrite(ctx context.Context, entries []*Entry, last write) er
 	}
 }
 
-// enqueue adds entries to the queue, and last after them, unless the file cannot be written.
+// enqueue queues entries and then last, and wakes the writer. While writes are failing, it queues nothing, and sends
+// that failure to last.done, which may be nil.
 func (s *Store) enqueue(entries []*Entry, last write) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +104,8 @@ func (s *Store) enqueue(entries []*Entry, last write) {
 	chans.Signal(s.wake)
 }
 
-// feed stages one of many entries. It waits for the disk whenever enough of them have gathered.
+// feed queues one entry of a bulk import. The entry is staged: it causes no write by itself, and is not dropped if the
+// disk fails. To bound memory, feed flushes the queue whenever that holds a quarter of a transaction's limit.
 func (s *Store) feed(ctx context.Context, e *Entry) error {
 	s.mu.Lock()
 	s.push(write{entry: e, isStaged: true})
@@ -110,7 +117,8 @@ func (s *Store) feed(ctx context.Context, e *Entry) error {
 	return nil
 }
 
-// push queues the write of an entry, and shows that to readers. s.mu is held.
+// push queues the write of an entry. It also merges the entry into the unwritten state of its id, which readers see at
+// once. As on disk, that state omits data that is no longer needed. s.mu is held.
 func (s *Store) push(w write) {
 	id := w.entry.ID()
 	old := s.waiting[id]
@@ -135,38 +143,43 @@ func (s *Store) finish(w write, err error) {
 		delete(s.waiting, id)
 	}
 	if err == nil {
+		// The write may repair an entry that was damaged or dropped earlier.
 		s.missing.written(w.entry)
 	} else {
 		s.drop(w.entry)
 	}
 }
 
-// drop notes that e will not be written, unless it is a repetition of what the file has. s.mu is held.
+// drop records that e will never be written, so that it is reported as lost and can be copied back. Nothing is lost if
+// the file has that version or a later one. s.mu is held.
 func (s *Store) drop(e *Entry) {
 	if s.versionOnDisk(e.ID()) < e.Version() {
 		s.dropped++
+		// false says that the entry is not damaged.
 		s.missing.add(e.ID(), e.Version(), false)
 	}
 }
 
 // run writes the queue and does the maintenance, until ctx is done and the queue is empty or cannot be written.
 func (s *Store) run(ctx context.Context) {
-	c := new(maintenance)
-	defer c.stop()
+	tasks := new(maintenance)
+	defer tasks.stop()
 	for {
+		// Tests simulate a slow disk with this hook.
 		if s.cfg.BeforeWrite != nil {
 			s.cfg.BeforeWrite()
 		}
 		f, err := s.usableFile()
-		more, isBusy := false, false
+		wrote, isBusy := false, false
 		if err == nil {
-			more, err = s.commit(f)
+			wrote, err = s.commit(f)
 		}
+		// Maintenance also runs after a failed write, because it can free space. It passes that error on.
 		if f != nil && ctx.Err() == nil {
-			isBusy, err = s.stepMaintenance(ctx, f, c, err)
+			isBusy, err = s.stepMaintenance(ctx, f, tasks, err)
 		}
 		s.settle(err)
-		if ctx.Err() != nil && (err != nil || !more) {
+		if ctx.Err() != nil && (err != nil || !wrote) {
 			return
 		}
 		if isBusy { // Maintenance has more to do.
@@ -174,8 +187,8 @@ func (s *Store) run(ctx context.Context) {
 		}
 		if err != nil {
 			_ = sleep.For(ctx, retryPause) // The next round is the last if ctx is done.
-		} else if !more {
-			c.await(ctx, s.wake)
+		} else if !wrote {
+			tasks.await(ctx, s.wake)
 		}
 	}
 }
@@ -192,7 +205,7 @@ func (s *Store) due(f *file) (from, to int) {
 			return first, first + 1
 		}
 	}
-	// A transaction must fit into the part of the limit that entries leave free.
+	// A transaction needs new pages before it frees old ones, so it may take only a small part of the size limit.
 	for size, most := 0, int(min(s.limit(f)/32, maxBytes)); to < len(s.queue) && size < most; to++ {
 		if e := s.queue[to].entry; e != nil {
 			size += e.Size()
@@ -201,11 +214,13 @@ func (s *Store) due(f *file) (from, to int) {
 	return 0, to
 }
 
-// commit writes what is due in one transaction, and reports whether it had anything to write.
+// commit writes the next part of the queue in one transaction, and reports whether there was any. After a failure, the
+// writes stay queued.
 func (s *Store) commit(f *file) (wrote bool, err error) {
 	s.mu.Lock()
 	from, to := s.due(f)
-	writes := s.queue[from:to] // Only the writer removes any.
+	// The slice stays valid without the lock: others only append, and only this goroutine removes writes.
+	writes := s.queue[from:to]
 	s.mu.Unlock()
 	if len(writes) == 0 {
 		return false, nil
@@ -227,6 +242,7 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 func (t *txn) apply(writes []write) error {
 	result := errUnchanged
 	for _, w := range writes {
+		// A function always counts as a change. A write with neither entry nor function only waits for earlier ones.
 		changed, err := w.apply != nil, error(nil)
 		if w.entry != nil {
 			changed, err = t.put(w.entry)
@@ -243,13 +259,15 @@ func (t *txn) apply(writes []write) error {
 	return result
 }
 
-// settle records how the last write went, and logs a change. After a failure, those who wait get the error. Only the staged
-// entries stay in the queue, and the latest others.
+// settle records the result of the last write, and logs when writing starts to fail or recovers.
 func (s *Store) settle(err error) {
 	s.mu.Lock()
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrNotSaved, err)
 		s.queue = slices.DeleteFunc(s.queue, func(w write) bool {
+			// Writes without an entry leave, so that their callers get the error. Entries stay for a retry, but the
+			// oldest are dropped until the rest fits into maxWaiting. Staged entries, such as committed ones, must
+			// never be dropped.
 			leaves := w.entry == nil || !w.isStaged && s.size > maxWaiting
 			if leaves {
 				s.finish(w, err)
