@@ -76,7 +76,8 @@ type evictInput struct {
 	Body Eviction
 }
 
-// evict removes an unresponsive node and its actors from the registry, on behalf of the client.
+// evict removes an unresponsive node and its actors from the registry, on behalf of the client. With Force, the node is
+// not asked first whether it is alive. The eviction names the owner of the token, and the user in By, if any.
 func (s *Server) evict(ctx context.Context, in *evictInput) (*answer[Evicted], error) {
 	node, err := in.UUID.parse()
 	if err != nil {
@@ -98,10 +99,11 @@ type drainInput struct {
 	Force bool `query:"force" doc:"Drain the registrar even if it is that of the only server."`
 }
 
-// drainRegistrar prepares this registrar to stop. Draining the only server would keep all jobs from starting, so that
-// needs force, unless it is already draining. Only the registrar of a server enrolls machines.
+// drainRegistrar prepares this registrar to stop, and says how many others can take over. Draining the only server
+// would keep all jobs from starting, so that needs force, unless it is already draining.
 func (s *Server) drainRegistrar(ctx context.Context, in *drainInput) (*answer[Drained], error) {
 	before := s.cfg.Registrar.Status()
+	// Only the registrar of a server enrolls machines. Members includes this registrar, or is empty without gossip.
 	isOnlyServer := s.cfg.Enrolling.Handler != nil && len(before.Members) < 2
 	if isOnlyServer && !before.Draining && !in.Force {
 		return nil, web.Problemf(http.StatusConflict, "only-server", "%s is the only server that runs; once it is drained, no job starts until it is restarted on its machine", before.Name).

@@ -134,7 +134,7 @@ func operation(id, path, summary string, errors ...int) huma.Operation {
 	return huma.Operation{OperationID: id, Method: http.MethodGet, Path: path, Summary: summary, Errors: errors}
 }
 
-// headers describes the headers of a list.
+// headers returns the OpenAPI description of the response headers of a list.
 func headers() map[string]*huma.Param {
 	all := make(map[string]*huma.Param)
 	for name, doc := range map[string]string{
@@ -186,6 +186,7 @@ func (s *Server) listActors(ctx context.Context, in *listInput) (*huma.StreamRes
 	return &huma.StreamResponse{Body: func(hctx huma.Context) {
 		r, w := humago.Unwrap(hctx)
 		v.set(w.Header(), list.Head)
+		// The index was from another registrar process, so the client must not compare it with the new one.
 		if reset {
 			w.Header().Set(headerReset, "true")
 		}
@@ -240,6 +241,7 @@ func (s *Server) getActor(_ context.Context, in *actorInput) (*headed[Actor], er
 		return nil, err
 	}
 	v := s.view()
+	// Requests share a snapshot of the registry, which includes at least the events that v has counted.
 	for _, r := range s.snapshots.get(v.Events).actors {
 		if r.Actor.UUID == id {
 			head := v.head(v.age(r.NodeLastSeen))
@@ -277,7 +279,8 @@ func (s *Server) listRegistrars(context.Context, *struct{}) (*headed[Registrars]
 	for _, m := range v.Members {
 		list.Registrars = append(list.Registrars, Peer{m, m.ID == v.ID})
 	}
-	if len(list.Registrars) == 0 { // The registrar runs without gossip.
+	// Without gossip, there is no list of members, so the registrar lists itself.
+	if len(list.Registrars) == 0 {
 		list.Registrars = append(list.Registrars, Peer{discovery.Member{Name: v.Name, ID: v.ID, Version: v.Version}, true})
 	}
 	return answerWith(v, list.Head, list), nil
@@ -305,6 +308,7 @@ func (s *Server) status(v view) Status {
 	if status.CertificateExpires, err = s.certificate(); err != nil {
 		status.CertificateError = err.Error()
 	}
+	// The checks also fill in the fields for the history, the voters and the clocks.
 	status.Warnings = warningsOf(s.gradedChecks(&status))
 	return status
 }

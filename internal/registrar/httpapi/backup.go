@@ -32,6 +32,7 @@ type Backups interface {
 	Backup(ctx context.Context, w io.Writer, incomplete error) error
 }
 
+// backupOperation describes GET /v1/backup for OpenAPI.
 func backupOperation() huma.Operation {
 	op := operation("get-backup", "/v1/backup", "Back up the history",
 		http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
@@ -64,6 +65,7 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 	if incomplete != nil && !in.Stale {
 		return nil, web.Problemf(http.StatusServiceUnavailable, "stale", "a backup might lack records: %v", incomplete).WithRetry(4)
 	}
+	// Take one of the maxBackups slots until the body is sent.
 	select {
 	case s.backups <- struct{}{}:
 	default:
@@ -139,8 +141,8 @@ type backupBody struct {
 
 // Read reads the next part of the backup. It aborts the request if the registrar sends nothing for b.timeout.
 func (b *backupBody) Read(p []byte) (int, error) {
-	late := time.AfterFunc(b.timeout, func() { b.stop(context.DeadlineExceeded) })
-	defer late.Stop()
+	timer := time.AfterFunc(b.timeout, func() { b.stop(context.DeadlineExceeded) })
+	defer timer.Stop()
 	n, err := b.answerBody.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = fmt.Errorf("the registrar at %s has not sent all of it: %w", b.from, cmp.Or(context.Cause(b.ctx), err))

@@ -42,8 +42,9 @@ func (b Blocking) timeout() (time.Duration, error) {
 	return min(d, maxWait), nil
 }
 
-// wait blocks until the actors that q selects may have changed since b's index, the wait times out, the client
-// leaves, or the server stops. reset is true if this run of the registrar did not issue the index.
+// wait blocks until the actors that q selects may have changed since b's index, the wait times out, the client leaves,
+// or the server stops. Without an index, it returns at once. So it does, with reset set, if the index is from another
+// registrar process.
 func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err error) {
 	timeout, err := b.timeout()
 	if b.Index == "" || err != nil {
@@ -61,9 +62,11 @@ func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err
 	}
 	timer := time.NewTimer(timeout + jitter(timeout))
 	defer timer.Stop()
+	// Some events do not show whether the result changed. A hash of the result decides those cases.
 	before := s.fingerprint(q)
 	for {
 		batch := s.feed.Since(at.n, maxBatch)
+		// Events that the feed no longer has may have changed anything. A closed feed gets no more.
 		if batch.Missed || batch.Closed || s.isAwaited(q, batch.Entries, &before) {
 			return false, nil
 		}
@@ -87,8 +90,10 @@ func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err
 // for that; this one is nginx's.
 const statusGone = 499
 
-// jitter spreads out clients that asked at the same time, so that they do not ask again together.
+// jitter returns a random duration below a sixteenth of d, so that clients that asked together do not ask again
+// together.
 func jitter(d time.Duration) time.Duration {
+	// rand.N panics for zero.
 	if d < 16 {
 		return 0
 	}
@@ -107,6 +112,7 @@ func (s *Server) isAwaited(q Query, events []journal.Entry[discovery.Event], bef
 		if !s.mayAffect(q, e) {
 			continue
 		}
+		// An event without an actor is about a whole node, and proves nothing about the actors of one name.
 		isCertain := q.isPlain() && (e.Actor != nil || q.Name == "")
 		if isCertain || e.Index <= before.events {
 			return true
@@ -127,6 +133,7 @@ func (s *Server) mayAffect(q Query, e *discovery.Event) bool {
 		return false // The node's actors have events of their own.
 	}
 	changesHealth := e.Type == discovery.EventNodeSuspect || e.Type == discovery.EventNodeRestored
+	// The health of a node shows in the result only as the state of its actors.
 	if changesHealth && !s.hasActors(e.Node, q.Name) {
 		return false
 	}
@@ -157,7 +164,8 @@ type fingerprint struct {
 
 var seed = maphash.MakeSeed()
 
-// fingerprint hashes what q selects now. The result is zero if events alone show every change for q.
+// fingerprint hashes what q selects now. The result is zero if events alone show every change for q. That is so if q
+// asks for live actors, and filters at most by node.
 func (s *Server) fingerprint(q Query) (f fingerprint) {
 	if q.isPlain() && q.Name == "" {
 		return f
@@ -170,6 +178,7 @@ func (s *Server) fingerprint(q Query) (f fingerprint) {
 	for _, r := range s.selected(q, s.cfg.Registrar.Status().Events) {
 		f.sum += maphash.Comparable(seed, part{r.Actor.UUID, r.Seq, r.State}) // A sum does not depend on the order.
 	}
+	// Count the events after hashing, so that the count covers all that the hash may reflect.
 	f.events = s.cfg.Registrar.Status().Events
 	return f
 }

@@ -23,6 +23,7 @@ type Canceled struct {
 	GoOn      int    `json:"go_on,omitempty" doc:"After a cancel without tree=true: how many descendants go on."`
 }
 
+// cancelOperation describes DELETE /v1/contexts/{id} for OpenAPI.
 func cancelOperation() huma.Operation {
 	return huma.Operation{
 		OperationID: "cancel", Method: http.MethodDelete, Path: "/v1/contexts/{id}", Summary: "Cancel a job or whatever else has an id, wherever it runs",
@@ -60,6 +61,7 @@ func (s *Server) cancel(ctx context.Context, in *cancelInput) (*cancelOutput, er
 	return s.stopWork(ctx, in.ID, lookup.Cancel{ID: in.ID, Tree: in.Tree, Reason: in.Reason, Kill: in.Kill})
 }
 
+// cancelOwnerOperation describes DELETE /v1/contexts for OpenAPI.
 func cancelOwnerOperation() huma.Operation {
 	return huma.Operation{
 		OperationID: "cancel-owner", Method: http.MethodDelete, Path: "/v1/contexts", Summary: "Cancel all work of one owner",
@@ -87,13 +89,14 @@ func (s *Server) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cancel
 // stopWork performs the cancel c on behalf of the client. The status is 200 if the work ended, and 202 if it is still
 // cleaning up. what is the id or owner to name in the response.
 func (s *Server) stopWork(ctx context.Context, what string, c lookup.Cancel) (*cancelOutput, error) {
+	// Name the client as the canceller, and pass on what its token allows it to see.
 	c.By, c.Rights.Viewer = web.Caller(ctx), viewer.Of(ctx)
-	goOn, err := s.cfg.Cancel(ctx, c)
+	descendantsLeft, err := s.cfg.Cancel(ctx, c)
 	if errors.Is(err, lookup.ErrEnding) {
-		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, what, c.By, true, goOn}}, nil
+		return &cancelOutput{http.StatusAccepted, Canceled{apiVersion, what, c.By, true, descendantsLeft}}, nil
 	}
 	if err != nil {
 		return nil, lookup.RegistrarCancel.Problem(err)
 	}
-	return &cancelOutput{http.StatusOK, Canceled{apiVersion, what, c.By, false, goOn}}, nil
+	return &cancelOutput{http.StatusOK, Canceled{apiVersion, what, c.By, false, descendantsLeft}}, nil
 }

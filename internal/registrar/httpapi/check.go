@@ -31,6 +31,7 @@ func (s *Server) getReach(ctx context.Context, _ *struct{}) (*answer[Reach], err
 	default:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "busy", "%d checks are running already", maxProbes).WithRetry(4)
 	}
+	// The append makes an empty list encode as [], not as null.
 	return &answer[Reach]{Reach{apiVersion, append([]string{}, s.cfg.Probe(ctx)...)}}, nil
 }
 
@@ -40,7 +41,8 @@ func IsDue(cert *x509.Certificate) bool {
 	return time.Until(cert.NotAfter) < min(ExpiryNotice, cert.NotAfter.Sub(cert.NotBefore)/4)
 }
 
-// certificate returns when the certificate expires, and what is wrong with it.
+// certificate returns when the first certificate of the TLS chain expires, or zero without TLS. The error is a problem
+// with the TLS files, or else says that renewal is due.
 func (s *Server) certificate() (expires time.Time, err error) {
 	cert, err := s.cfg.Certificate()
 	if cert == nil {

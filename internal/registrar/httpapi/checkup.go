@@ -21,6 +21,7 @@ type Checkup struct {
 	Status Status `json:"status"`
 }
 
+// checkupOperation describes GET /v1/registrars/{uuid}/checkup for OpenAPI.
 func checkupOperation() huma.Operation {
 	op := operation("get-checkup", "/v1/registrars/{uuid}/checkup", "Show the state of any registrar, and what it cannot reach",
 		http.StatusNotFound, http.StatusBadGateway, http.StatusServiceUnavailable)

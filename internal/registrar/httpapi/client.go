@@ -178,10 +178,11 @@ func (c *Client) Drain(ctx context.Context, force bool) (Drained, error) {
 func (c *Client) Watch(ctx context.Context, q Query, from string, timeout time.Duration, handle func(Event) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	alive := time.AfterFunc(idleTimeout, func() { stop(context.DeadlineExceeded) })
-	defer alive.Stop()
+	idleTimer := time.AfterFunc(idleTimeout, func() { stop(context.DeadlineExceeded) })
+	defer idleTimer.Stop()
+	// timeout applies only until the first event. Zero leaves the default.
 	if timeout > 0 {
-		alive.Reset(timeout)
+		idleTimer.Reset(timeout)
 	}
 	body, base, err := c.open(ctx, request{
 		method: http.MethodGet, path: pathWatch, query: values("name", q.Name, "node", q.Node, "from", from), accept: web.Lines,
@@ -195,7 +196,7 @@ func (c *Client) Watch(ctx context.Context, q Query, from string, timeout time.D
 	lines := bufio.NewScanner(body)
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
-		alive.Stop() // Time spent in handle does not count as silence.
+		idleTimer.Stop() // Time spent in handle does not count as silence.
 		var e Event
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
 			return &UnreachableError{URL: base, Err: fmt.Errorf("decode event: %w", err)}
@@ -203,10 +204,11 @@ func (c *Client) Watch(ctx context.Context, q Query, from string, timeout time.D
 		if err := handle(e); err != nil {
 			return err
 		}
+		// The registrar announces an orderly end, whose reason becomes the error.
 		if e.Type == TypeEnd {
 			ended = errors.New(e.Reason)
 		}
-		alive.Reset(idleTimeout)
+		idleTimer.Reset(idleTimeout)
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("watch: %w", context.Cause(ctx))

@@ -45,7 +45,8 @@ type Contexts struct {
 // DirectPeers maps each node's UUID to the nodes that it has a direct connection to.
 type DirectPeers map[string][]identity.UUID
 
-// Names returns a function that lists a node's direct peers, separated by commas. It takes their names from all.
+// Names returns a function that lists a node's direct peers, separated by commas. It takes their names from all. A peer
+// that is not among all appears with its short id.
 func (r DirectPeers) Names(all []discovery.NodeRecord) func(node identity.UUID) string {
 	names := make(map[identity.UUID]string, len(all))
 	for _, n := range all {
@@ -89,10 +90,10 @@ type nodeLoad struct {
 // or, unless fresh is set, one that ended within pollAge. Otherwise it polls the nodes concurrently. The entry of a
 // node that does not answer has an error.
 func (c *loadCache) take(s *Server, fresh bool) []nodeLoad {
-	came := time.Now()
+	calledAt := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.begun.After(came) || !fresh && time.Since(c.taken) < pollAge {
+	if c.begun.After(calledAt) || !fresh && time.Since(c.taken) < pollAge {
 		return c.nodes
 	}
 	c.begun = time.Now()
@@ -138,6 +139,7 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 	v := s.view()
 	list := Contexts{Head: v.head(0), Contexts: []Running{}, Direct: DirectPeers{}}
 	f := journal.Filter{Actor: in.Actor}
+	// Requests share a recent poll of the nodes, unless the client sends Cache-Control: no-cache.
 	for _, n := range s.loads.take(s, strings.Contains(in.Cache, noCache)) {
 		if in.Node != "" && in.Node != n.node.Name && in.Node != n.node.UUID.String() {
 			continue
@@ -145,17 +147,20 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 		if n.err != nil {
 			list.Silent = append(list.Silent, n.node)
 		}
+		// Direct lists the peers that the node reaches without NATS.
 		if len(n.Direct) > 0 {
 			list.Direct[n.node.UUID.String()] = n.Direct
 		}
 		list.Total += n.Total
 		for _, p := range n.Pools {
+			// The filter works on events, so wrap the pool's actor in one.
 			if f.Selects(&journal.Event{Actor: p.Actor}) {
 				list.Pools = append(list.Pools, p)
 			}
 		}
 		for i := range n.Contexts {
 			if e := &n.Contexts[i]; f.Selects(e) {
+				// Both are zero unless the context is being canceled.
 				canceller, reason := e.Asked()
 				list.Contexts = append(list.Contexts, Running{
 					Context: e.Context, Actor: e.Actor, Endpoint: e.Endpoint, Opener: e.Peer, Since: e.Time,
@@ -177,12 +182,13 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 // opened the context. If a registered actor opened it, the context's own id is used, because the actor's id would
 // cancel all of the actor's work.
 func (s *Server) nameJobs(contexts []Running) {
-	isListed := make(map[string]bool)
+	isLookedUp := make(map[string]bool)
 	isActor := make(map[identity.UUID]bool)
 	for i := range contexts {
 		c := &contexts[i]
-		if name := c.Opener.Name; !isListed[name] {
-			isListed[name] = true
+		// Search the registry only once for each name, including actors that are not up.
+		if name := c.Opener.Name; !isLookedUp[name] {
+			isLookedUp[name] = true
 			for _, r := range s.cfg.Registrar.List(discovery.Query{Name: name, All: true}) {
 				isActor[r.Actor.UUID] = true
 			}

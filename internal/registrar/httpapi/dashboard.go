@@ -2,18 +2,18 @@ package httpapi
 
 import "github.com/tandem-actors/tandem/internal/registrar/dashboard"
 
-// dashboard returns the page for browsers. Its streams count as watchers and share their
-// snapshots.
+// dashboard returns the web UI. It shares the API's snapshots of the registry, and its limit on open streams.
 func (s *Server) dashboard() *dashboard.Dashboard {
 	cancel := s.cfg.Cancel
+	// Without a cancel function, users of the dashboard cannot cancel anything.
 	if s.cfg.ReadOnly {
 		cancel = nil
 	}
 	return dashboard.New(dashboard.Config{
 		Look: func() dashboard.View {
 			v := s.view()
-			now := s.snapshots.get(v.Events)
-			return dashboard.View{Registrar: v.Name, Degraded: v.degraded, Taken: now.at, Nodes: now.nodes, Actors: now.actors, Ring: s.cfg.Ring}
+			shot := s.snapshots.get(v.Events)
+			return dashboard.View{Registrar: v.Name, Degraded: v.degraded, Taken: shot.at, Nodes: shot.nodes, Actors: shot.actors, Ring: s.cfg.Ring}
 		},
 		Warnings: func() []string { return warningsOf(s.gradedChecks(new(Status))) },
 		Journal:  s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Registry: s.feed.Ring,

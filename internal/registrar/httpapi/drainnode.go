@@ -32,6 +32,7 @@ type DrainingNode struct {
 	Until time.Time       `json:"until" doc:"When the node cancels the work that still runs."`
 }
 
+// drainNodeOperation describes POST /v1/nodes/{uuid}/drain for OpenAPI.
 func drainNodeOperation() huma.Operation {
 	return change("drain-node", "/v1/nodes/{uuid}/drain", "Drain a node",
 		"The node takes no new work, lets running work finish, and exits. The answer comes at once. Another request can shorten the drain, but not lengthen it. "+
@@ -52,6 +53,7 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 		return nil, err
 	}
 	request := drain.Request{By: web.Caller(web.For(ctx, in.Body.By)), Reason: in.Body.Reason}
+	// Grace is how long running work may go on. If it stays nil, the node uses its own default.
 	if in.Body.Grace != "" {
 		grace, err := duration.Parse(in.Body.Grace)
 		if err != nil || grace < 0 {
@@ -61,6 +63,7 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 	}
 	nodes := s.cfg.Registrar.Nodes()
 	i := slices.IndexFunc(nodes, func(n discovery.NodeRecord) bool { return n.Node.UUID == id && n.State != discovery.StateEvicted })
+	// DrainNode is nil if this registrar cannot drain any node.
 	if i < 0 || s.cfg.DrainNode == nil {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "no node has uuid %v", id)
 	}
@@ -71,18 +74,19 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 	}
 	ctx, stop := context.WithTimeout(ctx, changeTimeout)
 	defer stop()
-	switch left, err := s.cfg.DrainNode(ctx, node, request); {
+	switch graceLeft, err := s.cfg.DrainNode(ctx, node, request); {
 	case errors.Is(err, fault.ErrNotFound):
 		return nil, web.Problemf(http.StatusConflict, "cannot-drain", "%s is a program of your own, a command, or a node of an earlier release", node.Name).
 			WithHint("stop it on its machine; tandem start drains after SIGTERM")
 	case err != nil:
 		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%s may not drain: %v", node.Name, err).WithHint("try again in a moment")
 	default:
-		return &answer[DrainingNode]{DrainingNode{apiVersion, node, time.Now().Add(left).UTC()}}, nil
+		return &answer[DrainingNode]{DrainingNode{apiVersion, node, time.Now().Add(graceLeft).UTC()}}, nil
 	}
 }
 
-// isLastServer reports whether the drain of n would leave no server among all nodes.
+// isLastServer reports whether n is the only server among all that is up and not draining. IsServer is nil if the
+// registrar does not belong to a server.
 func (s *Server) isLastServer(n *discovery.NodeRecord, all []discovery.NodeRecord) bool {
 	if s.cfg.IsServer == nil {
 		return false

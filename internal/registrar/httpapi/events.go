@@ -73,6 +73,7 @@ type eventsInput struct {
 	Accept string     `header:"Accept" hidden:"true"`
 }
 
+// eventsOperation describes GET /v1/events for OpenAPI. The response is a list, or a stream of single events.
 func (s *Server) eventsOperation(api huma.API) huma.Operation {
 	op := operation("list-events", pathEvents, "List cancels, ends, losses and other events", http.StatusServiceUnavailable)
 	op.Description = "With Accept: text/event-stream or application/x-ndjson, the answer is a stream, which begins with the list and continues with new events. " +
@@ -135,10 +136,12 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 			return errors.Join(out.sendControl(Event{Type: TypeSnapshotEnd, Index: index{s.run, at}.String()}), out.Flush())
 		},
 		pass: func(batch []journal.Entry[journal.Event]) error {
+			// This copy of the request has the filters, but no limit.
 			events, _ := (&eventsInput{EventQuery: in.EventQuery}).selected(batch, 0, batch[len(batch)-1].N)
 			return send(events)
 		},
 	}
+	// A client resumes with the parameter from, or a browser with the header Last-Event-ID.
 	return source.send(ctx, s, out, cmp.Or(string(in.From), in.LastID))
 }
 
@@ -175,6 +178,7 @@ func (in *eventsInput) selected(events []journal.Entry[journal.Event], from, to 
 func (s *Server) happenings(v view, in *eventsInput) Happenings {
 	all := s.cfg.Journal.Ring().All()
 	head := v.head(0)
+	// The head has an index of the registry's events. The journal numbers its own, and 0 is before the first.
 	head.Index = index{s.run, 0}.String()
 	list := Happenings{Head: head, Missed: s.cfg.Journal.Missed(), Events: []Happening{}}
 	if len(all) == 0 {

@@ -22,6 +22,7 @@ type Explained struct {
 	Detailed bool `json:"detailed,omitempty" doc:"Whether attempts, schedule, call, error and descendant_cancels were looked up. Absent if the history could not tell in time, and in release 0.5.0."`
 }
 
+// explainOperation describes GET /v1/explain/{id} for OpenAPI.
 func (s *Server) explainOperation() huma.Operation {
 	op := operation("explain", "/v1/explain/{id}", "Explain who stopped something, when and why, and what else it stopped", http.StatusNotFound, http.StatusConflict)
 	op.Description = "The id is that of a job, a context, a run, a batch, an actor, a cancel or a trace. Its last eight digits are enough. If several ids match, the answer is a 409 that lists them. " +
@@ -42,10 +43,11 @@ const detailsDeadline = 1500 * time.Millisecond
 // error: Detailed is then false, and the client can look them up itself.
 func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explained], error) {
 	v := s.view()
+	// The deadline starts before the explanation, so that one which is already slow is sent without details.
 	forDetails, stop := context.WithTimeout(ctx, detailsDeadline)
 	defer stop()
 	owner := s.ownerMeant(ctx, in.ID)
-	x, err := s.explainer.ExplainAmong(ctx, in.ID, owner)
+	explanation, err := s.explainer.ExplainAmong(ctx, in.ID, owner)
 	if err != nil {
 		return nil, lookup.RegistrarExplain.Problem(err)
 	}
@@ -54,9 +56,9 @@ func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explain
 		List:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return s.findRuns(q), nil },
 		Failure: func(_ context.Context, call journal.Run) (*runs.Failure, error) { return s.pages.ErrorOf(call) },
 	}
-	details, incomplete := reader.Read(forDetails, x)
+	details, incomplete := reader.Read(forDetails, explanation)
 	head := v.head(0)
-	return answerWith(v, head, Explained{head, *x, details, incomplete == nil}), nil
+	return answerWith(v, head, Explained{head, *explanation, details, incomplete == nil}), nil
 }
 
 // Explain answers a node that asks who stopped the work with that id.

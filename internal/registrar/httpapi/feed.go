@@ -68,6 +68,7 @@ func newFeed(of Registrar) *feed {
 	f := &feed{Ring: journal.NewRing[discovery.Event](feedSize, 0), of: of, watcher: of.Watch()}
 	status := of.Status() // Call Status after Watch, so that the watcher gets every later event.
 	f.run = runOf(status.ID)
+	// Continue the registrar's numbering of events.
 	f.Skip(status.Events)
 	return f
 }
@@ -79,7 +80,7 @@ func runOf(id identity.UUID) string {
 	return text[len(text)-8:]
 }
 
-// follow fills the feed until stop or the registrar is closed.
+// follow copies the registrar's events into the feed, until stop or the registrar is closed. It then closes the feed.
 func (f *feed) follow(stop <-chan struct{}) {
 	defer f.Close()
 	defer f.watcher.Close()
@@ -109,6 +110,7 @@ func (f *feed) take(e discovery.Event) {
 	case e.Index != last+1:
 		f.Skip(e.Index - 1)
 	}
+	// false says that the event is not routine, so readers that miss it are told.
 	f.Add(&e, false)
 }
 

@@ -41,8 +41,8 @@ type view struct {
 	degraded string
 }
 
-// view asks the registrar for its state. It is called before the lists of an answer are made,
-// so that they include all events up to the index.
+// view returns the registrar's current state, with the index of its last event, and why answers may be out of date.
+// Handlers call it before they read their data, so that the data includes all events up to the index.
 func (s *Server) view() view {
 	v := view{at: time.Now(), index: s.feed.now(), Status: s.cfg.Registrar.Status()}
 	v.degraded = v.Degraded
@@ -76,7 +76,7 @@ func (v view) age(seen time.Time) time.Duration {
 	return max(v.at.Sub(seen), 0)
 }
 
-// set adds the headers of an answer.
+// set adds the response headers that say which registrar answers, and how up to date it is.
 func (v view) set(h http.Header, head Head) {
 	h.Set(headerIndex, head.Index)
 	h.Set(headerRegistrar, v.ID.String())
@@ -105,7 +105,8 @@ type headed[T any] struct {
 	Body      T
 }
 
-// answerWith returns body with the headers of head.
+// answerWith returns body with the headers that say which registrar answers, and how up to date it is. huma takes
+// headers from the fields of a response, so they are copied there.
 func answerWith[T any](v view, head Head, body T) *headed[T] {
 	h := http.Header{}
 	v.set(h, head)

@@ -60,6 +60,7 @@ func (s *Server) checks() []check {
 	if alive := max(len(status.Members), 1); alive < status.Known {
 		checks[len(checks)-1].err = fmt.Errorf("%d of %d registrars are alive", alive, status.Known)
 	}
+	// These check the history, the voters and the clocks. The Status that they fill in is not needed here.
 	checks = append(checks, s.gradedChecks(new(Status))...)
 	if s.cfg.Tokens != nil {
 		checks = append(checks, check{name: "tokens", err: s.cfg.Tokens.Err()})
@@ -72,7 +73,8 @@ func (s *Server) checks() []check {
 
 // gradedChecks runs the checks whose problems may be mere warnings, and also records their results in status. The
 // history grades its own problem. A problem with the voters is a failure only without a majority, and clock skew is
-// always a warning.
+// always a warning. Voters are the registrars that grant the names of singletons and entities. Parts that are not
+// configured are skipped.
 func (s *Server) gradedChecks(status *Status) (checks []check) {
 	if s.cfg.History != nil {
 		history := s.cfg.History.Status()

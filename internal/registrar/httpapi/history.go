@@ -26,6 +26,7 @@ type HistoryStatus struct {
 	Error  string    `json:"error,omitempty" doc:"What is wrong with the file, or what it has lost."`
 }
 
+// describeHistory converts the status of the store to its form in the API.
 func describeHistory(status store.Status) HistoryStatus {
 	h := HistoryStatus{Oldest: status.Oldest, Bytes: status.Bytes, Lasts: status.Lasts, Lost: status.Lost, Short: status.Short}
 	if status.Problem != nil {
@@ -37,6 +38,7 @@ func describeHistory(status store.Status) HistoryStatus {
 // ownerMeant returns the owner to whom a lookup of id must be limited, or "" for no limit. Clients choose ids, so two
 // owners may use the same one. If the client is one of them, the id means only the client's own work.
 func (s *Server) ownerMeant(ctx context.Context, id string) string {
+	// ok is false if there is no history that can look up ids.
 	h, ok := s.cfg.History.(batches.History)
 	if me := web.Owner(ctx); ok && (batches.IDs{History: h}).IsContested(id, me) {
 		return me

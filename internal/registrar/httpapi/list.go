@@ -27,7 +27,8 @@ type Query struct {
 	Cursor   string `query:"cursor" maxLength:"2048" doc:"The value of next from the previous page. The rest of the query must be the same."`
 }
 
-// concerns reports whether q selects events of actor or, if that is nil, of node.
+// concerns reports whether an actor on node passes the node and name filters of q. A nil actor stands for the node
+// itself, which no query with a name selects.
 func (q Query) concerns(node identity.NodeID, actor *identity.ActorID) bool {
 	if q.Node != "" && q.Node != node.Name && q.Node != node.UUID.String() {
 		return false
@@ -40,6 +41,7 @@ func (q Query) selects(r *discovery.Record) bool {
 	switch {
 	case q.State != "all" && cmp.Or(q.State, "up") != string(r.State):
 		return false
+	// The name of an entity begins with its kind.
 	case q.Kind != "" && !strings.HasPrefix(r.Actor.Name, lease.KindPrefix(q.Kind)):
 		return false
 	case q.Endpoint != "" && !slices.Contains(r.Endpoints, q.Endpoint):
@@ -72,15 +74,15 @@ func byName(a, b *discovery.Record) int {
 // needs the whole registry, so it uses a shared snapshot that reflects the given number of events. Both sources are
 // already sorted by name. The caller must not modify the records.
 func (s *Server) selected(q Query, events uint64) (records []*discovery.Record) {
-	var there []discovery.Record
+	var candidates []discovery.Record
 	if q.Name == "" && q.Node == "" {
-		there = s.snapshots.get(events).actors
+		candidates = s.snapshots.get(events).actors
 	} else {
-		there = s.cfg.Registrar.List(discovery.Query{Name: q.Name, Node: q.Node, All: true})
+		candidates = s.cfg.Registrar.List(discovery.Query{Name: q.Name, Node: q.Node, All: true})
 	}
-	for i := range there {
-		if q.selects(&there[i]) {
-			records = append(records, &there[i])
+	for i := range candidates {
+		if q.selects(&candidates[i]) {
+			records = append(records, &candidates[i])
 		}
 	}
 	if q.Sort != "" && q.Sort != "name" {

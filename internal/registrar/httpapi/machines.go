@@ -47,9 +47,11 @@ func noServer() *web.Problem {
 // listMachines returns the machines that joined the server's cluster, including absent ones. If the list may be
 // incomplete, the answer is marked as degraded.
 func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machines], error) {
+	// Only the registrar of a server tracks machines.
 	if s.cfg.Machines == nil {
 		return nil, noServer()
 	}
+	// Give up on a slow store well before the connection's deadline, so that the client still gets a partial list.
 	ctx, stop := context.WithTimeout(ctx, changeTimeout/2)
 	defer stop()
 	v := s.view()
@@ -66,6 +68,7 @@ type removeMachineInput struct {
 
 // removeMachine removes a machine from the server's cluster, which invalidates its key, and records who asked and why.
 func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*answer[RemovedMachine], error) {
+	// Only the registrar of a server tracks machines.
 	if s.cfg.Machines == nil {
 		return nil, noServer()
 	}

@@ -95,7 +95,7 @@ var (
 // Describe sends nothing, which makes this an unchecked collector for Prometheus.
 func (*metrics) Describe(chan<- *prometheus.Desc) {}
 
-// Collect reads the current values from the registrar.
+// Collect sends the registrar's current metrics to Prometheus. Parts that are not configured have none.
 func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	send := func(d description, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d.Desc, d.kind, value, labels...)
@@ -119,6 +119,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	send(metricEvents, float64(s.Events))
 	send(metricDropped, float64(s.Dropped))
 	send(metricMalformed, float64(s.Malformed))
+	// Without gossip, Members is empty, but this registrar is alive.
 	alive := max(len(s.Members), 1)
 	send(metricMembers, float64(alive), "alive")
 	send(metricMembers, float64(max(s.Known, alive)-alive), "dead")
@@ -161,7 +162,7 @@ type processKind struct {
 	version string
 }
 
-// countVersions counts the live registrars, and the nodes that are not evicted.
+// countVersions counts the live registrars, and the nodes that are not evicted, by role and version.
 func countVersions(s discovery.Status, nodes []discovery.NodeRecord) map[processKind]int {
 	counts := make(map[processKind]int)
 	for _, n := range nodes {
@@ -172,7 +173,8 @@ func countVersions(s discovery.Status, nodes []discovery.NodeRecord) map[process
 	for _, m := range s.Members {
 		counts[processKind{discovery.RoleRegistrar, release.Describe(m.Version)}]++
 	}
-	if len(s.Members) == 0 { // The registrar runs without gossip.
+	// Without gossip, there is no list of members, so the registrar counts itself.
+	if len(s.Members) == 0 {
 		counts[processKind{discovery.RoleRegistrar, release.Describe(s.Version)}]++
 	}
 	return counts

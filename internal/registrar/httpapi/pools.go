@@ -102,9 +102,11 @@ func (s *Server) describePools(name string) Pools {
 	if found.queueErr != nil {
 		list.QueueError = found.queueErr.Error()
 	} else {
+		// Lasts says that the queue survives a restart.
 		list.QueueLasts = new(found.queue.Lasts)
 		list.QueueBytes = found.queue.Bytes
 		list.QueueMaxBytes = found.queue.MaxBytes
+		// These nodes do not answer, so the state of their runs is unknown.
 		list.Unknown = found.queue.Silent
 	}
 	if name != "" {
@@ -161,6 +163,7 @@ func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool
 	hasOldWaits := false
 	for _, p := range pools {
 		p.Running = max(p.Running, p.Busy) // Nodes of earlier releases do not report Running.
+		// Work.Waiting leaves out queued runs, which are added from q below.
 		p.Waiting, p.Share = wholeJobs(p.Work.Waiting), p.Work.Waiting
 		sum.Workers += p.Workers
 		sum.Busy += p.Busy
@@ -178,7 +181,8 @@ func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool
 	sum.Waiting = wholeJobs(waiting)
 	longest := work.LongestWait(waits)
 	if q != nil {
-		sum.Waiting += q.Waiting - q.Later // More workers would not help those.
+		// Later counts the runs that are not due, which more workers would not help.
+		sum.Waiting += q.Waiting - q.Later
 		longest = max(longest, q.Age(now))
 		if len(pools) == 0 {
 			sum.Running = q.Running
@@ -202,13 +206,14 @@ func wholeJobs(shares float64) int {
 // samples returns the totals to record in the history of pools. It leaves a gap where a zero would mislead: for all
 // names if the queue did not answer, and for a name that is known only from unresponsive nodes.
 func (s *poolReport) samples(now time.Time) []NamedPool {
-	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrNoQueue) { // Any number of runs may wait.
+	// ErrNoQueue means that nothing is queued. After any other error, the number of waiting runs is unknown.
+	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrNoQueue) {
 		return nil
 	}
 	return slices.DeleteFunc(s.byName(now), func(p NamedPool) bool { return p.Partial && len(p.Nodes) == 0 && p.Waiting == 0 })
 }
 
-// poolJobs returns the oldest jobs of pools.
+// poolJobs returns the running jobs of pools, the oldest first, and at most maxPoolJobs.
 func (s *Server) poolJobs(pools []journal.PoolLoad) []PoolJob {
 	var jobs []PoolJob
 	var contexts []Running
@@ -224,6 +229,7 @@ func (s *Server) poolJobs(pools []journal.PoolLoad) []PoolJob {
 			jobs, contexts = append(jobs, job), append(contexts, Running{Context: j.Context, Opener: j.Opener})
 		}
 	}
+	// Pools know a job only by its context. Derive the id that its client knows.
 	s.nameJobs(contexts)
 	for i := range jobs {
 		jobs[i].Job = contexts[i].Job

@@ -47,6 +47,7 @@ type poolTotals struct {
 // subtracts each pool's previous report. A first report counts only if the pool started after the counter and within
 // sampleAge. Otherwise its jobs could have ended at any time, and it serves only as the baseline.
 func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][]work.Ends {
+	// Forget the pools that stopped reporting.
 	maps.DeleteFunc(c.pools, func(_ identity.UUID, p poolTotals) bool { return now.Sub(p.at) > sampleAge })
 	if c.pools == nil {
 		c.pools = make(map[identity.UUID]poolTotals)
@@ -54,7 +55,8 @@ func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][
 	ended := make(map[string][]work.Ends)
 	for i := range pools {
 		p := &pools[i]
-		if len(p.Work.Ends) == 0 { // Its answer had no room for them.
+		// The node omits the totals if its answer is too large. Keep the previous baseline.
+		if len(p.Work.Ends) == 0 {
 			continue
 		}
 		before, isKnown := c.pools[p.Actor.UUID]
@@ -73,7 +75,8 @@ func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][
 	return ended
 }
 
-// endpointsOf returns the endpoints of the pools with that name, without counts.
+// endpointsOf returns the endpoints of the pools with that name, without counts. AddEnds merges equal endpoints, so
+// each appears once.
 func endpointsOf(pools []journal.PoolLoad, name string) (all []work.Ends) {
 	for i := range pools {
 		for _, e := range pools[i].Work.Ends {

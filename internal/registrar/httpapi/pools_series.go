@@ -61,6 +61,8 @@ func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 	for name, n := range s.names {
 		// Points from the future are left after the clock was set back.
 		n.points = slices.DeleteFunc(n.points, func(p point) bool { return p.isExpired(now) || p.at >= now.Unix() })
+		// usedAt is when the name last had jobs. Only the new sample may set it to now, which protects it from
+		// replacement.
 		n.usedAt = min(n.usedAt, now.Unix()-1)
 		if len(n.points) == 0 {
 			delete(s.names, name)
@@ -69,6 +71,7 @@ func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 			room -= len(n.points[i].ends)
 		}
 	}
+	// New names are added last, when it is known which of the others have jobs now.
 	var newcomers []*NamedPool
 	for i := range pools {
 		if room -= len(pools[i].ends); room < 0 && len(pools[i].ends) > 0 {
@@ -116,6 +119,7 @@ func (s *poolSeries) of(name, function string, now time.Time) (samples []PoolSam
 		}
 		sample := PoolSample{Time: time.Unix(p.at, 0).UTC(), Waiting: int(p.waiting), Running: int(p.running), Partial: p.isPartial}
 		sample.JobCounts = jobCountsOf(sumOf(p.ends, function))
+		// A negative wait means that it is unknown.
 		if p.waitMS >= 0 {
 			sample.WaitSeconds = new(float64(p.waitMS) / 1000)
 		}
@@ -164,8 +168,10 @@ func sumOf(ends []work.Ends, endpoint string) (sum work.Counts) {
 func (n *nameSeries) add(now time.Time, pool *NamedPool) {
 	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial, ends: pool.ends}
 	if pool.WaitSeconds != nil {
-		p.waitMS = toInt32(*pool.WaitSeconds * 1000) // That holds 24 days, and nothing waits for more than 7.
+		// An int32 holds 24 days in milliseconds, and nothing waits for more than 7.
+		p.waitMS = toInt32(*pool.WaitSeconds * 1000)
 	}
+	// If there are too many names, the one with the oldest usedAt is dropped.
 	if pool.hasJobs() {
 		n.usedAt = p.at
 	}

@@ -81,13 +81,16 @@ func (w *poolWatch) sample() {
 		case <-w.ctx.Done():
 			return
 		}
-		if w.cfg.Ready() != nil { // The registrar may not know all nodes.
+		// A registrar that is not ready may not know all nodes, so its numbers could be too low.
+		if w.cfg.Ready() != nil {
 			continue
 		}
 		now := time.Now()
+		// The empty name selects all pools.
 		found := w.collect("", w.cfg.GlanceAtQueue)
 		samples := found.samples(time.Now())
-		if len(samples) > 0 { // Otherwise the next sample gets these jobs.
+		// The counter returns each ended job only once. Without samples, leave these jobs for the next tick.
+		if len(samples) > 0 {
 			ended := counter.since(now, found.pools)
 			for i := range samples {
 				samples[i].ends = ended[samples[i].Name]
@@ -100,6 +103,8 @@ func (w *poolWatch) sample() {
 }
 
 // shared returns the result of describe, or that of a recent call with the same name. The caller must not modify it.
+// Concurrent callers wait for one call of describe, which runs without the lock. Its result ages only from when it is
+// complete.
 func (w *poolWatch) shared(name string, describe func() Pools) Pools {
 	w.mu.Lock()
 	w.dropOldAnswers()
@@ -153,19 +158,19 @@ func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []Name
 func (w *poolWatch) collect(name string, look func(context.Context) (queue.Status, error)) *poolReport {
 	ctx, stop := context.WithTimeout(w.ctx, pollTimeout)
 	defer stop()
-	s := new(poolReport)
+	report := new(poolReport)
 	var asking sync.WaitGroup
-	asking.Go(func() { s.queue, s.queueErr = look(ctx) })
+	asking.Go(func() { report.queue, report.queueErr = look(ctx) })
 	begun, nodes := time.Now(), w.nodesFor(name)
 	pools, hasAnswered := make([][]journal.PoolLoad, len(nodes)), make([]bool, len(nodes))
-	turns := make(chan struct{}, poolWorkers)
+	slots := make(chan struct{}, poolWorkers)
 	for i := range nodes {
 		if nodes[i].State != discovery.StateUp {
 			continue
 		}
-		turns <- struct{}{}
+		slots <- struct{}{}
 		asking.Go(func() {
-			defer func() { <-turns }()
+			defer func() { <-slots }()
 			limited, stop := context.WithTimeout(ctx, poolTimeout)
 			defer stop()
 			loads, err := w.cfg.Pools(limited, nodes[i].Node.UUID, name)
@@ -181,17 +186,18 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 		if h == nil { // The node has left meanwhile.
 			continue
 		}
+		// The pools that a silent node reported last are missing from this report.
 		if !hasAnswered[i] {
-			s.silent, s.missing = append(s.silent, nodes[i].Node), append(s.missing, h.names...)
+			report.silent, report.missing = append(report.silent, nodes[i].Node), append(report.missing, h.names...)
 			continue
 		}
 		h.isSettled, h.names = h.isSettled || begun.Sub(h.changed) >= settleTime, nil
 		for j := range pools[i] {
 			h.names = append(h.names, pools[i][j].Actor.Name)
 		}
-		s.pools = append(s.pools, pools[i]...)
+		report.pools = append(report.pools, pools[i]...)
 	}
-	return s
+	return report
 }
 
 // nodesFor returns the nodes that may have a pool of that name, or any pool if name is empty. If the registry changed,
@@ -211,18 +217,20 @@ func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
 	nodes = slices.DeleteFunc(nodes, func(n discovery.NodeRecord) bool {
 		isListed[n.Node.UUID] = true
 		h := w.hosts[n.Node.UUID]
+		// A node is absent from hosts if it never had an actor that could be a pool.
 		return h == nil || !h.mayHave(name)
 	})
 	maps.DeleteFunc(w.hosts, func(id identity.UUID, _ *poolHost) bool { return !isListed[id] })
 	return nodes
 }
 
-// noteActors marks the nodes that have new actors as not settled, because they may have new pools. mu is held.
+// noteActors marks the nodes that have new actors as not settled, so that they are polled for new pools. mu is held.
 func (w *poolWatch) noteActors(actors []discovery.Record) {
 	now := time.Now()
 	for i := range actors {
 		a := &actors[i]
-		if strings.HasPrefix(a.Actor.Name, "entity:") { // They come and go all the time, and none is reported as a pool.
+		// Entities come and go all the time, and none is reported as a pool.
+		if strings.HasPrefix(a.Actor.Name, "entity:") {
 			continue
 		}
 		h := w.hosts[a.Actor.Node.UUID]
@@ -230,6 +238,7 @@ func (w *poolWatch) noteActors(actors []discovery.Record) {
 			h = &poolHost{changed: now}
 			w.hosts[a.Actor.Node.UUID] = h
 		}
+		// Seq grows with each registration on a node, so a higher one means a new actor.
 		if a.Seq > h.seq {
 			h.seq = a.Seq
 			h.changed = now

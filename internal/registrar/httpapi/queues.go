@@ -47,6 +47,7 @@ func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 		return answer.Status, err
 	}
 	switch {
+	// A registrar from before the queue does not know the route, and answers 404.
 	case e.Status == http.StatusNotFound, e.Status == http.StatusNotImplemented:
 		err = queue.ErrNoQueue
 	case e.Type == "urn:tandem:no-dispatcher":
@@ -88,7 +89,8 @@ func newQueueAsker(ask func(ctx context.Context) (queue.Status, error)) *queueAs
 	return &queueAsker{ask: ask, ctx: ctx, stop: stop}
 }
 
-// close ends the current question, and waits for it.
+// close cancels the pending request to the dispatcher, and waits for it. The lock keeps a new request from starting
+// during the wait.
 func (a *queueAsker) close() {
 	a.mu.Lock()
 	a.stop()
@@ -99,9 +101,11 @@ func (a *queueAsker) close() {
 // look returns the current state of the queue, which the caller must not modify. It gives up when the dispatcher has
 // been silent for timeout. Earlier requests count toward that time, so a repeated request hardly waits.
 func (a *queueAsker) look(ctx context.Context, timeout time.Duration) (queue.Status, error) {
+	// This registrar is configured without a queue.
 	if a.ask == nil {
 		return queue.Status{}, queue.ErrNoQueue
 	}
+	// Concurrent callers share one request. q is nil after close.
 	if q := a.question(); q != nil {
 		select {
 		case <-q.done:

@@ -81,6 +81,7 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 		send(metricQueueActors, float64(q.Actors), q.Actor)
 		send(metricQueueFailing, float64(len(q.Failing)), q.Actor)
 	}
+	// A dispatcher of release 0.4 does not count the runs whose nodes do not answer.
 	if !s.CountsUnknown {
 		return
 	}
@@ -90,6 +91,7 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 	}
 	send(metricUnknown, float64(s.Unknown))
 	for _, n := range s.Silent {
+		// Prometheus refuses labels that are not UTF-8.
 		name := strings.ToValidUTF8(n.Node.Name, "?")
 		send(metricSilentRuns, float64(n.Runs), name, n.Node.UUID.String())
 		send(metricSilentSettle, float64(n.SettlesAt.Unix()), name, n.Node.UUID.String())

@@ -73,8 +73,8 @@ func ask[T any](ctx context.Context, c *Client, r request) (v T, err error) {
 // Any status but 503 is final. A request other than GET moves on only if it was never sent, because it must not take
 // effect twice. If all fail, a timeout or a 503 is reported in preference to a connection error.
 func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from string, err error) {
-	var slow error
-	var all []string
+	var slowOrBusy error
+	var tried []string
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		deadline = time.Now().Add(cmp.Or(r.timeout, idleTimeout))
@@ -87,7 +87,7 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 			c.last.Store(int32(n))
 			return body, shown(base), nil
 		}
-		all = append(all, shown(base))
+		tried = append(tried, shown(base))
 		unreachable, isUnreachable := errors.AsType[*UnreachableError](err)
 		status, isStatus := errors.AsType[*StatusError](err)
 		if isStatus && status.Status != http.StatusServiceUnavailable || ctx.Err() != nil {
@@ -97,13 +97,13 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 			return nil, "", err
 		}
 		if !isUnreachable {
-			slow = cmp.Or(slow, err)
+			slowOrBusy = cmp.Or(slowOrBusy, err)
 		}
 	}
-	if unreachable, ok := errors.AsType[*UnreachableError](err); ok && slow == nil {
-		return nil, "", &UnreachableError{URL: strings.Join(all, ", "), Err: unreachable.Err, dialing: unreachable.dialing}
+	if unreachable, ok := errors.AsType[*UnreachableError](err); ok && slowOrBusy == nil {
+		return nil, "", &UnreachableError{URL: strings.Join(tried, ", "), Err: unreachable.Err, dialing: unreachable.dialing}
 	}
-	return nil, "", cmp.Or(slow, err)
+	return nil, "", cmp.Or(slowOrBusy, err)
 }
 
 // try sends r to the registrar at base, and returns the body of a successful answer of the expected type. The timeout
@@ -115,8 +115,8 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 			stop(nil)
 		}
 	}()
-	late := time.AfterFunc(timeout, func() { stop(context.DeadlineExceeded) })
-	defer late.Stop()
+	timer := time.AfterFunc(timeout, func() { stop(context.DeadlineExceeded) })
+	defer timer.Stop()
 	u := base.JoinPath(r.path)
 	u.RawQuery = r.query.Encode()
 	req, err := http.NewRequestWithContext(ctx, r.method, u.String(), bytes.NewReader(r.body))
@@ -138,13 +138,14 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 	if err != nil {
 		return nil, failure(ctx, base, err)
 	}
+	// Remember the address of the dashboard, if the response names it.
 	c.links.Note(resp)
-	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-	if resp.StatusCode == http.StatusOK && kind == accept {
+	mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	if resp.StatusCode == http.StatusOK && mediaType == accept {
 		return &answerBody{resp.Body, stop}, nil
 	}
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
-	return nil, refusal(base, resp, kind)
+	return nil, refusal(base, resp, mediaType)
 }
 
 // An answerBody ends its request when it is closed.
@@ -184,7 +185,8 @@ func refusal(base *url.URL, resp *http.Response, kind string) error {
 // registrar may only be slow, so the result wraps the cause of ctx. Otherwise it is an [*UnreachableError].
 func failure(ctx context.Context, base *url.URL, err error) error {
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
-		err = wrapped.Err // It repeats the address.
+		// Drop the wrapper, whose text would repeat the address.
+		err = wrapped.Err
 	}
 	op, ok := errors.AsType[*net.OpError](err)
 	if dialing := ok && op.Op == "dial"; dialing || ctx.Err() == nil {

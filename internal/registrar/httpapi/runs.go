@@ -57,6 +57,7 @@ type RunDetails struct {
 	RunFailure
 }
 
+// registerRuns declares the operations that list and show runs.
 func (s *Server) registerRuns(api huma.API) {
 	huma.Register(api, operation("list-runs", "/v1/runs", "List runs", http.StatusBadRequest), s.listRuns)
 	op := operation("get-run", "/v1/runs/{id}", "Show a run, with the type and stack trace of its error", http.StatusNotFound, http.StatusBadGateway)
@@ -67,7 +68,7 @@ func (s *Server) registerRuns(api huma.API) {
 	huma.Register(api, op, s.runOutput)
 }
 
-// findRuns returns the runs that q selects.
+// findRuns returns the runs that q selects. The list is empty if the registrar keeps no history of runs.
 func (s *Server) findRuns(q journal.RunQuery) journal.RunList {
 	if s.cfg.Runs == nil {
 		return journal.RunList{Runs: []journal.Run{}}
@@ -91,17 +92,18 @@ type runsInput struct {
 
 // query converts the parameters of the request to a query for runs. A time may be absolute, or a duration before now.
 func (in *runsInput) query() (q journal.RunQuery, err error) {
+	// Private asks for the summaries of runs. The API's response filter removes those that the client may not read.
 	q = journal.RunQuery{Calls: in.Calls, By: in.By, Active: in.Active, Label: in.Label, Limit: in.Limit, Private: true}
 	if q.States, err = runs.ParseStates(in.State); err != nil {
 		return q, err
 	}
-	id := func(text string, to *identity.UUID) error {
+	parseID := func(text string, to *identity.UUID) error {
 		if text == "" {
 			return nil
 		}
 		return to.UnmarshalText([]byte(text))
 	}
-	moment := func(text string, to *time.Time) error {
+	parseTime := func(text string, to *time.Time) error {
 		if ago, err := duration.Parse(text); err == nil && ago >= 0 {
 			*to = time.Now().Add(-ago)
 			return nil
@@ -112,7 +114,8 @@ func (in *runsInput) query() (q journal.RunQuery, err error) {
 		}
 		return nil
 	}
-	err = cmp.Or(id(in.Batch, &q.Batch), id(in.Tree, &q.Tree), id(in.After, &q.Before), moment(in.Since, &q.Since), moment(in.Until, &q.Until))
+	// The list begins with the newest run, so the page after an id has the runs from before it.
+	err = cmp.Or(parseID(in.Batch, &q.Batch), parseID(in.Tree, &q.Tree), parseID(in.After, &q.Before), parseTime(in.Since, &q.Since), parseTime(in.Until, &q.Until))
 	return q, err
 }
 
@@ -139,8 +142,10 @@ type runInput struct {
 	Calls bool   `query:"calls" doc:"It may also be that of a failed call."`
 }
 
-// findRun returns the run with a whole id. The error is a problem.
+// findRun returns the run with a full id, or an error for the HTTP response. If several owners use the id, the client's
+// own run is meant.
 func (s *Server) findRun(ctx context.Context, in *runInput) (journal.Run, error) {
+	// Private adds the run's summary, which the response filter hides from other owners. Waits adds why it is queued.
 	q := journal.RunQuery{ID: in.ID, By: s.ownerMeant(ctx, in.ID), Calls: in.Calls, Limit: 1, Private: true, Waits: true}
 	run, err := lookup.OnlyRun(s.findRuns(q), in.ID)
 	if err != nil {

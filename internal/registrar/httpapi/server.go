@@ -120,6 +120,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+// withDefaults returns c with default limits, and with stubs for some optional parts, which then need no test for nil.
 func (c Config) withDefaults() Config {
 	c.Heartbeat = cmp.Or(c.Heartbeat, web.Heartbeat)
 	// Limit (cluster): Open streams of a registrar's HTTP API: {}. Status 503.
@@ -175,6 +176,7 @@ type Server struct {
 // NewServer returns a server that does not listen yet. It watches the registrar
 // until Close, or until the registrar is closed.
 func NewServer(cfg Config) *Server {
+	// A random epoch lets the server recognize event indexes that another process issued.
 	s := &Server{cfg: cfg.withDefaults(), run: runOf(identity.New()), draining: make(chan struct{})}
 	s.snapshots = newSnapshotter(s.cfg.Registrar)
 	s.feed = newFeed(s.cfg.Registrar)
@@ -182,6 +184,7 @@ func NewServer(cfg Config) *Server {
 	s.pools = newPoolWatch(&s.cfg, s.snapshots)
 	s.wg.Go(s.pools.sample)
 	s.metrics = newMetrics(s)
+	// These channels are semaphores that limit concurrent requests.
 	s.watchers = make(chan struct{}, s.cfg.MaxWatchers)
 	s.waiters = make(chan struct{}, s.cfg.MaxWaiters)
 	s.probes = make(chan struct{}, maxProbes)
@@ -192,6 +195,7 @@ func NewServer(cfg Config) *Server {
 		Locate: s.cfg.Locate, TraceURL: s.cfg.TraceURL,
 	}
 	s.pages = s.dashboard()
+	// Other parts of this process serve their routes on the same port.
 	s.web = web.NewServer(web.Beside(s.handler(), s.cfg.Beside...), s.cfg.Logger)
 	return s
 }
@@ -204,8 +208,10 @@ func (s *Server) Serve(l net.Listener) error { return s.web.Serve(l) }
 func (s *Server) Close(ctx context.Context) error {
 	s.stop.Do(func() { close(s.draining) })
 	s.pools.stop()
+	// Wait for the goroutines that sample pools and follow the registry.
 	s.wg.Wait()
 	s.queue.close()
+	// The dashboard closes last, because running requests may still use it.
 	defer s.pages.Close()
 	return s.web.Close(ctx)
 }
@@ -219,17 +225,21 @@ func scopeOf(r *http.Request) keys.Scope {
 	return keys.Admin
 }
 
-// handler returns the API, the metrics and the dashboard behind the guard, and counts their responses.
+// handler returns the API, the metrics and the dashboard behind a guard, which checks tokens and counts responses.
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
+	// viewer.Filter removes from each response the fields that the client may not read.
 	s.register(web.NewAPI(mux, viewer.Filter, "Tandem registrar", s.cfg.Version,
 		"The actors, nodes and registrars of a Tandem cluster. /metrics has metrics for Prometheus."))
 	mux.Handle("GET /metrics", s.metrics.handler)
 	mux.HandleFunc("/", web.NotFound(mux))
 	s.pages.Mount(mux)
+	// The routes by which machines join are open, so the guard asks for no token there.
 	guard := &web.Guard{
 		Where: "registrar", Tokens: s.cfg.Tokens, Needs: scopeOf, Sessions: s.cfg.Sessions, Public: s.cfg.Public, Count: s.metrics.count, Open: s.cfg.Enrolling,
 	}
+	// The dashboard's static files need no token, and its other routes check scopes themselves.
 	guard.Exempts, guard.Defers = dashboard.Rules(mux)
+	// WhileValid ends a request when its token becomes invalid. WithLinks tells clients the dashboard's address.
 	return guard.Protect(web.WhileValid(web.WithLinks(mux, func() weblink.Address { return s.cfg.Links })), s.cfg.Logger)
 }

@@ -41,6 +41,7 @@ func newSnapshotter(of Registrar) *snapshotter {
 // has the same count and is recent enough.
 func (s *snapshotter) get(events uint64) *snapshot {
 	s.mu.Lock()
+	// The pointer is weak, so last is also nil after the garbage collector freed the snapshot.
 	last := s.last.Value()
 	s.mu.Unlock()
 	if last != nil && last.events == events && time.Since(last.at) < maxSnapshotAge {
@@ -63,6 +64,7 @@ func (s *snapshotter) take() *snapshot {
 	s.next = shot
 	s.mu.Unlock()
 	defer close(shot.taken)
+	// Wait until the previous snapshot is finished.
 	s.busy <- struct{}{}
 	defer func() { <-s.busy }()
 	s.mu.Lock()
@@ -72,6 +74,7 @@ func (s *snapshotter) take() *snapshot {
 	shot.at, shot.events = time.Now(), s.of.Status().Events
 	shot.nodes, shot.actors = s.of.Nodes(), s.of.List(discovery.Query{All: true})
 	s.mu.Lock()
+	// A weak pointer allows reuse without keeping a large snapshot in memory.
 	s.last = weak.Make(shot)
 	s.mu.Unlock()
 	return shot

@@ -29,6 +29,7 @@ func (f feedSource[T]) send(ctx context.Context, s *Server, out *stream, from st
 	for {
 		batch := f.ring.Since(at, maxBatch)
 		switch {
+		// The client fell behind the ring, so it gets a reset and the current state.
 		case batch.Missed:
 			at, err = f.startOver("events were missed", out)
 		case len(batch.Entries) > 0:
@@ -72,7 +73,8 @@ func (f feedSource[T]) start(from string, out *stream) (at uint64, err error) {
 	}
 }
 
-// startOver sends a reset with the reason why, then the current state.
+// startOver sends a reset with the reason why, then the current state. It returns the number of the event after which
+// the stream continues. That is read first, so that no event is lost.
 func (f feedSource[T]) startOver(why string, out *stream) (at uint64, err error) {
 	at = f.ring.Last()
 	if err := out.sendControl(Event{Type: TypeReset, Reason: why}); err != nil {

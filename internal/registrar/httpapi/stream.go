@@ -61,6 +61,7 @@ type watchInput struct {
 	Accept string     `header:"Accept" hidden:"true"`
 }
 
+// watchOperation describes GET /v1/watch for OpenAPI.
 func (s *Server) watchOperation(api huma.API) huma.Operation {
 	op := operation("watch", pathWatch, "Watch changes", http.StatusServiceUnavailable)
 	op.Description = "The answer is a stream, which begins with a snapshot. With Accept: application/x-ndjson, each line is an event. Otherwise the stream has server-sent events."
@@ -88,7 +89,8 @@ func (s *Server) admit() (release func(), ok bool) {
 	}
 }
 
-// streamed answers with the stream that send writes, unless there are too many streams.
+// streamed answers with the stream that send writes, unless there are too many streams. The Accept header chooses
+// between JSON lines and server-sent events. A HEAD request gets only the headers.
 func (s *Server) streamed(accept string, send func(ctx context.Context, out *stream) error) (*huma.StreamResponse, error) {
 	release, ok := s.admit()
 	if !ok {
@@ -115,7 +117,7 @@ func (s *Server) follow(ctx context.Context, q Query, from string, out *stream) 
 	return source.send(ctx, s, out, from)
 }
 
-// pass writes the events that q selects.
+// pass writes the registry's events that q selects, each with the index at which a client can resume after it.
 func (s *Server) pass(events []journal.Entry[discovery.Event], q Query, out *stream) error {
 	for _, entry := range events {
 		e := entry.Value
@@ -137,8 +139,8 @@ func (s *Server) pass(events []journal.Entry[discovery.Event], q Query, out *str
 // event follows when they recover, and leaves out evicted ones.
 func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 	now := time.Now().UTC()
-	there := s.snapshots.get(s.cfg.Registrar.Status().Events)
-	for _, n := range there.nodes {
+	shot := s.snapshots.get(s.cfg.Registrar.Status().Events)
+	for _, n := range shot.nodes {
 		if n.State != discovery.StateEvicted && q.concerns(n.Node, nil) {
 			e := Event{Type: TypeSnapshot, Time: now, Node: &n.Node, State: n.State}
 			if err := out.send(e); err != nil {
@@ -146,7 +148,7 @@ func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 			}
 		}
 	}
-	for _, a := range there.actors {
+	for _, a := range shot.actors {
 		if a.State != discovery.StateEvicted && q.concerns(a.Actor.Node, &a.Actor) {
 			e := Event{Type: TypeSnapshot, Time: now, Node: &a.Actor.Node, Actor: &a.Actor, State: a.State}
 			if err := out.send(e); err != nil {
@@ -154,6 +156,7 @@ func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 			}
 		}
 	}
+	// Only the end has an index, because a client cannot resume within a snapshot.
 	end := Event{Type: TypeSnapshotEnd, Index: index{s.feed.run, n}.String(), Time: now}
 	return errors.Join(out.send(end), out.Flush())
 }

@@ -58,7 +58,7 @@ type Revocation struct {
 // LocalTokens manages the tokens of a server, in its state directory. A [Client] does the same from anywhere.
 type LocalTokens struct{ *enroll.State }
 
-// describeTokens returns the document for these tokens.
+// describeTokens returns the tokens as the API lists them: with their states, without secrets, and the oldest first.
 func describeTokens(all ...enroll.Token) Tokens {
 	list := Tokens{API: apiVersion, Tokens: []Token{}}
 	for _, t := range all {
@@ -81,7 +81,8 @@ func (l LocalTokens) Tokens(context.Context) (Tokens, error) {
 	return describeTokens(ledger.Tokens...), err
 }
 
-// MakeToken makes a token, and returns when this server accepts it.
+// MakeToken creates a token, and tells the other servers. The result has its secret, the address at which to use it,
+// and which servers were not reached. The token works at this server when MakeToken returns.
 func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
 	self, err := l.AddressFor(r.Kind)
 	if err != nil {
@@ -91,13 +92,15 @@ func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, e
 	if err != nil {
 		return NewToken{}, err
 	}
-	if r.Kind == enroll.Login { // Servers look up other tokens in the ledger, which they read whenever it has changed.
+	// Login tokens work only after the server reloads them. Other kinds are looked up in the stored list on use.
+	if r.Kind == enroll.Login {
 		defer l.AwaitReload(ctx)
 	}
 	return NewToken{apiVersion, describeTokens(t).Tokens[0], text, self.At(self.API), l.tell(ctx)}, nil
 }
 
-// RevokeTokens revokes the tokens that r selects, and returns them when this server refuses them.
+// RevokeTokens revokes the tokens that r selects, and returns them. If there are any, it tells the other servers, notes
+// in Untold which were not reached, and waits until this server refuses the tokens.
 func (l LocalTokens) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) {
 	revoked, err := l.Revoke(r.Token)
 	list := describeTokens(revoked...)
@@ -118,6 +121,7 @@ func (l LocalTokens) tell(ctx context.Context) string {
 	return ""
 }
 
+// registerTokens declares the operations that list, create and revoke tokens.
 func (s *Server) registerTokens(api huma.API) {
 	list := operation("list-tokens", "/v1/tokens", "List the tokens of a server's cluster", http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
 	list.Description = "This needs a token with the scope admin."
@@ -128,7 +132,8 @@ func (s *Server) registerTokens(api huma.API) {
 	huma.Register(api, change("revoke-tokens", "/v1/tokens/revoke", "Revoke tokens", "The answer lists them, and is empty if none was selected.", http.StatusNotFound), s.revokeTokens)
 }
 
-// withLocalTokens answers with the result of use, if the client is an admin of a server.
+// withLocalTokens calls use with the server's tokens, and answers with the result. It refuses if the client is no
+// admin, or if this registrar is not part of a server.
 func withLocalTokens[T any](ctx context.Context, s *Server, use func(LocalTokens) (T, error)) (*answer[T], error) {
 	if refusal := web.Require(ctx, keys.Admin); refusal != nil {
 		return nil, refusal
@@ -151,11 +156,12 @@ type makeTokenInput struct {
 // makeToken validates the request of an admin, and creates a token. The request must carry a bearer token, not a
 // browser's session. An expiry must be in the future, and its year must have four digits, as JSON times require.
 func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[NewToken], error) {
-	// A stolen cookie must not yield rights that outlast its token.
+	// A stolen cookie must not yield rights that outlast its token. Without a server, the request gets a 404 below.
 	if scheme, _, _ := strings.Cut(in.Authorization, " "); s.cfg.Server != nil && !strings.EqualFold(scheme, "Bearer") {
 		return nil, web.Problemf(http.StatusForbidden, "scope", "the login of a browser cannot make tokens").WithHint("send the token of an admin")
 	}
 	r := in.Body
+	// The secret is discarded. This call only validates the name.
 	_, badName := keys.NewSecret(r.Name)
 	switch isLogin := r.Kind == enroll.Login; {
 	case isLogin && badName != nil:
@@ -178,7 +184,8 @@ func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[New
 // revokeTokens revokes the selected tokens for an admin, and logs each one.
 func (s *Server) revokeTokens(ctx context.Context, in *answer[Revocation]) (*answer[Tokens], error) {
 	return withLocalTokens(ctx, s, func(l LocalTokens) (Tokens, error) {
-		list, err := l.RevokeTokens(context.WithoutCancel(ctx), in.Body) // The client's own token may be among them.
+		// Revoking the client's own token cancels ctx, but the other servers must still be told.
+		list, err := l.RevokeTokens(context.WithoutCancel(ctx), in.Body)
 		for _, t := range list.Tokens {
 			// Log: The admin in `by` has revoked a token through the API.
 			s.cfg.Logger.Info("token revoked", slog.String("id", t.ID), slog.String("by", web.Caller(ctx)))
