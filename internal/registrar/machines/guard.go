@@ -50,7 +50,9 @@ type Guard struct {
 	senders map[identity.UUID]string // What each one is. That never changes.
 }
 
-// StartGuard returns a guard, which the caller must close. It lets all through while isNeeded returns false.
+// StartGuard returns a guard, which restricts what enrolled machines may ask registrars. It also answers the guards of
+// other registrars about the clients of broker. All requests pass while isNeeded returns false. The caller must close
+// it.
 func StartGuard(bus journal.Bus, realm string, broker Broker, isNeeded func() bool) (*Guard, error) {
 	g := &Guard{bus: bus, broker: broker, prefix: namespace.Of(realm), isNeeded: isNeeded, slots: make(chan struct{}, maxLookups)}
 	g.senders = make(map[identity.UUID]string)
@@ -79,6 +81,7 @@ func (g *Guard) lookupSubject() string { return g.prefix + "reg.login" }
 // client of this broker, whose label is the uuid, a space, and the hash of its machine if it has one.
 func (g *Guard) answerLookup(_, reply string, node []byte) {
 	labels := g.broker.Labels()
+	// The labels are sorted, so this finds the first that may begin with the uuid.
 	i, _ := slices.BinarySearch(labels, string(node))
 	if i == len(labels) || !strings.HasPrefix(labels[i], string(node)+" ") {
 		return
@@ -87,7 +90,8 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 	if labels[i] == string(node)+" " {
 		answer = isTrusted
 	}
-	_ = g.bus.Publish(reply, "", []byte(answer)) // The question is repeated.
+	// If the answer is lost, the node repeats its request, which causes another lookup.
+	_ = g.bus.Publish(reply, "", []byte(answer))
 }
 
 // Protect wraps handle, the handler for subject, with the access rules for machines. Subjects without a rule are not
@@ -97,12 +101,14 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 // Otherwise the sender is looked up in the background, so handle may be called concurrently. A machine's request is
 // then reduced to an allowed one, or refused. An unidentified sender gets no answer.
 func (g *Guard) Protect(subject string, handle Handler) Handler {
+	// A request to all registrars has the suffix ToAll, and follows the same rule.
 	topic, isAPI := strings.CutPrefix(strings.TrimSuffix(subject, hedge.ToAll), g.prefix+"api.")
 	rule := rules()[topic]
 	if !isAPI || rule.allows == nil {
 		return handle
 	}
 	return func(subject, reply string, data []byte) {
+		// NATS does not name the sender, but the reply subject has the uuid of the only node that can read the answer.
 		node := ownerOf(reply)
 		sender := g.known(node)
 		if sender == isTrusted || rule.allows(data) || !g.isNeeded() {
@@ -116,13 +122,15 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 			case instead != nil:
 				handle(subject, reply, instead)
 			default:
-				_ = g.bus.Publish(reply, "", rule.refusal) // The sender has a deadline.
+				// If the refusal is lost, the sender times out.
+				_ = g.bus.Publish(reply, "", rule.refusal)
 			}
 		})
 	}
 }
 
-// ownerOf returns the node that alone can read the inbox reply, or zero.
+// ownerOf returns the node that alone can read the inbox reply, or zero. The subject of an inbox has that node's uuid
+// after its prefix.
 func ownerOf(reply string) (node identity.UUID) {
 	rest, isInbox := strings.CutPrefix(reply, transport.InboxPrefix)
 	text, _, _ := strings.Cut(rest, ".")

@@ -47,6 +47,7 @@ type Machine struct {
 // by name. Each node appears once. If the store cannot be read, List returns what it knows together with an
 // [*uncertain.Error].
 func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
+	// Include the nodes that connected since the last periodic scan.
 	t.scanClients(time.Now())
 	roster, live := t.cfg.Service.State.Roster(), t.liveNodes()
 	var valid []*enroll.Machine
@@ -83,8 +84,10 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 			stored = parseRecord(notes[i].Data)
 		}
 		one := t.summarize(stored.with(recent[m.Hash]), live)
+		// Each of these machines enrolled, and so has a key of its own.
 		one.ID, one.Key = m.ID(), OwnKey
 		one.Name = cmp.Or(m.Name, one.Name, m.ID())
+		// From is the address from which the machine joined.
 		one.Address = cmp.Or(one.Address, m.From)
 		one.Joined = m.Joined
 		if err != nil && one.State == Absent {
@@ -95,8 +98,9 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 	return all, err
 }
 
-// recent returns the nodes that the record of each machine may lack. Some have just connected to another server, and are
-// known only by their own word. The caller holds t.mu.
+// recent returns the observations of nodes that the stored records may lack, by the hash of their machine's key. These
+// are this server's unsaved ones, and the descriptions that nodes publish, which also cover nodes that just connected
+// to another server. The caller holds t.mu.
 func (t *Tracker) recent() map[string][]observation {
 	all := make(map[string][]observation)
 	for hash, r := range t.unsaved {
@@ -112,6 +116,7 @@ func (t *Tracker) recent() map[string][]observation {
 // it has a server's name. It is listed with the shared key if it described itself with no enrolled key, or sent no
 // description but hosts pools. Servers without a live node are added as absent.
 func (t *Tracker) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, roster *enroll.Roster) (all []Machine) {
+	// No server has the empty name, so these are all servers.
 	servers := t.cfg.Service.Recent().Others("")
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -121,7 +126,8 @@ func (t *Tracker) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, r
 		switch i := slices.IndexFunc(servers, func(s enroll.Server) bool { return s.Node() == n.Node.Name }); {
 		case i >= 0:
 			one.Key, one.Address = ServerKey, servers[i].Host
-		case isDescribed && roster.Find(d.KeyHash) == nil, !isDescribed && len(one.Pools) > 0: // Commands have neither.
+		// Command-line clients are nodes too. They have neither a description nor pools, and are left out.
+		case isDescribed && roster.Find(d.KeyHash) == nil, !isDescribed && len(one.Pools) > 0:
 			one.Key = SharedKey
 		default:
 			continue
@@ -150,6 +156,7 @@ func (t *Tracker) summarize(r record, live map[identity.UUID]discovery.NodeRecor
 		if !isLive || n.State != discovery.StateUp {
 			continue
 		}
+		// Take a fresh observation, and fill its gaps from the stored one.
 		nodes = append(nodes, t.observe(s.Node.UUID, &n, time.Now()).or(s))
 		if !n.Draining {
 			m.State = Up
@@ -160,6 +167,7 @@ func (t *Tracker) summarize(r record, live map[identity.UUID]discovery.NodeRecor
 	if nodes == nil {
 		nodes = r.last()
 	}
+	// The nodes are ordered by when they were last seen, so the newest gives the name, the address and the time.
 	for _, s := range nodes {
 		m.Name, m.Address = cmp.Or(m.Name, s.Node.Name), cmp.Or(m.Address, s.Address)
 		m.LastSeen = cmp.Or(m.LastSeen, s.Seen.Truncate(time.Second))

@@ -77,7 +77,8 @@ func (r record) with(news []observation) record {
 		}
 	}
 	for i, s := range merged {
-		if merged[0].Seen.Sub(s.Seen) > together+seenInterval { // Only its runs still matter.
+		// The time of a connected node is renewed only every seenInterval, so allow for that lag.
+		if merged[0].Seen.Sub(s.Seen) > together+seenInterval {
 			merged[i] = observation{Node: s.Node, Seen: s.Seen}
 		}
 	}

@@ -45,7 +45,8 @@ func (t *Tracker) Remove(ctx context.Context, id string, why enroll.Removal) (Re
 	defer stopReading()
 	live := t.liveNodes()
 	before, _ := t.describe(reading, []*enroll.Machine{&all[i]}, live)
-	// A suspect node counts as absent, but may only be frozen.
+	// WasUp records that the machine still ran, and so may try to rejoin. A suspect node is listed as absent, but may
+	// only be frozen, so it counts too.
 	why.WasUp = before[0].State != Absent || slices.ContainsFunc(before[0].Nodes, func(n identity.NodeID) bool {
 		_, isLive := live[n.UUID]
 		return isLive
@@ -81,7 +82,8 @@ type resets struct {
 	next time.Time
 }
 
-// plan begins a new series of resets. With isUrgent, the first one does not wait for resetInterval.
+// plan schedules resetCount rounds in which nodes close their direct connections. With isUrgent, the first round is due
+// at once, even if the previous one was less than resetInterval ago.
 func (r *resets) plan(isUrgent bool) {
 	r.left = resetCount
 	if isUrgent {
@@ -89,7 +91,8 @@ func (r *resets) plan(isUrgent bool) {
 	}
 }
 
-// take reports whether a reset is due, and counts it as done.
+// take reports whether a planned reset of direct connections is due. If so, it counts that as done, and schedules the
+// next.
 func (r *resets) take(now time.Time) bool {
 	if r.left == 0 || now.Before(r.next) {
 		return false
@@ -110,10 +113,12 @@ func (t *Tracker) expel() {
 	var labels []string
 	t.mu.Lock()
 	for _, m := range roster.Machines {
+		// isSettled has a key for each removal seen so far. false means that the cleanup is still to be done.
 		if _, isKnown := t.isSettled[m.Hash]; m.IsRemoved() && !isKnown {
 			// Log: The machine can no longer connect to this server. Its runs become lost.
 			t.cfg.Logger.Info("machine removed", slog.String("name", m.Name), slog.String("id", m.ID()), slog.String("by", m.Removal.By), slog.String("reason", m.Removal.Reason))
 			t.isSettled[m.Hash] = false
+			// The first reset is urgent if the machine was running, as it also is below.
 			t.resets.plan(m.Removal.WasUp)
 		}
 	}
@@ -130,7 +135,8 @@ func (t *Tracker) expel() {
 	if !isDue {
 		return
 	}
-	for id := range t.liveNodes() { // The machine may have connections under uuids that no record has any more.
+	// Tell every node, because the machine may have connections under uuids that no record has any more.
+	for id := range t.liveNodes() {
 		_ = transport.ResetDirect(t.cfg.Bus, t.cfg.Realm, id) // It fails only while this server has no connection.
 	}
 }
@@ -173,6 +179,7 @@ func (t *Tracker) settleOne(ctx context.Context, m *enroll.Machine, note history
 	if note.Data == nil {
 		return nil
 	}
+	// Writing a note without data deletes the record.
 	note.Data = nil
 	return t.cfg.Store.WriteMachineNotes(ctx, []history.MachineNote{note})
 }

@@ -49,7 +49,8 @@ var rules = sync.OnceValue(func() map[string]rule {
 	}
 })
 
-// Topics returns the last tokens of the subjects below api on which a machine may publish.
+// Topics returns the last tokens of the subjects below api on which a machine may publish. Each topic also has a form
+// that addresses all registrars.
 func Topics() (all []string) {
 	for topic := range rules() {
 		all = append(all, topic, topic+hedge.ToAll)
@@ -91,6 +92,7 @@ type historyQuestion = work.HistoryQuestion[journal.RunQuery, journal.Hash]
 // for runs of a fully named run, tree or batch. q is compared with a copy of the allowed fields, so any other field
 // causes a refusal.
 func allowsHistory(q *historyQuestion) bool {
+	// Stored selects nothing. It only says that the sender understands queued runs without a node.
 	allowed := historyQuestion{Record: q.Record, Key: q.Key, Stored: q.Stored}
 	if q.Runs != nil && allowsRuns(q.Runs) {
 		allowed.Runs = q.Runs
@@ -98,15 +100,17 @@ func allowsHistory(q *historyQuestion) bool {
 	return *q == allowed
 }
 
-// allowsRuns allows a query that names a run, a tree or a batch by its whole id, with any filters. No query may ask why a
-// run waits, because the answer has the ids of other runs.
+// allowsRuns reports whether a machine may make the query q. It must name a run, a tree or a batch by its full id,
+// which a machine cannot guess. q is compared with a copy of the allowed fields, so any other field causes a refusal.
+// That includes asking why a run waits, because the answer has the ids of other runs.
 func allowsRuns(q *journal.RunQuery) bool {
 	allowed := journal.RunQuery{
 		ID: q.ID, Tree: q.Tree, Batch: q.Batch,
 		By: q.By, Active: q.Active, States: q.States, Label: q.Label, Since: q.Since, Until: q.Until,
 		Before: q.Before, Limit: q.Limit, Private: q.Private,
 	}
-	if isWholeID(q.ID) { // A failed call must be named by its own id.
+	// Calls adds failed calls to the result. A machine may see one only by that call's own id.
+	if isWholeID(q.ID) {
 		allowed.Calls = q.Calls
 	}
 	namesWork := isWholeID(q.ID) || q.Tree != identity.UUID{} || q.Batch != identity.UUID{}
@@ -121,7 +125,8 @@ func allowsID(q *runs.IDQuestion) bool {
 
 func isWholeID(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }
 
-// allowsQueue reports whether a machine may make every request in a message to the queue.
+// allowsQueue reports whether a machine may make every request in a message to the queue. A message that cannot be
+// decoded is refused.
 func allowsQueue(message []byte) bool {
 	requests, err := queue.RequestsIn(message)
 	for _, r := range requests {
@@ -142,7 +147,8 @@ func allowsRequest(r queue.Request) bool {
 		return true
 	case *queue.Await, *queue.Tree, queue.Forecast: // Work that is named by its whole id.
 		return true
-	case queue.CancelRuns: // Not all work of an owner.
+	// The cancel must name a run or a batch. Otherwise it would select all work of an owner.
+	case queue.CancelRuns:
 		return r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{}
 	}
 	return false

@@ -73,9 +73,11 @@ type described struct {
 	at time.Time
 }
 
-// Start starts a tracker, which the caller must stop, and wait for.
+// Start starts a tracker, which records the machines connected to this server, and disconnects removed ones. The caller
+// must call Stop and then Wait.
 func Start(cfg Config) (*Tracker, error) {
 	t := newTracker(cfg)
+	// Receive the descriptions that all nodes publish about themselves.
 	unsubscribe, err := cfg.Bus.Subscribe(enroll.DescriptionSubject(cfg.Realm, "*"), "", t.receive)
 	if err != nil {
 		return nil, err
@@ -84,7 +86,8 @@ func Start(cfg Config) (*Tracker, error) {
 	t.stop = func() { cancel(); unsubscribe() }
 	cfg.Service.OnRemoval(t.expel)
 	t.running.Go(func() { repeat(ctx, func() { t.scanClients(time.Now()); t.expel() }) })
-	t.running.Go(func() { repeat(ctx, func() { t.store(ctx) }) }) // It may wait for the store, which must not delay the first.
+	// Saving has its own goroutine, so that a slow store cannot delay the disconnecting of removed machines.
+	t.running.Go(func() { repeat(ctx, func() { t.store(ctx) }) })
 	return t, nil
 }
 
@@ -150,9 +153,11 @@ func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Ti
 	s := observation{Node: identity.NodeID{Name: n.Node.Name, UUID: id}, Seen: now.UTC(), Version: n.Version}
 	d, isDescribed := t.descriptions[id]
 	s.Description = d.Description
-	if !isDescribed && n.Actors > 0 { // It is of release 0.4, or a program.
+	// Nodes of release 0.4 and users' own programs send no description.
+	if !isDescribed && n.Actors > 0 {
 		for _, r := range t.cfg.Registry.List(discovery.Query{Node: id.String()}) {
-			if len(s.Pools) < maxNodes && !strings.Contains(r.Actor.Name, ":") { // Entities and our own actors have a colon.
+			// maxNodes also bounds this list. Names with a colon are entities or internal actors, not pools.
+			if len(s.Pools) < maxNodes && !strings.Contains(r.Actor.Name, ":") {
 				s.Pools = append(s.Pools, enroll.MachinePool{Name: r.Actor.Name})
 			}
 		}
@@ -182,6 +187,8 @@ func (t *Tracker) scanClients(now time.Time) {
 	gone := maps.Clone(t.present)
 	for _, l := range logins {
 		delete(gone, l)
+		// Machine is empty for a login with the shared key. The node's description then shows if it has a key of its
+		// own.
 		if l.Machine != "" {
 			t.updateNode(l, live[l.Node], now)
 		} else if roster.Find(t.descriptions[l.Node].KeyHash) != nil {
@@ -200,12 +207,14 @@ func (t *Tracker) scanClients(now time.Time) {
 // reused instead of searching the registry. The caller holds t.mu.
 func (t *Tracker) updateNode(l Login, n discovery.NodeRecord, now time.Time) {
 	before, actors := t.present[l], n.Actors
-	if actors == before.actors { // A list of them takes time.
+	// With zero actors, observe skips the search, and the pools are filled in from before.
+	if actors == before.actors {
 		n.Actors = 0
 	}
 	s := t.observe(l.Node, &n, now).or(before)
 	s.actors = actors
 	if s.isLike(before) && now.Sub(before.Seen) <= seenInterval {
+		// Keep the time of the last save, from which seenInterval counts.
 		s.Seen = before.Seen
 	} else {
 		t.addUnsaved(l.Machine, s)
@@ -243,7 +252,7 @@ func (t *Tracker) store(ctx context.Context) {
 	}
 }
 
-// read returns the note of each machine.
+// read returns the stored record of each machine, in the same order. Data is nil for a machine without one.
 func (t *Tracker) read(ctx context.Context, all []*enroll.Machine) ([]history.MachineNote, error) {
 	ids := make([]identity.UUID, len(all))
 	for i, m := range all {
