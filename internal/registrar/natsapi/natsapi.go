@@ -83,6 +83,7 @@ type Actors struct {
 	Actors []discovery.Record `json:"actors"`
 }
 
+// list answers the JSON query in data with the matching actors. All includes those that are not up.
 func list(r Registrar, data []byte) ([]byte, error) {
 	var q Query
 	if err := decode(data, &q); err != nil {
@@ -106,6 +107,7 @@ func find(r Registrar, data []byte) ([]byte, error) {
 	if len(records) == 0 {
 		return nil, fmt.Errorf("find %q: %w", q.Name, fault.ErrNotFound)
 	}
+	// CompareAge sorts the newest first.
 	newest := slices.MinFunc(records, func(a, b discovery.Record) int { return discovery.CompareAge(a.Entry, b.Entry) })
 	return json.Marshal(newest)
 }

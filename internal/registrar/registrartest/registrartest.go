@@ -24,6 +24,7 @@ func StartWithKeys(t testing.TB, dir string) (url string) {
 	t.Helper()
 	const free = "127.0.0.1:0"
 	urls := make(chan string, 1)
+	// Fresh says that the cluster is new, so the registrar need not wait for earlier leases to expire.
 	cfg := daemon.Config{HTTP: free, NATSListen: free, Gossip: free, Keys: dir, Fresh: true, StopGrace: time.Minute}
 	cfg.Ready = func(r daemon.Ready) error {
 		urls <- r.NATSURL
@@ -37,6 +38,7 @@ func StartWithKeys(t testing.TB, dir string) (url string) {
 			t.Error(err)
 		}
 	})
+	// Cleanups run in reverse order, so stop comes first.
 	t.Cleanup(running.Wait)
 	t.Cleanup(stop)
 	url, ok := <-urls
