@@ -62,8 +62,8 @@ type Drained struct {
 	Others    int    `json:"others" doc:"How many other registrars it sees, which can take over."`
 }
 
-// change describes a POST operation that needs the scope admin.
-func change(id, path, summary, description string, statuses ...int) huma.Operation {
+// adminOperation describes a POST operation that needs the scope admin.
+func adminOperation(id, path, summary, description string, statuses ...int) huma.Operation {
 	return huma.Operation{
 		OperationID: id, Method: http.MethodPost, Path: path, Summary: summary, MaxBodyBytes: maxChange,
 		Description: description + " This needs a token with the scope admin. Without tokens, only processes on the host of the registrar can do it.",
@@ -90,7 +90,7 @@ func (s *Server) evict(ctx context.Context, in *evictInput) (*answer[Evicted], e
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "no node has uuid %v", node)
 	}
 	if err != nil {
-		return nil, explain(err)
+		return nil, registrarProblem(err)
 	}
 	return &answer[Evicted]{Evicted{apiVersion, result, in.Body.Reason, in.Body.Force}}, nil
 }
@@ -112,7 +112,7 @@ func (s *Server) drainRegistrar(ctx context.Context, in *drainInput) (*answer[Dr
 	ctx, stop := context.WithTimeout(ctx, changeTimeout)
 	defer stop()
 	if err := s.cfg.Registrar.Drain(ctx); err != nil {
-		return nil, explain(err)
+		return nil, registrarProblem(err)
 	}
 	status := s.cfg.Registrar.Status()
 	return &answer[Drained]{Drained{apiVersion, status.Name, status.Draining, max(len(status.Members)-1, 0)}}, nil

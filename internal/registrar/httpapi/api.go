@@ -97,15 +97,15 @@ type answer[T any] struct{ Body T }
 // register declares every operation.
 func (s *Server) register(api huma.API) {
 	huma.Register(api, s.listOperation(api), s.listActors)
-	huma.Register(api, operation("get-actor", "/v1/actors/{uuid}", "Show an actor", http.StatusNotFound), s.getActor)
-	huma.Register(api, operation("list-nodes", "/v1/nodes", "List nodes"), s.listNodes)
-	huma.Register(api, operation("list-leases", "/v1/leases", "List who holds the names of singletons and entities"), s.listLeases)
-	huma.Register(api, operation("list-registrars", "/v1/registrars", "List registrars"), s.listRegistrars)
-	huma.Register(api, operation("get-status", "/v1/status", "Show the state of the registrar"), s.getStatus)
-	huma.Register(api, operation("get-reach", "/v1/reach", "Try the ports of the other registrars", http.StatusServiceUnavailable), s.getReach)
+	huma.Register(api, readOperation("get-actor", "/v1/actors/{uuid}", "Show an actor", http.StatusNotFound), s.getActor)
+	huma.Register(api, readOperation("list-nodes", "/v1/nodes", "List nodes"), s.listNodes)
+	huma.Register(api, readOperation("list-leases", "/v1/leases", "List who holds the names of singletons and entities"), s.listLeases)
+	huma.Register(api, readOperation("list-registrars", "/v1/registrars", "List registrars"), s.listRegistrars)
+	huma.Register(api, readOperation("get-status", "/v1/status", "Show the state of the registrar"), s.getStatus)
+	huma.Register(api, readOperation("get-reach", "/v1/reach", "Try the ports of the other registrars", http.StatusServiceUnavailable), s.getReach)
 	huma.Register(api, checkupOperation(), s.getCheckup)
 	huma.Register(api, s.watchOperation(api), s.watch)
-	huma.Register(api, operation("list-contexts", "/v1/contexts", "List running contexts"), s.listContexts)
+	huma.Register(api, readOperation("list-contexts", "/v1/contexts", "List running contexts"), s.listContexts)
 	huma.Register(api, cancelOperation(), s.cancel)
 	huma.Register(api, cancelOwnerOperation(), s.cancelOwner)
 	s.registerRuns(api)
@@ -114,28 +114,28 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, backupOperation(), s.getBackup)
 	huma.Register(api, s.eventsOperation(api), s.events)
 	huma.Register(api, s.explainOperation(), s.explain)
-	huma.Register(api, change("evict-node", "/v1/nodes/{uuid}/evict", "Evict a node",
+	huma.Register(api, adminOperation("evict-node", "/v1/nodes/{uuid}/evict", "Evict a node",
 		"Remove a node that does not answer, and its actors, at all registrars. If the node answers, nothing changes.",
 		http.StatusNotFound, http.StatusConflict), s.evict)
 	huma.Register(api, drainNodeOperation(), s.drainNode)
 	huma.Register(api, declareDeadOperation(), s.declareDead)
 	s.registerMachines(api)
 	s.registerTokens(api)
-	huma.Register(api, change("drain", "/v1/drain", "Prepare to stop the registrar",
+	huma.Register(api, adminOperation("drain", "/v1/drain", "Prepare to stop the registrar",
 		"The registrar is no longer ready, and leaves queries and evictions to the other registrars, but still answers lists. "+
 			"Status 409 means that it belongs to the only server of its cluster.", http.StatusConflict), s.drainRegistrar)
-	huma.Register(api, operation("livez", "/livez", "Whether the process works, whatever the state of the cluster"), s.livez)
-	huma.Register(api, operation("readyz", "/readyz", "Whether answers are up to date", http.StatusServiceUnavailable), s.readyz)
-	huma.Register(api, operation("healthz", "/healthz", "Whether there is no present fault", http.StatusServiceUnavailable), s.healthz)
+	huma.Register(api, readOperation("livez", "/livez", "Whether the process works, whatever the state of the cluster"), s.livez)
+	huma.Register(api, readOperation("readyz", "/readyz", "Whether answers are up to date", http.StatusServiceUnavailable), s.readyz)
+	huma.Register(api, readOperation("healthz", "/healthz", "Whether there is no present fault", http.StatusServiceUnavailable), s.healthz)
 	describeHealth(api.OpenAPI().Paths["/healthz"].Get)
 }
 
-func operation(id, path, summary string, errors ...int) huma.Operation {
+func readOperation(id, path, summary string, errors ...int) huma.Operation {
 	return huma.Operation{OperationID: id, Method: http.MethodGet, Path: path, Summary: summary, Errors: errors}
 }
 
-// headers returns the OpenAPI description of the response headers of a list.
-func headers() map[string]*huma.Param {
+// listHeaders returns the OpenAPI description of the response headers of a list.
+func listHeaders() map[string]*huma.Param {
 	all := make(map[string]*huma.Param)
 	for name, doc := range map[string]string{
 		headerIndex: "Where a blocking query or a watch continues.", headerReset: "true if the index of the request is not from this run of this registrar.",
@@ -149,11 +149,11 @@ func headers() map[string]*huma.Param {
 
 // listOperation describes GET /v1/actors. Its handler writes the response itself, so the schema must be declared here.
 func (s *Server) listOperation(api huma.API) huma.Operation {
-	op := operation("list-actors", "/v1/actors", "List actors", http.StatusServiceUnavailable)
+	op := readOperation("list-actors", "/v1/actors", "List actors", http.StatusServiceUnavailable)
 	op.Description = "The list has all actors, unless there is a limit. With an index, the answer waits for a change."
 	op.Responses = map[string]*huma.Response{"200": {
 		Description: "The actors.",
-		Headers:     headers(),
+		Headers:     listHeaders(),
 		Content:     map[string]*huma.MediaType{web.JSON: {Schema: api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Actors](), true, "")}},
 	}}
 	return op
@@ -176,16 +176,16 @@ func (s *Server) listActors(ctx context.Context, in *listInput) (*huma.StreamRes
 	if err != nil {
 		return nil, err
 	}
-	v := s.view()
+	v := s.currentView()
 	all := s.selected(in.Query, v.Events)
 	page, next, err := in.page(all)
 	if err != nil {
 		return nil, huma.Error422UnprocessableEntity("validation failed", &huma.ErrorDetail{Message: err.Error(), Location: "query.cursor"})
 	}
-	list := Actors{Head: v.head(v.oldest(page)), Total: len(all), Next: next}
+	list := Actors{Head: v.headWithStaleness(v.maxStaleness(page)), Total: len(all), Next: next}
 	return &huma.StreamResponse{Body: func(hctx huma.Context) {
 		r, w := humago.Unwrap(hctx)
-		v.set(w.Header(), list.Head)
+		v.setHeaders(w.Header(), list.Head)
 		// The index was from another registrar process, so the client must not compare it with the new one.
 		if reset {
 			w.Header().Set(headerReset, "true")
@@ -198,10 +198,10 @@ func (s *Server) listActors(ctx context.Context, in *listInput) (*huma.StreamRes
 	}}, nil
 }
 
-// oldest returns the longest time since the registrar heard from the node of any of the records.
-func (v view) oldest(records []*discovery.Record) (age time.Duration) {
+// maxStaleness returns the longest time since the registrar heard from the node of any of the records.
+func (v view) maxStaleness(records []*discovery.Record) (age time.Duration) {
 	for _, r := range records {
-		age = max(age, v.age(r.NodeLastSeen))
+		age = max(age, v.sinceSeen(r.NodeLastSeen))
 	}
 	return age
 }
@@ -240,11 +240,11 @@ func (s *Server) getActor(_ context.Context, in *actorInput) (*headed[Actor], er
 	if err != nil {
 		return nil, err
 	}
-	v := s.view()
+	v := s.currentView()
 	// Requests share a snapshot of the registry, which includes at least the events that v has counted.
 	for _, r := range s.snapshots.get(v.Events).actors {
 		if r.Actor.UUID == id {
-			head := v.head(v.age(r.NodeLastSeen))
+			head := v.headWithStaleness(v.sinceSeen(r.NodeLastSeen))
 			return answerWith(v, head, Actor{head, r}), nil
 		}
 	}
@@ -253,29 +253,29 @@ func (s *Server) getActor(_ context.Context, in *actorInput) (*headed[Actor], er
 		because = ", as far as this registrar knows: " + v.degraded
 	}
 	h := http.Header{}
-	v.set(h, v.head(0))
+	v.setHeaders(h, v.headWithStaleness(0))
 	return nil, huma.ErrorWithHeaders(web.Problemf(http.StatusNotFound, "not-found", "no actor has uuid %s%s", id, because), h)
 }
 
 // listNodes returns all known nodes. Evicted nodes are not expected to report, so they do not count toward the
 // staleness of the answer.
 func (s *Server) listNodes(context.Context, *struct{}) (*headed[Nodes], error) {
-	v := s.view()
+	v := s.currentView()
 	nodes := s.cfg.Registrar.Nodes()
 	age := time.Duration(0)
 	for _, n := range nodes {
 		if n.State != discovery.StateEvicted {
-			age = max(age, v.age(n.LastSeen))
+			age = max(age, v.sinceSeen(n.LastSeen))
 		}
 	}
-	head := v.head(age)
+	head := v.headWithStaleness(age)
 	return answerWith(v, head, Nodes{head, nodes}), nil
 }
 
 // listRegistrars returns the live registrars, and marks the one that answers.
 func (s *Server) listRegistrars(context.Context, *struct{}) (*headed[Registrars], error) {
-	v := s.view()
-	list := Registrars{Head: v.head(0), Known: v.known(), Registrars: []Peer{}}
+	v := s.currentView()
+	list := Registrars{Head: v.headWithStaleness(0), Known: v.known(), Registrars: []Peer{}}
 	for _, m := range v.Members {
 		list.Registrars = append(list.Registrars, Peer{m, m.ID == v.ID})
 	}
@@ -287,8 +287,8 @@ func (s *Server) listRegistrars(context.Context, *struct{}) (*headed[Registrars]
 }
 
 func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) {
-	v := s.view()
-	return answerWith(v, v.head(0), s.status(v)), nil
+	v := s.currentView()
+	return answerWith(v, v.headWithStaleness(0), s.status(v)), nil
 }
 
 // status returns the registrar's state in v, with its readiness, its warnings, and any problems with its tokens or its
@@ -296,7 +296,7 @@ func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) 
 func (s *Server) status(v view) Status {
 	status := Status{
 		API: apiVersion, Index: v.index.String(), Status: v.Status,
-		Watchers: len(s.watchers), Waiters: len(s.waiters), Ready: true,
+		Watchers: len(s.streamSlots), Waiters: len(s.waitSlots), Ready: true,
 	}
 	if err := s.notReady(); err != nil {
 		status.Ready, status.NotReady = false, err.Error()

@@ -34,7 +34,7 @@ type Backups interface {
 
 // backupOperation describes GET /v1/backup for OpenAPI.
 func backupOperation() huma.Operation {
-	op := operation("get-backup", "/v1/backup", "Back up the history",
+	op := readOperation("get-backup", "/v1/backup", "Back up the history",
 		http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
 	op.Description = "This needs a token with the scope admin. Without tokens, only processes on the host of the registrar can do it."
 	op.Responses = map[string]*huma.Response{"200": {
@@ -104,7 +104,7 @@ func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomple
 			select {
 			case <-sent:
 				return
-			case <-s.draining:
+			case <-s.stopping:
 			}
 			stop(errors.New("the registrar is stopping"))
 			// Each part of a write sets a new deadline, so this one must be repeated.

@@ -55,10 +55,10 @@ func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err
 		return true, nil
 	}
 	select {
-	case s.waiters <- struct{}{}:
-		defer func() { <-s.waiters }()
+	case s.waitSlots <- struct{}{}:
+		defer func() { <-s.waitSlots }()
 	default:
-		return false, tooMany("queries that wait", cap(s.waiters))
+		return false, tooMany("queries that wait", cap(s.waitSlots))
 	}
 	timer := time.NewTimer(timeout + jitter(timeout))
 	defer timer.Stop()
@@ -67,7 +67,7 @@ func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err
 	for {
 		batch := s.feed.Since(at.n, maxBatch)
 		// Events that the feed no longer has may have changed anything. A closed feed gets no more.
-		if batch.Missed || batch.Closed || s.isAwaited(q, batch.Entries, &before) {
+		if batch.Missed || batch.Closed || s.hasResultChanged(q, batch.Entries, &before) {
 			return false, nil
 		}
 		if n := len(batch.Entries); n > 0 {
@@ -78,7 +78,7 @@ func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err
 		case <-batch.Changed:
 		case <-timer.C:
 			return false, nil
-		case <-s.draining:
+		case <-s.stopping:
 			return false, nil
 		case <-ctx.Done():
 			return false, context.Cause(ctx)
@@ -100,12 +100,12 @@ func jitter(d time.Duration) time.Duration {
 	return rand.N(d / 16)
 }
 
-// isAwaited reports whether events changed the result of the blocking query q.
+// hasResultChanged reports whether events changed the result of the blocking query q.
 //
 // For a simple query, a relevant event is proof enough. Otherwise the result is hashed again and compared with before,
 // which is updated. An event that preceded the earlier hash cannot show up in that comparison, so it counts as a
 // change.
-func (s *Server) isAwaited(q Query, events []journal.Entry[discovery.Event], before *fingerprint) bool {
+func (s *Server) hasResultChanged(q Query, events []journal.Entry[discovery.Event], before *fingerprint) bool {
 	unclear := false
 	for i := range events {
 		e := &events[i].Value
@@ -113,7 +113,7 @@ func (s *Server) isAwaited(q Query, events []journal.Entry[discovery.Event], bef
 			continue
 		}
 		// An event without an actor is about a whole node, and proves nothing about the actors of one name.
-		isCertain := q.isPlain() && (e.Actor != nil || q.Name == "")
+		isCertain := q.isSimple() && (e.Actor != nil || q.Name == "")
 		if isCertain || e.Index <= before.events {
 			return true
 		}
@@ -148,8 +148,8 @@ func (s *Server) hasActors(node identity.NodeID, name string) bool {
 	return len(s.cfg.Registrar.List(discovery.Query{Name: name, Node: node.UUID.String(), All: true})) > 0
 }
 
-// isPlain reports whether every event of an actor with the name and node of q changes what q selects.
-func (q Query) isPlain() bool {
+// isSimple reports whether every event of an actor with the name and node of q changes what q selects.
+func (q Query) isSimple() bool {
 	selectsLive := q.State == "" || q.State == "up" || q.State == "all"
 	return selectsLive && q.Endpoint == "" && q.Kind == ""
 }
@@ -167,7 +167,7 @@ var seed = maphash.MakeSeed()
 // fingerprint hashes what q selects now. The result is zero if events alone show every change for q. That is so if q
 // asks for live actors, and filters at most by node.
 func (s *Server) fingerprint(q Query) (f fingerprint) {
-	if q.isPlain() && q.Name == "" {
+	if q.isSimple() && q.Name == "" {
 		return f
 	}
 	type part struct {

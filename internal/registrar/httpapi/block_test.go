@@ -142,7 +142,7 @@ func TestBlocking_aSuspectNodeWakesThoseWhoWaitForItsActors(t *testing.T) {
 func TestBlocking_anIndexOfAnotherRunIsAnsweredAtOnce(t *testing.T) {
 	inBubble(t, func(s *still) {
 		here := s.feed.now()
-		for _, at := range []index{{"00000000", here.n}, {here.run, here.n + 1}, {"", 0}} {
+		for _, at := range []index{{"00000000", here.n}, {here.epoch, here.n + 1}, {"", 0}} {
 			reset, err := s.wait(s.Context(), Query{}, Blocking{Index: indexParam(at.String())})
 			if !reset || err != nil {
 				s.Errorf("%v: reset %v, %v", at, reset, err)

@@ -23,7 +23,7 @@ type Checkup struct {
 
 // checkupOperation describes GET /v1/registrars/{uuid}/checkup for OpenAPI.
 func checkupOperation() huma.Operation {
-	op := operation("get-checkup", "/v1/registrars/{uuid}/checkup", "Show the state of any registrar, and what it cannot reach",
+	op := readOperation("get-checkup", "/v1/registrars/{uuid}/checkup", "Show the state of any registrar, and what it cannot reach",
 		http.StatusNotFound, http.StatusBadGateway, http.StatusServiceUnavailable)
 	op.Description = "The registrar that answers asks that one through NATS. The status is 404 if it does not know that one, or if that one is of an earlier release."
 	return op
@@ -35,7 +35,7 @@ func (s *Server) Checkup(ctx context.Context) (Checkup, error) {
 	if err != nil {
 		return Checkup{}, err
 	}
-	return Checkup{reach.Body, s.status(s.view())}, nil
+	return Checkup{reach.Body, s.status(s.currentView())}, nil
 }
 
 // getCheckup returns the state and the connection problems of the registrar with a uuid. It forwards the question if

@@ -136,8 +136,8 @@ type contextsInput struct {
 // listContexts returns the oldest running contexts and the pools, optionally only those of one node or actor. Nodes
 // that did not answer are listed as silent, so the client knows that work may be missing.
 func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Contexts], error) {
-	v := s.view()
-	list := Contexts{Head: v.head(0), Contexts: []Running{}, Direct: DirectPeers{}}
+	v := s.currentView()
+	list := Contexts{Head: v.headWithStaleness(0), Contexts: []Running{}, Direct: DirectPeers{}}
 	f := journal.Filter{Actor: in.Actor}
 	// Requests share a recent poll of the nodes, unless the client sends Cache-Control: no-cache.
 	for _, n := range s.loads.take(s, strings.Contains(in.Cache, noCache)) {
@@ -169,19 +169,19 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 			}
 		}
 	}
-	list.Names = sumUp(list.Pools)
+	list.Names = totalsByName(list.Pools)
 	slices.SortFunc(list.Contexts, func(a, b Running) int { return a.Since.Compare(b.Since) })
 	if in.Limit > 0 && len(list.Contexts) > in.Limit {
 		list.Contexts = list.Contexts[:in.Limit]
 	}
-	s.nameJobs(list.Contexts)
+	s.setJobIDs(list.Contexts)
 	return answerWith(v, list.Head, list), nil
 }
 
-// nameJobs sets the Job of each context to the id by which users cancel it. That is usually the id of the request that
+// setJobIDs sets the Job of each context to the id by which users cancel it. That is usually the id of the request that
 // opened the context. If a registered actor opened it, the context's own id is used, because the actor's id would
 // cancel all of the actor's work.
-func (s *Server) nameJobs(contexts []Running) {
+func (s *Server) setJobIDs(contexts []Running) {
 	isLookedUp := make(map[string]bool)
 	isActor := make(map[identity.UUID]bool)
 	for i := range contexts {

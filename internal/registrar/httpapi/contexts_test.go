@@ -19,7 +19,7 @@ func TestNameJobs_neverNamesAJobAfterAnActor(t *testing.T) {
 		{Context: identity.New(), Opener: identity.ActorID{Name: "n", UUID: node.UUID, Node: node}},
 	}
 	s := &Server{cfg: Config{Registrar: &fake{actors: []discovery.Record{{Entry: discovery.Entry{Actor: actor}}}}}}
-	s.nameJobs(contexts)
+	s.setJobIDs(contexts)
 	for i, want := range []identity.UUID{request.UUID, contexts[1].Context, contexts[2].Context} {
 		if got := contexts[i].Job; got != want {
 			t.Errorf("the job of context %d is %v, want %v", i, got, want)

@@ -28,7 +28,7 @@ type DeclaredDead struct {
 }
 
 func declareDeadOperation() huma.Operation {
-	return change("declare-dead", "/v1/dead-nodes", "Declare a silent node dead",
+	return adminOperation("declare-dead", "/v1/dead-nodes", "Declare a silent node dead",
 		"Its runs, whose state is unknown, become lost. If the node comes back nevertheless, those that still work are canceled, and the others get their true ends. If it answers now, nothing changes.",
 		http.StatusNotFound, http.StatusConflict)
 }

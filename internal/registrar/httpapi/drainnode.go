@@ -34,7 +34,7 @@ type DrainingNode struct {
 
 // drainNodeOperation describes POST /v1/nodes/{uuid}/drain for OpenAPI.
 func drainNodeOperation() huma.Operation {
-	return change("drain-node", "/v1/nodes/{uuid}/drain", "Drain a node",
+	return adminOperation("drain-node", "/v1/nodes/{uuid}/drain", "Drain a node",
 		"The node takes no new work, lets running work finish, and exits. The answer comes at once. Another request can shorten the drain, but not lengthen it. "+
 			"Status 409 means that the node cannot be drained this way, or belongs to the only server.",
 		http.StatusNotFound, http.StatusConflict, http.StatusBadGateway)

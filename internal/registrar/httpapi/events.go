@@ -75,7 +75,7 @@ type eventsInput struct {
 
 // eventsOperation describes GET /v1/events for OpenAPI. The response is a list, or a stream of single events.
 func (s *Server) eventsOperation(api huma.API) huma.Operation {
-	op := operation("list-events", pathEvents, "List cancels, ends, losses and other events", http.StatusServiceUnavailable)
+	op := readOperation("list-events", pathEvents, "List cancels, ends, losses and other events", http.StatusServiceUnavailable)
 	op.Description = "With Accept: text/event-stream or application/x-ndjson, the answer is a stream, which begins with the list and continues with new events. " +
 		"When many contexts end well, only some of them are in the list, so do not count them here."
 	schema := func(t reflect.Type) *huma.MediaType {
@@ -84,7 +84,7 @@ func (s *Server) eventsOperation(api huma.API) huma.Operation {
 	one := schema(reflect.TypeFor[Happening]())
 	op.Responses = map[string]*huma.Response{"200": {
 		Description: "The events.",
-		Headers:     headers(),
+		Headers:     listHeaders(),
 		Content:     map[string]*huma.MediaType{web.JSON: schema(reflect.TypeFor[Happenings]()), web.SSE: one, web.Lines: one},
 	}}
 	return op
@@ -94,11 +94,11 @@ func (s *Server) eventsOperation(api huma.API) huma.Operation {
 // control messages such as heartbeats take the form of events, so that clients decode only one type.
 func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamResponse, error) {
 	if web.StreamOf(in.Accept) == "" {
-		v := s.view()
+		v := s.currentView()
 		list := s.happenings(v, in)
 		return &huma.StreamResponse{Body: func(hctx huma.Context) {
 			r, w := humago.Unwrap(hctx)
-			v.set(w.Header(), list.Head)
+			v.setHeaders(w.Header(), list.Head)
 			w.Header().Set("Content-Type", web.JSON)
 			if r.Method != http.MethodHead {
 				_ = json.NewEncoder(w).Encode(list) // The client is gone if it fails.
@@ -127,15 +127,15 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 		return out.Flush()
 	}
 	source := feedSource[journal.Event]{
-		ring: ring, run: s.run,
-		begin: func(at uint64) error {
+		ring: ring, epoch: s.journalEpoch,
+		sendState: func(at uint64) error {
 			events, _ := in.selected(ring.All(), 0, at)
 			if err := send(events); err != nil {
 				return err
 			}
-			return errors.Join(out.sendControl(Event{Type: TypeSnapshotEnd, Index: index{s.run, at}.String()}), out.Flush())
+			return errors.Join(out.sendControl(Event{Type: TypeSnapshotEnd, Index: index{s.journalEpoch, at}.String()}), out.Flush())
 		},
-		pass: func(batch []journal.Entry[journal.Event]) error {
+		sendEvents: func(batch []journal.Entry[journal.Event]) error {
 			// This copy of the request has the filters, but no limit.
 			events, _ := (&eventsInput{EventQuery: in.EventQuery}).selected(batch, 0, batch[len(batch)-1].N)
 			return send(events)
@@ -146,7 +146,7 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 }
 
 func (s *Server) happening(e *journal.Entry[journal.Event]) Happening {
-	return Happening{index{s.run, e.N}.String(), viewer.Show(viewer.Observer(), e.Value)}
+	return Happening{index{s.journalEpoch, e.N}.String(), viewer.Show(viewer.Observer(), e.Value)}
 }
 
 // isControlKind reports whether kind is reserved for the stream's own messages. A node's event of that kind is
@@ -177,17 +177,17 @@ func (in *eventsInput) selected(events []journal.Entry[journal.Event], from, to 
 // registrar process is ignored, because each process numbers its events anew.
 func (s *Server) happenings(v view, in *eventsInput) Happenings {
 	all := s.cfg.Journal.Ring().All()
-	head := v.head(0)
+	head := v.headWithStaleness(0)
 	// The head has an index of the registry's events. The journal numbers its own, and 0 is before the first.
-	head.Index = index{s.run, 0}.String()
+	head.Index = index{s.journalEpoch, 0}.String()
 	list := Happenings{Head: head, Missed: s.cfg.Journal.Missed(), Events: []Happening{}}
 	if len(all) == 0 {
 		return list
 	}
 	last := all[len(all)-1].N
-	list.Index, list.Oldest = index{s.run, last}.String(), all[0].Value.Time
+	list.Index, list.Oldest = index{s.journalEpoch, last}.String(), all[0].Value.Time
 	from := uint64(0)
-	if i := parseIndex(string(in.From)); i.run == s.run {
+	if i := parseIndex(string(in.From)); i.epoch == s.journalEpoch {
 		from = i.n
 	}
 	var selected []journal.Entry[journal.Event]

@@ -78,26 +78,26 @@ func TestEvents_areListedAndFiltered(t *testing.T) {
 	w := newWorld(t, Config{Journal: d})
 	all := []string{"context_opened", "cancel_reached", "overrun"}
 	for query, want := range map[string][]string{
-		"":                                    all,
-		"?kind=overrun,context_opened":        {"context_opened", "overrun"},
-		"?actor=a":                            all,
-		"?actor=alice":                        {"cancel_reached"},
-		"?actor=" + d.actor.UUID.String():     all,
-		"?node=n":                             all,
-		"?node=" + d.node.UUID.String():       all,
-		"?node=m":                             nil,
-		"?context=" + d.context.String():      all[:2],
-		"?wave=" + d.cut.String():             {"cancel_reached"},
-		"?trace=00000000000000000000000000ff": nil,
-		"?limit=2":                            all[1:],
-		"?from=" + w.server.run + "-2":        {"overrun"},
+		"":                                      all,
+		"?kind=overrun,context_opened":          {"context_opened", "overrun"},
+		"?actor=a":                              all,
+		"?actor=alice":                          {"cancel_reached"},
+		"?actor=" + d.actor.UUID.String():       all,
+		"?node=n":                               all,
+		"?node=" + d.node.UUID.String():         all,
+		"?node=m":                               nil,
+		"?context=" + d.context.String():        all[:2],
+		"?wave=" + d.cut.String():               {"cancel_reached"},
+		"?trace=00000000000000000000000000ff":   nil,
+		"?limit=2":                              all[1:],
+		"?from=" + w.server.journalEpoch + "-2": {"overrun"},
 	} {
 		if got, _ := w.kinds(query); !slices.Equal(got, want) {
 			t.Errorf("%q: %q, want %q", query, got, want)
 		}
 	}
 	_, list := w.kinds("?limit=1")
-	if list.More != 2 || list.Missed != 3 || list.Index != w.server.run+"-3" || list.Events[0].Index != list.Index {
+	if list.More != 2 || list.Missed != 3 || list.Index != w.server.journalEpoch+"-3" || list.Events[0].Index != list.Index {
 		t.Errorf("got %+v", list)
 	}
 	if resp, body := w.get(http.MethodHead, pathEvents); resp.StatusCode != http.StatusOK || body != "" {

@@ -24,7 +24,7 @@ type Explained struct {
 
 // explainOperation describes GET /v1/explain/{id} for OpenAPI.
 func (s *Server) explainOperation() huma.Operation {
-	op := operation("explain", "/v1/explain/{id}", "Explain who stopped something, when and why, and what else it stopped", http.StatusNotFound, http.StatusConflict)
+	op := readOperation("explain", "/v1/explain/{id}", "Explain who stopped something, when and why, and what else it stopped", http.StatusNotFound, http.StatusConflict)
 	op.Description = "The id is that of a job, a context, a run, a batch, an actor, a cancel or a trace. Its last eight digits are enough. If several ids match, the answer is a 409 that lists them. " +
 		"The registrar keeps runs and cancels in its history, and other events for a short time: a 404 says how far back they reach."
 	return op
@@ -42,7 +42,7 @@ const detailsDeadline = 1500 * time.Millisecond
 // client and another owner both use the id, only the client's work is searched. A failure to read the details is no
 // error: Detailed is then false, and the client can look them up itself.
 func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explained], error) {
-	v := s.view()
+	v := s.currentView()
 	// The deadline starts before the explanation, so that one which is already slow is sent without details.
 	forDetails, stop := context.WithTimeout(ctx, detailsDeadline)
 	defer stop()
@@ -54,10 +54,10 @@ func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explain
 	reader := lookup.DetailReader{
 		Rights:  lookup.Rights{Sees: owner, Viewer: viewer.Of(ctx)},
 		List:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return s.findRuns(q), nil },
-		Failure: func(_ context.Context, call journal.Run) (*runs.Failure, error) { return s.pages.ErrorOf(call) },
+		Failure: func(_ context.Context, call journal.Run) (*runs.Failure, error) { return s.ui.ErrorOf(call) },
 	}
 	details, incomplete := reader.Read(forDetails, explanation)
-	head := v.head(0)
+	head := v.headWithStaleness(0)
 	return answerWith(v, head, Explained{head, *explanation, details, incomplete == nil}), nil
 }
 

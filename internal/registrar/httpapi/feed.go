@@ -21,12 +21,12 @@ const indexPattern = "^[0-9a-f]{8}-[0-9]{1,19}$"
 
 // An index is a position between two events of one run of a registrar.
 type index struct {
-	run string
-	n   uint64 // number of the event before the position
+	epoch string // Identifies the registrar process, because each numbers its events anew.
+	n     uint64 // number of the event before the position
 }
 
 // String returns the form that the API shows: RUN-N.
-func (i index) String() string { return fmt.Sprintf("%s-%d", i.run, i.n) }
+func (i index) String() string { return fmt.Sprintf("%s-%d", i.epoch, i.n) }
 
 // IsIndex reports whether text looks like an index, of any registrar.
 func IsIndex(text string) bool {
@@ -58,24 +58,24 @@ func (indexParam) Schema(huma.Registry) *huma.Schema {
 type feed struct {
 	*journal.Ring[discovery.Event] // Event n has number n.
 
-	of      Registrar
-	watcher *discovery.Watcher
-	run     string
+	registrar Registrar
+	watcher   *discovery.Watcher
+	epoch     string
 }
 
 // newFeed returns an empty feed. The caller must run follow to fill it.
 func newFeed(of Registrar) *feed {
-	f := &feed{Ring: journal.NewRing[discovery.Event](feedSize, 0), of: of, watcher: of.Watch()}
+	f := &feed{Ring: journal.NewRing[discovery.Event](feedSize, 0), registrar: of, watcher: of.Watch()}
 	status := of.Status() // Call Status after Watch, so that the watcher gets every later event.
-	f.run = runOf(status.ID)
+	f.epoch = epochOf(status.ID)
 	// Continue the registrar's numbering of events.
 	f.Skip(status.Events)
 	return f
 }
 
-// runOf returns the RUN of indexes: the last eight digits of the registrar's uuid. The first eight
+// epochOf returns the RUN of indexes: the last eight digits of the registrar's uuid. The first eight
 // are the time, and stay the same for a minute, in which a registrar may restart.
-func runOf(id identity.UUID) string {
+func epochOf(id identity.UUID) string {
 	text := id.String()
 	return text[len(text)-8:]
 }
@@ -103,7 +103,7 @@ func (f *feed) take(e discovery.Event) {
 	last := f.Last()
 	switch {
 	case e.Type == discovery.EventReset:
-		f.Skip(f.of.Status().Events) // The current count covers all missed events.
+		f.Skip(f.registrar.Status().Events) // The current count covers all missed events.
 		return
 	case e.Index <= last:
 		return
@@ -115,10 +115,10 @@ func (f *feed) take(e discovery.Event) {
 }
 
 // now returns the index after the last event.
-func (f *feed) now() index { return index{f.run, f.Last()} }
+func (f *feed) now() index { return index{f.epoch, f.Last()} }
 
 // has reports whether at is an index that this run of the registrar has given out.
-func (f *feed) has(at index) bool { return at.run == f.run && at.n <= f.Last() }
+func (f *feed) has(at index) bool { return at.epoch == f.epoch && at.n <= f.Last() }
 
 // maxBatch is how many events a reader gets at a time.
 const maxBatch = 256

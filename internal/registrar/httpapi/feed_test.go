@@ -74,7 +74,7 @@ func TestFeed_keepsTheLast4096(t *testing.T) {
 func TestFeed_isHonestAboutGaps(t *testing.T) {
 	f := newTestFeed(t, 0)
 	f.take(discovery.Event{Index: 1})
-	f.of.(*fake).status.Events = 7
+	f.registrar.(*fake).status.Events = 7
 	f.take(discovery.Event{Type: discovery.EventReset, Index: 2}) // 2 to 7 were missed.
 	if !f.Since(1, maxBatch).Missed || f.Since(7, maxBatch).Missed || f.now().n != 7 {
 		t.Errorf("after a reset: %+v, now %v", f.Since(1, maxBatch), f.now())
@@ -89,8 +89,8 @@ func TestFeed_isHonestAboutGaps(t *testing.T) {
 func TestIndex_ofAnotherRunIsNotHere(t *testing.T) {
 	f := newTestFeed(t, 5)
 	for text, want := range map[string]bool{
-		f.now().String(): true, f.run + "-0": true, f.run + "-6": false, "00000000-5": false,
-		"": false, "-": false, f.run: false, f.run + "-": false, f.run + "--1": false, f.run + "-99999999999999999999": false, "x": false,
+		f.now().String(): true, f.epoch + "-0": true, f.epoch + "-6": false, "00000000-5": false,
+		"": false, "-": false, f.epoch: false, f.epoch + "-": false, f.epoch + "--1": false, f.epoch + "-99999999999999999999": false, "x": false,
 	} {
 		if got := f.has(parseIndex(text)); got != want {
 			t.Errorf("%q is here: %v, want %v", text, got, want)
@@ -102,7 +102,7 @@ func FuzzParseIndex(f *testing.F) {
 	f.Add("1f2e3d4c-42")
 	f.Add("-")
 	f.Fuzz(func(t *testing.T, text string) {
-		if i := parseIndex(text); i.run != "" && parseIndex(i.String()) != i {
+		if i := parseIndex(text); i.epoch != "" && parseIndex(i.String()) != i {
 			t.Errorf("%q is %+v, which is not itself again", text, i)
 		}
 	})

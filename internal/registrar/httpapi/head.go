@@ -41,9 +41,9 @@ type view struct {
 	degraded string
 }
 
-// view returns the registrar's current state, with the index of its last event, and why answers may be out of date.
-// Handlers call it before they read their data, so that the data includes all events up to the index.
-func (s *Server) view() view {
+// currentView returns the registrar's current state, with the index of its last event, and why answers may be out of
+// date. Handlers call it before they read their data, so that the data includes all events up to the index.
+func (s *Server) currentView() view {
 	v := view{at: time.Now(), index: s.feed.now(), Status: s.cfg.Registrar.Status()}
 	v.degraded = v.Degraded
 	if err := s.notReady(); err != nil {
@@ -58,44 +58,44 @@ func (v view) alive() int { return max(len(v.Members), 1) }
 // known returns how many registrars there should be.
 func (v view) known() int { return max(v.Known, v.alive()) }
 
-// head returns the fields with which every answer begins. staleness is the longest time since a node in the answer was
-// heard from.
-func (v view) head(staleness time.Duration) Head {
+// headWithStaleness returns the fields with which every answer begins. staleness is the longest time since a node in
+// the answer was heard from.
+func (v view) headWithStaleness(staleness time.Duration) Head {
 	return Head{
 		API: apiVersion, Registrar: v.Name, Index: v.index.String(),
 		StalenessMS: staleness.Milliseconds(), Degraded: v.degraded,
 	}
 }
 
-// age returns how long ago this registrar heard from a node, or zero if it knows the node only from other
+// sinceSeen returns how long ago this registrar heard from a node, or zero if it knows the node only from other
 // registrars.
-func (v view) age(seen time.Time) time.Duration {
+func (v view) sinceSeen(seen time.Time) time.Duration {
 	if seen.IsZero() {
 		return 0
 	}
 	return max(v.at.Sub(seen), 0)
 }
 
-// set adds the response headers that say which registrar answers, and how up to date it is.
-func (v view) set(h http.Header, head Head) {
+// setHeaders adds the response headers that say which registrar answers, and how up to date it is.
+func (v view) setHeaders(h http.Header, head Head) {
 	h.Set(headerIndex, head.Index)
 	h.Set(headerRegistrar, v.ID.String())
 	h.Set(headerStaleness, strconv.FormatInt(head.StalenessMS, 10))
 	h.Set(headerPeers, fmt.Sprintf("%d/%d", v.alive(), v.known()))
 	if head.Degraded != "" {
-		h.Set(headerDegraded, strings.Map(inHeader, head.Degraded))
+		h.Set(headerDegraded, strings.Map(toPrintableASCII, head.Degraded))
 	}
 }
 
-// inHeader replaces characters that not every client accepts in a header.
-func inHeader(r rune) rune {
+// toPrintableASCII replaces characters that not every client accepts in a header.
+func toPrintableASCII(r rune) rune {
 	if r < ' ' || r > '~' {
 		return '?'
 	}
 	return r
 }
 
-// A headed is a response with the headers that view.set writes.
+// A headed is a response with the headers that view.setHeaders writes.
 type headed[T any] struct {
 	Index     string `header:"X-Tandem-Index" doc:"Where a blocking query or a watch continues."`
 	Registrar string `header:"X-Tandem-Registrar" doc:"Uuid of the registrar that answers. It changes with every start."`
@@ -109,7 +109,7 @@ type headed[T any] struct {
 // headers from the fields of a response, so they are copied there.
 func answerWith[T any](v view, head Head, body T) *headed[T] {
 	h := http.Header{}
-	v.set(h, head)
+	v.setHeaders(h, head)
 	return &headed[T]{
 		h.Get(headerIndex), h.Get(headerRegistrar), h.Get(headerStaleness), h.Get(headerPeers), h.Get(headerDegraded), body,
 	}

@@ -29,7 +29,7 @@ func (s *Server) readyz(context.Context, *struct{}) (*answer[web.Health], error)
 // notReady returns why answers may be out of date, or nil.
 func (s *Server) notReady() error {
 	select {
-	case <-s.draining:
+	case <-s.stopping:
 		return errors.New("the registrar is stopping")
 	default:
 		return s.cfg.Ready()

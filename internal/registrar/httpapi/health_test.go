@@ -65,7 +65,7 @@ func TestServer_healthKnowsTheFileOfTokens(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := &Server{cfg: Config{Tokens: tokens, Registrar: &fake{}}.withDefaults(), draining: make(chan struct{})}
+		s := &Server{cfg: Config{Tokens: tokens, Registrar: &fake{}}.withDefaults(), stopping: make(chan struct{})}
 		for text, want := range map[string]string{"": "[+]tokens ok\n", "observe\n": "[-]tokens failed: keys: " + path + ": line 2: want"} {
 			write(text)
 			time.Sleep(2 * time.Second) // Files are read at most once a second.

@@ -24,8 +24,8 @@ type LeaseQuery struct {
 // listLeases returns who holds the names of singletons and entities. The list is empty if this registrar does not vote
 // on names.
 func (s *Server) listLeases(_ context.Context, q *LeaseQuery) (*headed[Leases], error) {
-	v := s.view()
-	list := Leases{Head: v.head(0), Leases: []lease.Lease{}}
+	v := s.currentView()
+	list := Leases{Head: v.headWithStaleness(0), Leases: []lease.Lease{}}
 	if s.cfg.Voter != nil {
 		list.Leases, list.Total = s.cfg.Voter.Leases(q.Name, q.Limit)
 	}

@@ -230,7 +230,7 @@ func BenchmarkServer_list100000(b *testing.B) {
 	f := &fake{actors: crowd(100_000), status: discovery.Status{Name: "r1"}}
 	for _, path := range []string{"/v1/actors?state=all", "/v1/actors?limit=1000", "/v1/actors?limit=1000&sort=registered"} {
 		b.Run(strings.TrimPrefix(path, "/v1/actors?"), func(b *testing.B) {
-			s := &Server{cfg: Config{Registrar: f}.withDefaults(), snapshots: newSnapshotter(f), feed: &feed{}, draining: make(chan struct{})}
+			s := &Server{cfg: Config{Registrar: f}.withDefaults(), snapshots: newSnapshotter(f), feed: &feed{}, stopping: make(chan struct{})}
 			s.metrics = newMetrics(s)
 			h := s.handler()
 			b.ReportAllocs()

@@ -33,13 +33,13 @@ type RemovedMachine struct {
 }
 
 func (s *Server) registerMachines(api huma.API) {
-	huma.Register(api, operation("list-machines", "/v1/machines", "List the machines of a server's cluster, also absent ones", http.StatusNotFound), s.listMachines)
-	huma.Register(api, change("remove-machine", "/v1/machines/{id}/remove", "Remove a machine",
+	huma.Register(api, readOperation("list-machines", "/v1/machines", "List the machines of a server's cluster, also absent ones", http.StatusNotFound), s.listMachines)
+	huma.Register(api, adminOperation("remove-machine", "/v1/machines/{id}/remove", "Remove a machine",
 		"Its key is no longer valid, its connections are closed, and its runs become lost. The request may be repeated.", http.StatusNotFound), s.removeMachine)
 }
 
-// noServer is the answer of a registrar that belongs to no server.
-func noServer() *web.Problem {
+// noServerProblem is the answer of a registrar that belongs to no server.
+func noServerProblem() *web.Problem {
 	return web.Problemf(http.StatusNotFound, "no-server", "only the cluster of a server has machines, and makes tokens").
 		WithHint("list the nodes with: tandem nodes; make a token with: tandem keys token")
 }
@@ -49,15 +49,15 @@ func noServer() *web.Problem {
 func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machines], error) {
 	// Only the registrar of a server tracks machines.
 	if s.cfg.Machines == nil {
-		return nil, noServer()
+		return nil, noServerProblem()
 	}
 	// Give up on a slow store well before the connection's deadline, so that the client still gets a partial list.
 	ctx, stop := context.WithTimeout(ctx, changeTimeout/2)
 	defer stop()
-	v := s.view()
+	v := s.currentView()
 	all, incomplete := s.cfg.Machines.List(ctx)
 	v.degraded = cmp.Or(v.degraded, uncertain.Reason(incomplete))
-	head := v.head(0)
+	head := v.headWithStaleness(0)
 	return answerWith(v, head, Machines{head, append([]machines.Machine{}, all...)}), nil
 }
 
@@ -70,7 +70,7 @@ type removeMachineInput struct {
 func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*answer[RemovedMachine], error) {
 	// Only the registrar of a server tracks machines.
 	if s.cfg.Machines == nil {
-		return nil, noServer()
+		return nil, noServerProblem()
 	}
 	why := enroll.Removal{By: web.Caller(web.For(ctx, in.Body.By)), Reason: in.Body.Reason}
 	ctx, stop := context.WithTimeout(ctx, changeTimeout)
@@ -79,14 +79,14 @@ func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*an
 	case errors.Is(err, enroll.ErrNoMachine):
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "no machine has the id %q", in.ID).WithHint("see the ids with: tandem machines")
 	case err != nil:
-		return nil, unsaved(err)
+		return nil, ledgerProblem(err)
 	default:
 		return &answer[RemovedMachine]{RemovedMachine{apiVersion, removed}}, nil
 	}
 }
 
-// unsaved is the answer of a server that cannot change its ledger.
-func unsaved(err error) *web.Problem {
+// ledgerProblem is the answer of a server that cannot change its ledger.
+func ledgerProblem(err error) *web.Problem {
 	return web.Problemf(http.StatusServiceUnavailable, "state", "the server has changed nothing: %v", err).WithHint("repair that, or ask another server")
 }
 

@@ -18,14 +18,14 @@ import (
 // metrics are the metrics of /metrics. No label holds a uuid, or the name of a node, since there would
 // be a series for each one that ever existed.
 type metrics struct {
-	of       *Server
+	server   *Server
 	requests *prometheus.CounterVec
 	handler  http.Handler
 }
 
 // newMetrics returns the metrics of the server, the Go runtime and the process, in a registry of their own.
 func newMetrics(of *Server) *metrics {
-	m := &metrics{of: of, requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+	m := &metrics{server: of, requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tandem_http_requests_total", Help: "HTTP requests, by route and status code. Code 499 counts requests whose clients disconnected.",
 	}, []string{"route", "code"})}
 	registry := prometheus.NewRegistry()
@@ -100,9 +100,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	send := func(d description, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d.Desc, d.kind, value, labels...)
 	}
-	s := m.of.cfg.Registrar.Status()
+	s := m.server.cfg.Registrar.Status()
 	nodes, entries := make(map[discovery.State]int), make(map[discovery.State]int)
-	records := m.of.cfg.Registrar.Nodes()
+	records := m.server.cfg.Registrar.Nodes()
 	for kind, n := range countVersions(s, records) {
 		send(metricVersions, float64(n), string(kind.role), kind.version)
 	}
@@ -124,36 +124,36 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	send(metricMembers, float64(alive), "alive")
 	send(metricMembers, float64(max(s.Known, alive)-alive), "dead")
 	send(metricHealth, float64(s.HealthScore))
-	send(metricDegraded, number(s.Degraded != ""))
-	send(metricReady, number(m.of.notReady() == nil))
-	send(metricDraining, number(s.Draining))
-	if cert, _ := m.of.cfg.Certificate(); cert != nil {
+	send(metricDegraded, oneIf(s.Degraded != ""))
+	send(metricReady, oneIf(m.server.notReady() == nil))
+	send(metricDraining, oneIf(s.Draining))
+	if cert, _ := m.server.cfg.Certificate(); cert != nil {
 		send(metricExpiry, float64(cert.NotAfter.Unix()))
 	}
-	if m.of.cfg.History != nil {
-		history := m.of.cfg.History.Status()
+	if m.server.cfg.History != nil {
+		history := m.server.cfg.History.Status()
 		send(metricHistoryBytes, float64(history.Bytes))
 		send(metricHistoryOldest, float64(history.Oldest.Unix()))
-		send(metricHistoryFailing, number(history.IsFailing))
+		send(metricHistoryFailing, oneIf(history.IsFailing))
 		send(metricHistoryDropped, float64(history.Dropped))
 		send(metricCallsDropped, float64(history.DroppedCalls))
 		send(metricCallsEvicted, float64(history.EvictedCalls))
 		send(metricHistoryLost, float64(history.Lost))
-		send(metricHistoryShort, number(history.Short))
+		send(metricHistoryShort, oneIf(history.Short))
 		send(metricHistoryEvicted, float64(history.Evicted))
 	}
-	if m.of.cfg.Voter != nil {
-		send(metricVoters, number(m.of.cfg.Voter.Check() != nil))
+	if m.server.cfg.Voter != nil {
+		send(metricVoters, oneIf(m.server.cfg.Voter.Check() != nil))
 	}
-	if m.of.cfg.Clocks != nil {
-		send(metricClockOffset, m.of.cfg.Clocks().Offset)
+	if m.server.cfg.Clocks != nil {
+		send(metricClockOffset, m.server.cfg.Clocks().Offset)
 	}
-	for _, c := range m.of.gradedChecks(new(Status)) {
-		send(metricWarning, number(c.warns()), c.name)
+	for _, c := range m.server.gradedChecks(new(Status)) {
+		send(metricWarning, oneIf(c.warns()), c.name)
 	}
 	m.collectQueue(send)
-	send(metricWatchers, float64(len(m.of.watchers)))
-	send(metricWaiters, float64(len(m.of.waiters)))
+	send(metricWatchers, float64(len(m.server.streamSlots)))
+	send(metricWaiters, float64(len(m.server.waitSlots)))
 }
 
 // A processKind has the labels of metricVersions.
@@ -180,7 +180,7 @@ func countVersions(s discovery.Status, nodes []discovery.NodeRecord) map[process
 	return counts
 }
 
-func number(b bool) float64 {
+func oneIf(b bool) float64 {
 	if b {
 		return 1
 	}

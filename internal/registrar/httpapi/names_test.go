@@ -20,7 +20,7 @@ func TestSumUp_countsEachJobOnce(t *testing.T) {
 			Actor: identity.ActorID{Name: name, UUID: identity.New(), Node: nodes[node]}, Workers: 4, Busy: busy, Idle: 4 - busy, Waiting: waiting, Share: share,
 		}
 	}
-	got := sumUp([]journal.Pool{
+	got := totalsByName([]journal.Pool{
 		pool("z", 0, 4, 18, 52./3), pool("z", 1, 4, 18, 52./3), pool("z", 2, 4, 18, 52./3),
 		pool("mixed", 0, 4, 1, 1./2), pool("mixed", 1, 4, 1, 1./2), pool("mixed", 2, 3, 2, 0),
 		pool("alone", 0, 1, 0, 0), pool("idle", 0, 0, 0, 0), pool("idle", 1, 0, 0, 0),

@@ -70,7 +70,7 @@ type PoolJob struct {
 const maxPoolJobs = 1000
 
 func poolsOperation() huma.Operation {
-	op := operation("list-pools", "/v1/pools", "List pools with their queues")
+	op := readOperation("list-pools", "/v1/pools", "List pools with their queues")
 	op.Description = "The numbers may be up to a second old. Each registrar keeps its own history, which begins at its start."
 	return op
 }
@@ -84,9 +84,9 @@ type poolsInput struct {
 // listPools returns the pools and their queues, optionally with the samples of the last hour. Requests within a second
 // share one poll of the nodes.
 func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], error) {
-	v := s.view()
+	v := s.currentView()
 	list := s.pools.shared(in.Name, func() Pools { return s.describePools(in.Name) })
-	list.Head = v.head(0)
+	list.Head = v.headWithStaleness(0)
 	if in.History {
 		list.Pools = s.pools.withHistory(list.Pools, in.Name, in.Function)
 	}
@@ -97,7 +97,7 @@ func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], e
 // that pool, with its running jobs and its endpoints. If the queue does not answer, the pools are still listed, along
 // with the error.
 func (s *Server) describePools(name string) Pools {
-	found := s.pools.collect(name, func(ctx context.Context) (queue.Status, error) { return s.queue.look(ctx, poolTimeout) })
+	found := s.pools.collect(name, func(ctx context.Context) (queue.Status, error) { return s.queue.status(ctx, poolTimeout) })
 	list := Pools{Pools: found.byName(time.Now()), Silent: found.silent}
 	if found.queueErr != nil {
 		list.QueueError = found.queueErr.Error()
@@ -230,7 +230,7 @@ func (s *Server) poolJobs(pools []journal.PoolLoad) []PoolJob {
 		}
 	}
 	// Pools know a job only by its context. Derive the id that its client knows.
-	s.nameJobs(contexts)
+	s.setJobIDs(contexts)
 	for i := range jobs {
 		jobs[i].Job = contexts[i].Job
 	}

@@ -50,7 +50,7 @@ func TestPoolSeries_countsEachFunction(t *testing.T) {
 		s.add(time.Unix(at, 0), []NamedPool{{Name: "p", ends: ends}})
 	}
 	now := time.Unix(3610, 0) // The first sample has expired.
-	if all, f := s.of("p", "", now)[0], s.of("p", "f", now)[0]; all.Ended != 7 || f.Ended != 3 || f.Failed != 1 || *f.RunWaitSeconds != 1.5 {
+	if all, f := s.samplesOf("p", "", now)[0], s.samplesOf("p", "f", now)[0]; all.Ended != 7 || f.Ended != 3 || f.Failed != 1 || *f.RunWaitSeconds != 1.5 {
 		t.Errorf("the pool has %+v, and its function %+v", all, f)
 	}
 	got := ""

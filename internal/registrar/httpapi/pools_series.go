@@ -106,9 +106,9 @@ func (s *poolSeries) dropUnused(now time.Time) bool {
 	return true
 }
 
-// of returns the samples of name that are younger than sampleAge, the oldest first. Unless function is empty, they count
-// only its ended jobs.
-func (s *poolSeries) of(name, function string, now time.Time) (samples []PoolSample) {
+// samplesOf returns the samples of name that are younger than sampleAge, the oldest first. Unless function is empty,
+// they count only its ended jobs.
+func (s *poolSeries) samplesOf(name, function string, now time.Time) (samples []PoolSample) {
 	n := s.names[name]
 	if n == nil {
 		return nil

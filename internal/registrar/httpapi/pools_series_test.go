@@ -44,7 +44,7 @@ func TestPoolSeries(t *testing.T) {
 			s.add(time.Unix(step.at, 0), step.pools)
 		}
 		var got []string
-		for _, sample := range s.of("p", "", time.Unix(c.now, 0)) {
+		for _, sample := range s.samplesOf("p", "", time.Unix(c.now, 0)) {
 			wait := "?"
 			if sample.WaitSeconds != nil {
 				wait = fmt.Sprint(*sample.WaitSeconds)
@@ -63,7 +63,7 @@ func TestPoolSeries_keepsNoMoreSamplesIfTheyComeFaster(t *testing.T) {
 	for at := range int64(1000) {
 		s.add(time.Unix(at, 0), []NamedPool{{Name: "p"}})
 	}
-	if got := s.of("p", "", time.Unix(1000, 0)); len(got) != maxSamples || got[maxSamples-1].Time.Unix() != 999 {
+	if got := s.samplesOf("p", "", time.Unix(1000, 0)); len(got) != maxSamples || got[maxSamples-1].Time.Unix() != 999 {
 		t.Errorf("got %d samples, want the newest %d", len(got), maxSamples)
 	}
 }

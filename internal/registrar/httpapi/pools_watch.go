@@ -137,12 +137,12 @@ func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []Name
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if pools = slices.Clone(pools); len(pools) == 0 && len(w.series.of(name, "", now)) > 0 {
+	if pools = slices.Clone(pools); len(pools) == 0 && len(w.series.samplesOf(name, "", now)) > 0 {
 		pools = append(pools, sumPools(nil, nil, now))
 		pools[0].Name = name
 	}
 	for i := range pools {
-		pools[i].History = w.series.of(pools[i].Name, function, now)
+		pools[i].History = w.series.samplesOf(pools[i].Name, function, now)
 		if name != "" {
 			pools[i].Functions = w.series.functionsOf(&pools[i], now)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// explain converts a registrar's error into a problem with the matching HTTP status.
-func explain(err error) error {
+// registrarProblem converts a registrar's error into a problem with the matching HTTP status.
+func registrarProblem(err error) error {
 	switch {
 	case err == nil:
 		return nil

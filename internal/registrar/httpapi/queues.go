@@ -20,7 +20,7 @@ type Queues struct {
 }
 
 func queuesOperation() huma.Operation {
-	op := operation("list-queues", "/v1/queues", "Count the queued runs of each name", http.StatusNotImplemented, http.StatusServiceUnavailable)
+	op := readOperation("list-queues", "/v1/queues", "Count the queued runs of each name", http.StatusNotImplemented, http.StatusServiceUnavailable)
 	op.Description = "All registrars give the same answer. The status is 503 if none of them serves the queue now, and 501 if one is of an earlier release."
 	return op
 }
@@ -28,7 +28,7 @@ func queuesOperation() huma.Operation {
 // listQueues returns the counts of queued runs. The status is 501 if the registrars keep no queue, and 503 if none of
 // them serves it at the moment.
 func (s *Server) listQueues(ctx context.Context, _ *struct{}) (*answer[Queues], error) {
-	switch status, err := s.queue.look(ctx, queue.AnswerTimeout); {
+	switch status, err := s.queue.status(ctx, queue.AnswerTimeout); {
 	case errors.Is(err, queue.ErrNoQueue):
 		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err)
 	case err != nil:
@@ -98,9 +98,9 @@ func (a *queueAsker) close() {
 	a.wg.Wait()
 }
 
-// look returns the current state of the queue, which the caller must not modify. It gives up when the dispatcher has
+// status returns the current state of the queue, which the caller must not modify. It gives up when the dispatcher has
 // been silent for timeout. Earlier requests count toward that time, so a repeated request hardly waits.
-func (a *queueAsker) look(ctx context.Context, timeout time.Duration) (queue.Status, error) {
+func (a *queueAsker) status(ctx context.Context, timeout time.Duration) (queue.Status, error) {
 	// This registrar is configured without a queue.
 	if a.ask == nil {
 		return queue.Status{}, queue.ErrNoQueue

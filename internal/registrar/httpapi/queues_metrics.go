@@ -58,15 +58,15 @@ var (
 // collectQueue sends the metrics of the queue. It leaves out those that it does not know, because an autoscaler would
 // believe a zero.
 func (m *metrics) collectQueue(send func(d description, value float64, labels ...string)) {
-	s, err := m.of.queue.look(context.Background(), scrapeWait)
+	s, err := m.server.queue.status(context.Background(), scrapeWait)
 	if errors.Is(err, queue.ErrNoQueue) {
 		return
 	}
-	send(metricQueueDispatcher, number(err == nil))
+	send(metricQueueDispatcher, oneIf(err == nil))
 	if err != nil {
 		return
 	}
-	send(metricQueueLasts, number(s.Lasts))
+	send(metricQueueLasts, oneIf(s.Lasts))
 	send(metricQueueBytes, float64(s.Bytes))
 	send(metricQueueMaxBytes, float64(s.MaxBytes))
 	labeled := labeledQueues(s.Queues)

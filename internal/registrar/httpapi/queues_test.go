@@ -19,8 +19,8 @@ import (
 
 // queueSeries returns the series that a scrape gets if the dispatcher answers as ask does.
 func queueSeries(ask func(context.Context) (queue.Status, error)) (series []string) {
-	m := &metrics{of: &Server{queue: newQueueAsker(ask)}}
-	defer m.of.queue.close()
+	m := &metrics{server: &Server{queue: newQueueAsker(ask)}}
+	defer m.server.queue.close()
 	m.collectQueue(func(d description, value float64, labels ...string) {
 		series = append(series, fmt.Sprint(strings.Split(d.String(), `"`)[1], labels, " ", value))
 	})
@@ -130,7 +130,7 @@ func TestQueueAsker_waitsOnlyOnceForAMissingDispatcher(t *testing.T) {
 		defer a.close()
 		for i := range 12 {
 			begun := time.Now()
-			_, err := a.look(t.Context(), 3*time.Second)
+			_, err := a.status(t.Context(), 3*time.Second)
 			if !errors.Is(err, queue.ErrNoDispatcher) || i > 0 && time.Since(begun) > minQueueWait {
 				t.Errorf("look %d: %v after %v", i, err, time.Since(begun))
 			}
@@ -141,7 +141,7 @@ func TestQueueAsker_waitsOnlyOnceForAMissingDispatcher(t *testing.T) {
 		}
 		isBack.Store(true)
 		time.Sleep(8 * time.Second)
-		if _, err := a.look(t.Context(), time.Second); err != nil {
+		if _, err := a.status(t.Context(), time.Second); err != nil {
 			t.Errorf("with a dispatcher again: %v", err)
 		}
 	})

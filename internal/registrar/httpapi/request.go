@@ -85,9 +85,9 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 		base := c.bases[n]
 		if body, err = c.try(ctx, base, r, time.Until(deadline)/time.Duration(len(c.bases)-i)); err == nil {
 			c.last.Store(int32(n))
-			return body, shown(base), nil
+			return body, redactedURL(base), nil
 		}
-		tried = append(tried, shown(base))
+		tried = append(tried, redactedURL(base))
 		unreachable, isUnreachable := errors.AsType[*UnreachableError](err)
 		status, isStatus := errors.AsType[*StatusError](err)
 		if isStatus && status.Status != http.StatusServiceUnavailable || ctx.Err() != nil {
@@ -121,7 +121,7 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 	u.RawQuery = r.query.Encode()
 	req, err := http.NewRequestWithContext(ctx, r.method, u.String(), bytes.NewReader(r.body))
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", shown(base), err)
+		return nil, fmt.Errorf("ask %s: %w", redactedURL(base), err)
 	}
 	accept := cmp.Or(r.accept, web.JSON)
 	req.Header.Set("Accept", accept)
@@ -136,7 +136,7 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, failure(ctx, base, err)
+		return nil, transportError(ctx, base, err)
 	}
 	// Remember the address of the dashboard, if the response names it.
 	c.links.Note(resp)
@@ -145,7 +145,7 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 		return &answerBody{resp.Body, stop}, nil
 	}
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
-	return nil, refusal(base, resp, mediaType)
+	return nil, responseError(base, resp, mediaType)
 }
 
 // An answerBody ends its request when it is closed.
@@ -160,20 +160,20 @@ func (b *answerBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// shown returns a registrar's address without secrets, for use in messages.
-func shown(base *url.URL) string { return address.Hide(base.String()) }
+// redactedURL returns a registrar's address without secrets, for use in messages.
+func redactedURL(base *url.URL) string { return address.Hide(base.String()) }
 
-// refusal converts an unsuccessful response with the media type kind to an error. A problem document becomes a
+// responseError converts an unsuccessful response with the media type kind to an error. A problem document becomes a
 // [*StatusError]. Anything else is not from a registrar's API, and becomes an [*UnreachableError]. A 400 without a type
 // is how Go's TLS server answers plain HTTP.
-func refusal(base *url.URL, resp *http.Response, kind string) error {
+func responseError(base *url.URL, resp *http.Response, kind string) error {
 	var problem huma.ErrorModel
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxLine)).Decode(&problem); err != nil || kind != web.ProblemJSON {
 		why := fmt.Errorf("the answer is %s, %q, not from a registrar", resp.Status, kind)
 		if resp.StatusCode == http.StatusBadRequest && kind == "" && base.Scheme == "http" {
 			why = errors.New("it does not accept plain HTTP; the address of a registrar with a certificate begins with https")
 		}
-		return &UnreachableError{URL: shown(base), Err: why}
+		return &UnreachableError{URL: redactedURL(base), Err: why}
 	}
 	for _, detail := range problem.Errors {
 		problem.Detail += "; " + detail.Error()
@@ -181,16 +181,16 @@ func refusal(base *url.URL, resp *http.Response, kind string) error {
 	return &StatusError{resp.StatusCode, problem.Type, problem.Detail, resp.Header.Get(headerDegraded)}
 }
 
-// failure converts the error of a request that got no response. If ctx ended and the error is not from dialing, the
-// registrar may only be slow, so the result wraps the cause of ctx. Otherwise it is an [*UnreachableError].
-func failure(ctx context.Context, base *url.URL, err error) error {
+// transportError converts the error of a request that got no response. If ctx ended and the error is not from dialing,
+// the registrar may only be slow, so the result wraps the cause of ctx. Otherwise it is an [*UnreachableError].
+func transportError(ctx context.Context, base *url.URL, err error) error {
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		// Drop the wrapper, whose text would repeat the address.
 		err = wrapped.Err
 	}
 	op, ok := errors.AsType[*net.OpError](err)
 	if dialing := ok && op.Op == "dial"; dialing || ctx.Err() == nil {
-		return &UnreachableError{URL: shown(base), Err: err, dialing: dialing}
+		return &UnreachableError{URL: redactedURL(base), Err: err, dialing: dialing}
 	}
-	return fmt.Errorf("ask %s: %w", shown(base), context.Cause(ctx))
+	return fmt.Errorf("ask %s: %w", redactedURL(base), context.Cause(ctx))
 }

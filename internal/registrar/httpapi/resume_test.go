@@ -170,7 +170,7 @@ func TestWatch_readersShareOneFeed(t *testing.T) {
 		_, lines := w.open()
 		lines.Scan()
 	}
-	if got := len(w.server.watchers); got != 3 {
+	if got := len(w.server.streamSlots); got != 3 {
 		t.Errorf("%d streams, want 3", got)
 	}
 	status, err := w.client.Status(t.Context())

@@ -59,11 +59,11 @@ type RunDetails struct {
 
 // registerRuns declares the operations that list and show runs.
 func (s *Server) registerRuns(api huma.API) {
-	huma.Register(api, operation("list-runs", "/v1/runs", "List runs", http.StatusBadRequest), s.listRuns)
-	op := operation("get-run", "/v1/runs/{id}", "Show a run, with the type and stack trace of its error", http.StatusNotFound, http.StatusBadGateway)
+	huma.Register(api, readOperation("list-runs", "/v1/runs", "List runs", http.StatusBadRequest), s.listRuns)
+	op := readOperation("get-run", "/v1/runs/{id}", "Show a run, with the type and stack trace of its error", http.StatusNotFound, http.StatusBadGateway)
 	op.Description = "Those who may read the output of the run also get its summary and its error. Gateways have its arguments and its result."
 	huma.Register(api, op, s.getRun)
-	op = operation("get-run-output", "/v1/runs/{id}/output", "Show the latest output of a run", http.StatusForbidden, http.StatusNotFound, http.StatusBadGateway)
+	op = readOperation("get-run-output", "/v1/runs/{id}/output", "Show the latest output of a run", http.StatusForbidden, http.StatusNotFound, http.StatusBadGateway)
 	op.Description = "This needs a token with the scope admin, or one of the run's owner with observe and call. Without tokens, only processes on the host of the registrar can do it."
 	huma.Register(api, op, s.runOutput)
 }
@@ -129,8 +129,8 @@ func (s *Server) listRuns(ctx context.Context, in *runsInput) (*headed[Runs], er
 	}
 	q.By = cmp.Or(q.By, s.ownerMeant(ctx, runs.NamedID(&q)))
 	q.Waits = q.States == "" || strings.Contains(q.States, journal.RunQueued)
-	v := s.view()
-	list := Runs{Head: v.head(0), RunList: s.findRuns(q)}
+	v := s.currentView()
+	list := Runs{Head: v.headWithStaleness(0), RunList: s.findRuns(q)}
 	if list.More && len(list.Runs) > 0 {
 		list.Next = list.Runs[len(list.Runs)-1].ID
 	}
@@ -156,12 +156,12 @@ func (s *Server) findRun(ctx context.Context, in *runInput) (journal.Run, error)
 
 // getRun returns a run. It adds the details of the run's error only for the owner and admins.
 func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails], error) {
-	v := s.view()
+	v := s.currentView()
 	run, err := s.findRun(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	answer := RunDetails{Head: v.head(0), Run: run}
+	answer := RunDetails{Head: v.headWithStaleness(0), Run: run}
 	if viewer.Of(ctx).Reads(run.By) {
 		answer.RunFailure = s.failureOf(run)
 	}
@@ -170,12 +170,12 @@ func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails],
 
 // runOutput returns a run with the end of its output and its error. Only the run's owner and admins may read these.
 func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput], error) {
-	v := s.view()
+	v := s.currentView()
 	run, err := s.findRun(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	answer := RunOutput{Head: v.head(0), Run: run}
+	answer := RunOutput{Head: v.headWithStaleness(0), Run: run}
 	if refusal := web.RequireOwner(ctx, answer.Run.By, keys.Admin); refusal != nil {
 		return nil, refusal
 	}
@@ -190,7 +190,7 @@ func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput
 
 // failureOf returns why run did not succeed. The caller must check that the client may read that.
 func (s *Server) failureOf(run journal.Run) RunFailure {
-	failure, incomplete := s.pages.ErrorOf(run)
+	failure, incomplete := s.ui.ErrorOf(run)
 	return RunFailure{failure, uncertain.Reason(incomplete)}
 }
 

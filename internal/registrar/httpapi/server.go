@@ -153,31 +153,31 @@ func (c Config) withDefaults() Config {
 
 // A Server answers HTTP requests about one registrar.
 type Server struct {
-	cfg       Config
-	web       *web.Server
-	explainer *lookup.Explainer
-	pages     *dashboard.Dashboard
-	snapshots *snapshotter
-	feed      *feed
-	run       string // the RUN part of the indexes of journal events
-	loads     loadCache
-	queue     *queueAsker
-	pools     *poolWatch
-	metrics   *metrics
-	watchers  chan struct{} // semaphore for streams; a request is refused if it is full
-	waiters   chan struct{} // semaphore for blocking queries
-	probes    chan struct{} // semaphore for requests that probe ports
-	backups   chan struct{} // semaphore for backups
-	stop      sync.Once
-	draining  chan struct{} // Closed when the server stops.
-	wg        sync.WaitGroup
+	cfg          Config
+	web          *web.Server
+	explainer    *lookup.Explainer
+	ui           *dashboard.Dashboard
+	snapshots    *snapshotter
+	feed         *feed
+	journalEpoch string // the RUN part of the indexes of journal events
+	loads        loadCache
+	queue        *queueAsker
+	pools        *poolWatch
+	metrics      *metrics
+	streamSlots  chan struct{} // semaphore for streams; a request is refused if it is full
+	waitSlots    chan struct{} // semaphore for blocking queries
+	probes       chan struct{} // semaphore for requests that probe ports
+	backups      chan struct{} // semaphore for backups
+	stop         sync.Once
+	stopping     chan struct{} // Closed when the server stops.
+	wg           sync.WaitGroup
 }
 
 // NewServer returns a server that does not listen yet. It watches the registrar
 // until Close, or until the registrar is closed.
 func NewServer(cfg Config) *Server {
 	// A random epoch lets the server recognize event indexes that another process issued.
-	s := &Server{cfg: cfg.withDefaults(), run: runOf(identity.New()), draining: make(chan struct{})}
+	s := &Server{cfg: cfg.withDefaults(), journalEpoch: epochOf(identity.New()), stopping: make(chan struct{})}
 	s.snapshots = newSnapshotter(s.cfg.Registrar)
 	s.feed = newFeed(s.cfg.Registrar)
 	s.queue = newQueueAsker(s.cfg.Queue)
@@ -185,16 +185,16 @@ func NewServer(cfg Config) *Server {
 	s.wg.Go(s.pools.sample)
 	s.metrics = newMetrics(s)
 	// These channels are semaphores that limit concurrent requests.
-	s.watchers = make(chan struct{}, s.cfg.MaxWatchers)
-	s.waiters = make(chan struct{}, s.cfg.MaxWaiters)
+	s.streamSlots = make(chan struct{}, s.cfg.MaxWatchers)
+	s.waitSlots = make(chan struct{}, s.cfg.MaxWaiters)
 	s.probes = make(chan struct{}, maxProbes)
 	s.backups = make(chan struct{}, maxBackups)
-	s.wg.Go(func() { s.feed.follow(s.draining) })
+	s.wg.Go(func() { s.feed.follow(s.stopping) })
 	s.explainer = &lookup.Explainer{
 		Journal: s.cfg.Journal, History: s.cfg.History, Runs: s.findRuns, Actors: s.cfg.Registrar.List,
 		Locate: s.cfg.Locate, TraceURL: s.cfg.TraceURL,
 	}
-	s.pages = s.dashboard()
+	s.ui = s.dashboard()
 	// Other parts of this process serve their routes on the same port.
 	s.web = web.NewServer(web.Beside(s.handler(), s.cfg.Beside...), s.cfg.Logger)
 	return s
@@ -206,13 +206,13 @@ func (s *Server) Serve(l net.Listener) error { return s.web.Serve(l) }
 // Close stops accepting requests, ends all streams, and waits for running requests. When ctx is
 // done, it cuts off the rest. It may be called twice.
 func (s *Server) Close(ctx context.Context) error {
-	s.stop.Do(func() { close(s.draining) })
+	s.stop.Do(func() { close(s.stopping) })
 	s.pools.stop()
 	// Wait for the goroutines that sample pools and follow the registry.
 	s.wg.Wait()
 	s.queue.close()
 	// The dashboard closes last, because running requests may still use it.
-	defer s.pages.Close()
+	defer s.ui.Close()
 	return s.web.Close(ctx)
 }
 
@@ -233,7 +233,7 @@ func (s *Server) handler() http.Handler {
 		"The actors, nodes and registrars of a Tandem cluster. /metrics has metrics for Prometheus."))
 	mux.Handle("GET /metrics", s.metrics.handler)
 	mux.HandleFunc("/", web.NotFound(mux))
-	s.pages.Mount(mux)
+	s.ui.Mount(mux)
 	// The routes by which machines join are open, so the guard asks for no token there.
 	guard := &web.Guard{
 		Where: "registrar", Tokens: s.cfg.Tokens, Needs: scopeOf, Sessions: s.cfg.Sessions, Public: s.cfg.Public, Count: s.metrics.count, Open: s.cfg.Enrolling,

@@ -25,8 +25,8 @@ type snapshot struct {
 // time share one. So a burst of changes, which resets all streams, costs the registrar two
 // lists and not two for each stream.
 type snapshotter struct {
-	of   Registrar
-	busy chan struct{} // Holds one value while a snapshot is taken.
+	registrar Registrar
+	busy      chan struct{} // Holds one value while a snapshot is taken.
 
 	mu   sync.Mutex             // Guards the fields below.
 	next *snapshot              // The one that callers wait for, until it starts; or nil.
@@ -34,7 +34,7 @@ type snapshotter struct {
 }
 
 func newSnapshotter(of Registrar) *snapshotter {
-	return &snapshotter{of: of, busy: make(chan struct{}, 1)}
+	return &snapshotter{registrar: of, busy: make(chan struct{}, 1)}
 }
 
 // get returns a snapshot that reflects the given number of registrar events. It reuses the last snapshot if that
@@ -71,8 +71,8 @@ func (s *snapshotter) take() *snapshot {
 	s.next = nil // Later callers may know of events that this snapshot lacks.
 	s.mu.Unlock()
 	// Read the count first, so that the lists reflect at least these events.
-	shot.at, shot.events = time.Now(), s.of.Status().Events
-	shot.nodes, shot.actors = s.of.Nodes(), s.of.List(discovery.Query{All: true})
+	shot.at, shot.events = time.Now(), s.registrar.Status().Events
+	shot.nodes, shot.actors = s.registrar.Nodes(), s.registrar.List(discovery.Query{All: true})
 	s.mu.Lock()
 	// A weak pointer allows reuse without keeping a large snapshot in memory.
 	s.last = weak.Make(shot)

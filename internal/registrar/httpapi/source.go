@@ -9,11 +9,11 @@ import (
 
 // A feedSource is what a stream sends: first the current state, then the events that are added to a ring.
 type feedSource[T any] struct {
-	ring *journal.Ring[T]
-	run  string // the RUN part of the ring's indexes
+	ring  *journal.Ring[T]
+	epoch string // the RUN part of the ring's indexes
 
-	begin func(at uint64) error                // Sends the state as of event number at, or later.
-	pass  func(batch []journal.Entry[T]) error // Sends the events that the reader asked for.
+	sendState  func(at uint64) error                // Sends the state as of event number at, or later.
+	sendEvents func(batch []journal.Entry[T]) error // Sends the events that the reader asked for.
 }
 
 // send writes the source to out until either side ends. If from is an index and the ring still has all later
@@ -34,15 +34,15 @@ func (f feedSource[T]) send(ctx context.Context, s *Server, out *stream, from st
 			at, err = f.startOver("events were missed", out)
 		case len(batch.Entries) > 0:
 			at = batch.Entries[len(batch.Entries)-1].N
-			err = f.pass(batch.Entries)
+			err = f.sendEvents(batch.Entries)
 		case batch.Closed:
 			return out.end()
 		default:
 			select {
 			case <-batch.Changed:
 			case <-beat.C:
-				err = out.beat(index{f.run, at}.String())
-			case <-s.draining:
+				err = out.sendHeartbeat(index{f.epoch, at}.String())
+			case <-s.stopping:
 				return out.end()
 			case <-ctx.Done():
 				return context.Cause(ctx)
@@ -60,16 +60,16 @@ func (f feedSource[T]) send(ctx context.Context, s *Server, out *stream, from st
 func (f feedSource[T]) start(from string, out *stream) (at uint64, err error) {
 	if from == "" {
 		at = f.ring.Last() // Read the position before the state, so that no event is lost in between.
-		return at, f.begin(at)
+		return at, f.sendState(at)
 	}
 	switch i := parseIndex(from); {
-	case i.run != f.run || i.n > f.ring.Last():
+	case i.epoch != f.epoch || i.n > f.ring.Last():
 		return f.startOver("the index is not one of this run of this registrar", out)
 	case f.ring.Since(i.n, 1).Missed:
 		return f.startOver("the events after the index are not kept any more", out)
 	default:
 		// Send a heartbeat now: the client waits for a response, and the next event may take long.
-		return i.n, out.beat(index{f.run, i.n}.String())
+		return i.n, out.sendHeartbeat(index{f.epoch, i.n}.String())
 	}
 }
 
@@ -80,5 +80,5 @@ func (f feedSource[T]) startOver(why string, out *stream) (at uint64, err error)
 	if err := out.sendControl(Event{Type: TypeReset, Reason: why}); err != nil {
 		return at, err
 	}
-	return at, f.begin(at)
+	return at, f.sendState(at)
 }

@@ -63,7 +63,7 @@ type watchInput struct {
 
 // watchOperation describes GET /v1/watch for OpenAPI.
 func (s *Server) watchOperation(api huma.API) huma.Operation {
-	op := operation("watch", pathWatch, "Watch changes", http.StatusServiceUnavailable)
+	op := readOperation("watch", pathWatch, "Watch changes", http.StatusServiceUnavailable)
 	op.Description = "The answer is a stream, which begins with a snapshot. With Accept: application/x-ndjson, each line is an event. Otherwise the stream has server-sent events."
 	schema := api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Event](), true, "")
 	op.Responses = map[string]*huma.Response{"200": {
@@ -82,8 +82,8 @@ func (s *Server) watch(_ context.Context, in *watchInput) (*huma.StreamResponse,
 // admit reserves a stream slot until release is called. ok is false if all slots are taken.
 func (s *Server) admit() (release func(), ok bool) {
 	select {
-	case s.watchers <- struct{}{}:
-		return func() { <-s.watchers }, true
+	case s.streamSlots <- struct{}{}:
+		return func() { <-s.streamSlots }, true
 	default:
 		return nil, false
 	}
@@ -94,7 +94,7 @@ func (s *Server) admit() (release func(), ok bool) {
 func (s *Server) streamed(accept string, send func(ctx context.Context, out *stream) error) (*huma.StreamResponse, error) {
 	release, ok := s.admit()
 	if !ok {
-		return nil, tooMany("streams", cap(s.watchers))
+		return nil, tooMany("streams", cap(s.streamSlots))
 	}
 	return &huma.StreamResponse{Body: func(hctx huma.Context) {
 		defer release()
@@ -110,22 +110,22 @@ func (s *Server) streamed(accept string, send func(ctx context.Context, out *str
 // resumes there instead.
 func (s *Server) follow(ctx context.Context, q Query, from string, out *stream) error {
 	source := feedSource[discovery.Event]{
-		ring: s.feed.Ring, run: s.feed.run,
-		begin: func(at uint64) error { return s.sendSnapshot(q, at, out) },
-		pass:  func(events []journal.Entry[discovery.Event]) error { return s.pass(events, q, out) },
+		ring: s.feed.Ring, epoch: s.feed.epoch,
+		sendState:  func(at uint64) error { return s.sendSnapshot(q, at, out) },
+		sendEvents: func(events []journal.Entry[discovery.Event]) error { return s.sendChanges(events, q, out) },
 	}
 	return source.send(ctx, s, out, from)
 }
 
-// pass writes the registry's events that q selects, each with the index at which a client can resume after it.
-func (s *Server) pass(events []journal.Entry[discovery.Event], q Query, out *stream) error {
+// sendChanges writes the registry's events that q selects, each with the index at which a client can resume after it.
+func (s *Server) sendChanges(events []journal.Entry[discovery.Event], q Query, out *stream) error {
 	for _, entry := range events {
 		e := entry.Value
 		if !q.concerns(e.Node, e.Actor) {
 			continue
 		}
 		err := out.send(Event{
-			Type: string(e.Type), Index: index{s.feed.run, e.Index}.String(), Time: e.Time,
+			Type: string(e.Type), Index: index{s.feed.epoch, e.Index}.String(), Time: e.Time,
 			Node: &e.Node, Actor: e.Actor, Reason: e.Reason, Canceller: e.Canceller,
 		})
 		if err != nil {
@@ -157,7 +157,7 @@ func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 		}
 	}
 	// Only the end has an index, because a client cannot resume within a snapshot.
-	end := Event{Type: TypeSnapshotEnd, Index: index{s.feed.run, n}.String(), Time: now}
+	end := Event{Type: TypeSnapshotEnd, Index: index{s.feed.epoch, n}.String(), Time: now}
 	return errors.Join(out.send(end), out.Flush())
 }
 
@@ -181,9 +181,9 @@ func (o *stream) sendControl(e Event) error {
 	return o.Send(e.Type, e.Index, o.control(e))
 }
 
-// beat sends a heartbeat, which also tells the reader that it can resume after the index at. Server-sent events carry
-// it as a comment. JSON lines have no comments, so there it is an event.
-func (o *stream) beat(at string) error {
+// sendHeartbeat sends a heartbeat, which also tells the reader that it can resume after the index at. Server-sent
+// events carry it as a comment. JSON lines have no comments, so there it is an event.
+func (o *stream) sendHeartbeat(at string) error {
 	if o.Lines() {
 		return errors.Join(o.sendControl(Event{Type: TypeHeartbeat, Index: at}), o.Flush())
 	}

@@ -189,8 +189,8 @@ func TestWatch_isBounded(t *testing.T) {
 		t.Errorf("one too many gets %d, %v", second.StatusCode, second.Header)
 	}
 	_ = first.Body.Close()
-	w.server.watchers <- struct{}{} // There is room as soon as the server has noticed.
-	<-w.server.watchers
+	w.server.streamSlots <- struct{}{} // There is room as soon as the server has noticed.
+	<-w.server.streamSlots
 	w.watch(Query{}, TypeSnapshotEnd, nil)
 }
 

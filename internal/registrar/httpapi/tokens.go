@@ -96,7 +96,7 @@ func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, e
 	if r.Kind == enroll.Login {
 		defer l.AwaitReload(ctx)
 	}
-	return NewToken{apiVersion, describeTokens(t).Tokens[0], text, self.At(self.API), l.tell(ctx)}, nil
+	return NewToken{apiVersion, describeTokens(t).Tokens[0], text, self.At(self.API), l.tellOtherServers(ctx)}, nil
 }
 
 // RevokeTokens revokes the tokens that r selects, and returns them. If there are any, it tells the other servers, notes
@@ -105,14 +105,15 @@ func (l LocalTokens) RevokeTokens(ctx context.Context, r Revocation) (Tokens, er
 	revoked, err := l.Revoke(r.Token)
 	list := describeTokens(revoked...)
 	if err == nil && len(revoked) > 0 {
-		list.Untold = l.tell(ctx)
+		list.Untold = l.tellOtherServers(ctx)
 		l.AwaitReload(ctx)
 	}
 	return list, err
 }
 
-// tell sends the changed tokens to the other servers. It returns a text that says which were not reached, or "".
-func (l LocalTokens) tell(ctx context.Context) string {
+// tellOtherServers sends the changed tokens to the other servers. It returns a text that says which were not reached,
+// or "".
+func (l LocalTokens) tellOtherServers(ctx context.Context) string {
 	telling, stop := context.WithTimeout(ctx, 2*enroll.TellTimeout)
 	defer stop()
 	if err := l.Tell(telling); err != nil {
@@ -123,13 +124,13 @@ func (l LocalTokens) tell(ctx context.Context) string {
 
 // registerTokens declares the operations that list, create and revoke tokens.
 func (s *Server) registerTokens(api huma.API) {
-	list := operation("list-tokens", "/v1/tokens", "List the tokens of a server's cluster", http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
+	list := readOperation("list-tokens", "/v1/tokens", "List the tokens of a server's cluster", http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusServiceUnavailable)
 	list.Description = "This needs a token with the scope admin."
 	huma.Register(api, list, func(ctx context.Context, _ *struct{}) (*answer[Tokens], error) {
 		return withLocalTokens(ctx, s, func(l LocalTokens) (Tokens, error) { return l.Tokens(ctx) })
 	})
-	huma.Register(api, change("make-token", "/v1/tokens", "Make a token", "Only this answer has its secret.", http.StatusNotFound), s.makeToken)
-	huma.Register(api, change("revoke-tokens", "/v1/tokens/revoke", "Revoke tokens", "The answer lists them, and is empty if none was selected.", http.StatusNotFound), s.revokeTokens)
+	huma.Register(api, adminOperation("make-token", "/v1/tokens", "Make a token", "Only this answer has its secret.", http.StatusNotFound), s.makeToken)
+	huma.Register(api, adminOperation("revoke-tokens", "/v1/tokens/revoke", "Revoke tokens", "The answer lists them, and is empty if none was selected.", http.StatusNotFound), s.revokeTokens)
 }
 
 // withLocalTokens calls use with the server's tokens, and answers with the result. It refuses if the client is no
@@ -139,11 +140,11 @@ func withLocalTokens[T any](ctx context.Context, s *Server, use func(LocalTokens
 		return nil, refusal
 	}
 	if s.cfg.Server == nil {
-		return nil, noServer()
+		return nil, noServerProblem()
 	}
 	v, err := use(LocalTokens{s.cfg.Server.State})
 	if err != nil {
-		return nil, unsaved(err)
+		return nil, ledgerProblem(err)
 	}
 	return &answer[T]{v}, nil
 }

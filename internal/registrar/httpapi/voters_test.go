@@ -23,7 +23,7 @@ func TestVoters_aProblemShowsInHealthAndMetrics(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { voter.Close(); _ = bus.Close() })
-		s := &Server{cfg: Config{Voter: voter, Registrar: &fake{}}.withDefaults(), draining: make(chan struct{}), queue: newQueueAsker(nil)}
+		s := &Server{cfg: Config{Voter: voter, Registrar: &fake{}}.withDefaults(), stopping: make(chan struct{}), queue: newQueueAsker(nil)}
 		if health, err := s.healthz(t.Context(), &healthInput{verbose: true}); err != nil || !strings.Contains(string(health.Body), want[0]) {
 			t.Errorf("/healthz lacks %q: %s, %v", want[0], health.Body, err)
 		}

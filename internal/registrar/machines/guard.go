@@ -24,8 +24,8 @@ const (
 
 // The answers of the server whose broker has admitted a node.
 const (
-	isTrusted = "trusted"
-	isMachine = "machine"
+	roleTrusted = "trusted"
+	roleMachine = "machine"
 )
 
 // A Handler gets the messages of a subscription.
@@ -86,9 +86,9 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 	if i == len(labels) || !strings.HasPrefix(labels[i], string(node)+" ") {
 		return
 	}
-	answer := isMachine
+	answer := roleMachine
 	if labels[i] == string(node)+" " {
-		answer = isTrusted
+		answer = roleTrusted
 	}
 	// If the answer is lost, the node repeats its request, which causes another lookup.
 	_ = g.bus.Publish(reply, "", []byte(answer))
@@ -109,15 +109,15 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 	}
 	return func(subject, reply string, data []byte) {
 		// NATS does not name the sender, but the reply subject has the uuid of the only node that can read the answer.
-		node := ownerOf(reply)
-		sender := g.known(node)
-		if sender == isTrusted || rule.allows(data) || !g.isNeeded() {
+		node := inboxOwner(reply)
+		sender := g.cachedRole(node)
+		if sender == roleTrusted || rule.allows(data) || !g.isNeeded() {
 			handle(subject, reply, data)
 			return
 		}
 		g.withSender(node, func(sender string) {
 			switch instead := narrowed(topic, data); {
-			case sender == isTrusted:
+			case sender == roleTrusted:
 				handle(subject, reply, data)
 			case instead != nil:
 				handle(subject, reply, instead)
@@ -129,9 +129,9 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 	}
 }
 
-// ownerOf returns the node that alone can read the inbox reply, or zero. The subject of an inbox has that node's uuid
-// after its prefix.
-func ownerOf(reply string) (node identity.UUID) {
+// inboxOwner returns the node that alone can read the inbox reply, or zero. The subject of an inbox has that node's
+// uuid after its prefix.
+func inboxOwner(reply string) (node identity.UUID) {
 	rest, isInbox := strings.CutPrefix(reply, transport.InboxPrefix)
 	text, _, _ := strings.Cut(rest, ".")
 	if !isInbox || node.UnmarshalText([]byte(text)) != nil {
@@ -140,8 +140,8 @@ func ownerOf(reply string) (node identity.UUID) {
 	return node
 }
 
-// known returns the cached role of node, isTrusted or isMachine, or "" if there is none.
-func (g *Guard) known(node identity.UUID) string {
+// cachedRole returns the cached role of node, roleTrusted or roleMachine, or "" if there is none.
+func (g *Guard) cachedRole(node identity.UUID) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.senders[node]
@@ -171,14 +171,14 @@ func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
 // lookUp asks the servers whether node is trusted or a machine, and returns "" without a valid answer. A node's role
 // never changes, so answers are cached. A full cache is cleared to bound its memory.
 func (g *Guard) lookUp(node identity.UUID) string {
-	if sender := g.known(node); sender != "" {
+	if sender := g.cachedRole(node); sender != "" {
 		return sender
 	}
 	ctx, stop := context.WithTimeout(g.life, lookupTimeout)
 	defer stop()
 	answer, err := g.bus.Request(ctx, g.lookupSubject(), []byte(node.String()))
 	sender := string(answer)
-	if err != nil || sender != isTrusted && sender != isMachine {
+	if err != nil || sender != roleTrusted && sender != roleMachine {
 		return ""
 	}
 	g.mu.Lock()

@@ -74,7 +74,7 @@ func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
 // store fails, describe still returns all machines along with the error. A machine that seems absent is then reported
 // as unknown, because its record might name a live node.
 func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live map[identity.UUID]discovery.NodeRecord) (all []Machine, err error) {
-	notes, err := t.read(ctx, machines)
+	notes, err := t.readRecords(ctx, machines)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	recent := t.recent()
@@ -83,7 +83,7 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 		if err == nil {
 			stored = parseRecord(notes[i].Data)
 		}
-		one := t.summarize(stored.with(recent[m.Hash]), live)
+		one := t.summarize(stored.mergedWith(recent[m.Hash]), live)
 		// Each of these machines enrolled, and so has a key of its own.
 		one.ID, one.Key = m.ID(), OwnKey
 		one.Name = cmp.Or(m.Name, one.Name, m.ID())
@@ -157,7 +157,7 @@ func (t *Tracker) summarize(r record, live map[identity.UUID]discovery.NodeRecor
 			continue
 		}
 		// Take a fresh observation, and fill its gaps from the stored one.
-		nodes = append(nodes, t.observe(s.Node.UUID, &n, time.Now()).or(s))
+		nodes = append(nodes, t.observe(s.Node.UUID, &n, time.Now()).filledFrom(s))
 		if !n.Draining {
 			m.State = Up
 		} else if m.State == Absent {
@@ -165,7 +165,7 @@ func (t *Tracker) summarize(r record, live map[identity.UUID]discovery.NodeRecor
 		}
 	}
 	if nodes == nil {
-		nodes = r.last()
+		nodes = r.lastRunning()
 	}
 	// The nodes are ordered by when they were last seen, so the newest gives the name, the address and the time.
 	for _, s := range nodes {

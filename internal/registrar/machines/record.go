@@ -16,8 +16,8 @@ import (
 const (
 	// maxNodes is how many nodes of a machine its record has. The runs of earlier ones are not settled by its removal.
 	maxNodes = 256
-	// together is how long before a machine was last seen its nodes count as having run until then.
-	together = time.Minute
+	// lastSeenWindow is how long before a machine was last seen its nodes count as having run until then.
+	lastSeenWindow = time.Minute
 	// seenInterval is how often the record of a connected node is renewed. A server notes its departure at once, unless
 	// that server fails, too.
 	seenInterval = 10 * time.Minute
@@ -58,10 +58,10 @@ func (r record) encode() []byte {
 	return data
 }
 
-// with merges new observations into r, so that servers can add theirs in any order (M2). The result has one entry for
-// each of the maxNodes most recently seen nodes, newest first, with gaps filled from older observations. Nodes that
+// mergedWith merges new observations into r, so that servers can add theirs in any order (M2). The result has one entry
+// for each of the maxNodes most recently seen nodes, newest first, with gaps filled from older observations. Nodes that
 // ended long before the newest keep only their id and time, which suffices to settle their runs.
-func (r record) with(news []observation) record {
+func (r record) mergedWith(news []observation) record {
 	all := slices.Concat(r.Nodes, news)
 	slices.SortStableFunc(all, func(a, b observation) int {
 		return cmp.Or(b.Seen.Compare(a.Seen), bytes.Compare(b.Node.UUID[:], a.Node.UUID[:]))
@@ -70,7 +70,7 @@ func (r record) with(news []observation) record {
 	indexes := make(map[identity.UUID]int)
 	for _, s := range all {
 		if i, ok := indexes[s.Node.UUID]; ok {
-			merged[i] = merged[i].or(s)
+			merged[i] = merged[i].filledFrom(s)
 		} else if len(merged) < maxNodes {
 			indexes[s.Node.UUID] = len(merged)
 			merged = append(merged, s)
@@ -78,16 +78,17 @@ func (r record) with(news []observation) record {
 	}
 	for i, s := range merged {
 		// The time of a connected node is renewed only every seenInterval, so allow for that lag.
-		if merged[0].Seen.Sub(s.Seen) > together+seenInterval {
+		if merged[0].Seen.Sub(s.Seen) > lastSeenWindow+seenInterval {
 			merged[i] = observation{Node: s.Node, Seen: s.Seen}
 		}
 	}
 	return record{merged}
 }
 
-// or fills the gaps in s from an earlier observation of the same node. Only a description that the node sent itself has
-// a KeyHash. Without one, s takes the earlier description if that came from the node, or if s knows no pools.
-func (s observation) or(earlier observation) observation {
+// filledFrom fills the gaps in s from an earlier observation of the same node. Only a description that the node sent
+// itself has a KeyHash. Without one, s takes the earlier description if that came from the node, or if s knows no
+// pools.
+func (s observation) filledFrom(earlier observation) observation {
 	s.Node.Name = cmp.Or(s.Node.Name, earlier.Node.Name)
 	s.Version = cmp.Or(s.Version, earlier.Version)
 	if s.KeyHash == "" && (earlier.KeyHash != "" || s.Pools == nil) { // The node has not described itself to this server.
@@ -96,14 +97,14 @@ func (s observation) or(earlier observation) observation {
 	return s
 }
 
-// isLike reports whether s says the same as other, except for the time.
-func (s observation) isLike(other observation) bool {
+// equalExceptTime reports whether s says the same as other, except for the time.
+func (s observation) equalExceptTime(other observation) bool {
 	isSameNode := s.Node == other.Node && s.Version == other.Version && slices.Equal(s.Pools, other.Pools)
 	isReachedAlike := s.Address == other.Address && s.KeyHash == other.KeyHash && s.IsTunneled == other.IsTunneled
 	return isSameNode && isReachedAlike
 }
 
-// last returns the nodes that ran when the machine was last seen.
-func (r record) last() []observation {
-	return slices.DeleteFunc(slices.Clone(r.Nodes), func(s observation) bool { return r.Nodes[0].Seen.Sub(s.Seen) > together })
+// lastRunning returns the nodes that ran when the machine was last seen.
+func (r record) lastRunning() []observation {
+	return slices.DeleteFunc(slices.Clone(r.Nodes), func(s observation) bool { return r.Nodes[0].Seen.Sub(s.Seen) > lastSeenWindow })
 }

@@ -101,10 +101,10 @@ func (r *resets) take(now time.Time) bool {
 	return true
 }
 
-// expel disconnects the nodes of removed machines from this server's broker, and records them so that their runs are
-// declared lost. Direct connections between nodes bypass the broker, so all live nodes are also told to reset those. A
-// series of resets starts when a removal is first seen, and whenever a removed machine is found connected.
-func (t *Tracker) expel() {
+// disconnectRemoved disconnects the nodes of removed machines from this server's broker, and records them so that their
+// runs are declared lost. Direct connections between nodes bypass the broker, so all live nodes are also told to reset
+// those. A series of resets starts when a removal is first seen, and whenever a removed machine is found connected.
+func (t *Tracker) disconnectRemoved() {
 	roster := t.cfg.Service.State.Roster()
 	if !slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.IsRemoved() }) {
 		return
@@ -145,7 +145,7 @@ func (t *Tracker) expel() {
 // held meanwhile. If further nodes were observed in that time, the observations are kept, so that the next pass settles
 // them.
 func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
-	notes, err := t.read(ctx, removed)
+	notes, err := t.readRecords(ctx, removed)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 		}
 		t.mu.Lock()
 		t.isSettled[m.Hash] = true
-		if slices.EqualFunc(unsaved.Nodes, t.unsaved[m.Hash].Nodes, observation.isLike) {
+		if slices.EqualFunc(unsaved.Nodes, t.unsaved[m.Hash].Nodes, observation.equalExceptTime) {
 			delete(t.unsaved, m.Hash)
 		}
 		t.mu.Unlock()
@@ -169,7 +169,7 @@ func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 // settleOne evicts the nodes of the removed machine m, both stored and unsaved ones, and declares their runs lost. It
 // deletes the stored record last, if there is one, so that a failed attempt can be repeated.
 func (t *Tracker) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
-	for _, s := range parseRecord(note.Data).with(unsaved.Nodes).Nodes {
+	for _, s := range parseRecord(note.Data).mergedWith(unsaved.Nodes).Nodes {
 		// If this fails, the node is evicted within seconds anyway, because it has no connection.
 		_, _ = t.cfg.Registry.Evict(ctx, discovery.EvictTarget{Node: s.Node.UUID, Force: true, By: m.Removal.By, Reason: "its machine was removed"})
 		if err := t.cfg.Store.LoseRunsOf(s.Node.UUID, m.Removal.String()); err != nil {

@@ -84,8 +84,8 @@ func Start(cfg Config) (*Tracker, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	t.stop = func() { cancel(); unsubscribe() }
-	cfg.Service.OnRemoval(t.expel)
-	t.running.Go(func() { repeat(ctx, func() { t.scanClients(time.Now()); t.expel() }) })
+	cfg.Service.OnRemoval(t.disconnectRemoved)
+	t.running.Go(func() { repeat(ctx, func() { t.scanClients(time.Now()); t.disconnectRemoved() }) })
 	// Saving has its own goroutine, so that a slow store cannot delay the disconnecting of removed machines.
 	t.running.Go(func() { repeat(ctx, func() { t.store(ctx) }) })
 	return t, nil
@@ -211,9 +211,9 @@ func (t *Tracker) updateNode(l Login, n discovery.NodeRecord, now time.Time) {
 	if actors == before.actors {
 		n.Actors = 0
 	}
-	s := t.observe(l.Node, &n, now).or(before)
+	s := t.observe(l.Node, &n, now).filledFrom(before)
 	s.actors = actors
-	if s.isLike(before) && now.Sub(before.Seen) <= seenInterval {
+	if s.equalExceptTime(before) && now.Sub(before.Seen) <= seenInterval {
 		// Keep the time of the last save, from which seenInterval counts.
 		s.Seen = before.Seen
 	} else {
@@ -224,7 +224,7 @@ func (t *Tracker) updateNode(l Login, n discovery.NodeRecord, now time.Time) {
 
 // addUnsaved remembers s until the store has it. The caller holds t.mu.
 func (t *Tracker) addUnsaved(machine string, s observation) {
-	t.unsaved[machine] = t.unsaved[machine].with([]observation{s})
+	t.unsaved[machine] = t.unsaved[machine].mergedWith([]observation{s})
 }
 
 // store cleans up after removed machines, and saves the changed records of the others. A removed machine is cleaned up
@@ -252,8 +252,8 @@ func (t *Tracker) store(ctx context.Context) {
 	}
 }
 
-// read returns the stored record of each machine, in the same order. Data is nil for a machine without one.
-func (t *Tracker) read(ctx context.Context, all []*enroll.Machine) ([]history.MachineNote, error) {
+// readRecords returns the stored record of each machine, in the same order. Data is nil for a machine without one.
+func (t *Tracker) readRecords(ctx context.Context, all []*enroll.Machine) ([]history.MachineNote, error) {
 	ids := make([]identity.UUID, len(all))
 	for i, m := range all {
 		ids[i] = noteID(m)
@@ -264,7 +264,7 @@ func (t *Tracker) read(ctx context.Context, all []*enroll.Machine) ([]history.Ma
 // save merges the unsaved observations into the stored records of these machines. Another server may overwrite a record
 // at the same time, so an observation stays unsaved until a later read shows that the store has it (M2).
 func (t *Tracker) save(ctx context.Context, changed []*enroll.Machine) error {
-	notes, err := t.read(ctx, changed)
+	notes, err := t.readRecords(ctx, changed)
 	if err != nil {
 		return err
 	}
@@ -272,7 +272,7 @@ func (t *Tracker) save(ctx context.Context, changed []*enroll.Machine) error {
 	t.mu.Lock()
 	for i, n := range notes {
 		hash := changed[i].Hash
-		if data := parseRecord(n.Data).with(t.unsaved[hash].Nodes).encode(); bytes.Equal(data, n.Data) {
+		if data := parseRecord(n.Data).mergedWith(t.unsaved[hash].Nodes).encode(); bytes.Equal(data, n.Data) {
 			delete(t.unsaved, hash)
 		} else {
 			n.Data = data

@@ -95,7 +95,7 @@ type server struct {
 func (w *world) server() *server {
 	s := &server{w: w}
 	s.Tracker = newTracker(Config{Service: w.service, Broker: s, Registry: w, Store: w, Bus: w.bus, Realm: "default", Logger: slog.New(slog.DiscardHandler)})
-	w.service.OnRemoval(s.expel)
+	w.service.OnRemoval(s.disconnectRemoved)
 	return s
 }
 
@@ -119,7 +119,7 @@ func (s *server) connect(name, hash string, d enroll.Description) identity.UUID 
 
 func (s *server) round() {
 	s.scanClients(time.Now())
-	s.expel()
+	s.disconnectRemoved()
 	s.store(s.w.Context())
 }
 
@@ -251,8 +251,8 @@ func TestTracker_listsNoClientsInAClusterWithoutMachines(t *testing.T) {
 func FuzzRecord(f *testing.F) {
 	f.Add(record{[]observation{{Node: identity.NodeID{UUID: identity.New()}, Seen: time.Now(), Description: serving("a", "p")}}}.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		r := parseRecord(data).with(nil)
-		if again := r.with(r.Nodes); len(r.last()) > len(r.Nodes) || len(again.Nodes) != len(r.Nodes) {
+		r := parseRecord(data).mergedWith(nil)
+		if again := r.mergedWith(r.Nodes); len(r.lastRunning()) > len(r.Nodes) || len(again.Nodes) != len(r.Nodes) {
 			t.Errorf("%d nodes become %d", len(r.Nodes), len(again.Nodes))
 		}
 	})

@@ -56,7 +56,7 @@ func restoredDir(t *testing.T, backup []byte) (string, Backup) {
 func TestRestore_hasEveryEntryInANewFile(t *testing.T) {
 	t.Parallel()
 	s, key := open(t, Config{Dir: t.TempDir()}), journal.Hash{1}
-	runs := runsWith(openPage+1, 100)
+	runs := runsWith(idsPerPage+1, 100)
 	queued := reported(journal.Run{ID: identity.New(), State: journal.RunQueued})
 	others := []*Entry{
 		queued,
@@ -122,7 +122,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 func TestBackup_slowClientDoesNotKeepTheFileFromGrowing(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Dir: t.TempDir()})
-	before := runsWith(openPage+100, 1<<10)
+	before := runsWith(idsPerPage+100, 1<<10)
 	mustWrite(t, s, before...)
 	var b bytes.Buffer
 	grow := sync.OnceFunc(func() {
@@ -213,8 +213,8 @@ func TestRestore_takesTheFileOfAnEarlierRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir, _ := restoredDir(t, file)
-	want, _ := list(open(t, unlimited(original)), journal.RunQuery{Limit: 100})
-	got, _ := list(open(t, unlimited(dir)), journal.RunQuery{Limit: 100})
+	want, _ := list(open(t, configWithoutEviction(original)), journal.RunQuery{Limit: 100})
+	got, _ := list(open(t, configWithoutEviction(dir)), journal.RunQuery{Limit: 100})
 	if diff := cmp.Diff(want, got); diff != "" || len(want) == 0 {
 		t.Errorf("of %d runs (-want +got):\n%s", len(want), diff)
 	}

@@ -10,7 +10,7 @@ import (
 // The store itself needs that bucket only to notice lost pages.
 func (s *Store) Changes(after uint64, limit int) (changes []Change, last uint64, err error) {
 	last = after
-	err = s.read(s.File(), func(t *txn) {
+	err = s.readFile(s.File(), func(t *txn) {
 		c := t.Bucket(bucketChanges).Cursor()
 		for k, v := c.Seek(number(after + 1)); k != nil && len(changes) < limit; k, v = c.Next() {
 			changes = append(changes, Change{ID: identity.UUID(v), Version: binary.BigEndian.Uint32(v[len(identity.UUID{}):])})

@@ -21,7 +21,7 @@ type Change struct {
 // Versions returns the first entries whose ids are above after, at most limit. It leaves out what is not on disk yet.
 func (s *Store) Versions(file, after identity.UUID, limit int) (page []Change, err error) {
 	from := successor(after)
-	err = s.read(file, func(t *txn) {
+	err = s.readFile(file, func(t *txn) {
 		c := t.Bucket(bucketEntries).Cursor()
 		for k, v := c.Seek(from[:]); k != nil && len(page) < limit; k, v = c.Next() {
 			page = append(page, Change{ID: identity.UUID(k), Version: headerOf(v).version})
@@ -76,7 +76,7 @@ func Valid(entries []*Entry) []*Entry {
 // leader has no entry for an id, a local one that never expires, such as an open run, is removed. Others are left to
 // expire.
 func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Entry) error {
-	return s.await(ctx, entries, func(t *txn) (err error) {
+	return s.writeAndApply(ctx, entries, func(t *txn) (err error) {
 		copied := make(map[identity.UUID]bool)
 		for _, e := range entries {
 			id := e.ID()
@@ -99,7 +99,7 @@ func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Ent
 // Copied records a finished copy of another store whose history goes back by reach, so that this store covers that
 // period too. isWhole says that the source lacks nothing, which clears the losses from a damaged file or log.
 func (s *Store) Copied(ctx context.Context, reach time.Duration, isWhole bool) error {
-	return s.await(ctx, nil, func(t *txn) error {
+	return s.writeAndApply(ctx, nil, func(t *txn) error {
 		t.state.Since = min(t.state.Since, t.state.Clock.ago(reach)) // reach includes the times in which the file was closed.
 		if isWhole {
 			t.state.SetAside = 0

@@ -232,7 +232,7 @@ func TestStore_S15_takesABucketWithinABucketForDamage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		e := ended("alice", 1)
 		s, path, _ := openWith(t, fileWith(t, ended("bob", 1)))
-		check(t, s.await(t.Context(), nil, func(tx *txn) error {
+		check(t, s.writeAndApply(t.Context(), nil, func(tx *txn) error {
 			_, err := tx.Bucket(bucketBodies).bolt.CreateBucket(new(e.ID())[:])
 			return err
 		}))
@@ -248,7 +248,7 @@ func TestScrub_dropsAChangeThatNoEntryNames(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		e := ended("alice", 1)
 		s, _, _ := openWith(t, fileWith(t, e))
-		check(t, s.await(t.Context(), nil, func(tx *txn) error {
+		check(t, s.writeAndApply(t.Context(), nil, func(tx *txn) error {
 			return tx.Bucket(bucketChanges).Put(number(1), changeValue(e.ID(), 1))
 		}))
 		check(t, s.Close())
@@ -293,7 +293,7 @@ func TestStore_givesUpDamagedRecordsAfterADay(t *testing.T) {
 		bad := reported(journal.Run{ID: identity.New(), State: journal.RunRunning, Label: "needle"})
 		s, _, _ := openWith(t, bytes.ReplaceAll(fileWith(t, bad), []byte("needle"), []byte("noodle")))
 		limitDisk(s, 0)
-		check(t, s.await(t.Context(), nil, func(tx *txn) error { tx.DB().NoSync = true; return nil }))
+		check(t, s.writeAndApply(t.Context(), nil, func(tx *txn) error { tx.DB().NoSync = true; return nil }))
 		pass(KeyAge + scrubEvery + 2*expireEvery)
 		s.Get(bad.ID())
 		wantProblem(t, s, "")

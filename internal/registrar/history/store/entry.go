@@ -219,7 +219,7 @@ func mergeRuns(old, next *Entry) *Entry {
 	case old.IsVerdict() && !now.IsOver():
 		return old
 	case next.Version() > old.Version() && obeysVerdict:
-		return complete(next, old).under(old)
+		return complete(next, old).lostUnder(old)
 	case next.Version() > old.Version():
 		return complete(next, old)
 	case old.hasDamagedBody && isWhole && next.Version() == old.Version():

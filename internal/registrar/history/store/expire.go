@@ -57,7 +57,7 @@ func (t *txn) occupant(s slot) (*item, error) {
 	if err := t.setSlot(s, 0); err != nil || e == nil {
 		return nil, err
 	}
-	return nil, t.count(e)
+	return nil, t.addToUsage(e)
 }
 
 // isOccupied reports whether s, a row of the eviction index, still describes the entry e, which may be nil. Time, owner
@@ -74,8 +74,8 @@ func (t *txn) isOccupied(s slot, e *item) bool {
 // the body. An entry whose key expired merely loses its protection, unless it is a claim, which has no other use.
 // isWhole reports that a whole entry was removed.
 func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
-	before := sum(t.state.Bytes, classes)
-	defer func() { b.spend(before - sum(t.state.Bytes, classes)) }()
+	before := bytesBelowClass(t.state.Bytes, classes)
+	defer func() { b.spend(before - bytesBelowClass(t.state.Bytes, classes)) }()
 	e, err := t.occupant(s)
 	switch {
 	case e == nil:
@@ -83,7 +83,7 @@ func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	case s.class == openArgs || s.class == output:
 		return false, t.strip(s.id)
 	case s.class == keyed && e.Claim == nil: // It becomes a plain entry.
-		return false, t.count(e)
+		return false, t.addToUsage(e)
 	}
 	return true, t.remove(s.id, e)
 }
@@ -102,7 +102,7 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 			if c == keyed {
 				end = t.state.Clock.Now.minus(KeyAge) + 1
 			}
-			for s, ok := t.first(u.owner, c); ok && s.stamp < end && !b.isSpent(); s, ok = t.first(u.owner, c) {
+			for s, ok := t.oldestSlot(u.owner, c); ok && s.stamp < end && !b.isSpent(); s, ok = t.oldestSlot(u.owner, c) {
 				if _, err := t.vacate(s, b); err != nil {
 					return err
 				}
@@ -119,20 +119,20 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 
 // byWeight puts the owner last who must lose first (S6, S7).
 func byWeight(a, b usage) int {
-	return cmp.Or(cmp.Compare(a.bytes[routine], b.bytes[routine]), cmp.Compare(sum(a.bytes, classes), sum(b.bytes, classes)))
+	return cmp.Or(cmp.Compare(a.bytes[routine], b.bytes[routine]), cmp.Compare(bytesBelowClass(a.bytes, classes), bytesBelowClass(b.bytes, classes)))
 }
 
 // evict frees about size bytes, within the budget b: of failed calls if isOfCalls is set, and otherwise of other
 // entries. Routine events go first, and then the data of whoever uses most, so the owners are reordered after each
 // removal. Keys and open runs stay.
 func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
-	hasNothing := func(u usage) bool { return sum(u.bytes, keyed) == 0 }
+	hasNothing := func(u usage) bool { return bytesBelowClass(u.bytes, keyed) == 0 }
 	owners := slices.DeleteFunc(t.usages(), func(u usage) bool { return hasNothing(u) || u.isOfCalls() != isOfCalls })
 	if len(owners) == 0 { // The sums of the state were wrong.
 		t.recount()
 	}
 	slices.SortFunc(owners, byWeight)
-	for goal := sum(t.state.Bytes, classes) - size; len(owners) > 0 && sum(t.state.Bytes, classes) > goal && !b.isSpent(); {
+	for goal := bytesBelowClass(t.state.Bytes, classes) - size; len(owners) > 0 && bytesBelowClass(t.state.Bytes, classes) > goal && !b.isSpent(); {
 		u, err := t.evictOne(owners[len(owners)-1], b)
 		if err != nil {
 			return err
@@ -161,7 +161,7 @@ func (t *txn) recount() {
 // ordinary entry counts as shortening the history.
 func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	c := class(slices.IndexFunc(u.bytes[:], func(n int64) bool { return n > 0 }))
-	s, ok := t.first(u.owner, c)
+	s, ok := t.oldestSlot(u.owner, c)
 	if !ok { // The usage is damaged.
 		t.state.Bytes[c], u.bytes[c] = max(t.state.Bytes[c]-u.bytes[c], 0), 0
 		return u, t.setUsage(u)

@@ -106,7 +106,7 @@ func TestOpen_readsFormat1(t *testing.T) {
 
 func TestOpen_leavesANewerFileAlone(t *testing.T) {
 	s, path, _ := openWith(t, nil)
-	check(t, s.await(t.Context(), sample(), func(tx *txn) error { return tx.setMeta(metaFormat, Format+1) }))
+	check(t, s.writeAndApply(t.Context(), sample(), func(tx *txn) error { return tx.setMeta(metaFormat, Format+1) }))
 	check(t, s.Close())
 	newer, err := os.ReadFile(path)
 	check(t, err)

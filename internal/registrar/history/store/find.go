@@ -136,7 +136,7 @@ func (s *Store) unwritten() map[identity.UUID]*Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	waiting := make(map[identity.UUID]*Entry)
-	for id, w := range s.waiting {
+	for id, w := range s.unwrittenByID {
 		waiting[id] = w.merged
 	}
 	return waiting
@@ -147,7 +147,7 @@ func (s *Store) unwritten() map[identity.UUID]*Entry {
 func (s *Store) inMemory(id identity.UUID) *Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.waiting[id].merged
+	return s.unwrittenByID[id].merged
 }
 
 // Get returns the entry with that id, with all of its record, or nil.

@@ -42,7 +42,7 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 		c.stop()
 		*c = maintenance{file: f, expireAt: now, scrubAt: now}
 		if f.snapshot().IsSalvaging {
-			s.settle(failure) // Otherwise the salvage may get the failure of the last file, and pause.
+			s.recordWriteResult(failure) // Otherwise the salvage may get the failure of the last file, and pause.
 			c.endSalvage = s.startSalvage(ctx, f)
 		}
 	}
@@ -126,7 +126,7 @@ func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	share := CallShare(s.limit(f))
 	size, isOfCalls := calls-share+share/16, calls > share
 	if !isOfCalls { // The pages of calls may be half empty.
-		size = Excess(s.limit(f), f.space().used-2*calls, sum(st.Bytes, keyed)-calls, st.Bytes[routine]-calls)
+		size = Excess(s.limit(f), f.space().used-2*calls, bytesBelowClass(st.Bytes, keyed)-calls, st.Bytes[routine]-calls)
 	}
 	if size <= 0 || st.IsUncounted {
 		return false, nil

@@ -107,7 +107,7 @@ func (t *txn) replace(old, e *item) (err error) {
 	}
 	h.version = e.Version()
 	if old != nil {
-		err = t.uncount(old)
+		err = t.removeFromUsage(old)
 	}
 	err = cmp.Or(err, t.retally(id, old.entry(), e.Entry))
 	head := stored{Entry: *e.withoutBody(), Stamp: e.stamp}
@@ -122,7 +122,7 @@ func (t *txn) replace(old, e *item) (err error) {
 		}
 		err = cmp.Or(err, t.packed(bucketBodies).Delete(id[:]))
 	}
-	return cmp.Or(err, t.packed(bucketEntries).Put(id[:], append(h.bytes(), seal(head)...)), t.reindex(id, old.entry().keywords(), e.keywords()), t.count(e))
+	return cmp.Or(err, t.packed(bucketEntries).Put(id[:], append(h.bytes(), seal(head)...)), t.reindex(id, old.entry().keywords(), e.keywords()), t.addToUsage(e))
 }
 
 // logChange replaces the change old of an entry, and returns the number of the new one.
@@ -162,7 +162,7 @@ func (t *txn) reindex(id identity.UUID, old, next []keyword) (err error) {
 // remove deletes the entry with that id. e is that entry, or nil if it is damaged.
 func (t *txn) remove(id identity.UUID, e *item) (err error) {
 	if e != nil {
-		err = errors.Join(t.uncount(e), t.reindex(id, e.keywords(), nil))
+		err = errors.Join(t.removeFromUsage(e), t.reindex(id, e.keywords(), nil))
 	}
 	err = cmp.Or(err, t.retally(id, e.entry(), nil))
 	return cmp.Or(err, t.dropChange(t.header(id).change, id), t.Bucket(bucketBodies).Delete(id[:]), t.Bucket(bucketEntries).Delete(id[:]))

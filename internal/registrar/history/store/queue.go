@@ -58,9 +58,9 @@ func (e *Entry) withoutData() *Entry {
 	return &lean
 }
 
-// read calls read in a read-only transaction. id is that of the file which the caller expects. If that file was
+// readFile calls read in a read-only transaction. id is that of the file which the caller expects. If that file was
 // replaced after damage, the error is [ErrOtherFile].
-func (s *Store) read(id identity.UUID, read func(*txn)) error {
+func (s *Store) readFile(id identity.UUID, read func(*txn)) error {
 	f := s.file.Load()
 	if f != nil && f.id != id {
 		return ErrOtherFile
@@ -76,10 +76,10 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*
 	// Read memory first, so that an entry which is written meanwhile is not missed.
 	s.mu.Lock()
 	for i, id := range ids {
-		found[i] = s.waiting[id].merged
+		found[i] = s.unwrittenByID[id].merged
 	}
 	s.mu.Unlock()
-	err := s.read(file, func(t *txn) {
+	err := s.readFile(file, func(t *txn) {
 		for i, id := range ids {
 			found[i] = Merge(t.get(id, whole), found[i])
 			if !whole {
@@ -90,8 +90,8 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*
 	return found, err
 }
 
-// openPage is how many entries one transaction of a long read takes.
-const openPage = 1024
+// idsPerPage is how many entries one transaction of a long read takes.
+const idsPerPage = 1024
 
 // Unsettled calls yield for each unfinished run, without its arguments and output, and for each note that the queue
 // still needs. It fails if the store's file no longer has the id file. No transaction is open while yield runs.
@@ -188,10 +188,10 @@ func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identi
 	unwritten := s.unwritten()
 	var from, last identity.UUID
 	// Stop at the highest id that exists now, so that new entries cannot prolong the walk.
-	err := s.read(file, func(t *txn) { last, _ = t.seeker(everything)(newest) })
+	err := s.readFile(file, func(t *txn) { last, _ = t.seeker(everything)(newest) })
 	for err == nil {
 		var ids []identity.UUID
-		err = s.read(file, func(t *txn) {
+		err = s.readFile(file, func(t *txn) {
 			for _, of := range keywords {
 				ids = append(ids, t.idsOf(of, from, last)...)
 			}
@@ -204,7 +204,7 @@ func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identi
 		}
 		slices.SortFunc(ids, func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
 		// Each keyword gave at most a page, so only the first page of their union is sure to have no gaps.
-		ids = ids[:min(len(ids), openPage)]
+		ids = ids[:min(len(ids), idsPerPage)]
 		from = successor(ids[len(ids)-1])
 		for _, id := range ids {
 			delete(unwritten, id)
@@ -218,7 +218,7 @@ func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identi
 // keyword followed by the id.
 func (t *txn) idsOf(of keyword, first, last identity.UUID) (ids []identity.UUID) {
 	c, end := t.index(of).Cursor(), row(of, last)
-	for k, _ := c.Seek(row(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < openPage; k, _ = c.Next() {
+	for k, _ := c.Seek(row(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < idsPerPage; k, _ = c.Next() {
 		ids = append(ids, identity.UUID(k[len(of):]))
 	}
 	// The count of reads decides when mapped pages are released. Adjacent rows share pages, so 16 count as one.

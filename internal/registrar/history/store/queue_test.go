@@ -91,7 +91,7 @@ func TestMerge_prefersAHoldAndTheFieldsOfTheQueue(t *testing.T) {
 	}
 }
 
-func TestUnsettled_yieldsEachOpenRunAndNoteOnce(t *testing.T) { readUnsettled(t, openPage+10) }
+func TestUnsettled_yieldsEachOpenRunAndNoteOnce(t *testing.T) { readUnsettled(t, idsPerPage+10) }
 
 func TestLongUnsettled(t *testing.T) { readUnsettled(t, 10_000*testkit.Long(t)) }
 

@@ -136,7 +136,7 @@ func TestLongOpen_S13_makesRoomInAFullFileOfAnEarlierRelease(t *testing.T) {
 			asEarlierRelease(t, path, part)
 		}
 		// The disk must be full before the writer begins, so this test takes its place.
-		s := &Store{cfg: open(t, Config{}).cfg, waiting: make(map[identity.UUID]waiter)}
+		s := &Store{cfg: open(t, Config{}).cfg, unwrittenByID: make(map[identity.UUID]unwrittenEntry)}
 		f, err := s.openFile(cfg.Dir)
 		check(t, err)
 		defer f.close()

@@ -14,8 +14,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// unlimited returns the configuration of a store in dir that removes nothing. The limits apply when a registrar opens it.
-func unlimited(dir string) Config {
+// configWithoutEviction returns the configuration of a store in dir that removes nothing. The limits apply when a
+// registrar opens it.
+func configWithoutEviction(dir string) Config {
 	return Config{Dir: dir, Age: 100 * 365 * 24 * time.Hour, Size: 1 << 50}
 }
 
@@ -25,18 +26,18 @@ func unlimited(dir string) Config {
 // The file is in no group, so a group imports what it lacks of it. It claims to reach back only
 // to its own start, because it lacks what happened after the backup. Its open runs are marked as [Entry.Restored].
 func Restore(ctx context.Context, r io.Reader, dir string) (b Backup, err error) {
-	s := Open(unlimited(dir))
+	s := Open(configWithoutEviction(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
 	b, err = read(ctx, r, dir, func(e *Entry) error {
 		// An unfinished run may have begun or ended since the backup. The hold keeps it from running twice.
 		if e.Record != nil && !e.Record.Run.IsOver() {
 			e = e.Held()
 		}
-		return s.feed(ctx, e)
+		return s.stageThrottled(ctx, e)
 	})
 	if err == nil {
 		// Flush the entries. IsRestored makes the next Open take its own time as the start of the history.
-		err = s.await(ctx, nil, func(t *txn) error { t.state.IsRestored = true; return nil })
+		err = s.writeAndApply(ctx, nil, func(t *txn) error { t.state.IsRestored = true; return nil })
 	}
 	return b, err
 }
@@ -60,7 +61,7 @@ func dirHas(dir string, finds func(*Store) bool) bool {
 	if !mayHaveData(filepath.Join(dir, FileName)) {
 		return false
 	}
-	s := Open(unlimited(dir))
+	s := Open(configWithoutEviction(dir))
 	status := s.Status()
 	// Lasts is false if the store could not use the file. IsSalvaging means that the file was damaged.
 	has := !status.Lasts || status.IsSalvaging || finds(s)
@@ -71,7 +72,7 @@ func dirHas(dir string, finds func(*Store) bool) bool {
 // These writes bypass the Raft log, and make the file differ from its replicas. So the file first leaves its Raft
 // group.
 func HoldDir(ctx context.Context, dir string) (err error) {
-	s := Open(unlimited(dir))
+	s := Open(configWithoutEviction(dir))
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if err := s.Leave(ctx); err != nil {
 		return err
@@ -137,7 +138,7 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 	if err = cmp.Or(err, w.Close()); err != nil {
 		return b, err
 	}
-	s := Open(unlimited(dir))
+	s := Open(configWithoutEviction(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
 	// The store checks each page and entry that it reads. It sets a damaged file aside, and goes on with a new one.
 	b, err = s.export(ctx, yield)
@@ -167,7 +168,7 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 		return Backup{}, &brokenError{"its log is unreadable"}
 	}
 	// The size of the cluster comes from Raft, or else from what earlier releases recorded.
-	b := Backup{File: l.File, Voters: cmp.Or(len(l.Voters()), register.Voters, s.peers()+1), Oldest: s.Status().Oldest}
+	b := Backup{File: l.File, Voters: cmp.Or(len(l.Voters()), register.Voters, s.countPeers()+1), Oldest: s.Status().Oldest}
 	// A file without a vote may lack any decision, which a zero id tells the caller.
 	if !l.IsVoter() && register.Voters == 0 {
 		b.File = identity.UUID{}
@@ -191,9 +192,9 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 	return b, err
 }
 
-// peers returns from how many other registrars the file copied entries before it used Raft. Each key of the bucket
+// countPeers returns from how many other registrars the file copied entries before it used Raft. Each key of the bucket
 // cursors is the id of another file, followed by the name of its registrar.
-func (s *Store) peers() int {
+func (s *Store) countPeers() int {
 	names := make(map[string]bool)
 	s.file.Load().view(func(t *txn) {
 		c := t.Bucket(bucketCursors).Cursor()

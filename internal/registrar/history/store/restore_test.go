@@ -23,7 +23,7 @@ func TestReadDir_holdsWhatMayHaveBeenDecided(t *testing.T) {
 		other := identity.New()
 		file := s.Status().ID
 		register := &Register{Voters: 3, Decisions: Marshal([]*Entry{waiting(decided, 1)}), MustHold: mustHold}
-		err := s.await(t.Context(), []*Entry{waiting(decided, 0), waiting(other, 0)}, func(tx *txn) error {
+		err := s.writeAndApply(t.Context(), []*Entry{waiting(decided, 0), waiting(other, 0)}, func(tx *txn) error {
 			return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(register))
 		})
 		if err != nil || s.Close() != nil {
@@ -44,7 +44,7 @@ func TestRestore_hasTheLastDecisionsInAFileOfFormat1(t *testing.T) {
 	t.Parallel()
 	s, run := open(t, Config{Dir: t.TempDir()}), waiting(1)
 	canceled := changed(run, func(_ *Entry, r *journal.Run) { r.State = journal.RunCanceled })
-	check(t, s.await(t.Context(), []*Entry{run}, func(tx *txn) error {
+	check(t, s.writeAndApply(t.Context(), []*Entry{run}, func(tx *txn) error {
 		return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(Register{Voters: 1, Decisions: Marshal([]*Entry{canceled})}))
 	}))
 	check(t, s.Close())

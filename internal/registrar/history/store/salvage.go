@@ -24,10 +24,10 @@ const (
 // A damagedFile is a file with a damaged structure. It is read without bbolt.
 type damagedFile struct {
 	*pages
-	buckets map[string][]byte // The value of each bucket.
-	tx      int               // The last transaction.
-	lost    uint64            // How many pages and entries were unreadable.
-	isShort bool              // It has had more entries than can be found, so an absent one may be lost.
+	buckets      map[string][]byte // The value of each bucket.
+	tx           int               // The last transaction.
+	lost         uint64            // How many pages and entries were unreadable.
+	lacksEntries bool              // It has had more entries than can be found, so an absent one may be lost.
 }
 
 // openDamagedFile finds the buckets of a damaged bbolt file, by walking the root page that its newest valid meta page
@@ -201,7 +201,7 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 
 // retryWrite waits for the staged entries and for apply, which may be nil. It repeats that until it succeeds or ctx is done.
 func (s *Store) retryWrite(ctx context.Context, apply func(*txn) error) {
-	for ctx.Err() == nil && s.await(ctx, nil, apply) != nil {
+	for ctx.Err() == nil && s.writeAndApply(ctx, nil, apply) != nil {
 		_ = sleep.For(ctx, retryPause)
 	}
 }
@@ -251,7 +251,7 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 	w.lost += lost
 	for _, e := range l.unapplied() {
 		// After a failure, e stays queued in memory. Wait until the disk has it.
-		if s.feed(ctx, e) != nil {
+		if s.stageThrottled(ctx, e) != nil {
 			s.retryWrite(ctx, nil)
 		}
 	}
@@ -266,7 +266,7 @@ func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) 
 	if !isKnown || old.Tx != w.tx {
 		var n latest
 		w.each(ctx, bucketEntries, func(_, v []byte) { n.add(decode(nil, v)) })
-		old.date(n, isKnown, s.cfg.Wall())
+		old.dateOldEntries(n, isKnown, s.cfg.Wall())
 	}
 	var seen uint64
 	lostPages := w.each(ctx, bucketEntries, func(_, v []byte) {
@@ -286,13 +286,13 @@ func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) 
 			}
 		}
 		// After a failure, e stays queued in memory. Wait until the disk has it.
-		if s.feed(ctx, &e.Entry) != nil {
+		if s.stageThrottled(ctx, &e.Entry) != nil {
 			s.retryWrite(ctx, nil)
 		}
 	})
 	w.lost += lostPages
 	if had := w.leastEntries(ctx); had > seen {
-		w.lost, w.isShort = max(w.lost, had-seen), true
+		w.lost, w.lacksEntries = max(w.lost, had-seen), true
 	}
 	return old
 }
@@ -329,7 +329,7 @@ func (s *Store) salvageKeys(ctx context.Context, w *damagedFile) {
 		value, ok := w.get(bucketEntries, k[len(k)-len(newest):])
 		// An entry is lost if its page is unreadable (!ok) or it does not decode. An absent entry counts as lost only
 		// if the file is known to lack some.
-		mayHaveExisted := value != nil || w.isShort
+		mayHaveExisted := value != nil || w.lacksEntries
 		if !ok || mayHaveExisted && decode(nil, value) == nil {
 			rows = append(rows, bytes.Clone(k))
 		}
@@ -357,10 +357,10 @@ func blockKeys(rows [][]byte) func(*txn) error {
 	}
 }
 
-// isSetAside reports whether the entries lost with a damaged file, which st.SetAside counts, must still be reported.
-// That ends when they would have expired anyway, but not within the first hour. It also ends when the operator accepts
-// the loss by removing the damaged file.
-func (s *Store) isSetAside(st *state) bool {
+// hasUnacceptedLoss reports whether the entries lost with a damaged file, which st.SetAside counts, must still be
+// reported. That ends when they would have expired anyway, but not within the first hour. It also ends when the
+// operator accepts the loss by removing the damaged file.
+func (s *Store) hasUnacceptedLoss(st *state) bool {
 	if st.SetAside == 0 || st.Clock.Now.since(st.SetAsideAt) > max(s.cfg.Age, time.Hour) {
 		return false
 	}

@@ -79,7 +79,7 @@ func TestOpen_S15_keepsTheFirstFileAfterDamageDuringASalvage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s, path, _ := openWith(t, later.data)
 		pass(time.Second) // Otherwise this store would begin the salvage.
-		check(t, s.await(t.Context(), nil, func(tx *txn) error { tx.state.IsSalvaging = true; return nil }))
+		check(t, s.writeAndApply(t.Context(), nil, func(tx *txn) error { tx.state.IsSalvaging = true; return nil }))
 		check(t, s.Close())
 		first, second := m.without(bucketLists), image{data: must.Get(os.ReadFile(path))}.without(bucketLists)
 		check(t, os.WriteFile(path+".damaged", first, 0o600))
@@ -101,7 +101,7 @@ func TestStore_S15_runsOneSalvageAtATime(t *testing.T) {
 		dir, log := t.TempDir(), new(testkit.Log)
 		check(t, os.WriteFile(filepath.Join(dir, damagedName), m.data, 0o600))
 		// Without a writer, the first salvage waits. So this test takes the place of the writer.
-		s := &Store{cfg: open(t, Config{Logger: log.Logger()}).cfg, waiting: make(map[identity.UUID]waiter)}
+		s := &Store{cfg: open(t, Config{Logger: log.Logger()}).cfg, unwrittenByID: make(map[identity.UUID]unwrittenEntry)}
 		s.cfg.Dir = dir
 		c := new(maintenance)
 		defer c.stop()

@@ -106,13 +106,13 @@ func (t *txn) isIndexed(key []byte) bool {
 	}
 	// The body of a run, if there is one, has a slot of its own.
 	isBodyCounted := hasSlot(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil
-	return isBodyCounted && t.isLogged(e) &&
+	return isBodyCounted && t.hasChangeRow(e) &&
 		!slices.ContainsFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, id)) == nil })
 }
 
-// isLogged reports whether the stored header of e, and the row of the bucket changes that it names, have the version of
-// e.
-func (t *txn) isLogged(e *item) bool {
+// hasChangeRow reports whether the stored header of e, and the row of the bucket changes that it names, have the
+// version of e.
+func (t *txn) hasChangeRow(e *item) bool {
 	id := e.ID()
 	h := t.header(id)
 	return h.version == e.Version() && bytes.Equal(t.Bucket(bucketChanges).Get(number(h.change)), changeValue(id, h.version))
@@ -126,12 +126,12 @@ func (t *txn) addRows(key []byte) error {
 	if e == nil {
 		return nil
 	}
-	if !t.isLogged(e) && !t.load(e.ID(), true).hasDamagedBody {
+	if !t.hasChangeRow(e) && !t.load(e.ID(), true).hasDamagedBody {
 		return t.replace(nil, t.load(e.ID(), true))
 	}
 	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, e.ID())) != nil })
 	// Add the rows for search and eviction. If e is the claim of an idempotency key, its run gets that key too.
-	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.count(e), t.passKey(e))
+	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.addToUsage(e), t.passKey(e))
 }
 
 // isChangeUsed reports whether a row of the bucket changes is the one that its entry's header names. An entry and its

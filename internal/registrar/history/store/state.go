@@ -49,13 +49,13 @@ func (s *state) lostCommits() uint64 {
 	return s.LostCommits
 }
 
-// date sets the moments that entries of an earlier release get, and returns the Unix milliseconds that stand for now.
-// Unless isKnown, s is not from the file, and begins anew.
+// dateOldEntries sets the moments that entries of an earlier release get, and returns the Unix milliseconds that stand
+// for now. Unless isKnown, s is not from the file, and begins anew.
 //
 // Such a release has only times of wall clocks. The newest entry shows when it last ran, unless that lies in the future.
 // So the registrar's clock alone cannot make entries older than they are. But each entry has the time of its node: if
 // that clock was behind, the entry counts as older by as much (S20).
-func (s *state) date(n latest, isKnown bool, wall time.Time) (last int64) {
+func (s *state) dateOldEntries(n latest, isKnown bool, wall time.Time) (last int64) {
 	// n has the latest times among the entries. Its time is zero without any.
 	if last = n.time; last == 0 || last > wall.UnixMilli() {
 		last = wall.UnixMilli()
@@ -77,7 +77,7 @@ func (t *txn) loadState(wall time.Time) (s state) {
 	if isKnown && s.Tx == t.ID() { // Otherwise release 0.3 has written, or the state is damaged.
 		return s
 	}
-	nowMillis := s.date(t.newest(), isKnown, wall)
+	nowMillis := s.dateOldEntries(t.latestTimes(), isKnown, wall)
 	if !isKnown {
 		// Earlier releases stored when the file began (since), and up to when entries expired (floor).
 		since := max(t.meta(metaSince), t.meta(metaFloor))
@@ -118,9 +118,9 @@ func (n *latest) add(e *stored) {
 	}
 }
 
-// newest returns the latest times among the maxWrites entries with the highest ids. Ids begin with their creation time,
-// so this estimates when the file was last used, without reading all of it.
-func (t *txn) newest() (n latest) {
+// latestTimes returns the latest times among the maxWrites entries with the highest ids. Ids begin with their creation
+// time, so this estimates when the file was last used, without reading all of it.
+func (t *txn) latestTimes() (n latest) {
 	c := t.Bucket(bucketEntries).Cursor()
 	k, v := c.Last()
 	for i := 0; k != nil && i < maxWrites; i++ {

@@ -64,8 +64,8 @@ func (s *Store) Status() Status {
 	s.mu.Lock()
 	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Lost: s.missing.count(), Failure: s.failure}
 	status.AddFault(s.failure)
-	status.AddFault(s.refusal)
-	status.IsFailing = s.failure != nil || s.refusal != nil
+	status.AddFault(s.newerFormatErr)
+	status.IsFailing = s.failure != nil || s.newerFormatErr != nil
 	s.mu.Unlock()
 	status.EvictedCalls = s.evictedCalls.Load()
 	s.reportMissing(&status)
@@ -83,7 +83,7 @@ func (s *Store) Status() Status {
 		status.IsTrimmed = st.Expired > st.Since || st.Evicted > 0
 		// The history is short if the size limit removed entries that the age limit would still keep.
 		status.Short, status.Evicted = st.Evicted > 0 && st.Evicted >= st.Clock.ago(s.cfg.Age), st.Evictions
-		if s.isSetAside(st) {
+		if s.hasUnacceptedLoss(st) {
 			status.Lost += st.SetAside
 			status.AddWarning(fmt.Errorf("the history was damaged and has lost records; check the disk, and then restore a backup, "+
 				"or remove %s to accept the loss", filepath.Join(s.cfg.Dir, damagedName)))
@@ -134,7 +134,7 @@ func (s *Store) reportRoom(f *file, st *state, status *Status) {
 	case f.ceiling.Load() > 0:
 		add(fmt.Errorf("the disk of the history is full, so old results and records make room for new ones; %s, or lower --history-size", advice))
 	// The classes from keyed up cannot be evicted. Report them if they take more than the queue is allowed.
-	case status.Bytes > limit && sum(st.Bytes, classes)-sum(st.Bytes, keyed) > QueueShare(limit):
+	case status.Bytes > limit && bytesBelowClass(st.Bytes, classes)-bytesBelowClass(st.Bytes, keyed) > QueueShare(limit):
 		add(fmt.Errorf("open runs and keys make the history larger than its limit; %s", advice))
 	}
 }

@@ -57,17 +57,17 @@ type Store struct {
 
 	evictedCalls atomic.Uint64
 
-	mu      sync.Mutex // Guards what follows.
-	queue   []write    // What the writer has yet to do, the oldest first.
-	size    int        // Bytes of the entries in queue.
-	waiting map[identity.UUID]waiter
-	failure error  // Why the last write has failed, or nil.
-	refusal error  // Why a temporary file is used in place of that in cfg.Dir, or nil.
-	dropped uint64 // How many entries were never written.
+	mu             sync.Mutex // Guards what follows.
+	queue          []write    // What the writer has yet to do, the oldest first.
+	queuedBytes    int        // Bytes of the entries in queue.
+	unwrittenByID  map[identity.UUID]unwrittenEntry
+	failure        error  // Why the last write has failed, or nil.
+	newerFormatErr error  // Why a temporary file is used in place of that in cfg.Dir, or nil.
+	dropped        uint64 // How many entries were never written.
 }
 
-// A waiter is what the queue has of one id.
-type waiter struct {
+// A unwrittenEntry is what the queue has of one id.
+type unwrittenEntry struct {
 	merged *Entry
 	writes int // How many writes have that id.
 }
@@ -82,10 +82,10 @@ func Open(cfg Config) *Store {
 	if cfg.Wall == nil {
 		cfg.Wall = time.Now
 	}
-	s := &Store{cfg: cfg, opened: cfg.Wall(), wake: make(chan struct{}, 1), waiting: make(map[identity.UUID]waiter)}
+	s := &Store{cfg: cfg, opened: cfg.Wall(), wake: make(chan struct{}, 1), unwrittenByID: make(map[identity.UUID]unwrittenEntry)}
 	// Open the file now, so that reads work at once. After a failure, the writer tries again.
 	_, err := s.usableFile()
-	s.settle(err)
+	s.recordWriteResult(err)
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
 	s.writing.Go(func() { s.run(ctx) })
@@ -139,7 +139,7 @@ func (s *Store) usableFile() (f *file, err error) {
 		// Log: The registrar leaves the file alone, and uses a temporary one. Update it, or move the file away.
 		s.cfg.Logger.Error("history is of a later release, and is not used", slog.String("file", path), slog.Any("error", err))
 		s.mu.Lock()
-		s.refusal = fmt.Errorf("%s is not used: %w; update the registrar, or move the file away", path, err)
+		s.newerFormatErr = fmt.Errorf("%s is not used: %w; update the registrar, or move the file away", path, err)
 		s.mu.Unlock()
 		f, err = s.openFile("")
 	}

@@ -66,7 +66,7 @@ func TestTallies_S16_areMadeAnewAfterDamage(t *testing.T) {
 		s, all := open(t, Config{}), batchOf(3)
 		mustWrite(t, s, all...)
 		spoil := func(name []byte) {
-			check(t, s.await(t.Context(), nil, func(t *txn) error { return t.Bucket(name).Put(t.keys(name, nil)[0], []byte("damage")) }))
+			check(t, s.writeAndApply(t.Context(), nil, func(t *txn) error { return t.Bucket(name).Put(t.keys(name, nil)[0], []byte("damage")) }))
 		}
 		spoil(bucketEntries)
 		mustWrite(t, s, all...)

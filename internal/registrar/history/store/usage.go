@@ -186,8 +186,8 @@ func (t *txn) setUsage(u usage) error {
 	return t.Bucket(bucketUsage).Put(u.owner[:], value)
 }
 
-// sum returns the bytes of the classes below end.
-func sum(all [classes]int64, end class) (n int64) {
+// bytesBelowClass returns the bytes of the classes below end.
+func bytesBelowClass(all [classes]int64, end class) (n int64) {
 	for _, b := range all[:end] {
 		n += b
 	}
@@ -224,9 +224,9 @@ func (t *txn) setSlot(s slot, size int) (err error) {
 // overhead is roughly how many bytes an entry takes in the indexes and in pages that are not full.
 const overhead = 512
 
-// count adds an entry to the eviction index and to its owner's usage. The body of a run gets a row of its own, because
-// it is evicted earlier.
-func (t *txn) count(e *item) error {
+// addToUsage adds an entry to the eviction index and to its owner's usage. The body of a run gets a row of its own,
+// because it is evicted earlier.
+func (t *txn) addToUsage(e *item) error {
 	s := slot{e.owner(), t.state.classOf(e.Entry, e.stamp), e.stamp, e.ID()}
 	// The idempotency key has expired, so remove the row that e may still have in the protected class keyed.
 	if s.class == plain && e.HasKey() {
@@ -242,9 +242,9 @@ func (t *txn) count(e *item) error {
 	return t.setSlot(s, len(t.Bucket(bucketBodies).Get(s.id[:])))
 }
 
-// uncount removes an entry from the eviction index and from its owner's usage, by setting its size to zero in each
-// class in which it may have a row.
-func (t *txn) uncount(e *item) error {
+// removeFromUsage removes an entry from the eviction index and from its owner's usage, by setting its size to zero in
+// each class in which it may have a row.
+func (t *txn) removeFromUsage(e *item) error {
 	s := slot{owner: e.owner(), stamp: e.stamp, id: e.ID()}
 	for _, s.class = range e.classes(&t.state) {
 		if err := t.setSlot(s, 0); err != nil {
@@ -267,9 +267,9 @@ func (e *item) classes(s *state) []class {
 	return all
 }
 
-// first returns the oldest row of the eviction index for an owner and a class, if any. Keys sort by owner, class and
-// time.
-func (t *txn) first(of owner, c class) (slot, bool) {
+// oldestSlot returns the oldest row of the eviction index for an owner and a class, if any. Keys sort by owner, class
+// and time.
+func (t *txn) oldestSlot(of owner, c class) (slot, bool) {
 	prefix := append(of[:], byte(c))
 	if k, _ := t.Bucket(bucketSlots).Cursor().Seek(prefix); bytes.HasPrefix(k, prefix) {
 		return slotOf(k), true

@@ -74,9 +74,9 @@ func (e *Entry) IsVerdict() bool { return e.Verdict == Given || e.Source == Decl
 // VerdictCancel is the reason of the cancel that a node gets for a run with a verdict. The run stays lost if it ends by that.
 const VerdictCancel = "the registrars have declared it lost"
 
-// under returns a copy of the run e that keeps its output, but is lost for the reason in verdict. It applies when a
+// lostUnder returns a copy of the run e that keeps its output, but is lost for the reason in verdict. It applies when a
 // node returns and cancels a run that was declared lost. The warning that the run may have succeeded is then dropped.
-func (e *Entry) under(verdict *Entry) *Entry {
+func (e *Entry) lostUnder(verdict *Entry) *Entry {
 	lost := *e
 	// Entries are immutable, so copy the record. Given says that the registrars declared the loss, not the node.
 	lost.Record, lost.Verdict = new(*e.Record), Given

@@ -44,7 +44,7 @@ func (s *Store) Put(entries []*Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range entries {
-		old := s.waiting[e.ID()].merged
+		old := s.unwrittenByID[e.ID()].merged
 		merged := Merge(old, e)
 		// e adds nothing to the unwritten entry with its id.
 		if merged == old {
@@ -52,11 +52,11 @@ func (s *Store) Put(entries []*Entry) {
 		}
 		// With a backlog, skip routine events such as the end of an idle entity, so that they displace nothing else
 		// (S6).
-		if s.size >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd() {
+		if s.queuedBytes >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd() {
 			continue
 		}
-		if s.size >= maxQueued {
-			s.drop(e)
+		if s.queuedBytes >= maxQueued {
+			s.noteDropped(e)
 		} else {
 			// Queue the merged entry, because an earlier write for this id may be dropped if the disk fails.
 			s.push(write{entry: merged})
@@ -66,10 +66,12 @@ func (s *Store) Put(entries []*Entry) {
 }
 
 // Write waits until entries are on disk, and all that came before them. After an error, they may still be written.
-func (s *Store) Write(ctx context.Context, entries []*Entry) error { return s.await(ctx, entries, nil) }
+func (s *Store) Write(ctx context.Context, entries []*Entry) error {
+	return s.writeAndApply(ctx, entries, nil)
+}
 
-// await queues entries and then apply, which may be nil, and waits until both are on disk.
-func (s *Store) await(ctx context.Context, entries []*Entry, apply func(*txn) error) error {
+// writeAndApply queues entries and then apply, which may be nil, and waits until both are on disk.
+func (s *Store) writeAndApply(ctx context.Context, entries []*Entry, apply func(*txn) error) error {
 	return s.awaitWrite(ctx, entries, write{apply: apply})
 }
 
@@ -104,12 +106,13 @@ func (s *Store) enqueue(entries []*Entry, last write) {
 	chans.Signal(s.wake)
 }
 
-// feed queues one entry of a bulk import. The entry is staged: it causes no write by itself, and is not dropped if the
-// disk fails. To bound memory, feed flushes the queue whenever that holds a quarter of a transaction's limit.
-func (s *Store) feed(ctx context.Context, e *Entry) error {
+// stageThrottled queues one entry of a bulk import. The entry is staged: it causes no write by itself, and is not
+// dropped if the disk fails. To bound memory, it flushes the queue whenever that holds a quarter of a transaction's
+// limit.
+func (s *Store) stageThrottled(ctx context.Context, e *Entry) error {
 	s.mu.Lock()
 	s.push(write{entry: e, isStaged: true})
-	isFull := s.size >= maxBytes/4
+	isFull := s.queuedBytes >= maxBytes/4
 	s.mu.Unlock()
 	if isFull {
 		return s.Write(ctx, nil)
@@ -121,9 +124,9 @@ func (s *Store) feed(ctx context.Context, e *Entry) error {
 // once. As on disk, that state omits data that is no longer needed. s.mu is held.
 func (s *Store) push(w write) {
 	id := w.entry.ID()
-	old := s.waiting[id]
-	s.waiting[id] = waiter{Merge(old.merged, w.entry.WithoutSpent()), old.writes + 1}
-	s.size += w.entry.Size()
+	old := s.unwrittenByID[id]
+	s.unwrittenByID[id] = unwrittenEntry{Merge(old.merged, w.entry.WithoutSpent()), old.writes + 1}
+	s.queuedBytes += w.entry.Size()
 	s.queue = append(s.queue, w)
 }
 
@@ -135,24 +138,24 @@ func (s *Store) finish(w write, err error) {
 		chans.TrySend(w.done, err)
 		return
 	}
-	s.size -= w.entry.Size()
+	s.queuedBytes -= w.entry.Size()
 	id := w.entry.ID()
-	if old := s.waiting[id]; old.writes > 1 {
-		s.waiting[id] = waiter{old.merged, old.writes - 1}
+	if old := s.unwrittenByID[id]; old.writes > 1 {
+		s.unwrittenByID[id] = unwrittenEntry{old.merged, old.writes - 1}
 	} else {
-		delete(s.waiting, id)
+		delete(s.unwrittenByID, id)
 	}
 	if err == nil {
 		// The write may repair an entry that was damaged or dropped earlier.
 		s.missing.written(w.entry)
 	} else {
-		s.drop(w.entry)
+		s.noteDropped(w.entry)
 	}
 }
 
-// drop records that e will never be written, so that it is reported as lost and can be copied back. Nothing is lost if
-// the file has that version or a later one. s.mu is held.
-func (s *Store) drop(e *Entry) {
+// noteDropped records that e will never be written, so that it is reported as lost and can be copied back. Nothing is
+// lost if the file has that version or a later one. s.mu is held.
+func (s *Store) noteDropped(e *Entry) {
 	if s.versionOnDisk(e.ID()) < e.Version() {
 		s.dropped++
 		// false says that the entry is not damaged.
@@ -178,7 +181,7 @@ func (s *Store) run(ctx context.Context) {
 		if f != nil && ctx.Err() == nil {
 			isBusy, err = s.stepMaintenance(ctx, f, tasks, err)
 		}
-		s.settle(err)
+		s.recordWriteResult(err)
 		if ctx.Err() != nil && (err != nil || !wrote) {
 			return
 		}
@@ -259,8 +262,8 @@ func (t *txn) apply(writes []write) error {
 	return result
 }
 
-// settle records the result of the last write, and logs when writing starts to fail or recovers.
-func (s *Store) settle(err error) {
+// recordWriteResult records the result of the last write, and logs when writing starts to fail or recovers.
+func (s *Store) recordWriteResult(err error) {
 	s.mu.Lock()
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrNotSaved, err)
@@ -268,7 +271,7 @@ func (s *Store) settle(err error) {
 			// Writes without an entry leave, so that their callers get the error. Entries stay for a retry, but the
 			// oldest are dropped until the rest fits into maxWaiting. Staged entries, such as committed ones, must
 			// never be dropped.
-			leaves := w.entry == nil || !w.isStaged && s.size > maxWaiting
+			leaves := w.entry == nil || !w.isStaged && s.queuedBytes > maxWaiting
 			if leaves {
 				s.finish(w, err)
 			}
