@@ -36,6 +36,7 @@ func (p *accessProbes) ask(gateway string) unattended.Access {
 	if p.byGateway == nil {
 		p.byGateway = make(map[string]accessProbe)
 	}
+	// Runs ask once in accessEvery. A probe expires after half of that, so no run gets the same answer twice.
 	maps.DeleteFunc(p.byGateway, func(_ string, old accessProbe) bool { return time.Since(old.sent) > accessEvery/2 })
 	latest, ok := p.byGateway[gateway]
 	if !ok {
@@ -43,6 +44,7 @@ func (p *accessProbes) ask(gateway string) unattended.Access {
 		p.byGateway[gateway] = latest
 	}
 	p.mu.Unlock()
+	// The first caller sends the request, outside the lock, and the others wait for its answer.
 	return latest.answer()
 }
 
@@ -56,7 +58,9 @@ func (p *accessProbes) send(gateway string) unattended.Access {
 	data, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.EncodeRequest(request, time.Now()))
 	var a queue.Answer
 	switch {
-	case errors.Is(err, cluster.ErrUnreachable) && hasRegistrar(ctx, p.node): // It keeps no queue, as that of a Go program.
+	// A registrar answers, but no dispatcher listens. The cluster has no queue, as with a registrar embedded in a Go
+	// program, so this is no outage.
+	case errors.Is(err, cluster.ErrUnreachable) && hasRegistrar(ctx, p.node):
 		return unattended.Open
 	case err != nil, queue.Unmarshal(data, &a) != nil:
 		return unattended.NoServer

@@ -29,18 +29,23 @@ func (c *actorCatalog) findEnforcer(actor identity.UUID) enforcer {
 
 // enforcement tells the dispatcher which leases and timeouts this node enforces for these endpoints of an actor. It
 // promises nothing unless a shim can kill the work of every endpoint, because the dispatcher relies on the promise to
-// declare a run lost.
+// declare a run lost. A shim is the helper process that supervises a worker, and a lease is how long a run may work
+// without contact to the registrars.
 func (c *actorCatalog) enforcement(actor identity.UUID, endpoints []string) *queue.Enforcement {
-	by := c.enforcer(actor)
-	if by == nil {
+	local := c.enforcer(actor)
+	// The actor is not a pool of this node. An empty Enforcement promises nothing.
+	if local == nil {
 		return new(queue.Enforcement)
 	}
+	// The default lease of a run is that of its endpoint, else the machine's (LostAfter), else InGroup if it is in a
+	// group.
 	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: c.lostAfter, InGroup: job.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
 	for _, endpoint := range endpoints {
-		policy := by.RunPolicy(endpoint)
+		policy := local.RunPolicy(endpoint)
 		if !policy.IsEnforced {
 			return new(queue.Enforcement)
 		}
+		// Ladder is the longest time from a timeout to the kill.
 		e.Ladder = max(e.Ladder, policy.Grace)
 		if policy.LostAfter != 0 {
 			e.ByEndpoint[endpoint] = policy.LostAfter
@@ -52,10 +57,11 @@ func (c *actorCatalog) enforcement(actor identity.UUID, endpoints []string) *que
 // defaults returns the retries and timeouts that these endpoints of an actor declare. The dispatcher applies them to
 // runs that set none.
 func (c *actorCatalog) defaults(actor identity.UUID, endpoints []string) map[string]queue.Policy {
-	by := c.enforcer(actor)
+	// local is nil unless the actor is a pool of this node. All policies are then empty.
+	local := c.enforcer(actor)
 	all := make(map[string]queue.Policy)
 	for _, endpoint := range endpoints {
-		if p := policyOf(by, endpoint); p != (queue.Policy{}) {
+		if p := policyOf(local, endpoint); p != (queue.Policy{}) {
 			all[endpoint] = p
 		}
 	}

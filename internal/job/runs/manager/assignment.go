@@ -36,7 +36,9 @@ type assignment struct {
 // startAssigned starts a run that req has brought, on a worker that was reserved for it. If that fails for a reason that
 // may pass, it returns the run to the queue. After any other failure, the run ends as failed.
 func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
-	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 { // The dispatcher will ask about the run.
+	// a.Want is the index of the demand in req that the run answers. Without a worker reserved there, the run is
+	// ignored. The dispatcher asks about it later, and then gets it back.
+	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.leases.remove(a.Run.ID)
@@ -47,6 +49,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
 		client: clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
 	}
+	// Entries that release 0.4 stored have no limits.
 	if limits := a.Waiting.Limits; limits != nil {
 		taken.timeout = limits.Timeout
 	}
@@ -54,6 +57,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	stored, err := runs.RequestOf(ctx, c.dispatcher, &a.Waiting)
 	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.reserver.actor.ID(), Spec: stored.Spec}
 	c.mu.Lock()
+	// The node is now responsible for the run, and the reservation turns into a starting run.
 	c.held[s.ID] = true
 	c.busy[taken.reserver.pool]++
 	c.lastStart = time.Now()
@@ -61,7 +65,8 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	taken.reserver.starting++
 	chans.Signal(taken.reserver.changed)
 	c.mu.Unlock()
-	if size := s.Spec.Size(); size > c.maxArgs { // It would come back for ever.
+	// Such a run never fits on this node. If it were returned as busy, it would come back forever.
+	if size := s.Spec.Size(); size > c.maxArgs {
 		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, c.maxArgs)
 	}
 	if err == nil {
@@ -69,7 +74,8 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	}
 	if err == nil {
 		traced, span := startAttempt(stored.Context(), &a.Run)
-		if _, err = c.host.admit(traced, a.Run.By, &s, taken); err == nil { // A run that is given back gets these ids again.
+		// Only an accepted run exports its span. A returned run gets the same span ids at its next assignment.
+		if _, err = c.host.admit(traced, a.Run.By, &s, taken); err == nil {
 			span.End()
 		}
 	}
@@ -88,7 +94,10 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	run.State = journal.RunFailed
 	run.Reason = fmt.Sprintf("never begun: %v", err)
 	run.Ended = time.Now().UTC()
+	// Moves is the version of the record, and must exceed that of the assignment. To, the node to which the run was
+	// offered, is cleared.
 	run.Moves, run.To = taken.version+queue.ReportVersionStep, identity.NodeID{}
+	// The record has only the state (Partial), and the failure is final.
 	c.addEnd(taken, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})
 }
 
@@ -105,6 +114,7 @@ func (a *assignment) leave() {
 // giveBack returns a run that certainly did not begin to the queue, with the next request to the dispatcher. It pauses
 // the search for workers, so that the run does not come straight back. c.mu is held.
 func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
+	// Drop the run's note on disk and its lease.
 	c.outbox.release(id)
 	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version})
 	c.free(taken.reserver.pool)
@@ -116,6 +126,7 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 // is sent through the journal instead, and the request carries only its state. That is not done if a retry may follow,
 // because only the dispatcher may get such an end. c.mu is held.
 func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
+	// Trim the record to the limits of the history and of one message.
 	c.dispatcher.Fit(&record)
 	c.outbox.addEnd(record)
 	if record.Size() > maxEnd && !record.Run.MayRetry() {
@@ -141,6 +152,7 @@ func (c *consumer) forbidRetry(id identity.UUID) {
 func (c *consumer) appendFinalEnds(list []journal.Run, id identity.UUID) []journal.Run {
 	for _, e := range c.ended {
 		if e.record.Run.ID == id && !e.record.Run.MayRetry() {
+			// Lists omit the summary of the arguments, and the node no longer keeps the output. e is a copy.
 			e.record.Run.Summary, e.record.Run.Kept = "", false
 			list = append(list, e.record.Run)
 		}
@@ -150,7 +162,7 @@ func (c *consumer) appendFinalEnds(list []journal.Run, id identity.UUID) []journ
 
 // useWorker hands the reserved worker to the queued run r. If other work took that worker, r would wait inside the
 // pool, so it is revoked after a moment and returns to the queue. Actors that are not local pools reserve nothing. The
-// caller calls done when r has ended.
+// caller calls done when r has ended. by is the name of the run's submitter.
 func useWorker(r *run, by string) (done func()) {
 	p := r.assignment.reserver.pool
 	if p == nil {
@@ -189,6 +201,7 @@ func repeatUntilBegun(pause time.Duration, r *run, f func()) (stop func()) {
 
 // isTemporaryRefusal reports whether work that was refused with err may be taken later, or by another actor.
 func isTemporaryRefusal(err error) bool {
+	// job.Ended only serves to classify err, so its other arguments do not matter.
 	switch job.Ended(job.Spec{}, err, false).Code {
 	case job.CodeBusy, job.CodeDraining, job.CodeActorNotFound, job.CodeEndpointNotFound, job.CodeUnreachable:
 		return true

@@ -19,11 +19,13 @@ import (
 // accepts a large message that was announced. A reader leaves by closing its side of the stream, so that the reload of
 // a page is not recorded as a cancel.
 func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (none cluster.None, err error) {
-	if !a.Paced { // It would never answer the announcement of a large message.
+	// Only readers before release 0.4 lack Paced. They would never accept the announcement of a large message.
+	if !a.Paced {
 		return none, release.TooOld("the command or gateway " + caller(ctx).Node.Name)
 	}
 	r, err := m.findArriving(ctx, a.ID)
 	if err != nil {
+		// The run is not in memory, but its log file may remain.
 		r = m.logs.loadRun(a.ID)
 	}
 	if r == nil {
@@ -39,7 +41,8 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 		return none, err
 	}
 	wantsOnlyNew := a.View.Tail != nil && *a.View.Tail == 0 && !a.View.NoFollow
-	if wantsOnlyNew && at.At > 0 && !state.IsOver() { // The reader needs a position in case it must attach again.
+	// Tell the reader how many frames it skips, so that it can resume there if it must attach again.
+	if wantsOnlyNew && at.At > 0 && !state.IsOver() {
 		if err := c.Send(ctx, runs.Update{Skipped: at.At}); err != nil {
 			return none, err
 		}
@@ -53,12 +56,14 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 		defer left()
 		for _, err := range c.All(reading) { // This loop ends when the reader leaves.
 			broken = err
+			// One pending answer is enough, and a second one would block.
 			if err == nil && len(s.answers) == 0 {
 				s.answers <- struct{}{}
 			}
 		}
 	})
 	for reading.Err() == nil {
+		// step sends one message, or returns what to wait for. An error after the reader left is no failure.
 		wait, err := s.step(reading)
 		if err != nil && reading.Err() == nil {
 			return none, err
@@ -75,6 +80,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 
 // awaitBegin waits for a moment while r is on its way to a worker, so that a reader sees it running.
 func (m *Manager) awaitBegin(ctx context.Context, r *run) {
+	// A run that is not from the queue becomes visible only after it began.
 	if r.assignment == nil {
 		return
 	}
@@ -82,6 +88,7 @@ func (m *Manager) awaitBegin(ctx context.Context, r *run) {
 	case <-r.begun:
 	case <-r.done:
 	case <-ctx.Done():
+	// By then, a run that got no worker is back in the queue.
 	case <-time.After(2 * revokeAfter):
 	}
 }
@@ -109,6 +116,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		return changed, nil
 	}
 	if next.End != nil && next.End.Run.IsOver() {
+		// Store the end before the reader sees it. If that fails, Unconfirmed asks the reader to store it.
 		next.End.Run.Unconfirmed = s.m.stateForClient(s.r).Unconfirmed
 	}
 	logged := s.m.logs.findMissing(s.r.logID, &next, &s.at)
@@ -118,21 +126,25 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		s.pace.grant(size)
 		return s.answers, s.to.Send(ctx, runs.Update{Offer: size})
 	}
+	// Wait for memory, which all large messages in flight share.
 	free, err := s.m.reserveCopy(ctx, size)
 	if err != nil {
 		return nil, err
 	}
 	defer free()
 	s.m.logs.readMissing(s.r.logID, &next, logged)
+	// If the reader's tail begins in the middle of a frame, cut off the earlier lines.
 	s.at.CutFirst(&next.Frames)
 	if err := s.to.Send(ctx, next); err != nil || next.End == nil {
 		return nil, err
 	}
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
+	// With Moved, the End only tells the reader to attach again. A reader that got the real end, with the result or all
+	// output, has what a drain of the node would wait for.
 	isFinalEnd := !next.Moved && next.End.Run.IsOver()
 	if isFinalEnd && (s.r.hadResult || s.at.At >= s.r.output.last) {
-		s.r.isRead = true // A drain need not wait for another reader.
+		s.r.isRead = true
 	}
 	return ctx.Done(), nil
 }
@@ -146,6 +158,7 @@ func (m *Manager) countReader(ctx context.Context, r *run, v runs.View, n int, e
 	if !v.OnlyEnd {
 		r.client.gateway = gatewayOf(caller(ctx))
 		r.client.isCut = r.client.gateway != "" && errors.As(err, new(*cluster.LinkLost))
+		// The time that the dispatcher promised a client to get here applies only until a reader attaches.
 		r.client.promised = 0
 		r.Run.Attached += n
 		m.resetUnattended(r)
@@ -167,6 +180,7 @@ type cursor struct {
 // backward, first in memory and then in the log file, without holding the lock.
 func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	m.mu.Lock()
+	// With v.Logs, this is the output that includes printed text. id names its log file.
 	o, id := r.source(v.Logs)
 	last := o.last
 	var blocks []runs.Block
@@ -180,6 +194,7 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 				return
 			}
 		}
+		// Continue in the log file with the frames that precede those in memory, or with all if memory has none.
 		before := uint64(math.MaxUint64)
 		if len(blocks) > 0 {
 			before = blocks[0].First
@@ -199,8 +214,10 @@ func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan stru
 	o, log := r.source(c.wantsLogs)
 	c.log = log
 	switch {
-	case r.state == returned, c.wasQueued && r.Run.State != journal.RunQueued: // The reader attaches again, and so learns that the run has begun.
+	// The run returned to the queue, or began after the reader saw it queued. Moved makes the reader attach again.
+	case r.state == returned, c.wasQueued && r.Run.State != journal.RunQueued:
 		next.End, next.Moved = &runs.End{Run: r.Run}, true
+	// c.At is the last frame that the reader has, and c.To the last that it wants: the maximum if it follows.
 	case c.progress != r.progress && r.state == running && c.To == math.MaxUint64:
 		c.progress = r.progress
 		next.Progress = r.progress
@@ -208,6 +225,7 @@ func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan stru
 	case c.At < o.last && (c.At < c.To || r.state == over):
 		before := c.At
 		next.Frames, c.At = o.read(before)
+		// Dropped counts the frames that left memory unread. InLog marks the output that includes printed text.
 		next.Dropped, next.InLog = next.Frames.First-before-1, o != r.output
 	case r.isRetried:
 		next.End, next.Moved = &runs.End{Run: r.Run}, true
@@ -216,8 +234,9 @@ func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan stru
 	case r.Run.IsOver():
 		next.End = new(r.End)
 		next.End.Result = r.output.result
+		// NoResult says that the cache dropped the result. It does so last, so then nothing of the run is kept.
 		next.End.NoResult = r.hadResult && r.output.result == nil
-		next.End.Run.Kept = !next.End.NoResult // A result is dropped last.
+		next.End.Run.Kept = !next.End.NoResult
 	case r.changed == nil: // The first reader that waits creates the channel for all.
 		r.changed = make(chan struct{})
 		fallthrough

@@ -21,13 +21,13 @@ import (
 // decisionTimeout is how long a cancel waits for that decision, after the work has ended.
 const decisionTimeout = 10 * time.Second
 
-// policyOf returns the retries and the timeout that an endpoint declares in the pool by. If by is nil, the actor is not
-// a local pool, and the policy is empty.
-func policyOf(by enforcer, endpoint string) queue.Policy {
-	if by == nil {
+// policyOf returns the retries and the timeout that an endpoint declares in a local pool. If local is nil, the actor is
+// no such pool, and the policy is empty.
+func policyOf(local enforcer, endpoint string) queue.Policy {
+	if local == nil {
 		return queue.Policy{}
 	}
-	p := by.RunPolicy(endpoint)
+	p := local.RunPolicy(endpoint)
 	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Timeout: p.Timeout}
 }
 
@@ -41,24 +41,31 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	if t := r.assignment; t != nil {
 		r.state = assigned
 		r.client = t.client
+		// Stored marks a run from the queue. Moves is the version of its record, and must exceed that of the
+		// assignment.
 		r.Run.State, r.Run.Stored = journal.RunQueued, true
 		r.Run.Since = t.run.Since
 		r.Run.Moves = t.version + queue.ReportVersionStep
+		// Copy what the queue decided: the attempt number, the retries, the times and the related runs.
 		r.Run.Inherit(&t.run)
 		r.Run.InUTC()
 		policy.Timeout = cmp.Or(t.timeout, policy.Timeout)
 	}
 	spec.Timeout = cmp.Or(spec.Timeout, policy.Timeout)
+	// Under applies the client's retry options over those of the endpoint.
 	r.refusesInput = r.Run.Retries > 0 && policy.Under(spec.Plan()).RetryOn&queue.OnLost != 0 && !spec.NoInput
-	if r.refusesInput && r.Run.Attempt > 1 { // A lost attempt may have taken the end of the input.
+	// The client may have closed the input of the lost attempt, so this one must not wait for that.
+	if r.refusesInput && r.Run.Attempt > 1 {
 		spec.NoInput = true
 	}
 	r.written = runs.FramesBefore(&r.Run)
 	r.output.last = r.written
+	// The log has an id of its own only if the run has retries. Readers find the attempt by that id.
 	if r.logID = runs.LogID(&r.Run); r.logID != r.id {
 		m.attempts[r.logID] = r
 	}
 	if r.Run.MayRetry() {
+		// The channel is closed when the dispatcher decides whether to retry.
 		r.decided = make(chan struct{})
 		r.hadInput.Store(spec.Program != nil && spec.Program.Files)
 	}
@@ -72,6 +79,7 @@ func (r *run) mayRetry() bool { return r.decided != nil }
 
 // forbidsRetry reports whether no attempt may follow that of r, which has ended with err. The manager's lock is held.
 func (r *run) forbidsRetry(err error) bool {
+	// noRetry is set after a bad request or at the job's own wish, and isCanceled after a deliberate cancel.
 	if r.noRetry || r.isCanceled {
 		return true
 	}
@@ -95,6 +103,7 @@ func (m *Manager) cancelForGood(r *run, why error) {
 // isRetried, it sends the readers back to the queue, and keeps the attempt only for its output. m.mu is held.
 func (m *Manager) decide(id identity.UUID, isRetried bool) {
 	r := m.all[id]
+	// undecided holds the end of an attempt while that awaits the decision. It is nil if no retry was left.
 	if r == nil || r.undecided == nil {
 		return
 	}
@@ -102,12 +111,14 @@ func (m *Manager) decide(id identity.UUID, isRetried bool) {
 	r.undecided = nil
 	close(r.decided)
 	if !isRetried {
+		// Readers may have come or gone since the attempt ended.
 		end.Run.Attached = r.Run.Attached
 		r.End = end
 		m.publishEnd(r)
 		return
 	}
 	r.isRetried = true
+	// The first attempt may have the number 0 or 1.
 	r.Run.Attempt = max(r.Run.Attempt, 1) + 1
 	r.Run.State, r.Run.Begun = journal.RunQueued, time.Time{}
 	r.Run.Progress = nil

@@ -15,7 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// cancel cancels a run, and returns when its work has ended. If the run waits again, the result has no node.
+// cancel cancels a run in the name of the caller, forbids a retry, and returns the run's state when its work has ended.
+// If the run went back to the queue instead, that state names no node.
 func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run, error) {
 	r, err := m.findArriving(ctx, c.ID)
 	if err != nil {
@@ -29,9 +30,11 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	return m.stateForClient(r), err
 }
 
-// awaitCanceled returns when r, which was canceled with why, has ended or waits again.
+// awaitCanceled waits until r, which was canceled with why, ends or returns to the queue. If r has a retry left, it
+// also waits for the dispatcher to confirm that no attempt follows.
 func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Canceled) error {
-	if why.Kill && !errors.Is(context.Cause(r.ctx), why) { // Another cancel was first, or the timeout.
+	// If another cancel or the timeout came first, r.ctx cannot carry this kill, so it is sent separately.
+	if why.Kill && !errors.Is(context.Cause(r.ctx), why) {
 		m.kill(ctx, r, why)
 	}
 	select {
@@ -55,21 +58,25 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	if b.Batch == (identity.UUID{}) {
 		return answer, fmt.Errorf("%w: a batch needs an id", cluster.ErrMisuse)
 	}
+	// The wave is an id that marks the cancels of all these runs as one operation.
 	c := runs.Cancellation{Reason: b.Reason, Kill: b.Kill, Wave: cmp.Or(b.Wave, identity.New())}
-	meant := journal.KeptCancel{Batch: b.Batch, Owner: b.Owner}
+	filter := journal.KeptCancel{Batch: b.Batch, Owner: b.Owner}
 	causes := make(map[*run]*cluster.Canceled)
 	stop := func(r *run) {
-		if r.ctx.Err() == nil || b.Kill && r.isCleaningUp() { // Only these runs are changed by this cancel.
+		// Count only the runs for which this changes something: it is their first cancel, or cuts their cleanup short.
+		if r.ctx.Err() == nil || b.Kill && r.isCleaningUp() {
 			answer.Runs++
 		}
 		causes[r] = c.Cause(ctx)
 		m.cancelForGood(r, causes[r])
 	}
+	// Runs of the batch may be on their way from the dispatcher, and must be canceled, too.
 	m.consumer.awaitRequest(ctx)
 	m.mu.Lock()
 	for _, r := range m.all {
+		// An ended attempt whose retry is undecided counts as open, because the cancel must prevent that retry.
 		isOpen := r.state == assigned || r.state == running || r.undecided != nil
-		if isOpen && meant.Selects(&r.Run) {
+		if isOpen && filter.Selects(&r.Run) {
 			stop(r)
 		}
 	}
@@ -79,6 +86,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 			return answer, err
 		}
 	}
+	// The client gets the ends that could not be stored, and passes them on.
 	answer.Unstored = m.storeEnds(slices.Collect(maps.Keys(causes))...)
 	return answer, nil
 }
@@ -95,7 +103,8 @@ const (
 )
 
 // TakeCancels applies the cancels that the registrars have kept for this node, each only once. It implements
-// [journal.CancelTaker].
+// [journal.CancelTaker]. Registrars keep a cancel for a node that the canceller could not reach. A stopped manager
+// ignores them, since it canceled all runs already.
 func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,6 +122,7 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 // cancel decides whether it counts as replaced. A ctx can be canceled only once, so a later kill is sent to the work
 // separately. m.mu is held.
 func (m *Manager) applyCancel(c *journal.KeptCancel) {
+	// The canceller defaults to this node. The wave, an id that all effects of one cancel share, defaults to that of c.
 	request := runs.Cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
 	why := request.Cause(m.stopped)
 	for _, r := range m.all {
@@ -120,6 +130,7 @@ func (m *Manager) applyCancel(c *journal.KeptCancel) {
 			continue
 		}
 		if r.ctx.Err() == nil {
+			// Replaces says that the cancel comes from a newer run of the same group.
 			r.isReplaced = c.Replaces
 		} else if why.Kill {
 			m.working.Go(func() { m.kill(m.stopped, r, why) })

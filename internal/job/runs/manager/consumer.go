@@ -85,8 +85,9 @@ type ended struct {
 	isReported bool // The journal has it, too.
 }
 
-// notify takes the offers of a notice, and its questions about assigned runs that have not begun. The search for workers
-// ends with ctx. c.mu is held.
+// notify handles a notice from the dispatcher. It starts to reserve workers for the offered runs, until ctx is done. It
+// also records the assigned runs that the dispatcher has not seen begin, so that the next request returns those that
+// never arrived. c.mu is held.
 func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	for _, o := range n.Offers {
 		c.takeOffer(ctx, o)
@@ -151,15 +152,19 @@ type request struct {
 // dispatcher. It returns false if there was nothing to send, or ctx is done.
 func (c *consumer) exchange(ctx context.Context) bool {
 	q := c.dispatcher
+	// Wait a few milliseconds, so that the ends of short runs can share this request.
 	c.linger(ctx)
 	c.mu.Lock()
+	// Ends may fill half of a message, which leaves room for the rest.
 	req := c.nextRequest(q.Bus.MaxPayload() / 2)
 	c.mu.Unlock()
 	if req == nil {
 		return false
 	}
 	sent := time.Now()
+	// Leases count from this instant, on the clock that the pools use. sent only measures the round trip.
 	req.sent = c.now()
+	// Watch reports the progress of a large transfer, so that a stopping node keeps waiting for it.
 	a, err := q.Try(lag.Watch(ctx, work.Transfers(c.node.Journal()).Moved), &req.Exchange)
 	if err == nil {
 		c.mu.Lock()
@@ -192,7 +197,8 @@ func (c *consumer) linger(ctx context.Context) {
 	for ctx.Err() == nil {
 		c.mu.Lock()
 		left := min(3*c.took, maxLinger) - time.Since(c.lastStart)
-		// All runs have ended, and each has left a free worker.
+		// Nothing more can come if all runs of the node ended or were returned, and each freed worker is reserved
+		// again.
 		isFull := len(c.ended)+len(c.returned) >= len(c.held) && len(c.reservations) >= len(c.ended)
 		c.mu.Unlock()
 		if left <= 0 || isFull {
@@ -217,12 +223,14 @@ func (c *consumer) reportEnded() {
 	}
 }
 
-// awaitDispatcher returns when there is a dispatcher, or after a while.
+// awaitDispatcher delays the retry of a failed request. It pauses briefly, and then waits until a dispatcher answers a
+// ping, for holdLasts in all.
 func awaitDispatcher(ctx context.Context, q *queue.Client) {
 	limited, stop := lag.WithTimeout(ctx, holdLasts)
 	defer stop()
 	_ = sleep.For(limited, retryPause) // The caller notices the end of ctx.
 	if q.Find(limited) != nil {
+		// Find may fail at once. Use up the time, so that the caller does not retry too often.
 		<-limited.Done()
 	}
 }
@@ -231,13 +239,16 @@ func awaitDispatcher(ctx context.Context, q *queue.Client) {
 // many ends as fit into room bytes, but at least one if any waits. If the last answer was lost, it may have assigned
 // runs, so the request asks about these and wants no new ones. c.mu is held.
 func (c *consumer) nextRequest(room int) *request {
-	for id, version := range c.unbegun { // No exchange is under way, so a run that is not here will never come.
+	// The dispatcher asked about these assigned runs. No request is under way, so one that the node lacks will never
+	// arrive, and is returned. It counts as held until the return is confirmed.
+	for id, version := range c.unbegun {
 		if !c.held[id] {
 			c.held[id], c.returned = true, append(c.returned, queue.Return{Run: id, Version: version})
 		}
 	}
 	clear(c.unbegun)
 	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: slices.Clone(c.returned), IsUnsure: c.isUnsure}}
+	// busy counts the runs that each pool will have once this request has delivered its ends.
 	busy := maps.Clone(c.busy)
 	for _, e := range c.ended {
 		if room -= e.record.Size(); room < 0 && len(req.Ended) > 0 {
@@ -249,6 +260,7 @@ func (c *consumer) nextRequest(room int) *request {
 	if !c.isUnsure {
 		c.addWants(req, busy)
 	}
+	// These Wants ask for nothing. They tell the dispatcher why offered runs are not taken.
 	for _, w := range c.declined {
 		req.Wants = append(req.Wants, w)
 	}
@@ -257,6 +269,7 @@ func (c *consumer) nextRequest(room int) *request {
 		return nil
 	}
 	if len(req.reservations) > 0 {
+		// The answer may bring runs. Cancels and readers of runs that are still unknown wait on this channel.
 		c.pending = make(chan struct{})
 	}
 	return req
@@ -272,19 +285,24 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 	c.reservations = slices.DeleteFunc(c.reservations, func(p *reservation) bool {
 		s := p.reserver
 		i, isWanted := wants[s]
-		isDraining := c.isClosed.Load() && !s.isLent() // A drain still takes the runs that its own jobs wait for.
+		// A lent worker belongs to a job that waits for the wanted run. It needs no capacity of its own, and is used
+		// even in a drain, which waits for that job.
+		isDraining := c.isClosed.Load() && !s.isLent()
 		switch {
 		case isDraining || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
 			p.giveUp()
 			return true
-		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity(): // The end of a run comes in a moment.
+		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity():
 			return false
+		// This is the reserver's first worker in req. Plans tells a dispatcher of release 0.5.0 not to withhold runs
+		// with retries or times.
 		case !isWanted:
 			i, wants[s] = len(req.Wants), len(req.Wants)
 			req.Wants = append(req.Wants, queue.Want{
 				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: c.actors.enforcement(s.key.actor, s.serves),
 				Plans: true, Defaults: c.actors.defaults(s.key.actor, s.serves),
 			})
+			// The number of offers so far later shows whether another offer overtook the answer.
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offers)
 		}
 		req.Wants[i].Workers++
@@ -294,8 +312,10 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 	})
 }
 
-// giveUp frees the worker of p, which gets no run. The manager's lock is held.
+// giveUp frees the worker of p, which gets no run, and wakes the reserver so that it can find another. The manager's
+// lock is held.
 func (p *reservation) giveUp() {
+	// Only a local pool holds a worker for a reservation.
 	if p.worker != nil {
 		p.worker.Release()
 	}
@@ -318,16 +338,21 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	for _, r := range req.Returned {
 		delete(c.held, r.Run)
 	}
+	// The dispatcher has not seen these assigned runs begin. The next request returns those that never arrived.
 	for _, r := range a.Unbegun {
 		c.unbegun[r.Run] = r.Version
 	}
-	// The node may still have an attempt that the dispatcher has called lost. It returns the next one when it is asked.
+	// Ignore a retry while the node still holds an earlier attempt, which the dispatcher declared lost. The retry is
+	// returned when the dispatcher asks about it.
 	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool { return next.Run.Attempt > 1 && c.held[next.Run.ID] })
-	for i := range a.Assigned { // The download of their requests may take longer than a lease.
+	// Renew the leases from now on, because downloading a run's request may take longer than its lease.
+	for i := range a.Assigned {
 		c.leases.add(&a.Assigned[i].Run, req.sent)
 	}
+	// This answer settles which runs an earlier, lost answer assigned.
 	c.isUnsure = false
 	c.ended, c.returned = slices.Delete(c.ended, 0, len(req.Ended)), slices.Delete(c.returned, 0, len(req.Returned))
+	// a.Left has the number of runs still waiting for each Want. The Wants with reservations come first.
 	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
 		s := req.reservations[i][0].reserver
 		if s.offers != req.offers[i] { // A later offer may have overtaken the answer.
@@ -350,7 +375,8 @@ func (c *consumer) endRequest(req *request, hasFailed bool) {
 	c.isUnsure = c.isUnsure || hasFailed && len(req.reservations) > 0
 	for _, reservations := range req.reservations {
 		for _, p := range reservations {
-			if hasFailed { // Until the next offer, so that other work gets the workers.
+			// Stop reserving until the next offer, so that other work gets the workers.
+			if hasFailed {
 				p.reserver.offer.Runs = 0
 			}
 			p.giveUp()
@@ -372,7 +398,8 @@ func (c *consumer) isSettled() bool {
 // ends so far are confirmed. c.mu is held.
 func (c *consumer) isDone() bool { return c.isSettled() && len(c.ended) == 0 }
 
-// awaitRequest waits until the manager has the runs that the dispatcher has given it so far. c.mu is not held.
+// awaitRequest waits until the pending request for runs, if there is one, is answered and its runs are registered. The
+// manager then knows every run assigned to it so far. c.mu is not held.
 func (c *consumer) awaitRequest(ctx context.Context) {
 	c.mu.Lock()
 	pending := c.pending

@@ -78,6 +78,7 @@ func (d *declarer) run(ctx context.Context) {
 			r.Pools = pools
 		}
 		_, err := d.dispatcher.Ask(ctx, r)
+		// A failed change is sent again after a pause. A failed repeat just waits for the next one.
 		if err != nil && !isRepeat {
 			_ = sleep.For(ctx, retryPause) // The next round notices the stop.
 			chans.Signal(d.changed)

@@ -23,8 +23,10 @@ import (
 // it was refused: the work may have had effects, so a repeated request must not start it again.
 func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	m.mu.Lock()
+	// The arguments no longer count toward the node's memory limit.
 	m.args -= r.argSize
 	e := workEnded
+	// After a temporary refusal the run may be tried elsewhere, unless it was canceled meanwhile.
 	if isRefused && r.ctx.Err() == nil && isTemporaryRefusal(err) {
 		e = workRefused
 	} else if r.state == starting && !isRefused && r.record.Key != (journal.Hash{}) {
@@ -36,6 +38,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	}
 	isOver := r.state == over
 	result := end.Result
+	// While a retry is undecided, r.End still shows the run as open, and r.undecided has the real end.
 	end = *cmp.Or(r.undecided, &r.End)
 	info := end.Run
 	m.mu.Unlock()
@@ -61,6 +64,7 @@ func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
 		m.forget(r)
 		r.leaveNode()
 		if r.mayRetry() {
+			// A cancel may be waiting for the decision about a retry, which a returned run never gets.
 			close(r.decided)
 		}
 	default:
@@ -93,18 +97,22 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	open := r.Run
 	end.Run = r.Run
 	end.Run.Ended = time.Now().UTC()
+	// The wave is the id of the cancel that ended the run, if one did.
 	r.wave = setOutcome(&end, err)
+	// A run counts as replaced by a newer run of its group only if that cancel really ended it.
 	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
 	isStopped := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause)
 	end.Run.Drained = isStopped && !r.isCanceled && end.Run.Canceller.Equal(m.node.ID())
 	r.noRetry = r.forbidsRetry(err)
 	r.End = end
 	m.report(r)
+	// A function that printed text has a second output. Only the main output holds the result.
 	if r.printed != nil {
 		m.outputs.finish(r.printed.output, nil)
 	}
 	m.outputs.finish(r.output, end.Result)
 	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the cache holds the result, so that it can free it.
+	// The run is over, so this only stops the countdown that cancels a run without readers.
 	m.resetUnattended(r)
 	if r.mayRetry() {
 		r.undecided = new(r.End)
@@ -117,6 +125,8 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 // publishEnd tells the journal and the readers of r that it is over. m.mu is held.
 func (m *Manager) publishEnd(r *run) {
 	e := r.Run.Event()
+	// The wave identifies the cancel that ended the run, if any. All may read events, so private error texts are
+	// hidden.
 	e.Wave, e.Reason = r.wave, r.publicReason()
 	m.node.Journal().Add(&e)
 	r.wakeReaders()
@@ -167,21 +177,25 @@ func (m *Manager) awaitGone(r *run, err error) error {
 	if !errors.As(err, new(*cluster.TooSlow)) && !errors.As(err, new(*cluster.LinkLost)) {
 		return err
 	}
+	// The actor is not a local pool, so only its own node can confirm the end.
 	if r.pool == nil {
 		m.stopAtActor(r)
 		return err
 	}
+	// Poll until no worker has the job, or this node has left the cluster.
 	for r.pool.HasWorker(r.id) && sleep.For(m.left, gonePause) == nil {
 	}
 	return cmp.Or(context.Cause(r.ctx), err)
 }
 
-// stopAtActor cancels the work of r until the node of its actor says that nothing is left, or this node has left.
+// stopAtActor cancels the work of r on the node of its actor. It retries until that work is gone, or this node has left
+// the cluster, which ends m.left.
 func (m *Manager) stopAtActor(r *run) {
 	for m.left.Err() == nil {
 		ctx, stop := context.WithTimeout(m.left, goneTimeout)
 		_, err := runs.Client{Node: m.node}.StopWork(ctx, m.snapshot(r), m.node.StopID, context.Cause(r.ctx))
 		stop()
+		// "Not found" proves the end only if all nodes answered the search.
 		if err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
 			return
 		}

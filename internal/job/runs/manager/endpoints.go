@@ -59,6 +59,7 @@ func (c *endpointCache) check(ctx context.Context, p *cluster.Portal, endpoint s
 			return nil
 		}
 		c.mu.Lock()
+		// A full cache is emptied, to bound its memory.
 		if c.byActor == nil || len(c.byActor) >= maxCached {
 			c.byActor = make(map[identity.UUID]runs.Endpoints)
 		}

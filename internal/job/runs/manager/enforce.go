@@ -58,22 +58,30 @@ func (m *Manager) enforce(r *run, spec *job.Spec) {
 		return
 	}
 	timeout := timeoutOf(spec)
+	// The lease is the first that is set of the run's, the endpoint's and the machine's.
 	r.Run.LostAfter = spec.Lease(policy.LostAfter, m.actors.lostAfter)
-	r.Run.KilledAfter = max(0, timeout+policy.Grace) // A sum that overflows is no limit.
+	// Grace is the time to clean up between the timeout and the kill. If the sum overflows, zero means no limit.
+	r.Run.KilledAfter = max(0, timeout+policy.Grace)
 	start := m.now()
 	confirmed := start
 	if t := r.assignment; t != nil {
 		r.Run.LostAfter = cmp.Or(t.lostAfter, r.Run.LostAfter)
 		r.Run.KilledAfter = cmp.Or(t.killedAfter, r.Run.KilledAfter)
+		// The lease counts from the dispatcher's last confirmation. The store expects the start within BeginWithin of
+		// it.
 		confirmed = t.confirmed
 		start = min(start, confirmed.Add(queue.BeginWithin))
 	}
 	r.timeout = start.Add(timeout)
 	d := pool.Deadlines{Timeout: r.timeout, Grace: policy.Grace, LostAfter: r.Run.LostAfter}
+	// The pool calls Cancel with an error that says which deadline passed.
 	d.Cancel = func(passed error) { r.stop(causeOf(passed, new(m.snapshot(r)), spec)) }
 	if r.Run.KilledAfter > 0 {
+		// The kill must come at KilledAfter, which the assignment may have changed.
 		d.Grace = max(0, r.Run.KilledAfter-timeout)
 	}
+	// l is nil if the run has no lease. Otherwise each renewal extends the guard, which holds the deadlines in the
+	// pool.
 	l := m.leases.add(&r.Run, confirmed)
 	if l != nil {
 		d.Lease = l.end()
@@ -84,15 +92,18 @@ func (m *Manager) enforce(r *run, spec *job.Spec) {
 	}
 }
 
-// checkLimits refuses a run with a lease or a promised kill time, unless the pool by enforces these. Otherwise the
-// store could declare the run lost while it still works. by is nil unless the actor is a local pool, and t is nil
+// checkLimits refuses a run with a lease or a promised kill time, unless its pool enforces these. Otherwise the store
+// could declare the run lost while it still works. local is nil unless the actor is a pool of this node, and t is nil
 // unless the run is from the queue.
-func checkLimits(by enforcer, s *runs.StartRequest, t *assignment) error {
+func checkLimits(local enforcer, s *runs.StartRequest, t *assignment) error {
 	switch {
-	case by != nil && by.RunPolicy(s.Spec.Wanted()).IsEnforced:
+	case local != nil && local.RunPolicy(s.Spec.Wanted()).IsEnforced:
 		return nil
-	case t != nil && (t.lostAfter > 0 || t.killedAfter > 0): // A reload has removed the pool that has asked for the run.
+	// The pool promised these limits when it asked for the run, but a reload removed it since. ErrDraining sends the
+	// run back to the queue.
+	case t != nil && (t.lostAfter > 0 || t.killedAfter > 0):
 		return cluster.ErrDraining
+	// The client asked for a lease.
 	case s.Spec.LostAfter > 0:
 		return &runs.NoLeaseError{Actor: s.Actor}
 	}
@@ -102,15 +113,18 @@ func checkLimits(by enforcer, s *runs.StartRequest, t *assignment) error {
 // unguard removes the deadlines of r from its pool, after the work ended with err. If the work failed after its timeout
 // or lease ran out, unguard returns that as the cause. Otherwise it returns err, so a success stays a success.
 func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
+	// Only a run whose pool enforces its deadlines has a guard.
 	if r.guard == nil {
 		return err
 	}
 	defer r.guard.Close()
+	// passed says which deadline passed, or is nil.
 	passed := r.guard.Err()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.leases.endWork(r.id)
-	if passed == nil && errors.Is(err, context.DeadlineExceeded) && m.now() >= r.timeout { // The worker has noticed it first.
+	// The worker may notice the timeout before the guard does.
+	if passed == nil && errors.Is(err, context.DeadlineExceeded) && m.now() >= r.timeout {
 		passed = pool.ErrTimedOut
 	}
 	if err == nil || passed == nil {
@@ -120,7 +134,8 @@ func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 	return cmp.Or(context.Cause(r.ctx), causeOf(passed, &r.Run, spec))
 }
 
-// causeOf returns the cause of a cancel for a deadline of run that has passed.
+// causeOf returns the cause with which to cancel run. passed is the pool's error, which says whether the lease or the
+// timeout ran out.
 func causeOf(passed error, run *journal.Run, spec *job.Spec) error {
 	if errors.Is(passed, pool.ErrLeaseEnded) {
 		return &leaseError{node: run.Node, length: run.LostAfter}

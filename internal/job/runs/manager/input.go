@@ -25,12 +25,15 @@ func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (st
 		for isOpen := !s.Spec.NoInput; isOpen; {
 			select {
 			case d := <-r.inbox:
-				if !r.refusesInput { // The end counts, too: the next attempt would wait for it.
+				// Input is not stored, so taking any forbids a retry. Even its end counts, because the next attempt
+				// would wait for that. A run that refuses input gets only the end, and its retries expect none.
+				if !r.refusesInput {
 					r.hadInput.Store(true)
 				}
 				isOpen = d.deliver(ctx, s, ready)
 			case <-ctx.Done():
-				if r.mayRetry() && !r.hadInput.Load() { // Senders wait until it is known whether an attempt follows.
+				// Leave the input open if a retry may still take it. Senders then wait for the dispatcher's decision.
+				if r.mayRetry() && !r.hadInput.Load() {
 					return
 				}
 				isOpen = false
@@ -57,7 +60,8 @@ func (d delivery) deliver(ctx context.Context, s *job.Stream, ready <-chan struc
 		return true
 	}
 	if ready == nil {
-		d.sent <- nil // First, because the work may end as soon as its input has.
+		// Confirm before sending, because the work may end as soon as its input does.
+		d.sent <- nil
 	}
 	_ = s.Send(ctx, d.Input) // It fails only if the work has ended.
 	if ready != nil && isClosedFirst(ctx, ready) {
@@ -86,10 +90,12 @@ func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) 
 	if err != nil {
 		return false, err
 	}
+	// A run that is retried after the loss of its node takes no data, since that would be lost, too.
 	if r.refusesInput && !in.Input.End {
 		return false, errInputWithRetry
 	}
 	m.mu.Lock()
+	// Input is not stored, so the record must tell a later rerun that there was some.
 	runs.NoteInput(r.record, in.Input)
 	m.mu.Unlock()
 	d := delivery{in.Input, make(chan error, 1)}
@@ -101,6 +107,7 @@ func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) 
 		case err := <-d.sent:
 			return true, err
 		case <-r.inputClosed:
+		// The attempt ended, and the dispatcher decided about its retry. Without retries, the channel is nil.
 		case <-r.decided:
 		case <-ctx.Done():
 			return false, context.Cause(ctx)

@@ -41,7 +41,8 @@ func (l *lease) isDue(now process.Instant) bool {
 
 // confirm extends l after the dispatcher confirmed a renewal. The lease counts from when the request was sent, so it
 // never ends later here than in the store. A lease that was revoked, or that ran out during the work, stays ended,
-// because the work is already being stopped (R12).
+// because the work is already being stopped (R12). l.guard holds the deadline in the pool, and is nil before and after
+// the work.
 func (l *lease) confirm(sent, now process.Instant) {
 	if l.isOver || l.guard != nil && now >= l.end() {
 		return
@@ -52,7 +53,8 @@ func (l *lease) confirm(sent, now process.Instant) {
 	}
 }
 
-// revoke ends l now.
+// revoke ends l for good, because the store has an end for its run. If the work is still going on, l has a guard in the
+// pool, which now stops that work.
 func (l *lease) revoke() {
 	l.isOver = true
 	if l.guard != nil {
@@ -85,7 +87,8 @@ func (t *leaseTable) endWork(id identity.UUID) {
 	}
 }
 
-// add starts to renew the lease of run, and returns it. It returns nil if run has none. t.mu is held.
+// add starts to renew the lease of run, which counts from since, and returns it. It returns nil if run has no lease,
+// whose length is LostAfter. t.mu is held.
 func (t *leaseTable) add(run *journal.Run, since process.Instant) *lease {
 	if run.LostAfter <= 0 {
 		return nil
@@ -98,6 +101,7 @@ func (t *leaseTable) add(run *journal.Run, since process.Instant) *lease {
 
 // renewAll renews all leases whenever one is due, until ctx is done.
 func (t *leaseTable) renewAll(ctx context.Context) {
+	// t.changed stays signaled while there are leases, so this polls only then.
 	for awaitSignal(ctx, t.changed) && sleep.For(ctx, retryPause) == nil {
 		for ids := range slices.Chunk(t.due(), queue.MaxRenewed) {
 			t.renew(ctx, ids)
@@ -133,13 +137,15 @@ func (t *leaseTable) renew(ctx context.Context, ids []identity.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range over {
-		if l := t.byRun[id]; l != nil && l.since <= sent { // Otherwise it has been assigned again meanwhile.
+		// A lease that is newer than the request belongs to a later assignment of the run.
+		if l := t.byRun[id]; l != nil && l.since <= sent {
 			l.revoke()
 		}
 	}
 	now := t.now()
 	for _, id := range ids {
 		if l := t.byRun[id]; l != nil {
+			// This extends the lease, unless it was just revoked or ran out.
 			l.confirm(sent, now)
 		}
 	}

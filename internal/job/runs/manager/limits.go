@@ -35,7 +35,8 @@ type Limits struct {
 // `limits.run_memory`.
 var Defaults = Limits{Runs: 1024, Queued: 200_000, Output: 4 << 20, Memory: 256 << 20}
 
-// withDefaults fills in the zero fields of l. memoryLimit is that of the process, or zero.
+// withDefaults fills in the zero fields of l. memoryLimit is that of the process, or zero. By default, output may take
+// at most an eighth of that limit, so that it does not get the node killed.
 func (l Limits) withDefaults(memoryLimit int64) Limits {
 	memory := int64(Defaults.Memory)
 	if memoryLimit > 0 {
@@ -64,7 +65,8 @@ func (m *Manager) checkRoom(size int) error {
 	return nil
 }
 
-// checkOwner returns an error if the caller by may not start another run with an argument of that size. m.mu is held.
+// checkOwner returns an error if the caller by may not start another run with an argument of that size. m.mu is held. A
+// limit of zero means no limit. All callers that belong to one owner share the limits.
 func (m *Manager) checkOwner(by string, size int) error {
 	if m.limits.OwnerRuns == 0 && m.limits.OwnerArgs == 0 {
 		return nil
@@ -82,10 +84,13 @@ func (m *Manager) checkOwner(by string, size int) error {
 
 // roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
 func (m *Manager) roomFor(owner string) int {
+	// Too many ends are waiting for the store.
 	if !m.outbox.hasRoom() {
 		return 0
 	}
+	// m.all includes the ended runs, which do not count.
 	room := m.limits.Runs - len(m.all) + len(m.ended)
+	// Zero means that owners have no limit.
 	if m.limits.OwnerRuns > 0 {
 		open, _ := m.usageOf(owner)
 		room = min(room, m.limits.OwnerRuns-open)

@@ -21,14 +21,16 @@ func (m *Manager) Runs() []journal.Run {
 	return all
 }
 
-// RunsWith returns those of Runs that have one of the ids, without copying the others.
+// RunsWith returns the state of the runs with these ids, for the registrars. It leaves out starts that have not begun,
+// because their actors may still refuse them.
 func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range ids {
 		if r := m.all[id]; r != nil && r.state != starting {
 			found = append(found, r.listed())
-		} else if m.consumer.holds(id) { // The manager has forgotten it before the registrars have its end.
+		} else if m.consumer.holds(id) {
+			// The run was evicted from m.all, but its end still waits for the dispatcher's confirmation.
 			found = m.consumer.appendFinalEnds(found, id)
 		}
 	}

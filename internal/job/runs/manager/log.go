@@ -32,8 +32,8 @@ type loggedEnd struct {
 	runs.Details
 }
 
-// writeFrame adds a frame to the log of r. r.writing is held. A slow disk slows the work down, as
-// it would if the program wrote the file itself.
+// writeFrame adds a frame to the log of r. r.writing is held. A slow disk slows the work down, as it would if the
+// program wrote the file itself. Without a log directory, the frame is only counted.
 func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte) {
 	r.written++
 	if l.dir == nil {
@@ -45,16 +45,20 @@ func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte) {
 	r.log.Write(r.written, runs.AppendFrame(nil, kind, data))
 }
 
-// writeEnd writes how r has ended to its log.
+// writeEnd writes the outcome, the result and the frame counts of r to its log, and closes the log. It does nothing if
+// the node has no log directory.
 func (l *logFiles) writeEnd(r *run, end runs.End, result []byte) {
 	if l.dir == nil {
 		return
 	}
+	// A run without output has no log yet.
 	if r.log == nil {
 		r.log = l.dir.Create(r.logID)
 	}
+	// The number of current readers means nothing to those who read the file later.
 	end.Run.Attached = 0
 	logged := loggedEnd{Run: end.Run, Frames: r.written, Result: result, Details: runs.DetailsOf(&end)}
+	// A function that printed text has a second log, with its own frame numbers.
 	if r.printed != nil {
 		logged.Printed = r.printed.written
 	}
@@ -62,10 +66,12 @@ func (l *logFiles) writeEnd(r *run, end runs.End, result []byte) {
 	r.log.Close(data)
 }
 
-// has reports whether this node has the log of a run.
+// has reports whether this node has the log of a run. The error is always nil; the signature is that of an endpoint.
 func (l *logFiles) has(_ context.Context, id identity.UUID) (bool, error) {
 	_, ok := l.dir.Segments(id)
-	if !ok { // A function may have only printed until its node was killed.
+	// Printed text has a second log. That is the only one if the node was killed before the function sent or returned
+	// anything.
+	if !ok {
 		_, ok = l.dir.Segments(printedID(id))
 	}
 	return ok, nil
@@ -73,8 +79,10 @@ func (l *logFiles) has(_ context.Context, id identity.UUID) (bool, error) {
 
 // readEnd returns the end of a run from its log. ok is false if the log has none, or only a part of it.
 func (l *logFiles) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
+	// Only one file is loaded at a time, to bound memory.
 	l.loading.Lock()
 	defer l.loading.Unlock()
+	// File 0 of a log holds the end.
 	if _, ok := l.dir.Segments(id); !ok || json.Unmarshal(l.dir.Read(id, 0), &end) != nil || !end.Run.IsOver() {
 		return loggedEnd{}, false
 	}
@@ -98,8 +106,10 @@ func (l *logFiles) loadRun(id identity.UUID) *run {
 			r.output.result = end.Result // A larger one is read again when the reader is ready for it.
 		}
 	} else {
+		// Without an end, the frame counts come from the files themselves.
 		r.output.last, lastPrinted = l.lastFrame(id), l.lastFrame(printedID(id))
 	}
+	// The function printed text, which has a second log. Both outputs stay empty, so readers get all frames from disk.
 	if lastPrinted > 0 {
 		r.printed = &printed{output: &output{last: lastPrinted}}
 	}
@@ -108,13 +118,16 @@ func (l *logFiles) loadRun(id identity.UUID) *run {
 
 // lastFrame returns the number of the last frame in a log, or 0.
 func (l *logFiles) lastFrame(id identity.UUID) (last uint64) {
+	// Each segment is a file, and is known by the number of its first frame.
 	segments, _ := l.dir.Segments(id)
 	if len(segments) == 0 {
 		return 0
 	}
+	// Only one file is loaded at a time, to bound memory.
 	l.loading.Lock()
 	defer l.loading.Unlock()
 	first := segments[len(segments)-1]
+	// This is the result if a crash left no whole frame in the newest segment.
 	last = first - 1
 	for f := range (runs.Block{First: first, Data: l.dir.Read(id, first)}).Frames() {
 		last = f.Seq
@@ -137,11 +150,14 @@ type piece struct {
 // when the reader has room for it.
 func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) piece {
 	if next.End != nil && next.End.NoResult {
+		// File 0 of a log holds the end, with the result.
 		return piece{size: l.dir.Size(id, 0)}
 	}
 	if next.Dropped == 0 {
 		return piece{}
 	}
+	// after is the last frame that the reader has. c.pieces caches how the current file divides into messages: skip the
+	// pieces already read, and load a file unless the next piece follows without a gap.
 	after := next.Frames.First - next.Dropped - 1
 	for len(c.pieces) > 0 && c.pieces[0].last <= after {
 		c.pieces = c.pieces[1:]
@@ -149,6 +165,7 @@ func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) p
 	if len(c.pieces) == 0 || c.pieces[0].first != after+1 {
 		c.pieces = l.splitSegment(c.log, after)
 	}
+	// The log has nothing older than the frames in memory.
 	if len(c.pieces) == 0 || c.pieces[0].first >= next.Frames.First {
 		return piece{}
 	}
@@ -162,6 +179,7 @@ func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) p
 // readMissing reads p from the log into next: the result if next is the end of the run, and otherwise frames. If the file
 // is gone by now, next tells the reader what it misses.
 func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
+	// The zero piece means that there is nothing to read.
 	if p.size == 0 {
 		return
 	}
@@ -174,6 +192,7 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 		return
 	}
 	if next.Frames.Data = l.dir.ReadPart(p.log, p.file, p.offset, p.size); next.Frames.Data == nil {
+		// The file is gone, so skip the frames of p and count them as dropped.
 		next.Frames.First, next.Dropped = p.last+1, next.Dropped+p.last+1-p.first
 	}
 }
@@ -183,8 +202,11 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 // reader of memory.
 func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
 	segments, _ := l.dir.Segments(id)
-	i, _ := slices.BinarySearch(segments, after+2) // The segment before i is the one that may have frame after+1.
+	// A file is known by the number of its first frame. File i is the first to begin beyond frame after+1, so the file
+	// before it may have that frame.
+	i, _ := slices.BinarySearch(segments, after+2)
 	for _, file := range segments[max(0, i-1):] {
+		// Only one file is loaded at a time, to bound memory.
 		l.loading.Lock()
 		data := l.dir.Read(id, file)
 		for b := (runs.Block{First: file, Data: data}).After(after); ; {
@@ -211,6 +233,7 @@ func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece)
 
 // walkBack yields the segments of a log that begin before the frame with that number, the newest first.
 func (l *logFiles) walkBack(id identity.UUID, before uint64, yield func(runs.Block) bool) {
+	// Only one file is loaded at a time, to bound memory.
 	l.loading.Lock()
 	defer l.loading.Unlock()
 	segments, _ := l.dir.Segments(id)
@@ -223,6 +246,7 @@ func (l *logFiles) walkBack(id identity.UUID, before uint64, yield func(runs.Blo
 
 // create starts a log with the frames of blocks. It returns nil if the node keeps no logs.
 func (l *logFiles) create(id identity.UUID, blocks []runs.Block) *runlog.Writer {
+	// A nil directory returns a nil writer, which ignores writes.
 	log := l.dir.Create(id)
 	for _, b := range blocks {
 		log.Write(b.First, b.Data)

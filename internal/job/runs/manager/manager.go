@@ -95,36 +95,42 @@ func WithSpawning(is func(name string) bool) Option {
 func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
 	limits = limits.withDefaults(memlimit.Get())
 	m := &Manager{node: n, limits: limits, log: log, copies: semaphore.NewWeighted(limits.copies()), all: make(map[identity.UUID]*run), outputs: outputCache{each: limits.Output, total: limits.Memory}}
+	// Unless an option says otherwise, no actor is a local pool.
 	m.actors.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.dispatcher = queue.ClientOf(n.Journal())
 	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
 	m.applied = make(map[identity.UUID]time.Time)
 	m.attempts = make(map[identity.UUID]*run)
+	// These are fields so that tests can replace them.
 	m.actors.enforcer, m.now = m.actors.findEnforcer, process.Now
 	for _, change := range options {
 		change(m)
 	}
 	m.createParts()
 	if err := m.serve(); err != nil {
+		// No run began, so Settled removes the file in which runs are noted for crash recovery.
 		return nil, errors.Join(err, m.outbox.notes.Close(notes.Settled))
 	}
 	return m, nil
 }
 
-// createParts creates the parts of m that depend on its options.
+// createParts creates the parts of m that depend on its options. The parts that change together with the state of a run
+// share m.mu.
 func (m *Manager) createParts() {
 	n, limits := m.node, m.limits
 	m.leases = &leaseTable{
 		node: n.ID().Node, dispatcher: m.dispatcher, now: m.now, changed: make(chan struct{}, 1),
 		mu: &m.mu, byRun: make(map[identity.UUID]*lease),
 	}
+	// Unstored ends may take a quarter of the memory limit, but at least minNotes bytes.
 	m.outbox = &outbox{
 		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
 		mu: &m.mu, ends: make(map[identity.UUID]*pendingEnd),
 		isHeld:   func(id identity.UUID) bool { return m.consumer.holds(id) },
 		argBytes: func() int { return m.args },
 	}
+	// Only a node with a state directory has a successor, and notes its runs on disk for crash recovery.
 	if m.successor != nil {
 		m.outbox.notes = m.successor.CreateNotes(n.ID().Node)
 	}
@@ -142,6 +148,7 @@ func (m *Manager) createParts() {
 // serve offers the endpoints of m, and starts its goroutines.
 func (m *Manager) serve() error {
 	n := m.node
+	// This context outlasts m.stopped, because a stopping node must still deliver ends and renew leases.
 	exchanging, stop := context.WithCancel(context.Background())
 	m.left, m.stopExchanges = exchanging, stop
 	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
@@ -161,9 +168,11 @@ func (m *Manager) serve() error {
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
 	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
+	// With a state directory, report what became of the runs of earlier instances of this node.
 	if m.successor != nil {
 		m.working.Go(func() { m.successor.Run(exchanging, q, n.ID().Node) })
 	}
+	// From now on, the registrars can ask m for its runs.
 	n.Journal().KeepRuns(m)
 	return nil
 }

@@ -11,7 +11,8 @@ import (
 func (m *Manager) TakesQueued() bool { return m.consumer.isOpen() }
 
 // receiveNotice handles a message from the dispatcher: offers of runs, questions about assigned runs, cancels, or the
-// request for a stand-in. A stopped manager ignores it.
+// request for a stand-in. A stopped manager ignores it. A stand-in is an idle request that represents a queued run on a
+// node, so that cancels which search only nodes find the run. It is confirmed on the subject reply.
 func (m *Manager) receiveNotice(_, reply string, data []byte) {
 	var n queue.Notice
 	if queue.Unmarshal(data, &n) != nil {

@@ -64,11 +64,13 @@ type pendingEnd struct {
 // addBegin notes that the new run r is about to begin. For a run from the queue its id is enough. Of any other run the
 // store may never have heard, so the note describes it. o.mu is held.
 func (o *outbox) addBegin(r *run) {
-	delete(o.ends, r.id) // A run from a backup may be here for the second time.
+	// After the store was restored from a backup, the run may be here again. Its earlier end is then obsolete.
+	delete(o.ends, r.id)
 	if r.assignment != nil {
 		o.notes.Begin(r.id, nil)
 		return
 	}
+	// Key and Request are the hashes of the idempotency key and of its request.
 	record := journal.RunRecord{Run: r.Run, NoArgs: true, Key: r.record.Key, Request: r.record.Request}
 	record.Run.Since = time.Now().UTC()
 	record.Run.Begun = record.Run.Since
@@ -78,6 +80,7 @@ func (o *outbox) addBegin(r *run) {
 // awaitNote waits until all notes so far are written. Work must not begin sooner, because after a crash a run without a
 // note counts as never begun, and is queued again (R10). The error is a refusal.
 func (o *outbox) awaitNote() error {
+	// A node without a state directory keeps no notes.
 	if o.notes == nil {
 		return nil
 	}
@@ -139,14 +142,17 @@ func (o *outbox) withdraw(id identity.UUID) {
 // have dropped, and checks now and then whether there is a store at all.
 func (o *outbox) watchEnds(ctx context.Context) {
 	var probes storeProbes
+	// The loop polls only while there are ends, for which it signals itself below.
 	for round := 1; awaitSignal(ctx, o.changed) && sleep.For(ctx, storedPoll) == nil; round++ {
 		if round%roundsPerProbe == 1 {
 			o.probeStore(ctx, &probes)
 		}
 		resend := o.releaseStored()
-		stored, _ := o.dispatcher.StoreEnds(ctx, o.node.ID().Node, resend) // The next round repeats the others.
+		// stored is how many ends, from the first on, reached the store. The next round repeats the others.
+		stored, _ := o.dispatcher.StoreEnds(ctx, o.node.ID().Node, resend)
 		o.mu.Lock()
 		for _, end := range resend[:stored] {
+			// While the lock was free, the end may have been released, or replaced by a newer one.
 			if kept := o.ends[end.Run.ID]; kept != nil && kept.mayBeDropped {
 				o.release(end.Run.ID)
 			}
@@ -154,6 +160,7 @@ func (o *outbox) watchEnds(ctx context.Context) {
 		if len(o.ends) > 0 {
 			chans.Signal(o.changed)
 		} else {
+			// Probing pauses now, so the series of probes that found no store starts over.
 			probes.misses = 0
 		}
 		o.mu.Unlock()
@@ -207,11 +214,14 @@ func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 	for _, end := range o.ends {
 		size += end.record.Size()
 	}
-	mayOverflow := o.notes != nil && size+o.argBytes() > maxReported // The reports of open runs have their arguments.
+	// Only with notes are the records kept for resending. The backlog also includes the reports of open runs, with
+	// their arguments.
+	mayOverflow := o.notes != nil && size+o.argBytes() > maxReported
 	for id, end := range o.ends {
 		end.mayBeDropped = end.mayBeDropped || mayOverflow
+		// The end is still on its way, through the dispatcher or through the journal.
 		if o.isHeld(id) || !o.node.Journal().IsReported(id) {
-			continue // The end is still on its way.
+			continue
 		}
 		if end.mayBeDropped {
 			resend = append(resend, end.record)
@@ -236,6 +246,7 @@ func awaitSignal(ctx context.Context, c <-chan struct{}) bool {
 // processes of runs are gone, and isSettled that the node owes the queue no run.
 func (o *outbox) close(haveEnded, isSettled bool) error {
 	o.releaseStored()
+	// Stopped leaves runs to report, Unfinished also processes to kill, and Settled nothing, so the file is removed.
 	parting := notes.Stopped
 	if !haveEnded {
 		parting = notes.Unfinished

@@ -19,7 +19,8 @@ const (
 	maxStack = 32 << 10
 )
 
-// setOutcome fills in the outcome of work that has ended with err. It returns the id of its cancel, if any.
+// setOutcome fills in the outcome of work that has ended with err. It returns the id of its cancel, if any. e.Exit is
+// nil unless the work was a program that exited.
 func setOutcome(e *runs.End, err error) (wave identity.UUID) {
 	r := &e.Run
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
@@ -35,6 +36,7 @@ func setOutcome(e *runs.End, err error) (wave identity.UUID) {
 		r.State, r.Reason = journal.RunOK, e.Exit.Warning()
 	case err == nil:
 		r.State = journal.RunOK
+	// The lease ran out, or the node stopped without seeing the work end.
 	case errors.As(err, new(*leaseError)), errors.Is(err, errAbandoned):
 		r.State, r.Reason = journal.RunLost, err.Error()
 	case isLate:
@@ -46,6 +48,7 @@ func setOutcome(e *runs.End, err error) (wave identity.UUID) {
 		r.Canceller = first.Canceller
 		r.Reason = first.Reason()
 		wave = c.Wave
+	// The actor itself returned the error.
 	case isRemote:
 		r.State, r.Reason = journal.RunFailed, err.Error()
 		e.Source = remote.Source.String()

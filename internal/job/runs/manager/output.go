@@ -63,15 +63,17 @@ func (c *outputCache) copy(from *output) *output {
 	return o
 }
 
-// remove drops all of o.
+// remove takes o out of the cache, and frees its frames and its result.
 func (c *outputCache) remove(o *output) {
 	c.all = slices.DeleteFunc(c.all, func(other *output) bool { return other == o })
 	c.used -= o.memory
 	*o = output{last: o.last} // A reader that is still attached can then tell how many frames it has missed.
 }
 
-// add adds a copy of data to o, as its next frame.
+// add adds a copy of data to o, as its next frame. Small frames share a block. add then drops old blocks to keep the
+// limits for one run (c.each) and for the whole cache.
 func (c *outputCache) add(o *output, kind runs.Kind, data []byte) {
+	// A frame is its kind in one byte, the length of its data as a varint, and the data.
 	var room [1 + binary.MaxVarintLen64]byte
 	head := binary.AppendUvarint(append(room[:0], byte(kind)), uint64(len(data)))
 	size := len(head) + len(data)
@@ -83,6 +85,7 @@ func (c *outputCache) add(o *output, kind runs.Kind, data []byte) {
 	before := cap(b.Data)
 	b.Data = append(append(slices.Grow(b.Data, size), head...), data...)
 	o.length += size
+	// The cache counts allocated memory, so only growth of the capacity adds to it.
 	c.count(o, cap(b.Data)-before)
 	// Drop a block only if the rest still reaches the limit, so that a run keeps at least that much.
 	for len(o.blocks) > 1 && o.length-len(o.blocks[0].Data) >= c.each {
@@ -120,7 +123,7 @@ func (c *outputCache) trim() {
 // had the most time. It spares the run that ended last, runs that use little memory and, once running work has half of
 // the cache, results. The next choice is the run with the most output.
 func (c *outputCache) victim() *output {
-	var loudest, newest *output
+	var largest, newest *output
 	running := 0
 	for _, o := range c.all {
 		if o.ended {
@@ -128,22 +131,25 @@ func (c *outputCache) victim() *output {
 		} else {
 			running += o.memory
 		}
-		if len(o.blocks) > 0 && (loudest == nil || o.length > loudest.length) {
-			loudest = o
+		if len(o.blocks) > 0 && (largest == nil || o.length > largest.length) {
+			largest = o
 		}
 	}
+	// Little means at most a quarter of an equal share of the cache.
 	little := c.total / (4 * len(c.all))
 	for _, o := range c.all {
 		isOld := o.ended && o != newest
-		keepsResult := len(o.blocks) == 0 && running > c.total/2 // Running work has its half already.
+		// An output without blocks has only its result left.
+		keepsResult := len(o.blocks) == 0 && running > c.total/2
 		if isOld && o.memory > little && !keepsResult {
 			return o
 		}
 	}
-	if loudest != nil {
-		return loudest
+	if largest != nil {
+		return largest
 	}
-	return c.all[slices.IndexFunc(c.all, func(o *output) bool { return o.memory > 0 })] // The oldest result.
+	// Only results are left, so the oldest one goes.
+	return c.all[slices.IndexFunc(c.all, func(o *output) bool { return o.memory > 0 })]
 }
 
 // drop drops the oldest block of o or, if there is none, its result.

@@ -21,11 +21,14 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excer
 	if state.State == journal.RunQueued {
 		return excerpt, nil
 	}
+	// Read only the frames that exist now, including printed text.
 	a.View.NoFollow, a.View.Logs = true, true
 	at := m.newCursor(r, a.View)
+	// At is the number of the last frame read, and Last that of the last frame wanted.
 	excerpt = runs.Excerpt{At: at.At, Last: at.To, Run: state}
 	for size := 0; excerpt.At < excerpt.Last; excerpt.At = at.At {
 		next, _ := m.next(r, &at) // Before the last frame, this is always frames or a gap.
+		// Frames that were dropped from memory are located in the log file, and read only if they fit.
 		logged := m.logs.findMissing(r.logID, &next, &at)
 		if size += next.Size() + logged.size; size > maxExcerpt && len(excerpt.Updates) == 0 {
 			return runs.Excerpt{}, nil
@@ -33,6 +36,7 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excer
 			break
 		}
 		m.logs.readMissing(r.logID, &next, logged)
+		// If the reader's tail begins in the middle of a frame, cut off the earlier lines.
 		at.CutFirst(&next.Frames)
 		excerpt.Updates = append(excerpt.Updates, next)
 	}

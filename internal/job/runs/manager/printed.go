@@ -28,12 +28,15 @@ type printed struct {
 func printedID(logID identity.UUID) (id identity.UUID) {
 	sum := sha256.Sum256(logID[:])
 	copy(id[:], sum[:])
-	copy(id[:6], logID[:]) // The time, by which old logs are removed.
-	id[6] |= 0x80          // No run has this version.
+	// Keep the timestamp of the UUID, because logs are removed in the order of their ids.
+	copy(id[:6], logID[:])
+	// Set a UUID version that no run has, so that the id cannot collide with that of a run.
+	id[6] |= 0x80
 	return id
 }
 
-// source returns the output that a reader gets, and the id of its log. The manager's lock is held.
+// source returns the output that a reader gets, and the id of its log. The manager's lock is held. A function that
+// printed text has a second output that includes this text, for the readers that want logs.
 func (r *run) source(wantsLogs bool) (*output, identity.UUID) {
 	if wantsLogs && r.printed != nil {
 		return r.printed.output, printedID(r.logID)
@@ -46,9 +49,11 @@ func (r *run) source(wantsLogs bool) (*output, identity.UUID) {
 func (m *Manager) print(r *run, o job.Output) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
+	// openPrinted fails if the run is already over.
 	if r.hasReturned || r.printed == nil && !m.openPrinted(r) {
 		return
 	}
+	// o has the text of only one stream.
 	if len(o.Stderr) > 0 {
 		m.writePrinted(r, runs.Stderr, o.Stderr)
 	} else {
@@ -72,7 +77,8 @@ func (m *Manager) openPrinted(r *run) (ok bool) {
 	return true
 }
 
-// writePrinted adds a frame to r.printed. r.writing is held.
+// writePrinted adds a frame to the second output of r, which includes printed text: to its log file if the node keeps
+// logs, and then to memory. r.writing is held.
 func (m *Manager) writePrinted(r *run, kind runs.Kind, data []byte) {
 	p := r.printed
 	p.written++
@@ -99,6 +105,7 @@ func (r *run) recordedLog() *runs.RecordedLog {
 	if r.printed == nil {
 		return nil
 	}
+	// The temporary record only serves to apply the history's limits on output.
 	record := journal.RunRecord{Frames: r.printed.output.last}
 	if !r.private {
 		record.Output = r.printed.output.lastFrames()

@@ -20,6 +20,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	if p == nil {
 		return nil
 	}
+	// The first attempt may have the number 0. A run is due when it was submitted, unless it was delayed.
 	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries, Due: r.Run.Since}
 	if r.Run.NotBefore.After(a.Due) {
 		a.Due = r.Run.NotBefore
@@ -52,6 +53,7 @@ func (m *Manager) setProgress(r *run, latest journal.Progress) {
 	if r.state.isFinal() {
 		return
 	}
+	// r.progress is the value for readers, and r.Run.Progress the one for lists.
 	isScheduled := r.progress != r.Run.Progress
 	r.Run.Progress = &latest
 	if isScheduled {
@@ -65,7 +67,8 @@ func (m *Manager) setProgress(r *run, latest journal.Progress) {
 	})
 }
 
-// publicProgress returns the progress of r for the history. Its text may quote arguments. The manager's lock is held.
+// publicProgress returns the progress of r for the history, or nil if there is none. For a private run it omits the
+// text, which may quote arguments. The manager's lock is held.
 func (r *run) publicProgress() *journal.Progress {
 	if p := r.Run.Progress; p != nil && r.private {
 		return &journal.Progress{Done: p.Done, Total: p.Total}

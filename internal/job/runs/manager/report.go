@@ -23,14 +23,17 @@ func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
 	r.record = runs.RecordOf(s.ID, s.Actor, by, &s.Spec, r.private)
 	r.Run = r.record.Run
 	r.Run.Node = m.node.ID().Node
+	// Kept tells clients that the node has the run's output.
 	r.Run.Kept = true
 	r.Run.Summary = ""
 }
 
-// currentRecord returns the record of r, without what only its end has. The manager's lock is held.
+// currentRecord returns the history record of r with its current state, but without result and output. The manager's
+// lock is held.
 func (r *run) currentRecord() journal.RunRecord {
 	record := *r.record
 	record.Run = r.Run
+	// r.Run lacks the summary of the arguments, and its progress may have private text.
 	record.Run.Summary = r.record.Run.Summary
 	record.Run.Progress = r.publicProgress()
 	return record
@@ -44,6 +47,7 @@ func (r *run) currentRecord() journal.RunRecord {
 func (m *Manager) report(r *run) {
 	record := r.currentRecord()
 	if r.state != over {
+		// The call that starts the run needs a copy, to get the run listed before it answers its client.
 		if r.first != nil {
 			*r.first = record
 		}
@@ -53,12 +57,15 @@ func (m *Manager) report(r *run) {
 	d := runs.DetailsOf(&r.End)
 	d.Log = r.recordedLog()
 	record.NoRetry, record.RetryIn = r.noRetry, r.retryIn
+	// Each attempt has its own range of frame numbers. frames counts only those of this attempt.
 	frames := r.output.last - runs.FramesBefore(&r.Run)
 	if frames > 0 {
 		record.Frames = r.output.last
 	}
+	// Without result and output, there is nothing that a reader could miss.
 	r.isRead = job.IsEmpty(r.Result) && frames == 0
 	if r.private {
+		// NoResult says that there was a result, which the record omits.
 		record.NoResult = !job.IsEmpty(r.Result)
 		d.Stack = ""
 		d.Message = ""
@@ -70,12 +77,14 @@ func (m *Manager) report(r *run) {
 	if d != (runs.Details{}) {
 		record.Details = d.Encode()
 	}
+	// No further record follows, so free the arguments.
 	r.record = nil
 	if r.assignment != nil {
 		m.consumer.addEnd(r.assignment, record)
 		return
 	}
 	m.node.Journal().Report(record)
+	// The outbox may have to resend the record to the dispatcher, so it must fit into one message.
 	m.dispatcher.Fit(&record)
 	m.outbox.addEnd(record)
 }
@@ -109,6 +118,7 @@ func (m *Manager) stateForClient(r *run) journal.Run {
 func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	m.mu.Lock()
 	for _, r := range all {
+		// An end may be unstored while it still waits to go through the dispatcher or through the journal.
 		if r.Run.IsOver() && (m.consumer.holds(r.id) || !m.node.Journal().IsReported(r.id)) {
 			ends = append(ends, r.listed())
 		}
@@ -130,20 +140,25 @@ func (r *run) publicReason() string {
 	return r.Run.Reason
 }
 
-// listed returns the state of r for registrars, which store it if they have no record yet.
+// listed returns the state of r for registrars, which store it if they have no record yet. The reason and the progress
+// omit the texts of a private run.
 func (r *run) listed() journal.Run {
 	listed := r.Run
 	listed.Reason = r.publicReason()
 	listed.Progress = r.publicProgress()
-	if r.Run.State == journal.RunQueued { // The entry of the queue has the request, and must stay in force.
+	// Moves is the version of the record. Zero keeps this state from replacing the queue's entry, which has the
+	// request.
+	if r.Run.State == journal.RunQueued {
 		listed.Moves = 0
 	}
 	return listed
 }
 
-// lastFrames returns the newest frames of o, at least as many as a record can hold.
+// lastFrames returns the newest frames of o for a history record, at most MaxRecordFrames. It may return more bytes
+// than a record holds, because records are trimmed later.
 func (o *output) lastFrames() (frames []journal.RunFrame) {
 	first := len(o.blocks)
+	// Take blocks for twice the record's limit, since their size includes the headers of the frames.
 	for size := 0; first > 0 && size < 2*journal.MaxRecordOutput; first-- {
 		size += len(o.blocks[first-1].Data)
 	}
@@ -161,6 +176,7 @@ func (o *output) lastFrames() (frames []journal.RunFrame) {
 // half of the registrars. isListed is false if they have not answered.
 func (m *Manager) announce(ctx context.Context, r *run) (isListed bool) {
 	m.mu.Lock()
+	// r.first is a copy of the record that was reported when the run began. It is needed only once.
 	record := *r.first
 	r.first = nil
 	m.mu.Unlock()

@@ -75,7 +75,8 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 		if c.isClosed.Load() || len(c.reservers) >= maxReservers {
 			return
 		}
-		if c.actors.isSpawning != nil && c.actors.isSpawning(o.Actor.Name) { // Its settings are not known yet.
+		// The pool is still starting, so a run would get neither its defaults nor a lease.
+		if c.actors.isSpawning != nil && c.actors.isSpawning(o.Actor.Name) {
 			return
 		}
 		s = &reserver{consumer: c, key: key, actor: c.node.Portal(o.Actor), pool: c.actors.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
@@ -84,6 +85,7 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 		c.working.Go(func() { s.run() })
 	}
 	s.offer = o
+	// The count lets others notice a new offer, and the time lets this one expire.
 	s.offers++
 	s.offered = time.Now()
 	chans.Signal(s.changed)
@@ -98,6 +100,7 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 		worker.Release()
 		return
 	}
+	// This reserver never runs. It only describes the one reservation, as if exactly that run had been offered.
 	s := &reserver{
 		consumer: c, key: offerKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: c.node.Portal(actor), pool: p,
 		only: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
@@ -117,6 +120,7 @@ func (r *reserver) run() {
 	defer r.stop()
 	r.consumer.fetchCancels(r.ctx)
 	for checked := 0; r.awaitDemand(); {
+		// Skip the offer if the actor serves none of its endpoints. checked remembers which offer was checked last.
 		if !r.checkOffer(&checked) {
 			continue
 		}
@@ -140,6 +144,7 @@ func (r *reserver) awaitDemand() bool {
 		if r.ctx.Err() != nil || time.Since(r.offered) > offerLasts {
 			r.offer.Runs = 0
 		}
+		// r.pause is set after the actor refused a run or a reservation.
 		mustPause, isWanted := r.pause, r.reservations < r.offer.Runs && r.hasRoom()
 		isIdle := r.offer.Runs == 0 && r.reservations+r.starting == 0
 		isDone := isIdle && !mustPause || r.ctx.Err() != nil
@@ -147,6 +152,7 @@ func (r *reserver) awaitDemand() bool {
 		if isDone {
 			delete(r.consumer.reservers, r.key)
 		}
+		// The node is at its limit. Nothing signals new room, so tell the dispatcher and poll.
 		if isWanted && r.consumer.host.roomFor(r.key.Owner) <= 0 {
 			mustPause = true
 			r.reportFull()
@@ -172,7 +178,7 @@ func (r *reserver) awaitDemand() bool {
 // reportFull tells the dispatcher that the node's limits keep it from taking the offered runs, at most once in
 // fullEvery. It does not overwrite another reason that is waiting to be sent. The manager's lock is held.
 func (r *reserver) reportFull() {
-	if _, hasLacks := r.consumer.declined[r.key]; !hasLacks && time.Since(r.reportedFull) >= fullEvery {
+	if _, hasReason := r.consumer.declined[r.key]; !hasReason && time.Since(r.reportedFull) >= fullEvery {
 		r.reportedFull = time.Now()
 		r.consumer.decline(r.key, queue.Want{Subqueue: r.key.Subqueue, Actor: r.actor.ID(), IsFull: true})
 	}
@@ -180,7 +186,7 @@ func (r *reserver) reportFull() {
 
 // hasRoom reports whether r may reserve another worker. A local pool allows as many as it has, and an actor without a
 // queue a fixed number. Any other actor cannot hold a worker, and so gets one run at a time. The manager's lock is
-// held.
+// held. Runs that were assigned but have not begun (r.starting) count, too, unless a local pool holds their workers.
 func (r *reserver) hasRoom() bool {
 	switch {
 	case r.pool != nil:
@@ -222,8 +228,10 @@ func (r *reserver) checkOffer(checked *int) (servesAny bool) {
 	return len(serves) > 0
 }
 
-// checkServes returns why the actor of r would refuse all runs of its subqueue for an endpoint, or nil.
+// checkServes returns why the actor of r would refuse all offered runs for an endpoint: their owner is not allowed, or
+// the endpoint is missing. Otherwise it returns nil.
 func (r *reserver) checkServes(endpoint string) error {
+	// Only a local pool can be asked in advance whom it allows.
 	if r.pool != nil {
 		if err := r.pool.Allows(r.key.Owner); err != nil {
 			return err
@@ -237,7 +245,8 @@ func (r *reserver) checkServes(endpoint string) error {
 // queueTask is the endpoint at which a pool of any release lets one caller wait.
 const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
 
-// findWorker waits until the actor of r has room for a run.
+// findWorker waits until the actor of r has room for a run, or the dispatcher's offer expires. A local pool holds the
+// free worker for the reservation. Any other actor only says that it has one.
 func (r *reserver) findWorker() (_ *reservation, err error) {
 	p := &reservation{reserver: r}
 	ctx, stop := r.whileOffered()
@@ -251,10 +260,11 @@ func (r *reserver) findWorker() (_ *reservation, err error) {
 	return p, err
 }
 
-// whileOffered returns a ctx that is done when the offer of r has not been repeated in time.
+// whileOffered returns a ctx that is done when the dispatcher does not repeat its offer of runs within offerLasts.
 func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(r.ctx)
 	var timer *time.Timer
+	// The lock guards r.offered, and keeps the callback from using timer before it is set.
 	r.consumer.mu.Lock()
 	defer r.consumer.mu.Unlock()
 	timer = time.AfterFunc(offerLasts, func() {
@@ -278,6 +288,7 @@ func (r *reserver) waitInQueue(ctx context.Context) error {
 	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
 	isInvited := false
 	ctx = r.consumer.node.As(ctx, r.key.Owner, identity.New())
+	// Queues says that this caller waits at only one actor. The actor replies with Invited when a worker is free.
 	_, err := queueTask.Open(ctx, r.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
 		if isInvited = first.Invited; isInvited {
 			return nil
@@ -290,7 +301,8 @@ func (r *reserver) waitInQueue(ctx context.Context) error {
 		return nil
 	})
 	switch {
-	case isInvited, job.IsNotAllowed(err): // The start of the run says who is not allowed.
+	// If the owner is not allowed, take the run anyway, so that it fails with an error that says so.
+	case isInvited, job.IsNotAllowed(err):
 		return nil
 	case r.actor.Refused(err, cluster.ErrNoEndpoint):
 		r.consumer.mu.Lock()
@@ -298,6 +310,7 @@ func (r *reserver) waitInQueue(ctx context.Context) error {
 		r.isUnlimited = true
 		return nil
 	}
+	// The wait ended without an invitation, which is a failure even if err is nil.
 	return errors.Join(err, cluster.ErrBusy)
 }
 
@@ -313,7 +326,9 @@ func (c *consumer) fetchCancels(ctx context.Context) {
 	}
 	ctx, stop := context.WithTimeout(ctx, fetchCancelsTimeout)
 	defer stop()
-	if c.node.Journal().Confirm(ctx) != nil { // The registrars also deliver the cancels by themselves.
+	// Without records, Confirm only makes the registrars deliver the cancels. A failure is tolerable, because they also
+	// do that unasked.
+	if c.node.Journal().Confirm(ctx) != nil {
 		return
 	}
 	c.mu.Lock()

@@ -31,10 +31,12 @@ func (m *Manager) Drain(ctx context.Context) error {
 	m.stopTaking()
 	m.mu.Unlock()
 	err := m.node.Drain(ctx)
-	if err != nil && !errors.As(err, new(*cluster.EndError)) { // An entity's failure must not cost the results of runs.
+	// An EndError only says that actors failed as they ended. The drain goes on, to save the results of runs.
+	if err != nil && !errors.As(err, new(*cluster.EndError)) {
 		return err
 	}
-	returning, stop := context.WithTimeout(ctx, keepUnread) // Runs that the node does not return count as lost.
+	// Wait for the dispatcher to confirm all ends and returns, because a run that is not returned counts as lost.
+	returning, stop := context.WithTimeout(ctx, keepUnread)
 	defer stop()
 	m.await(returning, m.consumer.isDone)
 	hasWaited := false
@@ -44,7 +46,8 @@ func (m *Manager) Drain(ctx context.Context) error {
 		return isDone
 	})
 	if hasWaited && ctx.Err() == nil {
-		return m.node.Drain(ctx) // The last reader may still be reading.
+		// Drain again, because the reader that was awaited may still have its stream open.
+		return m.node.Drain(ctx)
 	}
 	return err
 }
@@ -55,6 +58,7 @@ func (m *Manager) holdsUpDrain(r *run) bool {
 	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
 		return false
 	}
+	// The history record is too small for the output, or still waits to go through the journal or the dispatcher.
 	return !r.fitsRecord || !m.node.Journal().IsReported(r.id) || m.consumer.holds(r.id)
 }
 
@@ -86,10 +90,12 @@ func (m *Manager) CancelAll(why error) {
 	why = m.canceledByNode(why)
 	m.mu.Lock()
 	m.stop()
+	// The first cause is kept, to recognize later which runs were ended only by the stop.
 	m.stopCause = cmp.Or(m.stopCause, why)
 	m.stopTaking()
 	for _, r := range m.all {
 		r.stop(why)
+		// step reports false for a run that is over, and for a direct start that has not begun.
 		if !r.holdsUpOthers() && r.step(nodeStopped) {
 			m.conclude(r, runs.End{}, why) // Now, since the node may be gone before the work has ended.
 		}
@@ -103,16 +109,19 @@ func (m *Manager) CancelAll(why error) {
 // holdsUpOthers reports whether the end of r may let another run or attempt begin. Only the dispatcher knows which runs
 // wait for it, so that is assumed for all work of a pool. The manager's lock is held.
 func (r *run) holdsUpOthers() bool {
+	// Only an open run from the queue can hold up others.
 	if r.state.isFinal() || r.assignment == nil {
 		return false
 	}
+	// For other actors, it is assumed if a successor must not overlap with r, or r is in a batch, whose runs may wait
+	// for a free place.
 	return r.pool != nil || r.mustBeAlone() || r.Run.Batch != identity.UUID{}
 }
 
 // mustBeAlone reports whether other work takes the place of r after its end, and must not overlap with it.
 func (r *run) mustBeAlone() bool { return r.Run.Group != "" || r.Run.Unique != "" || r.mayRetry() }
 
-// hasNone reports whether no run is selected. m.mu is held.
+// hasNone reports whether selects returns false for every run of m. m.mu is held.
 func (m *Manager) hasNone(selects func(*run) bool) bool {
 	for _, r := range m.all {
 		if selects(r) {
@@ -139,12 +148,15 @@ func (m *Manager) Leave(ctx context.Context) {
 		if r.mustBeAlone() {
 			why = errAbandoned
 		}
+		// step reports false for a run that is over, and for a direct start that has not begun.
 		if r.step(nodeStopped) {
 			m.conclude(r, runs.End{}, why)
 		}
 	}
+	// Send the ends through the journal, too, in case there is no dispatcher.
 	m.consumer.reportEnded()
 	m.mu.Unlock()
+	// This timeout stands still while a large transfer makes progress, for at most MaxSlack.
 	flushing, stop := work.Transfers(m.node.Journal()).WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()
 	m.await(flushing, m.consumer.isDone)
@@ -168,6 +180,7 @@ func (m *Manager) Wait() {
 // CloseNotes closes the file in the state directory from which the next instance of the node delivers unstored ends. It
 // is called once, after [Manager.Wait]. haveEnded says that all processes of the node's pools are gone.
 func (m *Manager) CloseNotes(haveEnded bool) error {
+	// Settled means that each run assigned to this node began or was returned. Otherwise the file must stay.
 	m.mu.Lock()
 	isSettled := m.consumer.isSettled()
 	m.mu.Unlock()

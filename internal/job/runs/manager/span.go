@@ -22,13 +22,16 @@ import (
 // All attempts are in one trace, even if the client has none.
 func startAttempt(queued context.Context, run *journal.Run) (context.Context, trace.Span) {
 	number := max(run.Attempt, 1)
+	// The ids derive from the run and the attempt number, so any node can compute those of the previous attempt.
 	ids := attemptIDs(run.ID, number)
 	name := telemetry.SpanAttempt + " " + run.Actor.Name + "/" + run.Endpoint
 	_, span := otel.Tracer(telemetry.Instrumentation).Start(spanid.With(queued, ids), name, trace.WithSpanKind(trace.SpanKindConsumer))
-	if span.SpanContext().SpanID() != ids.Span { // This node makes no spans.
+	// The tracer ignored the requested ids, which means that tracing is off on this node.
+	if span.SpanContext().SpanID() != ids.Span {
 		return queued, span
 	}
 	span.SetAttributes(telemetry.KeyRunID.String(run.ID.String()), telemetry.KeyAttempt.Int(number))
+	// Repeats is the earlier run of the batch whose job this run does again.
 	if run.Repeats != (identity.UUID{}) {
 		span.SetAttributes(telemetry.KeyRepeats.String(run.Repeats.String()))
 	}

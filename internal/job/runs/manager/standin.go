@@ -33,7 +33,8 @@ type standIns struct {
 }
 
 // open opens a stand-in for the selected runs, or extends the existing one, and confirms that on the subject reply. The
-// stand-in ends at the latest with ctx.
+// stand-in ends at the latest with ctx. It is an idle request with the owner and id of queued runs, so that cancels
+// which search only nodes find them. If none can be opened, there is no confirmation.
 func (s *standIns) open(ctx context.Context, selected queue.Selection, reply string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,6 +42,7 @@ func (s *standIns) open(ctx context.Context, selected queue.Selection, reply str
 		if len(s.deadlines) >= maxStandIns {
 			return
 		}
+		// If the selection names no single run, any id will do.
 		request, end, err := s.node.BeginRequest(ctx, selected.Owner, cmp.Or(selected.Run, identity.New()))
 		if err != nil {
 			return
@@ -48,11 +50,14 @@ func (s *standIns) open(ctx context.Context, selected queue.Selection, reply str
 		s.working.Go(func() { s.watch(ctx, request, selected, end) })
 	}
 	s.deadlines[selected] = time.Now().Add(standInFor)
-	_ = s.bus.Publish(reply, "", []byte{1}) // If this is lost, the canceller learns that its search may be incomplete.
+	// The content of the reply does not matter. Without a reply, the canceller learns that its search may be
+	// incomplete.
+	_ = s.bus.Publish(reply, "", []byte{1})
 }
 
 // watch waits until the request of a stand-in is canceled or its deadline passes, and then calls end. It forwards a
-// cancel first, because the canceller takes the end of the request for the end of the runs.
+// cancel first, because the canceller takes the end of the request for the end of the runs. A stand-in is an idle
+// request that receives cancels on behalf of the selected queued runs.
 func (s *standIns) watch(ctx, request context.Context, selected queue.Selection, end func()) {
 	for left := standInFor; left > 0; {
 		isCanceled := sleep.For(request, left) != nil
@@ -60,6 +65,7 @@ func (s *standIns) watch(ctx, request context.Context, selected queue.Selection,
 			s.forward(ctx, selected, cancellationOf(request, selected.Run))
 		}
 		s.mu.Lock()
+		// The deadline may have been extended during the sleep.
 		if left = time.Until(s.deadlines[selected]); isCanceled || left <= 0 {
 			left = 0
 			delete(s.deadlines, selected)
@@ -85,6 +91,7 @@ func cancellationOf(ctx context.Context, id identity.UUID) *runs.Cancellation {
 	if c == nil {
 		return nil
 	}
+	// Name the original canceller, not those who passed the cancel on. Wave is the id that all its effects share.
 	first := c.Origin()
 	passed := &runs.Cancellation{ID: id, Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
 	if first.Cause != nil {

@@ -14,9 +14,11 @@ import (
 // start starts a run, and returns when its actor has taken the work or has refused it. If the caller leaves first, it
 // cancels the run. The state is unknown if the registrars have not confirmed a run of a batch.
 func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
+	// Refuse commands and gateways of a release that is too old.
 	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
 		return journal.Run{}, err
 	}
+	// A direct start has no assignment from the queue, hence nil.
 	r, err := m.admit(ctx, caller(ctx).Name, &s, nil)
 	if err != nil {
 		return journal.Run{}, err
@@ -24,6 +26,7 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 	select {
 	case <-r.begun:
 	case <-r.done:
+		// r.err is nil if the work began before it ended.
 		err = r.err
 	case <-ctx.Done():
 	}
@@ -31,7 +34,9 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 	if err == nil && ctx.Err() == nil {
 		isListed = m.announce(ctx, r)
 	}
-	if ctx.Err() != nil { // The caller will not learn of the run. That includes the time that announce has taken.
+	// The caller left, perhaps during announce, and will never learn of the run. Cancel it, and wait briefly for its
+	// end.
+	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 		r.stop(err)
 		select {
@@ -52,6 +57,7 @@ func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Star
 	return runs.Starter{Node: m.node}.WithKey(m.node.As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
 		run, err := m.start(ctx, s)
 		has, _ := m.hasRun(ctx, run.ID) // It never fails.
+		// The second result says whether the run may exist, as it can even after an error. If not, the key is released.
 		return run, has || err == nil, err
 	})
 }
@@ -72,12 +78,15 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	if t == nil && s.Spec.NeedsQueue() {
 		return nil, fmt.Errorf("%w: only a queued run can have a priority, a group or a limit, or retries, times, unique or after", cluster.ErrMisuse)
 	}
-	limiter := m.actors.enforcer(s.Actor.UUID)
-	if err := checkLimits(limiter, s, t); err != nil {
+	// localPool is nil for other actors, whose leases and kill times the node cannot enforce.
+	localPool := m.actors.enforcer(s.Actor.UUID)
+	if err := checkLimits(localPool, s, t); err != nil {
 		return nil, err
 	}
-	isLent := t != nil && t.reserver.isLent() // A drain waits for a job that waits for the run.
+	// A job that waits for this run lent its worker. A drain waits for that job, so it must still admit the run.
+	isLent := t != nil && t.reserver.isLent()
 	leaving := m.isLeaving() && !isLent
+	// A private run keeps its arguments, result and output out of the history.
 	private := t != nil && t.isPrivate || m.actors.isPrivate(s.Actor)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,7 +106,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		return nil, err
 	}
 	r := &run{
-		state: starting, argSize: size, pool: limiter,
+		state: starting, argSize: size, pool: localPool,
 		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
 		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, first: new(journal.RunRecord), assignment: t,
 	}
@@ -108,6 +117,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	m.args += size
 	m.enforce(r, &s.Spec)
 	release := r.limit(&s.Spec)
+	// Note the run on disk for crash recovery. The tracker then brings its progress and printed text from the pool.
 	m.outbox.addBegin(r)
 	tracker := m.track(r)
 	awaitsWork := r.mustBeAlone() || t != nil && r.pool != nil
@@ -115,6 +125,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		defer close(r.done)
 		defer release()
 		if t != nil {
+			// Hand over the reserved worker now. Only the cleanup is deferred.
 			defer useWorker(r, by)()
 		}
 		end, isRefused, err := m.work(r.ctx, r, m.node.Portal(s.Actor), &s.Spec)
@@ -139,11 +150,13 @@ func (m *Manager) begin(r *run) {
 		return
 	}
 	r.Run.State, r.Run.Begun = journal.RunRunning, time.Now().UTC()
-	if r.Run.Since.IsZero() { // It was not queued.
+	// Since is when the run was submitted. Only a queued run has that time already.
+	if r.Run.Since.IsZero() {
 		r.Run.Since = r.Run.Begun
 	}
 	m.node.Journal().Add(new(r.Run.Event()))
 	m.reportBegin(r)
+	// Start the countdown that cancels the run if no reader attaches.
 	m.resetUnattended(r)
 	r.wakeReaders()
 	close(r.begun)

@@ -14,12 +14,14 @@ import (
 
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
 func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.Run, err error) {
+	// Refuse commands and gateways of a release that is too old.
 	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
 		return run, err
 	}
 	if err := runs.CheckSpec(&s.Spec); err != nil {
 		return run, err
 	}
+	// Only a local pool can be asked in advance whether it allows the caller.
 	if p := m.actors.pool(s.Actor.UUID); p != nil {
 		if err := p.Admit(ctx); err != nil {
 			return run, err
@@ -28,14 +30,18 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	if err := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
 		return run, err
 	}
+	// Refuse a lease that cannot be enforced for this actor. The run has no assignment yet, hence nil.
 	if err := checkLimits(m.actors.enforcer(s.Actor.UUID), &s, nil); err != nil {
 		return run, err
 	}
 	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.actors.isPrivate(s.Actor), IsChecked: true}
+	// With the pool's declaration, the dispatcher can check later runs itself.
 	next.Pool = m.declarer.find(s.Actor.Name)
 	added, err := runs.Starter{Node: m.node}.Add(ctx, &next)
 	switch {
-	case errors.As(err, new(*runs.UnconfirmedError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil: // The client asks the queue again.
+	// The outcome is uncertain, or another request holds the idempotency key. A lost link makes the client ask the
+	// queue again, and so learn the details.
+	case errors.As(err, new(*runs.UnconfirmedError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil:
 		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.

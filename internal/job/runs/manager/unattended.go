@@ -22,8 +22,8 @@ type clientState struct {
 	stop     context.CancelFunc // Ends the countdown. It may be nil.
 }
 
-// gatewayOf returns the name of the gateway of a reader, or "". A gateway reads in the name of its client, and a joined
-// command in that of its node.
+// gatewayOf returns the name of the gateway through which reader came, or "" if there is none. A gateway reads under a
+// separate identity for each client. A command that joined the cluster reads under that of its own node.
 func gatewayOf(reader identity.ActorID) string {
 	if reader.UUID == reader.Node.UUID {
 		return ""
@@ -49,6 +49,8 @@ func (m *Manager) resetUnattended(r *run) {
 // the client could attach at all, so that an outage does not count against the run. ctx is checked again under the
 // lock, because a reader may just have arrived.
 func (m *Manager) countDown(ctx context.Context, r *run, client clientState) {
+	// The dispatcher may have promised the client more time to get here. isCut adds time after a lost link to its
+	// gateway.
 	clock := unattended.Start(max(r.unattended, client.promised), client.isCut)
 	for clock.Left() > 0 {
 		begun := time.Now()

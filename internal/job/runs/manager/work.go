@@ -77,22 +77,28 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	}
 	c := jobClient{m, r, m.actors.pool(p.ID().UUID)}
 	f := function{p.ID().UUID, spec.Endpoint}
-	trying, tried := attempts.Begin(ctx)
+	// RunOn may try the endpoint both as a task and as a function. These calls form one series, so that a refused try
+	// is no error in spans and metrics. endSeries gives the verdict.
+	trying, endSeries := attempts.Begin(ctx)
 	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.actors.endpoints.expect(f), Window: runs.Window, Prepare: c.prepare, Serve: c.serve})
-	// A refused run goes back to its client, which may ask elsewhere, or to the queue, unless its endpoint is missing.
+	// A refusal is no failure, because the run goes back to its client or to the queue. The exception is a queued run
+	// whose endpoint is missing.
 	if ended.MayHaveBegun || r.assignment != nil && ended.Code == job.CodeEndpointNotFound {
-		tried(ended.Err)
+		endSeries(ended.Err)
 	} else {
-		tried(nil)
+		endSeries(nil)
 	}
 	if ended.MayHaveBegun && r.isFunction {
 		m.begin(r)
 	}
-	if ended.Err == nil && r.isFunction && c.pool != nil { // Only for a pool can prepare tell a late refusal from a start.
+	// Remember to call this endpoint as a function at once next time. That is safe only for a local pool; elsewhere a
+	// slow refusal would look like a start.
+	if ended.Err == nil && r.isFunction && c.pool != nil {
 		m.actors.endpoints.addFunction(function{f.actor, ended.Spec.Endpoint})
 	}
 	end = runs.End{Exit: ended.Exit, Stack: ended.Stack}
 	err = ended.Err
+	// A program has an exit status instead of a result.
 	if err == nil && spec.Program == nil {
 		var result value.JSON
 		if result, err = ended.JSON(); err == nil {
@@ -100,13 +106,15 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 		}
 	}
 	if deadline, ok := ctx.Deadline(); ok && errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
-		err = timeoutError(timeoutOf(spec)) // The actor may have noticed it first.
+		// Report the run's own timeout, even if the actor noticed the deadline first.
+		err = timeoutError(timeoutOf(spec))
 	}
 	return end, !ended.MayHaveBegun, err
 }
 
 // prepare implements [job.Work].Prepare. A function does not say when it has begun, so it counts as begun after
-// refusalTimeout, if its pool has a worker for it by then.
+// refusalTimeout, if its pool has a worker for it by then. Other actors than local pools cannot be asked, so the time
+// alone decides. Tasks and programs report their begin, and need nothing here.
 func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Context, done func(), err error) {
 	if a.Kind != job.Function {
 		return ctx, func() {}, nil
@@ -127,6 +135,7 @@ func (c jobClient) serve(ctx, reading context.Context, s *job.Stream) error {
 	if s.Spec.Program != nil {
 		return c.storeOutput(ctx, reading, s)
 	}
+	// Forward input from now until the return. A task has no uploaded files to wait for, hence nil.
 	defer feed(ctx, c.r, s, nil)()
 	return s.CopyJSON(reading, func(v value.JSON, isFirst bool) error {
 		if !isFirst || !job.IsEmpty(v) { // A task that only reports its start produces no frame.
@@ -138,17 +147,20 @@ func (c jobClient) serve(ctx, reading context.Context, s *job.Stream) error {
 
 // storeOutput passes the input of the run to a program, and stores what that prints.
 func (c jobClient) storeOutput(ctx, reading context.Context, s *job.Stream) error {
-	// The sender of files learns by the end of its input whether they are stored.
+	// A local pool sends its first, empty message when uploaded files are stored. Only then is the end of the input
+	// confirmed, which tells the sender that the files arrived.
 	var stored chan struct{}
-	hasOutput := func() {}
+	markStored := func() {}
 	if s.Spec.Program.Files && c.pool != nil {
 		stored = make(chan struct{})
-		hasOutput = sync.OnceFunc(func() { close(stored) })
+		markStored = sync.OnceFunc(func() { close(stored) })
 	}
+	// Forward input from now until the return.
 	defer feed(ctx, c.r, s, stored)()
+	// The buffers hold back an incomplete UTF-8 character, so that no frame splits one.
 	var stdout, stderr job.RuneBuffer
 	err := s.Copy(reading, func(o job.Message) error {
-		hasOutput()
+		markStored()
 		c.m.write(c.r, runs.Stdout, stdout.Next(o.Stdout))
 		c.m.write(c.r, runs.Stderr, stderr.Next(o.Stderr))
 		return nil
@@ -165,8 +177,10 @@ func (m *Manager) write(r *run, kind runs.Kind, data []byte) {
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	m.logs.writeFrame(r, kind, data) // First, so that a reader finds there what the cache drops at once.
+	// Write to disk first, so that a reader finds the frame there if the cache drops it at once.
+	m.logs.writeFrame(r, kind, data)
 	m.addFrame(r, r.output, kind, data)
+	// A function that printed text has a second output, which gets all frames, too.
 	if r.printed != nil {
 		m.writePrinted(r, kind, data)
 	}
