@@ -18,6 +18,7 @@ func DefaultPath(root string, key ...string) (string, error) {
 	if err := statedir.MakePrivate(root); err != nil {
 		return "", err
 	}
+	// The name is a short hash of the key. NUL separates the parts, so that different keys give different texts.
 	sum := sha256.Sum256([]byte(strings.Join(key, "\x00")))
 	own := hex.EncodeToString(sum[:12])
 	entries, err := os.ReadDir(root)
@@ -34,6 +35,7 @@ func prune(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
+		// Contains also matches drafts, whose names go on after the suffix.
 		isNotes := e.Type().IsRegular() && strings.Contains(e.Name(), suffix)
 		if isNotes && isOld(e) && isFree(path) {
 			_ = os.Remove(path)
@@ -48,7 +50,8 @@ func isOld(e os.DirEntry) bool {
 	return err == nil && time.Since(info.ModTime()) > keepForeign
 }
 
-// isFree reports whether no process holds the file at path.
+// isFree reports whether no process holds the lock of the file at path, as a live node does with its notes. It finds
+// out by taking a shared lock. A file that cannot be opened does not count as free.
 func isFree(path string) bool {
 	disk, err := os.Open(path)
 	if err != nil {

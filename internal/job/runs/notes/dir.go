@@ -57,6 +57,7 @@ func In(cfg Config, log *slog.Logger) *Dir {
 		cfg: cfg, log: log, machine: thisMachine(), seen: make(map[string]bool),
 		write: (*os.File).Write, sync: (*os.File).Sync, syncDir: statedir.Sync,
 	}
+	// A temporary cluster does not outlast a power cut, so syncs would only cost time.
 	if cfg.IsTemporary {
 		d.sync = func(*os.File) error { return nil }
 		d.syncDir = func(string) error { return nil }
@@ -79,16 +80,18 @@ type Left struct {
 	changed time.Time
 }
 
-// Scan returns what the files say that no process holds. It returns each file once, and logs those that it cannot read.
-// Other nodes may get the same files.
+// Scan returns the notes that other instances of nodes left in d, and no longer lock. It returns each file once, and
+// logs those that it cannot read. Other nodes may get the same files.
 func (d *Dir) Scan() (found []*Left) {
-	entries, _ := os.ReadDir(d.cfg.Path) // A File logs that the directory cannot be used.
+	// The writer of this node's own notes logs it if the directory is unusable.
+	entries, _ := os.ReadDir(d.cfg.Path)
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), suffix) || !e.Type().IsRegular() || d.seen[e.Name()] {
 			continue
 		}
 		path := filepath.Join(d.cfg.Path, e.Name())
 		left, err := d.read(path)
+		// The author is alive, or the file was just removed. A later scan looks again.
 		if errors.Is(err, statedir.ErrInUse) || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -113,9 +116,9 @@ func (d *Dir) read(path string) (*Left, error) {
 		return nil, err
 	}
 	defer disk.Close()
-	unlocked := statedir.ShareFile(disk)
-	if errors.Is(unlocked, statedir.ErrInUse) {
-		return nil, unlocked
+	lockErr := statedir.ShareFile(disk)
+	if errors.Is(lockErr, statedir.ErrInUse) {
+		return nil, lockErr
 	}
 	info, err := statCurrent(disk)
 	if err != nil {
@@ -129,7 +132,9 @@ func (d *Dir) read(path string) (*Left, error) {
 	if err != nil {
 		return nil, err
 	}
-	left := c.leftAt(d.provenanceOf(disk, unlocked == nil))
+	// The provenance identifies the machine, the boot and the file. It is compared with the one that the author
+	// recorded.
+	left := c.leftAt(d.provenanceOf(disk, lockErr == nil))
 	left.path, left.changed = path, info.ModTime()
 	left.MayBeOfOtherCluster = c.Realm != d.cfg.Realm || c.Cluster != d.cfg.Cluster
 	d.warn(left, c.isDamaged)
@@ -175,6 +180,7 @@ func (d *Dir) warn(left *Left, isDamaged bool) {
 		// Log: A power cut, a full disk or damage has cost some notes. Runs whose ends were among them become `lost`.
 		d.log.Warn("notes of an earlier node are incomplete", slog.String("file", left.path))
 	}
+	// The author's fate is unknown if the file is not provably the original on the same machine.
 	if left.Fate == Unknown {
 		// Log: The state directory is a copy, or is shared with another machine. The node delivers the ends in the file, but
 		// does not say that `node` has ended.
@@ -191,7 +197,7 @@ func (l *Left) Discard() error {
 	return remove(l.path)
 }
 
-// remove removes the file at path and its draft, if they exist.
+// remove removes the file at path, and the temporary file of an interrupted rewrite, if they exist.
 func remove(path string) error {
 	for _, name := range []string{path + draftSuffix, path} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {

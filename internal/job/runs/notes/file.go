@@ -47,7 +47,9 @@ func (d *Dir) Create(author Author) *File {
 		mustWrite: make(chan struct{}, 1), mustSync: make(chan struct{}, 1), frames: make(map[identity.UUID][]byte),
 		due: make(map[identity.UUID]uint64),
 	}
+	// Scans for the notes of other instances must skip this file.
 	d.seen[filepath.Base(f.path)] = true
+	// The first rewrite creates the file.
 	f.rewrite()
 	ctx, stop := context.WithCancel(context.Background())
 	f.stop = stop
@@ -75,7 +77,7 @@ func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}
 func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
 
 // add makes n the latest note of its run, and queues it for writing without waiting. A note with a record or needsSync
-// is also scheduled for a sync. Any other note makes a pending sync for its run unnecessary.
+// is also scheduled for a sync. Any other note makes a pending sync for its run unnecessary. A nil File notes nothing.
 func (f *File) add(n note) {
 	if f == nil {
 		return
@@ -91,6 +93,7 @@ func (f *File) add(n note) {
 		f.size += len(frame)
 	}
 	f.pending = append(f.pending, frame...)
+	// Notes are numbered from 1. A sync must reach the highest number that needs one; the map has that number by run.
 	f.taken++
 	if n.Record != nil || n.needsSync {
 		f.wanted = f.taken
@@ -112,7 +115,7 @@ func (f *File) Size() int {
 }
 
 // AwaitWrite returns nil when the notes so far would outlast this process, or the file says that it is incomplete. Only
-// the end of ctx is an error.
+// the end of ctx is an error. A nil File has nothing to wait for.
 func (f *File) AwaitWrite(ctx context.Context) error {
 	if f == nil {
 		return nil
@@ -123,14 +126,15 @@ func (f *File) AwaitWrite(ctx context.Context) error {
 	return f.await(ctx, func() bool { return f.written >= taken })
 }
 
-// AwaitSync returns nil when the records so far would outlast a power cut, or the disk has failed. Only the end of ctx is
-// an error.
+// AwaitSync returns nil when the records so far would outlast a power cut, or the disk has failed. Only the end of ctx
+// is an error. A nil File has nothing to wait for.
 func (f *File) AwaitSync(ctx context.Context) error {
 	if f == nil {
 		return nil
 	}
 	f.mu.Lock()
 	wanted := f.wanted
+	// This tells the background goroutine not to put the sync off.
 	f.awaited = wanted
 	f.mu.Unlock()
 	return f.await(ctx, func() bool { return f.synced >= wanted || f.failure != nil })
@@ -144,6 +148,7 @@ func (f *File) await(ctx context.Context, isDone func() bool) error {
 			f.mu.Unlock()
 			return nil
 		}
+		// The first waiter creates the channel, and the next write, sync or failure closes it.
 		if f.changed == nil {
 			f.changed = make(chan struct{})
 		}
@@ -187,10 +192,13 @@ func (f *File) Close(p Parting) error {
 	}
 	f.stop()
 	f.wg.Wait()
-	defer func() { _ = f.disk.Close() }() // It is synced, removed or nil.
+	// The error does not matter: by then the file is synced or removed, or it never existed.
+	defer func() { _ = f.disk.Close() }()
 	if f.dir.cfg.IsDefault {
-		defer func() { _ = os.Remove(f.dir.cfg.Path) }() // It stays if it has notes.
+		// The last node removes a default directory. That fails harmlessly while it has files.
+		defer func() { _ = os.Remove(f.dir.cfg.Path) }()
 	}
+	// The file could never be created, so there is nothing to remove.
 	if p == Settled && f.disk == nil {
 		return nil
 	}
@@ -198,6 +206,7 @@ func (f *File) Close(p Parting) error {
 		return remove(f.path)
 	}
 	if p == Stopped {
+		// This note tells the next instance that all work ended in order.
 		f.add(note{Kind: stopped})
 	}
 	f.write()

@@ -53,7 +53,8 @@ const (
 	stopped                   // The instance has ended in order. The note has no run.
 )
 
-// frameOf returns the frame for a header or a note.
+// frameOf encodes a header or a note as a frame: the length and the checksum of the body, in four bytes each, and then
+// the body.
 func frameOf(v any) []byte {
 	body := queue.Marshal(v)
 	frame := make([]byte, frameHead, frameHead+len(body))
@@ -62,7 +63,9 @@ func frameOf(v any) []byte {
 	return append(frame, body...)
 }
 
-// cutFrame decodes the first frame of data into v. rest follows that frame even if its body is damaged.
+// cutFrame decodes the first frame of data into v. rest follows that frame even if its body is damaged. A frame is the
+// length and the checksum of its body, in four bytes each, and the body. rest is nil if the length is impossible, since
+// no further frame can then be found.
 func cutFrame(data []byte, v any) (rest []byte, ok bool) {
 	if len(data) < frameHead {
 		return nil, false
@@ -83,7 +86,8 @@ type content struct {
 	isDamaged  bool
 }
 
-// decode reads a whole file.
+// decode parses a file of notes. It fails only if the first line or the header is unreadable. A bad note is skipped and
+// marks the content as damaged, so that the other notes can still be used.
 func decode(data []byte) (*content, error) {
 	c := &content{runs: make(map[identity.UUID]note)}
 	data, ok := bytes.CutPrefix(data, []byte(magic))
@@ -103,13 +107,16 @@ func decode(data []byte) (*content, error) {
 	return c, nil
 }
 
-// apply adds n to c, and reports whether n is valid.
+// apply adds n to c, where it replaces any earlier note about its run. It reports false for an unknown kind, or an end
+// without a record.
 func (c *content) apply(n note) bool {
 	switch {
 	case n.Kind == begun, n.Kind == ended && n.Record != nil:
 		c.runs[n.Run] = n
+	// The store has the run's end, or the run never began.
 	case n.Kind == forgotten:
 		delete(c.runs, n.Run)
+	// The author of the file shut down in order.
 	case n.Kind == stopped:
 		c.hasStopped = true
 	default:

@@ -44,10 +44,12 @@ func (d *Dir) provenanceOf(disk *os.File, hasLocks bool) provenance {
 
 // fateOf decides what became of the author of an unlocked file, by comparing where the file was written with where it
 // is now. A copy proves nothing, because the author may still hold the original. Within one boot, the free lock proves
-// a crash. Another boot of the same machine proves a reboot (N3).
+// a crash. Another boot of the same machine proves a reboot (N3). An id that is unknown on either side is neither equal
+// nor different.
 func fateOf(was, now provenance) Fate {
 	isSameBoot := equal(was.Machine.Boot, now.Machine.Boot)
-	wouldBeLocked := was.Device == now.Device && was.HasLocks && now.HasLocks // If its writer were alive.
+	// A live author's lock would be visible only on the same file system, and if locking worked for both sides.
+	wouldBeLocked := was.Device == now.Device && was.HasLocks && now.HasLocks
 	switch {
 	case !equal(was.File, now.File):
 		return Unknown
@@ -62,7 +64,8 @@ func fateOf(was, now provenance) Fate {
 // isSameMachine reports whether a and b describe the same machine. Any conflict in hardware or system id rules that
 // out. Matching hardware and shareLocalDisk, which says that the file is on a disk that only one machine can mount, are
 // each evidence. Both together suffice even if the host was renamed, and one suffices unless the names differ. With
-// neither, the host name and the system id must both match.
+// neither, the host name and the system id must both match. An id that is unknown on either side is neither a match nor
+// a conflict.
 func isSameMachine(a, b machine, shareLocalDisk bool) bool {
 	isOtherHardware := differ(a.Board, b.Board) || areDisjoint(a.Cards, b.Cards) || areDisjoint(a.Disks, b.Disks)
 	if isOtherHardware || differ(a.ID, b.ID) {

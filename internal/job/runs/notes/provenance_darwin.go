@@ -14,7 +14,9 @@ func thisMachine() (m machine) {
 	return m
 }
 
-// locate returns what the file system says about an open file in dir.
+// locate returns what tells an open file in dir from its copies, or the zero value, which proves nothing, after an
+// error. The directory's inode tells a hard link from its original, and the time of birth tells apart two files that
+// had the same inode.
 func locate(disk *os.File, dir string) provenance {
 	fd := int(disk.Fd())
 	var file, parent unix.Stat_t

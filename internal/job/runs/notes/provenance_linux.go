@@ -28,9 +28,11 @@ func thisMachine() machine {
 		ID:    textOf("/etc/machine-id"),
 		Board: textOf("/sys/class/dmi/id/product_uuid"),
 	}
+	// Use the host name only outside containers, since a container's name says nothing about the machine.
 	if pids, _ := os.Readlink("/proc/self/ns/pid"); pids == hostPIDs {
-		m.Name, _ = os.Hostname() // It stays empty.
+		m.Name, _ = os.Hostname()
 	}
+	// Only the permanent addresses of physical network cards identify a machine.
 	for _, device := range glob("/sys/class/net/*/device") {
 		const builtIn = "0"
 		if card := filepath.Dir(device); textOf(card+"/addr_assign_type") == builtIn {
@@ -38,6 +40,7 @@ func thisMachine() machine {
 		}
 	}
 	for _, disk := range glob("/sys/block/*") {
+		// Where the serial number of a disk is depends on its driver.
 		for _, name := range []string{"/serial", "/wwid", "/device/wwid"} {
 			m.Disks = appendText(m.Disks, disk+name)
 		}
@@ -64,8 +67,9 @@ func appendText(texts []string, path string) []string {
 	return texts
 }
 
-// locate returns what the file system says about an open file in dir. The directory tells a hard link from its original,
-// and the time of birth tells two files apart that have had the same inode.
+// locate returns what the file system says about an open file in dir. The directory tells a hard link from its
+// original, and the time of birth tells two files apart that have had the same inode. After an error it returns the
+// zero value, which proves nothing about the file's author.
 func locate(disk *os.File, dir string) provenance {
 	fd := int(disk.Fd())
 	var file, parent unix.Stat_t
@@ -73,16 +77,20 @@ func locate(disk *os.File, dir string) provenance {
 	if unix.Fstat(fd, &file) != nil || unix.Stat(dir, &parent) != nil || unix.Fstatfs(fd, &system) != nil {
 		return provenance{}
 	}
-	if os.Geteuid() == 0 && file.Uid != 0 { // Root must not kill processes on the word of another user.
+	// Notes that prove a crash get the processes named in them killed. Root must not trust another user's file for
+	// that.
+	if os.Geteuid() == 0 && file.Uid != 0 {
 		return provenance{}
 	}
 	var more unix.Statx_t
-	_ = unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &more) // The time stays zero.
+	// If the file system has no time of birth, it stays zero.
+	_ = unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &more)
 	p := provenance{
 		File:    fmt.Sprint(parent.Ino, file.Ino, more.Btime.Sec, more.Btime.Nsec),
 		IsLocal: slices.Contains(localSystems, uint32(system.Type)),
 	}
-	if uint32(system.Type) != unix.OVERLAYFS_SUPER_MAGIC { // A container gets another number with each start.
+	// A container's overlay gets a new device number with each start, so that is left out.
+	if uint32(system.Type) != unix.OVERLAYFS_SUPER_MAGIC {
 		p.Device = uint64(file.Dev)
 	}
 	return p

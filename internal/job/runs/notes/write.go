@@ -59,6 +59,7 @@ func (f *File) write() {
 	f.pending = nil
 	err := f.failure
 	f.mu.Unlock()
+	// After a failure, nothing is appended until the file is rewritten.
 	if err == nil {
 		_, err = f.dir.write(f.disk, data)
 	}
@@ -66,13 +67,15 @@ func (f *File) write() {
 		f.length += int64(len(data))
 	} else {
 		f.fail(err)
-		// One byte after the last whole write reads as a torn note, and needs no room on the disk.
+		// One byte after the last whole write reads as a torn note, and needs no room on the disk. f.disk is nil if no
+		// file could be created, so there is none to mark.
 		if f.disk != nil && f.disk.Truncate(f.length+1) != nil {
 			return
 		}
 	}
 	f.change(func() {
 		f.written = taken
+		// Some of the notes must also outlast a power cut.
 		if f.wanted > f.synced {
 			chans.Signal(f.mustSync)
 		}
@@ -85,6 +88,7 @@ func (f *File) syncAll(ctx context.Context) {
 		select {
 		case <-f.mustSync:
 			f.sync()
+			// Each call sleeps briefly, so that the notes of a busy node share the next sync.
 			for f.canPutOffSync(ctx) {
 			}
 		case <-ctx.Done():
@@ -100,12 +104,14 @@ func (f *File) canPutOffSync(ctx context.Context) bool {
 	f.mu.Lock()
 	earlier := f.taken
 	f.mu.Unlock()
-	if sleep.For(ctx, syncPause/2) != nil { // A note may come at the start of one pause, and wait for the next, too.
+	// Sleep for half of the allowed delay, because a note that arrives during one pause also waits for the next.
+	if sleep.For(ctx, syncPause/2) != nil {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	isNeeded := f.awaited > f.synced
+	// Notes are numbered in order. A note needs no sync if it has had one, or if the file failed and will be rewritten.
 	for run, number := range f.due {
 		if number <= f.synced || f.failure != nil {
 			delete(f.due, run)
@@ -121,13 +127,15 @@ func (f *File) sync() {
 	f.mu.Lock()
 	disk, written := f.disk, f.written
 	f.mu.Unlock()
+	// No file could be created yet.
 	if disk == nil {
 		return
 	}
 	switch err := f.dir.sync(disk); {
 	case err == nil:
 		f.change(func() { f.synced = max(f.synced, written) })
-	case !errors.Is(err, fs.ErrClosed): // Otherwise a synced file has replaced it.
+	// A closed file is no failure: a rewrite replaced it with one that is already synced.
+	case !errors.Is(err, fs.ErrClosed):
 		f.fail(err)
 		chans.Signal(f.mustWrite)
 	}
@@ -138,15 +146,18 @@ func (f *File) sync() {
 func (f *File) rewrite() bool {
 	f.mu.Lock()
 	frames := slices.Collect(maps.Values(f.frames))
+	// The new file includes the effect of all notes so far, and so of the first covered bytes of f.pending.
 	taken, covered := f.taken, len(f.pending)
 	f.mu.Unlock()
 	disk, length, err := f.install(frames)
 	if err != nil {
-		if f.disk == nil { // Otherwise the old file stays in use.
+		// This loses notes only if there is no old file that stays in use.
+		if f.disk == nil {
 			f.fail(err)
 		}
 		return false
 	}
+	// The rename outlasts a power cut only once the directory is synced.
 	err = f.dir.syncDir(f.dir.cfg.Path)
 	if err != nil {
 		f.fail(err)
@@ -176,6 +187,8 @@ func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error)
 	if err != nil {
 		return nil, 0, err
 	}
+	// The header records the machine, the boot, the file's identity and whether locking works. A reader needs these to
+	// tell a crash from a copy of the file.
 	here := f.dir.provenanceOf(disk, statedir.LockFile(disk) == nil)
 	first := [][]byte{[]byte(magic), frameOf(header{Author: f.author, Realm: f.dir.cfg.Realm, Cluster: f.dir.cfg.Cluster, Provenance: here})}
 	w := bufio.NewWriter(disk)
@@ -195,7 +208,7 @@ func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error)
 	return disk, length, nil
 }
 
-// fail records that the file lacks notes from now on.
+// fail records that the file lacks notes from now on. Only the first failure in a row is logged.
 func (f *File) fail(err error) {
 	if f.failed() == nil {
 		// Log: The disk of the state directory is full or fails, so a crash would lose the ends that the store lacks. Make
