@@ -95,11 +95,13 @@ func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 			d.add(d.logs[id], first, info.Size())
 		}
 	}
+	// Ids begin with a timestamp, so this puts the oldest log first.
 	d.closed = slices.SortedFunc(maps.Values(d.logs), func(a, b *runLog) int { return bytes.Compare(a.id[:], b.id[:]) })
 	for _, l := range d.closed {
-		// The end comes last.
+		// The file with the run's end has the number 0. Subtracting 1 wraps that around, so it sorts last.
 		slices.SortFunc(l.files, func(a, b file) int { return cmp.Compare(a.first-1, b.first-1) })
 	}
+	// An empty update removes the files that exceed the bounds.
 	d.update(func() {})
 	return d, nil
 }
@@ -121,7 +123,8 @@ func parseName(name string) (id identity.UUID, first uint64, ok bool) {
 	return id, first, err == nil && id.UnmarshalText([]byte(run)) == nil && name == fileName(id, first)
 }
 
-// add counts size more bytes for a file of l, which is its last one or a new one. d.mu is held.
+// add counts size more bytes for a file of l, which is its last one or a new one. d.mu is held. first, the number of
+// its first frame, identifies the file. A new file costs an extra diskBlock, which is about what it wastes on disk.
 func (d *Dir) add(l *runLog, first uint64, size int64) {
 	if len(l.files) == 0 || l.files[len(l.files)-1].first != first {
 		l.files, size = append(l.files, file{first: first}), size+diskBlock
@@ -137,6 +140,7 @@ func (d *Dir) update(change func()) {
 	var excess []string
 	d.mu.Lock()
 	for change(); d.used > d.size || d.files > maxFiles; {
+		// victim picks the log that loses its oldest file. It is nil if all remaining files are being written.
 		l := d.victim()
 		if l == nil {
 			break
@@ -157,12 +161,14 @@ func (d *Dir) update(change func()) {
 // log, unless a running one has more than half of all space: so one run cannot push out the logs of all others. d.mu is
 // held.
 func (d *Dir) victim() *runLog {
+	// First forget the closed logs that have lost all their files.
 	for len(d.closed) > 0 && len(d.closed[0].files) == 0 {
 		delete(d.logs, d.closed[0].id)
 		d.closed = d.closed[1:]
 	}
 	var largest *runLog
 	for _, l := range d.open {
+		// The last file of an open log is being written, and cannot be removed.
 		if len(l.files) > 1 && (largest == nil || l.used > largest.used) {
 			largest = l
 		}
@@ -200,6 +206,7 @@ func (d *Dir) Segments(id identity.UUID) (firsts []uint64, ok bool) {
 		return nil, false
 	}
 	for _, f := range l.files {
+		// File 0 holds the run's end, and is no segment.
 		if f.first > 0 {
 			firsts = append(firsts, f.first)
 		}
@@ -212,6 +219,7 @@ func (d *Dir) Segments(id identity.UUID) (firsts []uint64, ok bool) {
 func (d *Dir) Read(id identity.UUID, first uint64) []byte {
 	data, err := os.ReadFile(d.name(id, first))
 	rest, ok := bytes.CutPrefix(data, []byte(header))
+	// A file that a crash cut short within its header, or that was removed to make room, is expected and not logged.
 	if !ok && len(data) >= len(header) {
 		err = fmt.Errorf("%s does not begin with %q: it is damaged, or of a later release", fileName(id, first), header)
 	}
@@ -224,7 +232,8 @@ func (d *Dir) Read(id identity.UUID, first uint64) []byte {
 	return rest
 }
 
-// Size returns about how many bytes Read returns, and never less. It is zero if the file is missing. A nil Dir has none.
+// Size returns the size of the log file of a run that begins with frame first, or of the file with the run's end if
+// first is 0. That includes the short header. It is zero if the file is missing or d is nil.
 func (d *Dir) Size(id identity.UUID, first uint64) int {
 	if d == nil {
 		return 0
@@ -236,7 +245,8 @@ func (d *Dir) Size(id identity.UUID, first uint64) int {
 	return int(info.Size())
 }
 
-// ReadPart returns size bytes of what Read has returned, from offset on. It returns nil if the file is missing.
+// ReadPart returns size bytes of the log file of a run that begins with frame first. offset counts from the end of the
+// header. It returns nil after any error. A missing file is not logged, because files are removed to make room.
 func (d *Dir) ReadPart(id identity.UUID, first uint64, offset, size int) []byte {
 	data := make([]byte, size)
 	f, err := os.Open(d.name(id, first))

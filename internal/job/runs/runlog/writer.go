@@ -43,7 +43,8 @@ func (w *Writer) Write(seq uint64, frame []byte) {
 	}
 }
 
-// write appends data to the open file, or to a new one with the number first.
+// write appends data to the open file. If none is open, it creates one that is named after first, the number of its
+// first frame, and begins with the header.
 func (w *Writer) write(first uint64, data []byte) (err error) {
 	if w.file == nil {
 		if w.file, err = os.OpenFile(w.dir.name(w.log.id, first), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
@@ -58,6 +59,7 @@ func (w *Writer) write(first uint64, data []byte) (err error) {
 	if w.size == 0 { // A full disk would otherwise get an empty file for each try.
 		return errors.Join(err, os.Remove(w.file.Name()))
 	}
+	// Count the bytes, which may remove old files to make room.
 	w.dir.update(func() { w.dir.add(w.log, w.first, int64(n)) })
 	return err
 }
@@ -80,10 +82,12 @@ func (w *Writer) Close(end []byte) {
 	if w == nil {
 		return
 	}
+	// Close the last segment, and then write and close file 0, which holds the end.
 	w.endFile(nil)
 	w.endFile(w.write(0, end))
 	w.dir.update(func() {
 		w.dir.open = slices.DeleteFunc(w.dir.open, func(l *runLog) bool { return l == w.log })
+		// Nothing could be written, so there is no log to keep.
 		if len(w.log.files) == 0 {
 			delete(w.dir.logs, w.log.id)
 		} else {
