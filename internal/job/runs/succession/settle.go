@@ -22,9 +22,11 @@ import (
 //
 // self is the node that reports. After an error, the call must be repeated.
 func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
+	// If p had other settings, this clears MayBeOfOtherCluster when the store knows one of its runs.
 	if err := p.recognize(ctx, q); err != nil {
 		return fmt.Errorf("look for its runs: %w", err)
 	}
+	// The runs of another cluster must not enter this store. discard leaves such a file alone until it is old.
 	if p.MayBeOfOtherCluster && len(p.Ends)+len(p.Begun) > 0 {
 		// Log: The predecessor `node` had another address, keys or realm, and this cluster knows none of its runs. Its notes
 		// wait for 30 days for a start with the earlier settings.
@@ -37,6 +39,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 	if err != nil {
 		return fmt.Errorf("deliver its ends: %w", err)
 	}
+	// The notes do not prove that p is dead.
 	if p.Fate == notes.Unknown {
 		s.discard(p)
 		return nil
@@ -45,7 +48,8 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		return fmt.Errorf("return the runs that it has not begun: %w", err)
 	}
 	switch {
-	case errors.Is(p.killErr, process.ErrCannotTell): // The notes stay, because a reboot ends the doubt.
+	// Retrying cannot help, but the notes stay: after a reboot they prove that the processes are gone.
+	case errors.Is(p.killErr, process.ErrCannotTell):
 		// Log: The predecessor `node` has crashed on a system without shims, or in another container that may still run. Its
 		// runs stay `unknown` until their limits or a reboot; if their processes are gone, use `tandem evict --dead`.
 		s.log.Warn("processes of an earlier node may be left", slog.String("node", p.Node.String()), slog.Any("error", p.killErr))
@@ -68,7 +72,7 @@ func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 		ids = append(ids, p.Ends[i].Run.ID)
 	}
 	for _, id := range ids {
-		// With Left, the answer does not wait for the run to begin.
+		// Await serves as a lookup here. With Left set, it is answered at once, and an unknown run is refused.
 		a, err := q.Ask(ctx, &queue.Await{Run: id, Left: queue.Disconnected})
 		if err != nil && !queue.IsRefused(err, queue.Unknown) {
 			return err
@@ -87,6 +91,7 @@ func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error 
 	if !p.IsComplete {
 		return nil
 	}
+	// In the name of p, IsUnsure asks which runs p was assigned and never reported as begun.
 	a, err := q.Ask(ctx, &queue.Exchange{Node: p.Node, IsUnsure: true})
 	if err != nil {
 		return err
@@ -116,6 +121,7 @@ func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identi
 		return nil
 	}
 	if err == nil {
+		// The store may never have heard of the runs that p started without the queue, so these get explicit ends.
 		_, err = q.StoreEnds(ctx, p.Node, p.unqueued())
 	}
 	if err != nil {
@@ -133,6 +139,7 @@ func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identi
 // records are partial, so they replace no end that p has reported.
 func (p *predecessor) unqueued() (ends []journal.RunRecord) {
 	for _, record := range p.Begun {
+		// A run from the queue is noted without a record.
 		if record == nil {
 			continue
 		}

@@ -77,7 +77,8 @@ func (s *Successor) CreateNotes(node identity.NodeID) *notes.File {
 	return s.dir.Create(notes.Author{Node: node, Processes: string(lineage)})
 }
 
-// killLineage kills what an earlier instance has started. processes is the text that CreateNotes has put into its notes.
+// killLineage kills the processes that an earlier instance of the node started. processes is the JSON from its notes
+// that says how to find them. If that is unreadable, nobody can tell whether some are left.
 func killLineage(ctx context.Context, processes string) (killed int, err error) {
 	var l process.Lineage
 	if err := json.Unmarshal([]byte(processes), &l); err != nil {
@@ -86,8 +87,9 @@ func killLineage(ctx context.Context, processes string) (killed int, err error) 
 	return l.End(ctx)
 }
 
-// Run settles notes in the name of self until ctx is done, also those of nodes that share the directory and end later. It
-// sends nothing while there are none.
+// Run reports to the store, in the name of self, what became of the runs of earlier instances, as their notes show. It
+// retries periodically until ctx is done, and logs only the first failure for each instance. It also picks up the notes
+// of nodes that share the directory and end later.
 func (s *Successor) Run(ctx context.Context, q *queue.Client, self identity.NodeID) {
 	for {
 		s.open = slices.DeleteFunc(s.open, func(p *predecessor) bool {
@@ -125,6 +127,7 @@ func (s *Successor) killProcesses(ctx context.Context, p *predecessor) {
 	defer stop()
 	killed, err := s.kill(ctx, p.Processes)
 	p.killErr = err
+	// ErrCannotTell means that the processes cannot be identified from here, so another try would not help.
 	p.isDoneKilling = err == nil || errors.Is(err, process.ErrCannotTell)
 	if err == nil && killed > 0 {
 		// Log: The predecessor `node` was killed together with its shims, and these `processes` of its jobs had gone on.
