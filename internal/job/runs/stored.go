@@ -58,7 +58,10 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 		},
 	}
 	add.Record.Run.Since = time.Now().UTC()
+	// Trim the record to the limits of the history and of one message.
 	q.Fit(&add.Record)
+	// Unattended is how long the run may wait without a reader. The queue takes zero for forever, and needs the gateway
+	// only to excuse a reader during its outage.
 	if r.Spec.Unattended != Forever {
 		add.Waiting.Unattended = r.Spec.Unattended
 		add.Waiting.Gateway = r.Gateway
@@ -67,10 +70,13 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 		add.Waiting.Request = data
 		return add, nil
 	}
+	// Half of a message leaves room for the other fields. Each part names the earlier ones, so that the queue keeps
+	// these during a long upload.
 	for piece := range slices.Chunk(data, min(queue.MaxPart, q.Bus.MaxPayload()/2)) {
 		part := &queue.Part{ID: identity.New(), Data: piece, Earlier: add.Waiting.Parts}
 		if _, err := q.Ask(ctx, part); errors.Is(err, queue.ErrUnanswered) {
-			return nil, queue.ErrNoDispatcher // Without its run, a part is removed.
+			// The outcome is certain: the run was not sent, and the queue removes parts that have no run.
+			return nil, queue.ErrNoDispatcher
 		} else if err != nil {
 			return nil, err
 		}
@@ -96,9 +102,11 @@ func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 		return none, &UnconfirmedError{r.ID, errNoRunInAnswer}
 	case a.Refusal == queue.NotAllowed:
 		return none, job.Refuse(job.CodeNotAllowed, err)
-	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By): // Never show another owner's run.
+	// The key was used for a different request, or it led to another owner's run, which must not be shown.
+	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By):
 		return none, ErrKeyReused
 	case err != nil:
+		// Holder is the claim of the request that holds the key, or nil if err has another cause.
 		return Started{Holder: a.Holder}, err
 	default:
 		return Started{Run: *a.Run}, nil

@@ -24,6 +24,7 @@ import (
 //
 // The queue knows no entities, so Queue starts the run of one as [Starter.Start] does.
 func (s Starter) Queue(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
+	// Clients must not reach the endpoints that are reserved for nodes.
 	if err := job.CheckPublic(name, spec.Wanted()); err != nil {
 		return journal.Run{}, err
 	}
@@ -31,6 +32,7 @@ func (s Starter) Queue(ctx context.Context, name string, spec job.Spec) (journal
 		return s.startAtEntity(ctx, name, spec)
 	}
 	start := queuedStart{key: s.newKeyWait(name, &spec)}
+	// Repeat the try, with pauses, while its outcome is uncertain or another request holds the idempotency key.
 	err := RepeatStart(ctx, findPause, func() (TryResult, error) { return start.try(ctx, s) })
 	return start.run, err
 }
@@ -49,16 +51,20 @@ type queuedStart struct {
 func (q *queuedStart) try(ctx context.Context, s Starter) (TryResult, error) {
 	hasAdopted := q.adopted != identity.UUID{}
 	if hasAdopted {
+		// The identity in ctx determines the id of the run.
 		ctx = s.Node.As(ctx, s.client().self(ctx).Name, q.adopted)
 	}
 	answer, err := s.queue(ctx, q.key.actor, *q.key.spec)
+	// isBusy means that another request holds the idempotency key, and its run is not listed yet.
 	run, isBusy, err := q.key.resolve(ctx, &answer, err)
 	q.run = run
 	if isBusy {
 		return TryKeyBusy, err
 	}
+	// This wait for the key is over. A later try gets the full time again, and uses the caller's id.
 	q.key.restart()
 	q.adopted = identity.UUID{}
+	// Adopt only a claim for the same request that has neither a stored run nor a node that would start one.
 	mayAdopt := !hasAdopted && isBareClaim(answer.Holder) && answer.Holder.Request == q.key.spec.Request
 	switch {
 	case err != nil && mayAdopt:
@@ -85,6 +91,7 @@ func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) 
 		return run, job.Refuse(job.CodeArgument, errors.New(why))
 	}
 	search := job.Search{Node: s.Node, Name: name}
+	// Spread finds the entity, and may call this function again as long as the work certainly did not begin.
 	err = search.Spread(ctx, func(p *cluster.Portal) (mayHaveBegun bool, err error) {
 		run, err = s.Start(ctx, p, spec)
 		return !job.IsRefusal(p, &spec, err), err
@@ -102,13 +109,16 @@ func (s Starter) queue(ctx context.Context, name string, spec job.Spec) (started
 	me, _ := cluster.Self(ctx)
 	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Gateway: s.Gateway}
 	started, err = s.Add(ctx, &r)
+	// The refusal AskNode means that the actor is known, but a node must check the run. Unknown is about the actor.
 	isKnown := queue.IsRefused(err, queue.AskNode)
 	if !isKnown && !queue.IsRefused(err, queue.Unknown) {
 		return started, err
 	}
 	started.Run, err = s.queueThroughNode(ctx, name, spec)
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
+	// After an unconfirmed try, a node may have added the run already.
 	if isKnown && !isUnconfirmed(err) && isUnchecked {
+		// This makes the dispatcher skip the check.
 		r.IsChecked = true
 		return s.Add(ctx, &r)
 	}
@@ -126,21 +136,26 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 	}
 	request := StartRequest{ID: me.UUID, Spec: spec}
 	var refusal error
-	// try reports whether the manager on node has taken the run, or has failed.
+	// try asks the manager on node, and reports whether run and err are final. Otherwise it keeps the refusal, in case
+	// no manager takes the run.
 	try := func(node identity.NodeID) bool {
 		manager := s.Node.Service(node, Service)
-		calling := s.Node.As(ctx, me.Name, identity.New()) // As in startOn, because me.UUID is the id of the run.
-		// Ask for a sign of life first, because a run that is sent to a dead node is in doubt.
+		// The calls need an id of their own, because me.UUID is the id of the run.
+		calling := s.Node.As(ctx, me.Name, identity.New())
+		// HasLog serves as a ping. If the run itself were sent to a dead node, its outcome would be uncertain.
 		if _, err := HasLog.Call(calling, manager, request.ID); errors.As(err, new(*cluster.LinkLost)) {
 			refusal = cmp.Or[error](refusal, &refusalError{err.Error(), cluster.ErrUnreachable})
 			return false
 		}
+		// WithLateMessages delivers the answer even if ctx is canceled just after the run was added.
 		run, err = QueueRun.Call(calling, manager.WithLateMessages(), request)
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.
 			return false
+		// The manager is busy or draining. That may pass, so it overrides earlier refusals.
 		case errors.As(own, new(*refusalError)):
 			refusal = own
+		// The run asks for a lease, which this manager cannot enforce for the actor.
 		case refusesLease(manager, err):
 			refusal = cmp.Or(refusal, own)
 		case job.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.
@@ -162,8 +177,8 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 	if refusal != nil {
 		return run, refusal
 	}
-	// No actor has a manager beside it. This node comes last, because registrars leave out a manager that
-	// has been slow to answer them.
+	// No actor has a manager on its own node, so try all managers. This node is appended, because the registrars omit a
+	// manager that was slow to answer them.
 	managers, failure := s.client().managerNodes(ctx)
 	if slices.ContainsFunc(append(managers, s.Node.ID().Node), try) {
 		return run, err

@@ -44,6 +44,7 @@ func (c Client) AwaitTree(ctx context.Context, root journal.Run, timeout time.Du
 		open, err := c.countOpen(ctx, &root)
 		left := timeout - time.Since(begun)
 		tree := Tree{Open: open, Over: open == 0}
+		// Failed runs are counted only for the final answer. If the tree is still open, that count may be missing.
 		if err == nil && (tree.Over || left <= 0) {
 			if tree.Failed, err = c.countFailed(ctx, &root); err == nil || !tree.Over {
 				return tree, nil
@@ -60,14 +61,18 @@ func (c Client) AwaitTree(ctx context.Context, root journal.Run, timeout time.Du
 
 // countOpen returns how many runs of the tree of root have not ended. It updates *root.
 func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
-	if !root.IsOver() { // First, because it can add descendants until it has ended.
+	// Refresh the root before counting, because it can add descendants until it ends.
+	if !root.IsOver() {
 		now, err := c.Find(ctx, root.ID.String())
 		if err != nil {
 			return 0, err
 		}
 		*root = now
 	}
+	// The count includes runs that the tree shares with other trees, except those that in turn wait for the asking job,
+	// c.Waiter.
 	state, _, err := c.queueClient().Tree(ctx, queue.Tree{Root: root.ID, By: root.By, WithShared: true, Waiter: c.Waiter})
+	// The root itself counts as open until both the dispatcher and its record say otherwise.
 	if state.IsRootOpen || !root.IsOver() {
 		return state.Descendants + 1, err
 	}
@@ -77,7 +82,9 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 // countFailed returns how many runs of the tree of root have ended without a success.
 func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error) {
 	list, err := c.List(ctx, journal.RunQuery{Tree: root.ID, By: job.Owner(root.By), States: strings.Join(failedStates, ","), Limit: maxFailed})
-	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) { // The runs of a silent node count as open.
+	// Doubt says why the list may be incomplete. If the cause is a node that does not answer (Silent), no failure is
+	// missed, because that node's runs still count as open.
+	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) {
 		err = uncertain.Errorf("runs may be missing: %s", list.Doubt)
 	}
 	return len(list.Runs), err
@@ -91,6 +98,7 @@ func (c Client) countSurvivors(ctx context.Context, s *Stopped) int {
 	}
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), countTimeout)
 	defer stop()
+	// A run names its owner in Run.By, and a job in Opener.
 	tree := &queue.Tree{Root: s.ID, By: cmp.Or(s.Run.By, s.Opener.Name)}
 	a, _ := c.queueClient().Try(ctx, tree) // The cancel has succeeded in any case.
 	return a.Tree.Descendants
@@ -104,10 +112,12 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 		return Stopped{}, err
 	}
 	failed := Stopped{Work: Work{Kind: root.Kind}}
+	// A run names its owner in Run.By, and a job in Opener. o.may checks the right to cancel that owner's work.
 	tree := queue.Tree{Root: root.ID, By: cmp.Or(root.Run.By, root.Opener.Name)}
 	if err := o.may(tree.By); err != nil {
 		return failed, err
 	}
+	// The wave is an id that marks the cancels of the root and of all descendants as one operation.
 	o.Wave = cmp.Or(o.Wave, identity.New())
 	tree.Cancel = &queue.Cancel{ID: identity.New(), By: c.self(ctx), Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
 	_, canceled, err := c.queueClient().Tree(ctx, tree)
@@ -118,11 +128,13 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	if err != nil {
 		return failed, err
 	}
+	// Without Cancel, the same request only counts the open runs.
 	tree.Cancel = nil
 	if err := c.awaitDescendants(ctx, tree); err != nil {
 		return failed, mayGoOn(root.ID, err)
 	}
 	s.Descendants = canceled
+	// The user is told that the work was already over only if that is true of the descendants, too.
 	s.HadEnded = s.HadEnded && canceled == 0
 	return s, nil
 }
@@ -144,6 +156,7 @@ var errNoRoot = job.Refuse(job.CodeArgument, errors.New("only a run or a job has
 // left descendants, so it is then searched through these. A batch, an actor and a single attempt of a job have no tree,
 // and are refused.
 func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) {
+	// A job that this process serves needs no search.
 	if j := o.localJob(); j != nil {
 		return Stopped{Work: j.Work}, nil
 	}
@@ -158,23 +171,25 @@ func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) 
 	case m.batch != nil:
 		return none, errNoRoot
 	}
+	// The id belongs to work on a node. If it differs from the id of that work's job, it names only one attempt.
 	w := workOf(m.targets[0], o.ID)
 	if w.Kind == KindActor || w.ID != job.ID(w.Opener, m.targets[0].Context) {
 		return none, errNoRoot
 	}
+	// mayStop checks that the canceller has the right to cancel this work.
 	return Stopped{Work: w}, c.mayStop(ctx, o, m.targets)
 }
 
 // findEndedJob identifies a job that no node has by one of its descendants, which has the same owner. That search needs
-// the whole id. If it finds nothing, the error is missing, with which the search on the nodes failed.
-func (c Client) findEndedJob(ctx context.Context, o *Order, missing error) (none Stopped, _ error) {
+// the whole id, not an abbreviation. If it finds nothing, it returns searchErr, the error of the search on the nodes.
+func (c Client) findEndedJob(ctx context.Context, o *Order, searchErr error) (none Stopped, _ error) {
 	id, isWhole := wholeID(o.ID)
 	if !isWhole {
-		return none, missing
+		return none, searchErr
 	}
 	list, err := c.List(ctx, journal.RunQuery{Tree: id, By: o.Owner, Limit: 1})
 	if err != nil || len(list.Runs) == 0 {
-		return none, cmp.Or(err, missing)
+		return none, cmp.Or(err, searchErr)
 	}
 	opener := identity.ActorID{Name: list.Runs[0].By, UUID: id}
 	return Stopped{Work: Work{Kind: KindJob, ID: id, Opener: opener}, HadEnded: true}, nil
@@ -200,9 +215,11 @@ func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree) error {
 		switch state, _, err := c.queueClient().Tree(ctx, tree); {
 		case err != nil, state.Descendants == 0:
 			return err
+		// Unknown counts the runs whose nodes do not answer.
 		case state.Unknown >= state.Descendants:
 			const text = "the nodes of %d of them do not answer; the cancel is kept, and takes effect when these nodes are back"
 			return &refusalError{fmt.Sprintf(text, state.Descendants), cluster.ErrUnreachable}
+		// Sleep before the next poll. That fails only if ctx is done.
 		case sleep.For(ctx, pause) != nil:
 			return context.Cause(ctx)
 		}
