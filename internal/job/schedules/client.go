@@ -42,6 +42,7 @@ func (c Client) List(ctx context.Context, owner string) ([]queue.ScheduleState, 
 		if err != nil || !a.More {
 			return all, err
 		}
+		// The next page begins after the last schedule of this one.
 		r.After = all[len(all)-1].ScheduleKey
 	}
 }
@@ -61,6 +62,7 @@ func (c Client) Put(ctx context.Context, name string, d *Definition) (state queu
 		return state, &queue.RefusedError{Refusal: queue.Invalid, Why: err.Error()}
 	}
 	put := func(spec job.Spec) error {
+		// The origin identifies the caller's token, which the scheduled runs inherit.
 		s, err := c.scheduleOf(name, d.Timing, d.Actor, spec, work.OriginOf(ctx))
 		if err == nil {
 			state, err = c.put(ctx, s)
@@ -99,14 +101,18 @@ func (c Client) put(ctx context.Context, s *queue.Schedule) (queue.ScheduleState
 func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 	d := &queue.Declared{Node: c.Node.ID().Node, Pools: make(map[string][]queue.Schedule)}
 	for _, p := range pools {
-		if p.Endpoints == nil { // It loads.
+		// A pool knows its endpoints only once it is loaded.
+		if p.Endpoints == nil {
 			continue
 		}
 		d.Pools[p.Name] = nil
+		// Declared schedules belong to the pool's app. c is a copy.
 		c.By = queue.AppOwner(p.Name)
 		for endpoint, timing := range p.Schedules {
 			spec := job.Spec{Endpoint: endpoint, Arg: []byte(value.Null)}
-			if s, err := c.scheduleOf(p.Name+"/"+endpoint, timing, p.Name, spec, ""); err == nil { // It is neither large nor internal.
+			// No client's token is behind such a schedule, so its origin is empty. An error is not expected, because
+			// the request is small and the endpoint public.
+			if s, err := c.scheduleOf(p.Name+"/"+endpoint, timing, p.Name, spec, ""); err == nil {
 				d.Pools[p.Name] = append(d.Pools[p.Name], *s)
 			}
 		}
@@ -116,14 +122,15 @@ func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 
 // scheduleOf builds the schedule whose runs do spec, and refuses endpoints that only nodes may call. No client attends
 // these runs, so they get no input and may stay unattended forever. They share a group, which keeps them from
-// overlapping and gives them a lease.
+// overlapping and gives them a lease. origin identifies the token of the client that adds the schedule, or is empty.
 func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec job.Spec, origin string) (*queue.Schedule, error) {
 	if err := job.CheckPublic(actor, spec.Wanted()); err != nil {
 		return nil, err
 	}
 	spec.Unattended, spec.NoInput = runs.Forever, true
 	spec.Group = "schedule " + name
-	// So small a request needs no upload. Its runs must not join the trace of the caller.
+	// A fresh context keeps the runs out of the caller's trace. It needs no deadline, because the request of a schedule
+	// is too small for an upload.
 	ctx := work.WithOrigin(context.Background(), origin)
 	add, err := runs.Starter{Node: c.Node}.PrepareAdd(ctx, &runs.Addition{By: c.By, Actor: actor, Spec: spec})
 	if err != nil {

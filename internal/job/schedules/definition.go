@@ -67,11 +67,13 @@ func (d *Definition) work(name string) (*job.Work, error) {
 		w.Program.Args = append(w.Program.Args, []byte(arg))
 	}
 	if !isProgram {
+		// Instead supplies the argument if the endpoint turns out to be a function.
 		w.Instead = func(context.Context) (value.JSON, error) { return value.JSON(value.Null), nil }
 	}
 	if size := len(queue.Marshal(w.Spec)); size > maxRequest {
 		return nil, fmt.Errorf("the arguments and options of a schedule may have %d bytes, and these have %d; let the job load its data", maxRequest, size)
 	}
+	// Each parse fills in one option of w, and the first error is returned. withUnit reads a plain number as seconds.
 	return w, cmp.Or(
 		checkName(name),
 		identity.CheckName(d.Actor),
@@ -84,7 +86,8 @@ func (d *Definition) work(name string) (*job.Work, error) {
 	)
 }
 
-// checkName checks the name of a schedule that a user adds. Only declared ones have a slash.
+// checkName checks the name of a schedule that a user adds. It refuses a slash, which is reserved for the schedules
+// that pools declare in code.
 func checkName(name string) error {
 	const punctuation = "._-:"
 	isOther := func(r rune) bool {
