@@ -36,31 +36,37 @@ type Call struct {
 	IsTrusted bool // The run may name the canceller of another owner's job.
 }
 
-// Watch cancels the run if the job is canceled or fails. The caller must call end when the follower has left. hasVanished
-// says that its connection broke, so that end waits a moment to learn whether the job has died.
+// Watch cancels c.Run if c.Job is canceled or fails. The caller must call end when the follower, the job's process that
+// reads the run, has left. hasVanished says that its connection broke, so that end waits a moment to learn whether the
+// job died.
 func (c *Call) Watch(ctx context.Context, n *cluster.Node, w *parent.Watcher) (end func(hasVanished bool)) {
 	ctx = context.WithoutCancel(ctx)
-	wanted, cancel := context.WithCancelCause(ctx)
-	tie := w.Tie(wanted, n, c.Job, cancel)
+	watching, cancel := context.WithCancelCause(ctx)
+	// The tie calls cancel with a *cluster.Canceled if the job is canceled or fails.
+	tie := w.Tie(watching, n, c.Job, cancel)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		<-wanted.Done()
-		caller, _ := tie.Close()
-		cause := context.Cause(wanted)
+		<-watching.Done()
+		jobCaller, _ := tie.Close()
+		cause := context.Cause(watching)
+		// Any other cause means that the follower left while the job was fine.
 		if !errors.As(cause, new(*cluster.Canceled)) {
 			return
 		}
-		isForeign := !c.IsTrusted && job.Owner(caller) != job.Owner(c.Run.By)
+		// The run must not reveal who canceled another owner's job, or why, unless the call is trusted.
+		isForeign := !c.IsTrusted && job.Owner(jobCaller) != job.Owner(c.Run.By)
 		request := Cancellation(c.Run.ID, cause, isForeign)
 		request.Kill = request.Kill || c.Kill
 		limited, stop := context.WithTimeout(ctx, cancelTimeout)
 		defer stop()
-		_, _ = runs.Client{Node: n}.CancelAs(limited, c.Run, request) // If it fails, the unread run ends later.
+		// If this fails, the run is canceled later, because nobody reads it.
+		_, _ = runs.Client{Node: n}.CancelAs(limited, c.Run, request)
 	})
 	return func(hasVanished bool) {
 		if hasVanished {
 			tie.AwaitDeath()
 		}
+		// Cause asks the job's node once more, in case a cancel is still on its way. It returns nil if there is none.
 		cancel(tie.Cause(nil))
 		wg.Wait()
 	}
@@ -73,6 +79,7 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 	left := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
+		// The watch lasts while the stream is open. Closing it in order tells the node that this process did not die.
 		hold := func(ctx context.Context, s *cluster.Parent[cluster.None, cluster.None, cluster.None], _ cluster.None) error {
 			<-left
 			return s.CloseSend(ctx)
@@ -82,6 +89,7 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 	})
 	return func() {
 		defer stop()
+		// The timer starts now, and cancels the stream if the node does not end it in time.
 		defer time.AfterFunc(cancelTimeout, stop).Stop()
 		close(left)
 		wg.Wait()
@@ -109,6 +117,7 @@ func Provide(n *cluster.Node) error {
 func Cancellation(run identity.UUID, cause error, isForeign bool) runs.Cancellation {
 	request := runs.Cancellation{ID: run, Reason: cause.Error()}
 	if c, ok := errors.AsType[*cluster.Canceled](cause); ok {
+		// Origin is the first cancel in a chain, and Wave the id that all its effects share.
 		first := c.Origin()
 		request = runs.Cancellation{ID: run, Reason: first.Reason(), Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
 	}
