@@ -65,7 +65,8 @@ type Monitor struct {
 	report Report
 }
 
-// Start starts a monitor. The caller must close it.
+// Start starts a monitor, which answers other registrars with the time in Unix microseconds, and periodically compares
+// their clocks with its own. The caller must close it.
 func Start(cfg Config) (m *Monitor, err error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -128,6 +129,7 @@ func (m *Monitor) run(ctx context.Context) {
 		}
 		asking.Wait()
 		last = make(map[Registrar]sample)
+		// A reading is an offset from the local clock, so this registrar's own is zero.
 		readings := []reading{{name: m.cfg.Self.Name}}
 		for i, s := range samples {
 			if time.Since(s.taken) < keepFor {
@@ -149,6 +151,7 @@ func (m *Monitor) measure(ctx context.Context, r Registrar) (_ reading, ok bool)
 	sent := m.cfg.Now().Round(0)
 	answer, err := m.cfg.Bus.Request(ctx, m.subject(r), nil)
 	received := m.cfg.Now().Round(0)
+	// The answer is the time in Unix microseconds, in 8 bytes.
 	if err != nil || len(answer) < 8 || received.Before(sent) {
 		return reading{}, false
 	}

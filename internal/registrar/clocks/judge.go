@@ -76,7 +76,8 @@ func judge(readings []reading) Report {
 	return report
 }
 
-// describe returns a difference in words, like "2h0m0s ahead of".
+// describe returns a difference in words, like "2h0m0s ahead of". It rounds to days from two days on, to tenths of a
+// second below ten seconds, and otherwise to seconds.
 func describe(seconds float64) string {
 	const day = 24 * 60 * 60
 	direction := " ahead of"
