@@ -8,7 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// serveBatches counts the runs of batches for nodes, and tells them what ids mean, from the history.
+// serveBatches starts two services that answer nodes from the history. One counts the runs of a batch, and the other
+// finds the run or batch that an id names. r.stopBatches stops both.
 func (r *registrar) serveBatches() error {
 	source := batches.Source{
 		List:  func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return r.history.Page(q), nil },

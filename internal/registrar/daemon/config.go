@@ -125,6 +125,8 @@ type Ready struct {
 	RingAddr   string `json:"ring_addr"`
 }
 
+// withDefaults returns c with defaults for its unset fields. It fails only if it needs the host's name and cannot get
+// it.
 func (c Config) withDefaults() (Config, error) {
 	if c.Name == "" {
 		host, err := os.Hostname()

@@ -42,8 +42,9 @@ func (r *registrar) openDatabase() (history.Database, error) {
 	})
 }
 
-// fingerprints returns what tells this cluster from others. All registrars share a key at each step of a rotation. The
-// id of the keys also outlasts a rotation during which no registrar runs, but not every directory has one.
+// fingerprints returns the values by which a database recognizes this cluster: the fingerprints of the registrars'
+// keys, and the id of the key directory if it has one. During a key rotation, all registrars share at least one key.
+// The id also outlasts a rotation during which no registrar runs.
 func (r *registrar) fingerprints() []string {
 	if r.keys == nil {
 		return []string{postgres.NoKeys}

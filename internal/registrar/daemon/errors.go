@@ -34,7 +34,8 @@ type ListenError struct {
 func (e *ListenError) Error() string {
 	err := e.Err
 	if op, ok := errors.AsType[*net.OpError](err); ok {
-		err = op.Err // It repeats the address.
+		// Drop the OpError, whose text would repeat the address.
+		err = op.Err
 	}
 	return fmt.Sprintf("listen for %s on %s: %v", e.Port, e.Addr, err)
 }
@@ -77,6 +78,7 @@ func Explain(err error, cfg Config) error {
 	if known := usererr.AboutKeys(err); known != nil {
 		return known
 	}
+	// The hint fits only an external NATS, not the built-in one.
 	if e, ok := errors.AsType[*DialError](err); ok && cfg.NATS != "" {
 		code := usererr.Failed
 		if errors.Is(e, context.DeadlineExceeded) {
@@ -92,6 +94,7 @@ func hintFor(port Port) string {
 	flag := map[Port]string{
 		PortHTTP: "--http", PortNATS: "--nats-listen", PortGossip: "--gossip", PortRing: "--ring",
 	}[port]
+	// Only the NATS cluster port is left. Its flag takes a port number, not an address.
 	if flag == "" {
 		return "choose another port with --nats-cluster-port"
 	}

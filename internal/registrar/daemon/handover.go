@@ -18,13 +18,15 @@ import (
 // sendTimeout is how long a registrar tries to hand over a history without runs. The cluster has no registrar meanwhile.
 const sendTimeout = time.Second
 
-// ServeHandover runs a handover server in place of a registrar, as [handover.Server] does. It listens on cfg.HTTP, and
-// keeps the files in cfg.StateDir.
+// ServeHandover runs a handover server in place of a registrar. Such a server holds the history of a lone registrar
+// while that is replaced. It listens on cfg.HTTP, and keeps the files in cfg.StateDir.
 func ServeHandover(ctx context.Context, cfg Config) error {
 	s := &handover.Server{Dir: cfg.StateDir, Logger: cfg.Logger}
+	// By looking up its own service, the server notices when that is gone, so that no successor can come.
 	if cfg.Handover != "" {
 		s.Servers = cfg.handoverServers
 	}
+	// With keys, only registrars may use the server.
 	if cfg.Keys != "" {
 		ring, err := keys.OpenKeyring(cfg.Keys, keys.Registrar)
 		if err != nil {
@@ -32,6 +34,7 @@ func ServeHandover(ctx context.Context, cfg Config) error {
 		}
 		s.Keys = ring
 	}
+	// Fail now if the directory is unusable, and not at the first upload.
 	if _, err := statedir.Open(cfg.StateDir); err != nil {
 		return &StateError{err}
 	}
@@ -46,7 +49,7 @@ func (c Config) handoverServers(ctx context.Context) ([]string, error) {
 	return handover.Lookup(ctx, c.Handover)
 }
 
-// registrars returns the keys that only registrars have.
+// registrars returns the keys that only registrars have. It returns nil if c is nil, as in a cluster without keys.
 func (c *credentials) registrars() *keys.Keyring {
 	if c == nil {
 		return nil
@@ -73,14 +76,18 @@ func (r *registrar) takeOver(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("take over the history: %w", err)
 	}
+	// If no server confirms the deletion, the callback puts the waiting runs on hold instead.
 	if err := c.Discard(ctx, func(why error) error { return r.holdQueue(ctx, why) }); err != nil {
 		return fmt.Errorf("take over the history: %w", err)
 	}
+	// The same client uploads the history when this registrar stops.
 	r.handover = c
 	return nil
 }
 
-// holdQueue puts the waiting runs on hold, because a successor may get them from a handover server.
+// holdQueue puts the waiting runs on hold, because a handover server may still have a copy of them, from which a later
+// registrar would run them again. why says why that copy was not deleted. The hold is completed even if ctx is
+// canceled.
 func (r *registrar) holdQueue(ctx context.Context, why error) error {
 	// Log: The handover pod may still have a copy of the queue, so waiting runs are put on hold. Delete that pod, and
 	// [release them](history.md#runs-on-hold) when it is gone.
@@ -92,11 +99,14 @@ func (r *registrar) holdQueue(ctx context.Context, why error) error {
 // is still open may change, and is not sent. The cluster has no registrar meanwhile, so only a history with runs gets
 // the long timeout. handOver gives up when Config.Abort is closed, and only logs a failure.
 func (r *registrar) handOver(ctx context.Context) {
+	// No handover is configured, or the start failed before the takeover.
 	if r.handover == nil {
 		return
 	}
+	// Wait for the background task that withdraws old uploads, so that it cannot withdraw the new one.
 	r.retiringArchives.Wait()
-	if r.leavesOthers { // They go on with the queue, so a copy would be outdated.
+	// Other registrars are alive and go on with the queue, so a copy would be outdated.
+	if r.leavesOthers {
 		return
 	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -111,6 +121,7 @@ func (r *registrar) handOver(ctx context.Context) {
 		}
 	})
 	err := errors.New("the history is still open")
+	// r.history is nil if the start failed before the file was opened.
 	if r.history == nil || r.isHistoryClosed.Load() {
 		r.handover.Timeout = sendTimeout
 		if store.DirHasRuns(r.cfg.StateDir) {

@@ -41,10 +41,12 @@ func (r *registrar) checkupSubject(id identity.UUID) string {
 	return namespace.Of(r.cfg.Realm) + "reg.checkup." + id.String()
 }
 
-// serveCheckups answers askCheckup of other registrars until the bus closes. Checkups end when ctx is done.
+// serveCheckups runs this registrar's health checks whenever another registrar asks, and replies with the result, until
+// the bus closes. Running checks end when ctx is done.
 func (r *registrar) serveCheckups(ctx context.Context) error {
 	_, err := r.data.Subscribe(r.checkupSubject(r.discovery.Status().ID), "", func(_, reply string, _ []byte) {
-		r.wg.Go(func() { // Checkup refuses at once if too many are under way.
+		// The goroutines cannot pile up, because Checkup refuses at once if too many are under way.
+		r.wg.Go(func() {
 			checkup, err := r.http.Checkup(ctx)
 			answer := checkupAnswer{Checkup: checkup}
 			if err != nil {
@@ -66,7 +68,8 @@ func (r *registrar) askCheckup(ctx context.Context, id identity.UUID) (httpapi.C
 	data, err := r.data.Request(ctx, r.checkupSubject(id), nil)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		err = context.Cause(ctx) // Without the subject, which tells an operator nothing.
+		// The error of the bus names the NATS subject, which tells an operator nothing.
+		err = context.Cause(ctx)
 	case err == nil:
 		err = json.Unmarshal(data, &answer)
 	}

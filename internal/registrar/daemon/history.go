@@ -26,6 +26,7 @@ func (r *registrar) whyNodesMayBeMissing() string {
 	if err := r.isReady(); err != nil {
 		return err.Error()
 	}
+	// Nodes need a moment to connect to a new registrar.
 	if time.Since(r.started) < reconnectTime {
 		return "the registrar has just started"
 	}
@@ -34,6 +35,7 @@ func (r *registrar) whyNodesMayBeMissing() string {
 
 // startHistory collects the events and reports of nodes into the history, and answers questions from it.
 func (r *registrar) startHistory() (err error) {
+	// database is nil without PostgreSQL. The history is then a file, which is temporary if the state directory is.
 	database, err := r.openDatabase()
 	if err != nil {
 		return err
@@ -44,6 +46,8 @@ func (r *registrar) startHistory() (err error) {
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
 	})
+	// A default state directory may be left from a larger cluster. If no runs wait in it, the registrar may serve alone
+	// at once, without waiting for the others.
 	r.beganIdle.Store(r.hasDefaultDir && !r.history.HasUnbegun())
 	r.journal, err = journal.Collect(journal.CollectorConfig{Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger, History: r.history})
 	if err != nil {
@@ -52,7 +56,8 @@ func (r *registrar) startHistory() (err error) {
 	return r.history.Serve(r.journal)
 }
 
-// nodes returns whether each node in the registry may be alive, and why some may be missing.
+// nodes returns whether each node in the registry may be alive, and why some may be missing. A node that is merely
+// silent may be alive; only an evicted one is not.
 func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error) {
 	incomplete, isAlive = uncertain.Because(r.whyNodesMayBeMissing()), make(map[identity.NodeID]bool)
 	for _, n := range r.discovery.Nodes() {
@@ -83,6 +88,7 @@ func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
 func (r *registrar) group() history.Group {
 	isReady := r.isReady() == nil // First, so that the members are at least those that made it ready.
 	g, voters := groupOf(withoutOld(r.discovery.Status())), r.voters()
+	// Size counts the known registrars, including dead ones. voters is the configured number, or zero if there is none.
 	g.Size = max(g.Size, voters)
 	g.Voters = voters
 	g.IsReady = isReady
@@ -104,6 +110,7 @@ func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 	case len(r.cfg.Join) == 0:
 		// A default directory may be left from a larger cluster. That must not stop the queue for good.
 		if r.hasDefaultDir && (r.beganIdle.Load() || age >= returnTimeout) {
+			// Zero voters means that the number is not configured. One lets this registrar be its own majority.
 			g.Voters = max(g.Voters, 1)
 		}
 	case !r.hasDefaultDir || r.voters() != 1 || age < joinTimeout:
@@ -113,7 +120,8 @@ func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 	return g
 }
 
-// groupOf returns the registrars in s. One that has restarted at its address counts once.
+// groupOf returns the other live registrars in the gossip status s, and the size of the whole group, including dead
+// members. A registrar that restarted at its address appears twice in s for a while, but counts once.
 func groupOf(s discovery.Status) history.Group {
 	g := history.Group{Size: s.Known}
 	addrs, replaced := make(map[string]bool), 0
@@ -128,7 +136,9 @@ func groupOf(s discovery.Status) history.Group {
 			g.Others = append(g.Others, history.Registrar{Name: m.Name, ID: m.ID})
 		}
 	}
-	if replaced > 0 { // Known may not count a successor yet, so the addresses set a floor.
+	// Subtract the replaced instances. s.Known may not count their successors yet, so the size is at least the number
+	// of distinct addresses, of both live and vanished members.
+	if replaced > 0 {
 		for _, m := range s.Missing {
 			addrs[m.Addr] = true
 		}

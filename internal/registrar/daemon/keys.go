@@ -31,6 +31,7 @@ func openKeys(dir, realm string) (*credentials, error) {
 		return nil, nil
 	}
 	c := &credentials{rings: make(map[string]*keys.Keyring)}
+	// A registrar needs the keys of both roles, because it authenticates nodes as well as registrars.
 	for _, role := range []string{keys.Node, keys.Registrar} {
 		ring, err := keys.OpenKeyring(dir, role)
 		if err != nil {
@@ -38,6 +39,7 @@ func openKeys(dir, realm string) (*credentials, error) {
 		}
 		c.rings[role] = ring
 	}
+	// This is the registrar's own login to NATS, with a fresh key for this process.
 	c.login = c.rings[keys.Registrar].Login(keys.Registrar, realm, keys.NewNodeKey())
 	var err error
 	if c.tokens, err = keys.OpenTokens(dir); err != nil {
@@ -47,7 +49,8 @@ func openKeys(dir, realm string) (*credentials, error) {
 	return c, err
 }
 
-// gossip returns the keys that encrypt the gossip of a role. Nodes cannot read that of registrars.
+// gossip returns the keys that encrypt the gossip of a role. Nodes cannot read that of registrars. It returns nil if c
+// is nil, as in a cluster without keys.
 func (c *credentials) gossip(role string, log *slog.Logger) func() [][]byte {
 	if c == nil {
 		return nil
@@ -57,13 +60,14 @@ func (c *credentials) gossip(role string, log *slog.Logger) func() [][]byte {
 
 // doorman returns the authenticator for clients of the built-in NATS, or nil without keys.
 func (c *credentials) doorman() broker.Doorman {
+	// A nil *credentials in the interface would not compare equal to nil.
 	if c == nil {
 		return nil
 	}
 	return c
 }
 
-// clients returns the tokens for the HTTP API.
+// clients returns the tokens for the HTTP API. It returns nil if c is nil, as in a cluster without keys.
 func (c *credentials) clients() *keys.TokenSet {
 	if c == nil {
 		return nil
@@ -71,7 +75,8 @@ func (c *credentials) clients() *keys.TokenSet {
 	return c.tokens
 }
 
-// browsers returns the sessions of users who have entered a token in the dashboard.
+// browsers returns the sessions of users who have entered a token in the dashboard. It returns nil if c is nil, as in a
+// cluster without keys.
 func (c *credentials) browsers() *keys.Sessions {
 	if c == nil {
 		return nil
@@ -79,7 +84,7 @@ func (c *credentials) browsers() *keys.Sessions {
 	return keys.NewSessions(c.rings[keys.Registrar], c.tokens)
 }
 
-// encrypted returns the certificates for TLS, which may be none. It is never nil.
+// encrypted returns the certificates for TLS, which may be none. It is never nil. c is nil in a cluster without keys.
 func (c *credentials) encrypted() *keys.TLS {
 	if c == nil {
 		return new(keys.TLS)
@@ -94,7 +99,7 @@ func (r *registrar) certificate() (*x509.Certificate, error) {
 }
 
 // certificates returns the certificate that expires first, among those of the cluster and the one that the operator
-// supplied for the API. The error reports problems with either.
+// supplied for the API. The error reports problems with either. The certificate is nil if the cluster itself has none.
 func (r *registrar) certificates() (*x509.Certificate, error) {
 	first, err := r.certificate()
 	brought, fault := r.cfg.Brought.Check()
@@ -112,8 +117,9 @@ func (c *credentials) dial() transport.Login {
 	return c.login
 }
 
-// Admit implements [broker.Doorman]. A registrar may use all subjects, and a node only those of nodeAccess. A client
-// without a shared key may still be a machine with a key of its own.
+// Admit authenticates a NATS client by its signature of nonce, and returns its permissions. A registrar may use all
+// subjects, and a node only its own. A client without a shared key may still be a machine with a key of its own. Admit
+// implements [broker.Doorman].
 func (c *credentials) Admit(statement string, signature, nonce []byte) (*broker.Access, error) {
 	p, err := keys.ReadProof(statement, signature, nonce)
 	if err != nil {
@@ -122,15 +128,18 @@ func (c *credentials) Admit(statement string, signature, nonce []byte) (*broker.
 	if err := p.Check(c.rings); err != nil {
 		return c.admitMachine(p, err)
 	}
+	// An empty Access has no restrictions.
 	access := new(broker.Access)
 	if p.Role != keys.Registrar {
 		access = nodeAccess(p.Realm, p.UUID)
 	}
+	// The label records which node the connection belongs to.
 	access.Label = machines.Login{Node: p.UUID}.Label()
 	return access, nil
 }
 
-// LinkPasswords implements [broker.Doorman].
+// LinkPasswords returns the passwords with which the NATS servers of registrars connect to each other. One is derived
+// from each registrar key, so that links work during a key rotation. It implements [broker.Doorman].
 func (c *credentials) LinkPasswords() []string {
 	var all []string
 	for _, key := range c.rings[keys.Registrar].Derive(keys.Link) {
