@@ -54,7 +54,7 @@ func (q *queuedStart) try(ctx context.Context, s Starter) (TryResult, error) {
 		// The identity in ctx determines the id of the run.
 		ctx = s.Node.As(ctx, s.client().self(ctx).Name, q.adopted)
 	}
-	answer, err := s.queue(ctx, q.key.actor, *q.key.spec)
+	answer, err := s.tryQueue(ctx, q.key.actor, *q.key.spec)
 	// isBusy means that another request holds the idempotency key, and its run is not listed yet.
 	run, isBusy, err := q.key.resolve(ctx, &answer, err)
 	q.run = run
@@ -99,10 +99,10 @@ func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) 
 	return run, err
 }
 
-// queue makes one try to add a run to the queue. If the dispatcher does not know the actor or cannot check the run
+// tryQueue makes one try to add a run to the queue. If the dispatcher does not know the actor or cannot check the run
 // itself, a node with that actor checks and adds the run. If the actor is known but no such node is available, the run
 // is added without the check, so that it can wait for one.
-func (s Starter) queue(ctx context.Context, name string, spec job.Spec) (started Started, err error) {
+func (s Starter) tryQueue(ctx context.Context, name string, spec job.Spec) (started Started, err error) {
 	if err := CheckSpec(&spec); err != nil {
 		return started, err
 	}

@@ -122,7 +122,7 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	tree.Cancel = &queue.Cancel{ID: identity.New(), By: c.self(ctx), Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
 	_, canceled, err := c.queueClient().Tree(ctx, tree)
 	if err != nil {
-		return failed, mayGoOn(root.ID, err)
+		return failed, incompleteCancelError(root.ID, err)
 	}
 	s, err := c.stopRoot(ctx, o, root)
 	if err != nil {
@@ -131,7 +131,7 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	// Without Cancel, the same request only counts the open runs.
 	tree.Cancel = nil
 	if err := c.awaitDescendants(ctx, tree); err != nil {
-		return failed, mayGoOn(root.ID, err)
+		return failed, incompleteCancelError(root.ID, err)
 	}
 	s.Descendants = canceled
 	// The user is told that the work was already over only if that is true of the descendants, too.
@@ -139,9 +139,9 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	return s, nil
 }
 
-// mayGoOn adds to err, with which the cancel of a tree has failed, that its runs may go on. A timeout then also matches
-// [cluster.ErrUnreachable].
-func mayGoOn(root identity.UUID, err error) error {
+// incompleteCancelError adds to err, with which the cancel of a tree has failed, that its runs may go on. A timeout
+// then also matches [cluster.ErrUnreachable].
+func incompleteCancelError(root identity.UUID, err error) error {
 	err = fmt.Errorf("runs of tree %s may go on: %w", journal.Short(root), err)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return markUnreachable(err)

@@ -49,8 +49,8 @@ func (c Config) handoverServers(ctx context.Context) ([]string, error) {
 	return handover.Lookup(ctx, c.Handover)
 }
 
-// registrars returns the keys that only registrars have. It returns nil if c is nil, as in a cluster without keys.
-func (c *credentials) registrars() *keys.Keyring {
+// registrarKeys returns the keys that only registrars have. It returns nil if c is nil, as in a cluster without keys.
+func (c *credentials) registrarKeys() *keys.Keyring {
 	if c == nil {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (r *registrar) takeOver(ctx context.Context) error {
 	}
 	c := &handover.Client{
 		Servers: r.cfg.handoverServers, Logger: r.cfg.Logger,
-		Keys: r.keys.registrars(), Dir: r.cfg.StateDir, Files: []string{store.FileName}, Timeout: handover.DNSTimeout,
+		Keys: r.keys.registrarKeys(), Dir: r.cfg.StateDir, Files: []string{store.FileName}, Timeout: handover.DNSTimeout,
 	}
 	switch err := c.Fetch(ctx); {
 	case errors.Is(err, handover.ErrNoAnswer) && ctx.Err() == nil:

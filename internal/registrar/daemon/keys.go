@@ -67,41 +67,41 @@ func (c *credentials) doorman() broker.Doorman {
 	return c
 }
 
-// clients returns the tokens for the HTTP API. It returns nil if c is nil, as in a cluster without keys.
-func (c *credentials) clients() *keys.TokenSet {
+// apiTokens returns the tokens for the HTTP API. It returns nil if c is nil, as in a cluster without keys.
+func (c *credentials) apiTokens() *keys.TokenSet {
 	if c == nil {
 		return nil
 	}
 	return c.tokens
 }
 
-// browsers returns the sessions of users who have entered a token in the dashboard. It returns nil if c is nil, as in a
-// cluster without keys.
-func (c *credentials) browsers() *keys.Sessions {
+// dashboardSessions returns the sessions of users who have entered a token in the dashboard. It returns nil if c is
+// nil, as in a cluster without keys.
+func (c *credentials) dashboardSessions() *keys.Sessions {
 	if c == nil {
 		return nil
 	}
 	return keys.NewSessions(c.rings[keys.Registrar], c.tokens)
 }
 
-// encrypted returns the certificates for TLS, which may be none. It is never nil. c is nil in a cluster without keys.
-func (c *credentials) encrypted() *keys.TLS {
+// tlsFiles returns the certificates for TLS, which may be none. It is never nil. c is nil in a cluster without keys.
+func (c *credentials) tlsFiles() *keys.TLS {
 	if c == nil {
 		return new(keys.TLS)
 	}
 	return c.tls
 }
 
-// certificate returns the certificate that expires first, or nil, and why the registrar would not start
+// clusterCertificate returns the certificate that expires first, or nil, and why the registrar would not start
 // with its files for TLS. With a NATS that others run, ca.crt may be for that server alone.
-func (r *registrar) certificate() (*x509.Certificate, error) {
-	return r.keys.encrypted().Expiring(), r.keys.encrypted().Check(r.cfg.NATS == "")
+func (r *registrar) clusterCertificate() (*x509.Certificate, error) {
+	return r.keys.tlsFiles().Expiring(), r.keys.tlsFiles().Check(r.cfg.NATS == "")
 }
 
 // certificates returns the certificate that expires first, among those of the cluster and the one that the operator
 // supplied for the API. The error reports problems with either. The certificate is nil if the cluster itself has none.
 func (r *registrar) certificates() (*x509.Certificate, error) {
-	first, err := r.certificate()
+	first, err := r.clusterCertificate()
 	brought, fault := r.cfg.Brought.Check()
 	if brought != nil && first != nil && brought.NotAfter.Before(first.NotAfter) {
 		first = brought
@@ -109,8 +109,8 @@ func (r *registrar) certificates() (*x509.Certificate, error) {
 	return first, errors.Join(err, fault)
 }
 
-// dial returns the login with which the registrar authenticates to NATS, or nil without keys.
-func (c *credentials) dial() transport.Login {
+// natsLogin returns the login with which the registrar authenticates to NATS, or nil without keys.
+func (c *credentials) natsLogin() transport.Login {
 	if c == nil {
 		return nil
 	}

@@ -23,7 +23,7 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	cfg := broker.Config{
 		Host: host, Port: port, Name: r.cfg.Name,
 		ClusterName: "tandem-" + r.cfg.Realm, ClusterPort: r.cfg.NATSClusterPort, Routes: r.cfg.NATSRoutes, Logger: r.cfg.Logger,
-		Doorman: r.keys.doorman(), TLS: r.keys.encrypted().Server(), LinkTLS: r.keys.encrypted().Peer(),
+		Doorman: r.keys.doorman(), TLS: r.keys.tlsFiles().Server(), LinkTLS: r.keys.tlsFiles().Peer(),
 	}
 	if r.cfg.OwnUserOnly {
 		cfg.OwnUserOnly = true

@@ -129,7 +129,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if r.cfg.Server != nil {
 		r.keys.server = r.cfg.Server
 	}
-	if _, err := r.certificate(); err != nil {
+	if _, err := r.clusterCertificate(); err != nil {
 		return err
 	}
 	if err := r.openState(); err != nil {
@@ -163,10 +163,10 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	r.startMesh()
 	r.node = &sharedNode{start: r.nodeStarter(url), log: r.cfg.Logger}
-	links := r.cfg.dashboardAddress(r.listener.Addr().String(), r.discovery.GossipAddr(), r.keys.encrypted().Server() != nil)
+	links := r.cfg.dashboardAddress(r.listener.Addr().String(), r.discovery.GossipAddr(), r.keys.tlsFiles().Server() != nil)
 	r.http = httpapi.NewServer(httpapi.Config{
 		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, DeclareDead: r.history.DeclareDead, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(), DrainNode: r.drainer(), ReadOnly: !r.cfg.Actions,
-		Tokens: r.keys.clients(), Sessions: r.keys.browsers(), Public: !address.IsLoopback(r.listener.Addr().String()),
+		Tokens: r.keys.apiTokens(), Sessions: r.keys.dashboardSessions(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificates, Version: r.cfg.Version, Logger: r.cfg.Logger,
 		Links:  links,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.cfg.Beside,
@@ -177,7 +177,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
 		return err
 	}
-	if err := grant.Serve(r.data, r.cfg.Realm, r.keys.clients()); err != nil {
+	if err := grant.Serve(r.data, r.cfg.Realm, r.keys.apiTokens()); err != nil {
 		return err
 	}
 	if _, err := r.journal.ServeExplanationsFor(r.http.ExplainFor); err != nil { // It serves until its bus closes.
@@ -188,7 +188,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	r.served = make(chan error, 1)
 	listener := r.admitting(r.listener)
-	if c := r.keys.encrypted().Web(r.cfg.Brought); c != nil {
+	if c := r.keys.tlsFiles().Web(r.cfg.Brought); c != nil {
 		listener = tls.NewListener(listener, c)
 	}
 	r.wg.Go(func() { r.served <- r.http.Serve(listener) })
@@ -218,11 +218,11 @@ func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*tr
 // cluster's keys. The certificate of the built-in NATS is accepted whatever name it has.
 func (r *registrar) dialConfig(url, name string, queued int) transport.DialConfig {
 	c := transport.DialConfig{
-		URL: url, Name: name, Credentials: r.cfg.Credentials, Login: r.keys.dial(), Queue: queued, Logger: r.cfg.Logger,
-		TLS: r.keys.encrypted().Client(), Certificates: r.keys.encrypted(),
+		URL: url, Name: name, Credentials: r.cfg.Credentials, Login: r.keys.natsLogin(), Queue: queued, Logger: r.cfg.Logger,
+		TLS: r.keys.tlsFiles().Client(), Certificates: r.keys.tlsFiles(),
 	}
 	if r.broker != nil {
-		c.Credentials, c.TLS = "", r.keys.encrypted().Peer()
+		c.Credentials, c.TLS = "", r.keys.tlsFiles().Peer()
 	}
 	return c
 }
@@ -331,7 +331,7 @@ func (r *registrar) ready() Ready {
 		GossipAddr: r.discovery.GossipAddr(),
 		RingAddr:   r.ring.Addr(),
 	}
-	if r.keys.encrypted().Server() != nil {
+	if r.keys.tlsFiles().Server() != nil {
 		ready.HTTPURL = "https://" + reachable(r.listener.Addr().String())
 	}
 	if r.broker != nil {

@@ -84,7 +84,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	taken.leave()
+	taken.releaseWorker()
 	isTemporary := errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
 	if isTemporary || ctx.Err() != nil {
 		c.giveBack(s.ID, taken)
@@ -101,9 +101,9 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	c.addEnd(taken, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})
 }
 
-// leave frees the reserved worker and wakes its reserver, because the run has begun, or never will. The manager's lock is
-// held.
-func (a *assignment) leave() {
+// releaseWorker frees the reserved worker and wakes its reserver, because the run has begun, or never will. The
+// manager's lock is held.
+func (a *assignment) releaseWorker() {
 	if a.worker != nil {
 		a.worker.Release()
 	}
@@ -117,7 +117,7 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	// Drop the run's note on disk and its lease.
 	c.outbox.release(id)
 	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version})
-	c.free(taken.reserver.pool)
+	c.decrementBusy(taken.reserver.pool)
 	taken.reserver.pause = true
 	chans.Signal(c.wake)
 }
@@ -129,7 +129,7 @@ func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	// Trim the record to the limits of the history and of one message.
 	c.dispatcher.Fit(&record)
 	c.outbox.addEnd(record)
-	if record.Size() > maxEnd && !record.Run.MayRetry() {
+	if record.Size() > maxEndSize && !record.Run.MayRetry() {
 		c.node.Journal().Report(record)
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}

@@ -111,7 +111,7 @@ type sender struct {
 // the end, for the reader to leave.
 func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	before := s.at.At
-	next, changed := s.m.next(s.r, &s.at)
+	next, changed := s.m.nextUpdate(s.r, &s.at)
 	if changed != nil {
 		return changed, nil
 	}
@@ -204,11 +204,11 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	return cursor{Cursor: c, wantsLogs: v.Logs}
 }
 
-// next returns the next message for a reader, and advances its cursor. In order of precedence, that is a move of the
-// run, new progress (only for readers that follow), frames, a retry, or the end. A reader that does not follow gets an
-// end as soon as it has the frames it asked for. If there is no message yet, next returns a channel that is closed when
-// there may be one.
-func (m *Manager) next(r *run, c *cursor) (next runs.Update, changed <-chan struct{}) {
+// nextUpdate returns the next message for a reader, and advances its cursor. In order of precedence, that is a move of
+// the run, new progress (only for readers that follow), frames, a retry, or the end. A reader that does not follow gets
+// an end as soon as it has the frames it asked for. If there is no message yet, it returns a channel that is closed
+// when there may be one.
+func (m *Manager) nextUpdate(r *run, c *cursor) (next runs.Update, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	o, log := r.source(c.wantsLogs)

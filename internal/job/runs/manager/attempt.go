@@ -94,7 +94,7 @@ func (r *run) forbidsRetry(err error) bool {
 func (m *Manager) cancelForGood(r *run, why error) {
 	r.isCanceled = true
 	r.stop(why)
-	if r.undecided != nil {
+	if r.undecidedEnd != nil {
 		m.consumer.forbidRetry(r.id)
 	}
 }
@@ -103,12 +103,12 @@ func (m *Manager) cancelForGood(r *run, why error) {
 // isRetried, it sends the readers back to the queue, and keeps the attempt only for its output. m.mu is held.
 func (m *Manager) decide(id identity.UUID, isRetried bool) {
 	r := m.all[id]
-	// undecided holds the end of an attempt while that awaits the decision. It is nil if no retry was left.
-	if r == nil || r.undecided == nil {
+	// undecidedEnd holds the end of an attempt while that awaits the decision. It is nil if no retry was left.
+	if r == nil || r.undecidedEnd == nil {
 		return
 	}
-	end := *r.undecided
-	r.undecided = nil
+	end := *r.undecidedEnd
+	r.undecidedEnd = nil
 	close(r.decided)
 	if !isRetried {
 		// Readers may have come or gone since the attempt ended.

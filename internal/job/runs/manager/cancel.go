@@ -75,7 +75,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	m.mu.Lock()
 	for _, r := range m.all {
 		// An ended attempt whose retry is undecided counts as open, because the cancel must prevent that retry.
-		isOpen := r.state == assigned || r.state == running || r.undecided != nil
+		isOpen := r.state == assigned || r.state == running || r.undecidedEnd != nil
 		if isOpen && filter.Selects(&r.Run) {
 			stop(r)
 		}

@@ -30,8 +30,8 @@ const (
 	// revokeAfter is how long a run may wait at its pool before it goes back to the queue, because other work has taken
 	// its worker.
 	revokeAfter = 500 * time.Millisecond
-	// maxEnd is the size of the largest record that an exchange carries whole, unless its run may be retried.
-	maxEnd = 128 << 10
+	// maxEndSize is the size of the largest record that an exchange carries whole, unless its run may be retried.
+	maxEndSize = 128 << 10
 )
 
 // A runHost holds the runs that a consumer gets from the queue. [Manager] implements it.
@@ -61,7 +61,7 @@ type consumer struct {
 
 	mu             *sync.Mutex // The manager's lock, so that a run and its end change in one step. It guards what follows.
 	cancelsFetched time.Time   // When the registrars last delivered the cancels that they keep for this node.
-	isUnsure       bool        // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
+	hasLostAnswer  bool        // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
 	reservers      map[offerKey]*reserver
 
 	// These wait for the next exchange.
@@ -71,11 +71,11 @@ type consumer struct {
 	returned     []queue.Return
 	unbegun      map[identity.UUID]int // The runs that the dispatcher has asked about, and their versions.
 
-	held      map[identity.UUID]bool // The runs whose end or return the dispatcher has not confirmed.
-	busy      map[*pool.Pool]int     // How many of them each pool has.
-	took      time.Duration          // How long the last exchange has taken.
-	lastStart time.Time              // When the last run was started.
-	pending   chan struct{}          // Closed when the exchange that may bring runs is over; nil if there is none.
+	held          map[identity.UUID]bool // The runs whose end or return the dispatcher has not confirmed.
+	busy          map[*pool.Pool]int     // How many of them each pool has.
+	lastRoundTrip time.Duration          // How long the last exchange has taken.
+	lastStart     time.Time              // When the last run was started.
+	pending       chan struct{}          // Closed when the exchange that may bring runs is over; nil if there is none.
 }
 
 // An ended is the end of a run that was taken.
@@ -168,7 +168,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	a, err := q.Try(lag.Watch(ctx, work.Transfers(c.node.Journal()).Moved), &req.Exchange)
 	if err == nil {
 		c.mu.Lock()
-		c.took = time.Since(sent)
+		c.lastRoundTrip = time.Since(sent)
 		c.settleRequest(req, &a)
 		c.mu.Unlock()
 		for i := range a.Assigned {
@@ -196,7 +196,7 @@ const maxLinger = 5 * time.Millisecond
 func (c *consumer) linger(ctx context.Context) {
 	for ctx.Err() == nil {
 		c.mu.Lock()
-		left := min(3*c.took, maxLinger) - time.Since(c.lastStart)
+		left := min(3*c.lastRoundTrip, maxLinger) - time.Since(c.lastStart)
 		// Nothing more can come if all runs of the node ended or were returned, and each freed worker is reserved
 		// again.
 		isFull := len(c.ended)+len(c.returned) >= len(c.held) && len(c.reservations) >= len(c.ended)
@@ -247,7 +247,7 @@ func (c *consumer) nextRequest(room int) *request {
 		}
 	}
 	clear(c.unbegun)
-	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: slices.Clone(c.returned), IsUnsure: c.isUnsure}}
+	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: slices.Clone(c.returned), IsUnsure: c.hasLostAnswer}}
 	// busy counts the runs that each pool will have once this request has delivered its ends.
 	busy := maps.Clone(c.busy)
 	for _, e := range c.ended {
@@ -257,7 +257,7 @@ func (c *consumer) nextRequest(room int) *request {
 		req.Ended = append(req.Ended, e.record)
 		busy[e.pool]--
 	}
-	if !c.isUnsure {
+	if !c.hasLostAnswer {
 		c.addWants(req, busy)
 	}
 	// These Wants ask for nothing. They tell the dispatcher why offered runs are not taken.
@@ -299,11 +299,11 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 		case !isWanted:
 			i, wants[s] = len(req.Wants), len(req.Wants)
 			req.Wants = append(req.Wants, queue.Want{
-				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.only, Enforces: c.actors.enforcement(s.key.actor, s.serves),
+				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Enforces: c.actors.enforcement(s.key.actor, s.serves),
 				Plans: true, Defaults: c.actors.defaults(s.key.actor, s.serves),
 			})
 			// The number of offers so far later shows whether another offer overtook the answer.
-			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offers)
+			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offerCount)
 		}
 		req.Wants[i].Workers++
 		req.reservations[i] = append(req.reservations[i], p)
@@ -329,7 +329,7 @@ func (p *reservation) giveUp() {
 func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	for _, e := range c.ended[:len(req.Ended)] {
 		delete(c.held, e.record.Run.ID)
-		c.free(e.pool)
+		c.decrementBusy(e.pool)
 		if !e.record.Partial {
 			c.outbox.confirm(e.record.Run.ID)
 		}
@@ -350,20 +350,20 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 		c.leases.add(&a.Assigned[i].Run, req.sent)
 	}
 	// This answer settles which runs an earlier, lost answer assigned.
-	c.isUnsure = false
+	c.hasLostAnswer = false
 	c.ended, c.returned = slices.Delete(c.ended, 0, len(req.Ended)), slices.Delete(c.returned, 0, len(req.Returned))
 	// a.Left has the number of runs still waiting for each Want. The Wants with reservations come first.
 	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
 		s := req.reservations[i][0].reserver
-		if s.offers != req.offers[i] { // A later offer may have overtaken the answer.
+		if s.offerCount != req.offers[i] { // A later offer may have overtaken the answer.
 			left = max(left, s.offer.Runs)
 		}
-		s.offer.Runs, s.offered = left, time.Now()
+		s.offer.Runs, s.offeredAt = left, time.Now()
 	}
 }
 
-// free records that p has one run less. p may be nil.
-func (c *consumer) free(p *pool.Pool) {
+// decrementBusy records that p has one run less. p may be nil.
+func (c *consumer) decrementBusy(p *pool.Pool) {
 	if c.busy[p]--; c.busy[p] == 0 {
 		delete(c.busy, p)
 	}
@@ -372,7 +372,7 @@ func (c *consumer) free(p *pool.Pool) {
 // endRequest releases the workers of req that got no run, and wakes those who wait for the answer. If a request for
 // runs failed, the dispatcher may still have assigned some, so the next request must ask about them. c.mu is held.
 func (c *consumer) endRequest(req *request, hasFailed bool) {
-	c.isUnsure = c.isUnsure || hasFailed && len(req.reservations) > 0
+	c.hasLostAnswer = c.hasLostAnswer || hasFailed && len(req.reservations) > 0
 	for _, reservations := range req.reservations {
 		for _, p := range reservations {
 			// Stop reserving until the next offer, so that other work gets the workers.
@@ -391,7 +391,7 @@ func (c *consumer) endRequest(req *request, hasFailed bool) {
 // isSettled reports whether the dispatcher has given the node no run that is neither begun nor returned. The manager's
 // lock is held.
 func (c *consumer) isSettled() bool {
-	return c.pending == nil && !c.isUnsure && len(c.returned)+len(c.unbegun) == 0
+	return c.pending == nil && !c.hasLostAnswer && len(c.returned)+len(c.unbegun) == 0
 }
 
 // isDone reports whether the node owes the dispatcher nothing: every assigned run has begun or was returned, and all

@@ -24,7 +24,7 @@ import (
 func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	m.mu.Lock()
 	// The arguments no longer count toward the node's memory limit.
-	m.args -= r.argSize
+	m.argBytes -= r.argSize
 	e := workEnded
 	// After a temporary refusal the run may be tried elsewhere, unless it was canceled meanwhile.
 	if isRefused && r.ctx.Err() == nil && isTemporaryRefusal(err) {
@@ -33,13 +33,13 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 		e = keyUsed
 		r.err, r.Run.Since = err, time.Now().UTC()
 	}
-	if r.step(e) { // Otherwise the stop of the node has ended the run already.
+	if r.transition(e) { // Otherwise the stop of the node has ended the run already.
 		m.enterFinalState(r, end, err)
 	}
 	isOver := r.state == over
 	result := end.Result
-	// While a retry is undecided, r.End still shows the run as open, and r.undecided has the real end.
-	end = *cmp.Or(r.undecided, &r.End)
+	// While a retry is undecided, r.End still shows the run as open, and r.undecidedEnd has the real end.
+	end = *cmp.Or(r.undecidedEnd, &r.End)
 	info := end.Run
 	m.mu.Unlock()
 	if !isOver {
@@ -115,7 +115,7 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	// The run is over, so this only stops the countdown that cancels a run without readers.
 	m.resetUnattended(r)
 	if r.mayRetry() {
-		r.undecided = new(r.End)
+		r.undecidedEnd = new(r.End)
 		r.End = runs.End{Run: open}
 		return
 	}

@@ -43,13 +43,13 @@ func (p poolEnforcer) guard(run identity.UUID, d pool.Deadlines) guard { return 
 // WithLostAfter sets the lease of the machine, for runs that have no other. Zero is unset, and negative is never.
 func WithLostAfter(d time.Duration) Option { return func(m *Manager) { m.actors.lostAfter = d } }
 
-// enforce sets the timeout and the lease of the new run r, and gives both deadlines to its pool. A lease is how long
-// the run may work without contact to the registrars. Nothing is set unless the pool can kill the work even while this
-// node is frozen.
+// enforceDeadlines sets the timeout and the lease of the new run r, and gives both deadlines to its pool. A lease is
+// how long the run may work without contact to the registrars. Nothing is set unless the pool can kill the work even
+// while this node is frozen.
 //
 // The store declares a queued run lost by the limits in its assignment. So these override the pool's current settings,
 // and a late start does not postpone them. m.mu is held.
-func (m *Manager) enforce(r *run, spec *job.Spec) {
+func (m *Manager) enforceDeadlines(r *run, spec *job.Spec) {
 	var policy pool.RunPolicy
 	if r.pool != nil {
 		policy = r.pool.RunPolicy(spec.Wanted())

@@ -59,7 +59,7 @@ func (m *Manager) checkRoom(size int) error {
 		return fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, open)
 	case !m.outbox.hasRoom():
 		return fmt.Errorf("%w: this node keeps too many ends that no registrar has stored yet (limits.run_memory)", cluster.ErrBusy)
-	case m.args+size > m.limits.Memory:
+	case m.argBytes+size > m.limits.Memory:
 		return fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
 	}
 	return nil

@@ -64,7 +64,7 @@ type Manager struct {
 	attempts  map[identity.UUID]*run // The attempts of runs with retries, by their logID.
 	retried   []*run                 // Those whose runs have waited again, oldest first. They are not in all.
 	stopCause error                  // That of CancelAll.
-	args      int                    // Bytes of the arguments of runs whose work has not ended.
+	argBytes  int                    // Bytes of the arguments of runs whose work has not ended.
 	outputs   outputCache
 	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
 	readers   int                         // The number of readers of all runs.
@@ -128,7 +128,7 @@ func (m *Manager) createParts() {
 		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
 		mu: &m.mu, ends: make(map[identity.UUID]*pendingEnd),
 		isHeld:   func(id identity.UUID) bool { return m.consumer.holds(id) },
-		argBytes: func() int { return m.args },
+		argBytes: func() int { return m.argBytes },
 	}
 	// Only a node with a state directory has a successor, and notes its runs on disk for crash recovery.
 	if m.successor != nil {

@@ -138,7 +138,7 @@ func TestNotes_lackPrivateData(t *testing.T) {
 func TestNotes_R11_keepAResultAfterALateCancel(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
-		d := w.offerSpec(job.Spec{Endpoint: "fill", Arg: []byte(strconv.Itoa(maxEnd))}, func(d *dispatcher) {
+		d := w.offerSpec(job.Spec{Endpoint: "fill", Arg: []byte(strconv.Itoa(maxEndSize))}, func(d *dispatcher) {
 			d.waiting.Private, d.stall = false, time.Second
 		})
 		time.Sleep(1500 * time.Millisecond) // The assignment is on its way.
@@ -146,7 +146,7 @@ func TestNotes_R11_keepAResultAfterALateCancel(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		_, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: d.run.ID})
 		w.must(err)
-		if ends := onDisk().Ends; len(ends) != 1 || len(ends[0].Result) < maxEnd {
+		if ends := onDisk().Ends; len(ends) != 1 || len(ends[0].Result) < maxEndSize {
 			w.Errorf("the notes have %d ends, and lack the result", len(ends))
 		}
 	})

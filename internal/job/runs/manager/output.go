@@ -59,7 +59,7 @@ func (c *outputCache) copy(from *output) *output {
 	for _, b := range from.blocks {
 		o.blocks = append(o.blocks, runs.Block{First: b.First, Data: slices.Clip(b.Data)})
 	}
-	c.count(o, o.length)
+	c.addMemory(o, o.length)
 	return o
 }
 
@@ -86,10 +86,10 @@ func (c *outputCache) add(o *output, kind runs.Kind, data []byte) {
 	b.Data = append(append(slices.Grow(b.Data, size), head...), data...)
 	o.length += size
 	// The cache counts allocated memory, so only growth of the capacity adds to it.
-	c.count(o, cap(b.Data)-before)
+	c.addMemory(o, cap(b.Data)-before)
 	// Drop a block only if the rest still reaches the limit, so that a run keeps at least that much.
 	for len(o.blocks) > 1 && o.length-len(o.blocks[0].Data) >= c.each {
-		c.drop(o)
+		c.dropOldest(o)
 	}
 	c.trim()
 }
@@ -101,13 +101,13 @@ func (c *outputCache) finish(o *output, result []byte) {
 	o.ended = true
 	if cap(result) <= c.total {
 		o.result = result
-		c.count(o, cap(result))
+		c.addMemory(o, cap(result))
 		c.trim()
 	}
 }
 
-// count adds memory, which may be negative, to the bytes that o and the cache use.
-func (c *outputCache) count(o *output, memory int) {
+// addMemory adds memory, which may be negative, to the bytes that o and the cache use.
+func (c *outputCache) addMemory(o *output, memory int) {
 	o.memory += memory
 	c.used += memory
 }
@@ -115,7 +115,7 @@ func (c *outputCache) count(o *output, memory int) {
 // trim drops output until all of it fits.
 func (c *outputCache) trim() {
 	for c.used > c.total {
-		c.drop(c.victim())
+		c.dropOldest(c.victim())
 	}
 }
 
@@ -152,15 +152,15 @@ func (c *outputCache) victim() *output {
 	return c.all[slices.IndexFunc(c.all, func(o *output) bool { return o.memory > 0 })]
 }
 
-// drop drops the oldest block of o or, if there is none, its result.
-func (c *outputCache) drop(o *output) {
+// dropOldest drops the oldest block of o or, if there is none, its result.
+func (c *outputCache) dropOldest(o *output) {
 	if len(o.blocks) == 0 {
-		c.count(o, -cap(o.result))
+		c.addMemory(o, -cap(o.result))
 		o.result = nil
 		return
 	}
 	o.length -= len(o.blocks[0].Data)
-	c.count(o, -cap(o.blocks[0].Data))
+	c.addMemory(o, -cap(o.blocks[0].Data))
 	o.blocks[0] = runs.Block{} // Let the garbage collector free the data.
 	o.blocks = o.blocks[1:]
 }

@@ -27,7 +27,7 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excer
 	// At is the number of the last frame read, and Last that of the last frame wanted.
 	excerpt = runs.Excerpt{At: at.At, Last: at.To, Run: state}
 	for size := 0; excerpt.At < excerpt.Last; excerpt.At = at.At {
-		next, _ := m.next(r, &at) // Before the last frame, this is always frames or a gap.
+		next, _ := m.nextUpdate(r, &at) // Before the last frame, this is always frames or a gap.
 		// Frames that were dropped from memory are located in the log file, and read only if they fit.
 		logged := m.logs.findMissing(r.logID, &next, &at)
 		if size += next.Size() + logged.size; size > maxExcerpt && len(excerpt.Updates) == 0 {

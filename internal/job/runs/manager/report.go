@@ -48,8 +48,8 @@ func (m *Manager) report(r *run) {
 	record := r.currentRecord()
 	if r.state != over {
 		// The call that starts the run needs a copy, to get the run listed before it answers its client.
-		if r.first != nil {
-			*r.first = record
+		if r.firstRecord != nil {
+			*r.firstRecord = record
 		}
 		m.node.Journal().Report(record)
 		return
@@ -176,9 +176,9 @@ func (o *output) lastFrames() (frames []journal.RunFrame) {
 // half of the registrars. isListed is false if they have not answered.
 func (m *Manager) announce(ctx context.Context, r *run) (isListed bool) {
 	m.mu.Lock()
-	// r.first is a copy of the record that was reported when the run began. It is needed only once.
-	record := *r.first
-	r.first = nil
+	// r.firstRecord is a copy of the record that was reported when the run began. It is needed only once.
+	record := *r.firstRecord
+	r.firstRecord = nil
 	m.mu.Unlock()
 	if record.Run.Batch != (identity.UUID{}) {
 		return m.node.Journal().Confirm(ctx, record) == nil

@@ -42,11 +42,11 @@ type reserver struct {
 	key      offerKey
 	actor    *cluster.Portal
 	pool     *pool.Pool    // Nil unless the actor is a pool of this node.
-	only     identity.UUID // If not zero, the one run for which a waiting job lends its worker.
+	lentTo   identity.UUID // If not zero, the one run for which a waiting job lends its worker.
 
 	offer        queue.Offer // Its Runs is how many more this node could get.
-	offers       int         // How many offers have come.
-	offered      time.Time
+	offerCount   int         // How many offers have come.
+	offeredAt    time.Time
 	serves       []string // The endpoints of the offer that the actor has.
 	reservations int      // Workers that it has found, and for which it has no answer yet.
 	starting     int      // Runs that it has got, and that have not begun.
@@ -86,8 +86,8 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 	}
 	s.offer = o
 	// The count lets others notice a new offer, and the time lets this one expire.
-	s.offers++
-	s.offered = time.Now()
+	s.offerCount++
+	s.offeredAt = time.Now()
 	chans.Signal(s.changed)
 }
 
@@ -103,7 +103,7 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 	// This reserver never runs. It only describes the one reservation, as if exactly that run had been offered.
 	s := &reserver{
 		consumer: c, key: offerKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: c.node.Portal(actor), pool: p,
-		only: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
+		lentTo: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +111,7 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 }
 
 // isLent reports whether r holds a worker that a waiting job lends to one specific run.
-func (r *reserver) isLent() bool { return r.only != identity.UUID{} }
+func (r *reserver) isLent() bool { return r.lentTo != identity.UUID{} }
 
 // run reserves one worker after another while the dispatcher offers runs, and passes each to the consumer. It pauses
 // after a failure, unless the offer merely expired. It first fetches pending cancels, so that these cannot hit runs
@@ -141,7 +141,7 @@ func (r *reserver) run() {
 func (r *reserver) awaitDemand() bool {
 	for {
 		r.consumer.mu.Lock()
-		if r.ctx.Err() != nil || time.Since(r.offered) > offerLasts {
+		if r.ctx.Err() != nil || time.Since(r.offeredAt) > offerLasts {
 			r.offer.Runs = 0
 		}
 		// r.pause is set after the actor refused a run or a reservation.
@@ -202,7 +202,7 @@ func (r *reserver) hasRoom() bool {
 // checked once.
 func (r *reserver) checkOffer(checked *int) (servesAny bool) {
 	r.consumer.mu.Lock()
-	o, offers := r.offer, r.offers
+	o, offers := r.offer, r.offerCount
 	r.consumer.mu.Unlock()
 	if offers == *checked {
 		return true
@@ -264,13 +264,13 @@ func (r *reserver) findWorker() (_ *reservation, err error) {
 func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(r.ctx)
 	var timer *time.Timer
-	// The lock guards r.offered, and keeps the callback from using timer before it is set.
+	// The lock guards r.offeredAt, and keeps the callback from using timer before it is set.
 	r.consumer.mu.Lock()
 	defer r.consumer.mu.Unlock()
 	timer = time.AfterFunc(offerLasts, func() {
 		r.consumer.mu.Lock()
 		defer r.consumer.mu.Unlock()
-		if left := offerLasts - time.Since(r.offered); left <= 0 {
+		if left := offerLasts - time.Since(r.offeredAt); left <= 0 {
 			cancel(context.DeadlineExceeded)
 		} else if ctx.Err() == nil {
 			timer.Reset(left)

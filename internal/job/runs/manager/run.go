@@ -26,7 +26,7 @@ type run struct {
 	inputClosed chan struct{}           // Closed when the work takes no more input.
 	isFunction  bool                    // The endpoint was called. Only the goroutine of the work uses this.
 
-	state      state           // Only step changes it.
+	state      state           // Only transition changes it.
 	assignment *assignment     // Nil unless the run is from the queue.
 	pool       enforcer        // Nil unless its actor is a pool of this node.
 	guard      guard           // Nil unless a shim enforces its deadlines.
@@ -36,16 +36,16 @@ type run struct {
 	wave       identity.UUID   // Of the cancel that has ended it.
 
 	decided      chan struct{} // Closed when the dispatcher has the end, or the run is returned; nil without a retry left.
-	undecided    *runs.End     // The end of the attempt until then.
+	undecidedEnd *runs.End     // The end of the attempt until then.
 	isRetried    bool          // That end was not final.
 	noRetry      bool          // No attempt may follow.
 	retryIn      time.Duration
 	hadInput     atomic.Bool
 	refusesInput bool // It is retried after a loss, which would lose its input.
 
-	private bool               // Arguments, result and output stay out of the history.
-	record  *journal.RunRecord // What all of its records have in common; nil after the last one.
-	first   *journal.RunRecord // Gets its first record, if announce will need that.
+	private     bool               // Arguments, result and output stay out of the history.
+	record      *journal.RunRecord // What all of its records have in common; nil after the last one.
+	firstRecord *journal.RunRecord // Gets its first record, if announce will need that.
 
 	writing     sync.Mutex // Keeps the frames in order, and guards what follows. It is locked before the manager's lock.
 	log         *runlog.Writer
@@ -53,7 +53,7 @@ type run struct {
 	printed     *printed // Nil until a function prints. It is set with both locks.
 	hasReturned bool     // The work has returned, so what it prints is dropped.
 
-	argSize    int           // What the run adds to Manager.args.
+	argSize    int           // What the run adds to Manager.argBytes.
 	unattended time.Duration // How long it may go on without a reader.
 	client     clientState
 	runs.End   // What clients are told. Its Result is in output.
@@ -66,15 +66,15 @@ type run struct {
 	timer      *time.Timer       // Forgets the run after its end.
 }
 
-// step applies the event e to the state of r, and reports whether the state changed. A run that leaves the state
+// transition applies the event e to the state of r, and reports whether the state changed. A run that leaves the state
 // assigned no longer needs its reservation of a worker. The manager's lock is held.
-func (r *run) step(e event) bool {
+func (r *run) transition(e event) bool {
 	to := transitions[r.state][e]
 	if to == unchanged {
 		return false
 	}
 	if r.state == assigned {
-		r.assignment.leave()
+		r.assignment.releaseWorker()
 	}
 	r.state = to
 	return true

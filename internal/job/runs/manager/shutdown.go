@@ -95,8 +95,8 @@ func (m *Manager) CancelAll(why error) {
 	m.stopTaking()
 	for _, r := range m.all {
 		r.stop(why)
-		// step reports false for a run that is over, and for a direct start that has not begun.
-		if !r.holdsUpOthers() && r.step(nodeStopped) {
+		// transition reports false for a run that is over, and for a direct start that has not begun.
+		if !r.holdsUpOthers() && r.transition(nodeStopped) {
 			m.conclude(r, runs.End{}, why) // Now, since the node may be gone before the work has ended.
 		}
 	}
@@ -148,8 +148,8 @@ func (m *Manager) Leave(ctx context.Context) {
 		if r.mustBeAlone() {
 			why = errAbandoned
 		}
-		// step reports false for a run that is over, and for a direct start that has not begun.
-		if r.step(nodeStopped) {
+		// transition reports false for a run that is over, and for a direct start that has not begun.
+		if r.transition(nodeStopped) {
 			m.conclude(r, runs.End{}, why)
 		}
 	}

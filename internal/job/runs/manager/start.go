@@ -108,15 +108,15 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	r := &run{
 		state: starting, argSize: size, pool: localPool,
 		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
-		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, first: new(journal.RunRecord), assignment: t,
+		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, firstRecord: new(journal.RunRecord), assignment: t,
 	}
 	m.describe(r, s, by)
 	m.prepareAttempt(r, &s.Spec)
 	r.ctx, r.stop = context.WithCancelCause(m.node.As(detached(ctx), by, s.ID))
 	m.all[s.ID] = r
-	m.args += size
-	m.enforce(r, &s.Spec)
-	release := r.limit(&s.Spec)
+	m.argBytes += size
+	m.enforceDeadlines(r, &s.Spec)
+	release := r.applyTimeout(&s.Spec)
 	// Note the run on disk for crash recovery. The tracker then brings its progress and printed text from the pool.
 	m.outbox.addBegin(r)
 	tracker := m.track(r)
@@ -146,7 +146,7 @@ func (m *Manager) isLeaving() bool { return errors.Is(m.node.Err(), cluster.ErrC
 func (m *Manager) begin(r *run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !r.step(workBegun) {
+	if !r.transition(workBegun) {
 		return
 	}
 	r.Run.State, r.Run.Begun = journal.RunRunning, time.Now().UTC()

@@ -50,9 +50,9 @@ func timeoutCause(s *job.Spec) error {
 	return timeoutError(timeoutOf(s))
 }
 
-// limit applies the run's timeout to r.ctx, and returns the function that releases the ctx. If the pool enforces the
-// timeout, r.ctx gets none: after a freeze of the node, the pool first checks whether the work finished in time.
-func (r *run) limit(s *job.Spec) (release func()) {
+// applyTimeout applies the run's timeout to r.ctx, and returns the function that releases the ctx. If the pool enforces
+// the timeout, r.ctx gets none: after a freeze of the node, the pool first checks whether the work finished in time.
+func (r *run) applyTimeout(s *job.Spec) (release func()) {
 	if r.guard != nil {
 		return func() { r.stop(nil) }
 	}

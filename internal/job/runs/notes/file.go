@@ -24,19 +24,19 @@ type File struct {
 	wg        sync.WaitGroup
 	length    int64 // Of the file on disk. It belongs to the goroutine that writes.
 
-	mu      sync.Mutex               // Guards what follows. It is not held during I/O.
-	disk    *os.File                 // Nil until a file could be made. Only the goroutine that writes changes it.
-	frames  map[identity.UUID][]byte // The last note of each run that is not forgotten.
-	size    int                      // Of frames.
-	pending []byte                   // The notes that wait for the next write.
-	taken   uint64                   // How many notes there have been.
-	wanted  uint64                   // How many of them must be synced.
-	awaited uint64                   // For the sync of how many a caller has waited.
-	due     map[identity.UUID]uint64 // By run, the number of a recent note that must be synced.
-	written uint64                   // How many are written, or are known to be missing from a file that says so.
-	synced  uint64                   // How many are synced.
-	failure error                    // Why the file must be written anew, or nil.
-	changed chan struct{}            // Closed when written, synced or failure changes. Nil while nobody waits.
+	mu          sync.Mutex               // Guards what follows. It is not held during I/O.
+	disk        *os.File                 // Nil until a file could be made. Only the goroutine that writes changes it.
+	frames      map[identity.UUID][]byte // The last note of each run that is not forgotten.
+	size        int                      // Of frames.
+	pending     []byte                   // The notes that wait for the next write.
+	lastAdded   uint64                   // How many notes there have been.
+	lastToSync  uint64                   // How many of them must be synced.
+	lastAwaited uint64                   // For the sync of how many a caller has waited.
+	syncDue     map[identity.UUID]uint64 // By run, the number of a recent note that must be synced.
+	written     uint64                   // How many are written, or are known to be missing from a file that says so.
+	synced      uint64                   // How many are synced.
+	failure     error                    // Why the file must be written anew, or nil.
+	changed     chan struct{}            // Closed when written, synced or failure changes. Nil while nobody waits.
 }
 
 // Create starts the file of an instance. If the disk is full or fails, the File logs that, and tries again by itself. The
@@ -45,7 +45,7 @@ func (d *Dir) Create(author Author) *File {
 	f := &File{
 		dir: d, author: author, path: filepath.Join(d.cfg.Path, author.Node.UUID.String()+suffix),
 		mustWrite: make(chan struct{}, 1), mustSync: make(chan struct{}, 1), frames: make(map[identity.UUID][]byte),
-		due: make(map[identity.UUID]uint64),
+		syncDue: make(map[identity.UUID]uint64),
 	}
 	// Scans for the notes of other instances must skip this file.
 	d.seen[filepath.Base(f.path)] = true
@@ -94,12 +94,12 @@ func (f *File) add(n note) {
 	}
 	f.pending = append(f.pending, frame...)
 	// Notes are numbered from 1. A sync must reach the highest number that needs one; the map has that number by run.
-	f.taken++
+	f.lastAdded++
 	if n.Record != nil || n.needsSync {
-		f.wanted = f.taken
-		f.due[n.Run] = f.taken
+		f.lastToSync = f.lastAdded
+		f.syncDue[n.Run] = f.lastAdded
 	} else {
-		delete(f.due, n.Run)
+		delete(f.syncDue, n.Run)
 	}
 	chans.Signal(f.mustWrite)
 }
@@ -121,7 +121,7 @@ func (f *File) AwaitWrite(ctx context.Context) error {
 		return nil
 	}
 	f.mu.Lock()
-	taken := f.taken
+	taken := f.lastAdded
 	f.mu.Unlock()
 	return f.await(ctx, func() bool { return f.written >= taken })
 }
@@ -133,9 +133,9 @@ func (f *File) AwaitSync(ctx context.Context) error {
 		return nil
 	}
 	f.mu.Lock()
-	wanted := f.wanted
+	wanted := f.lastToSync
 	// This tells the background goroutine not to put the sync off.
-	f.awaited = wanted
+	f.lastAwaited = wanted
 	f.mu.Unlock()
 	return f.await(ctx, func() bool { return f.synced >= wanted || f.failure != nil })
 }
@@ -162,8 +162,8 @@ func (f *File) await(ctx context.Context, isDone func() bool) error {
 	}
 }
 
-// change calls apply with f.mu held, and wakes all who wait.
-func (f *File) change(apply func()) {
+// updateAndWake calls apply with f.mu held, and wakes all who wait.
+func (f *File) updateAndWake(apply func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	apply()

@@ -55,7 +55,7 @@ func (f *File) needsRewrite() bool { return f.failed() != nil || f.length > 2*in
 // waiters stay blocked.
 func (f *File) write() {
 	f.mu.Lock()
-	data, taken := f.pending, f.taken
+	data, taken := f.pending, f.lastAdded
 	f.pending = nil
 	err := f.failure
 	f.mu.Unlock()
@@ -73,10 +73,10 @@ func (f *File) write() {
 			return
 		}
 	}
-	f.change(func() {
+	f.updateAndWake(func() {
 		f.written = taken
 		// Some of the notes must also outlast a power cut.
-		if f.wanted > f.synced {
+		if f.lastToSync > f.synced {
 			chans.Signal(f.mustSync)
 		}
 	})
@@ -102,7 +102,7 @@ func (f *File) syncAll(ctx context.Context) {
 // the pause still needs one, or no new notes arrived.
 func (f *File) canPutOffSync(ctx context.Context) bool {
 	f.mu.Lock()
-	earlier := f.taken
+	earlier := f.lastAdded
 	f.mu.Unlock()
 	// Sleep for half of the allowed delay, because a note that arrives during one pause also waits for the next.
 	if sleep.For(ctx, syncPause/2) != nil {
@@ -110,16 +110,16 @@ func (f *File) canPutOffSync(ctx context.Context) bool {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	isNeeded := f.awaited > f.synced
+	isNeeded := f.lastAwaited > f.synced
 	// Notes are numbered in order. A note needs no sync if it has had one, or if the file failed and will be rewritten.
-	for run, number := range f.due {
+	for run, number := range f.syncDue {
 		if number <= f.synced || f.failure != nil {
-			delete(f.due, run)
+			delete(f.syncDue, run)
 		} else if number <= earlier {
 			isNeeded = true
 		}
 	}
-	return !isNeeded && f.taken > earlier
+	return !isNeeded && f.lastAdded > earlier
 }
 
 // sync flushes the written notes to disk, and wakes those who wait for that. A failure schedules a rewrite of the file.
@@ -133,7 +133,7 @@ func (f *File) sync() {
 	}
 	switch err := f.dir.sync(disk); {
 	case err == nil:
-		f.change(func() { f.synced = max(f.synced, written) })
+		f.updateAndWake(func() { f.synced = max(f.synced, written) })
 	// A closed file is no failure: a rewrite replaced it with one that is already synced.
 	case !errors.Is(err, fs.ErrClosed):
 		f.fail(err)
@@ -147,7 +147,7 @@ func (f *File) rewrite() bool {
 	f.mu.Lock()
 	frames := slices.Collect(maps.Values(f.frames))
 	// The new file includes the effect of all notes so far, and so of the first covered bytes of f.pending.
-	taken, covered := f.taken, len(f.pending)
+	taken, covered := f.lastAdded, len(f.pending)
 	f.mu.Unlock()
 	disk, length, err := f.install(frames)
 	if err != nil {
@@ -167,7 +167,7 @@ func (f *File) rewrite() bool {
 	}
 	old := f.disk
 	f.length = length
-	f.change(func() {
+	f.updateAndWake(func() {
 		f.disk, f.failure = disk, err
 		f.written, f.synced = taken, taken
 		f.pending = f.pending[covered:]
@@ -215,7 +215,7 @@ func (f *File) fail(err error) {
 		// room; the node tries again each second.
 		f.dir.log.Warn("runs cannot be noted", slog.String("file", f.path), slog.Any("error", err))
 	}
-	f.change(func() { f.failure = err })
+	f.updateAndWake(func() { f.failure = err })
 }
 
 // failed returns why the file must be written anew, or nil.

@@ -48,10 +48,10 @@ const (
 
 // A Successor settles the notes of one directory. It is not safe for concurrent use.
 type Successor struct {
-	dir  *notes.Dir
-	log  *slog.Logger
-	kill func(ctx context.Context, processes string) (killed int, err error)
-	open []*predecessor
+	dir       *notes.Dir
+	log       *slog.Logger
+	kill      func(ctx context.Context, processes string) (killed int, err error)
+	unsettled []*predecessor
 }
 
 // A predecessor is an instance whose notes are not settled yet.
@@ -67,7 +67,7 @@ type predecessor struct {
 // Begin reads the notes in the directory of cfg, and kills what their authors have left.
 func Begin(ctx context.Context, cfg notes.Config, log *slog.Logger) *Successor {
 	s := &Successor{dir: notes.In(cfg, log), log: log, kill: killLineage}
-	s.look(ctx)
+	s.scanAndKill(ctx)
 	return s
 }
 
@@ -92,7 +92,7 @@ func killLineage(ctx context.Context, processes string) (killed int, err error) 
 // of nodes that share the directory and end later.
 func (s *Successor) Run(ctx context.Context, q *queue.Client, self identity.NodeID) {
 	for {
-		s.open = slices.DeleteFunc(s.open, func(p *predecessor) bool {
+		s.unsettled = slices.DeleteFunc(s.unsettled, func(p *predecessor) bool {
 			err := s.settle(ctx, q, self, p)
 			if err != nil && !p.isLogged && ctx.Err() == nil {
 				p.isLogged = true
@@ -104,17 +104,17 @@ func (s *Successor) Run(ctx context.Context, q *queue.Client, self identity.Node
 		if sleep.For(ctx, roundPause) != nil {
 			return
 		}
-		s.look(ctx)
+		s.scanAndKill(ctx)
 	}
 }
 
-// look scans the directory for the notes of further instances, and kills the processes that crashed ones left behind. A
-// reboot or an orderly stop leaves none.
-func (s *Successor) look(ctx context.Context) {
+// scanAndKill scans the directory for the notes of further instances, and kills the processes that crashed ones left
+// behind. A reboot or an orderly stop leaves none.
+func (s *Successor) scanAndKill(ctx context.Context) {
 	for _, left := range s.dir.Scan() {
-		s.open = append(s.open, &predecessor{Left: left})
+		s.unsettled = append(s.unsettled, &predecessor{Left: left})
 	}
-	for _, p := range s.open {
+	for _, p := range s.unsettled {
 		if p.Fate == notes.Crashed && !p.isDoneKilling {
 			s.killProcesses(ctx, p)
 		}

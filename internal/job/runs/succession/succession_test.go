@@ -96,9 +96,9 @@ func (s *scene) succeed(change ...func(*predecessor)) string {
 		s.steps = append(s.steps, "kill")
 		return 0, s.killErr
 	}
-	next.look(ctx)
+	next.scanAndKill(ctx)
 	for _, f := range change {
-		f(next.open[0])
+		f(next.unsettled[0])
 	}
 	next.Run(ctx, &queue.Client{Bus: s}, identity.NodeID{Name: "a", UUID: identity.New()})
 	return strings.Join(slices.Compact(s.steps), ", ")
