@@ -30,10 +30,12 @@ type Search struct {
 	unlist func()    // It is nil unless the job waits for the name.
 }
 
-// Spread is like [cluster.Node.Spread], but tries again for up to maxAbsence if the name is expected back. It never calls
-// do again when that may have begun the work.
+// Spread calls do with an actor named s.Name that has a free worker. If the actor is absent because its node has just
+// stopped, Spread retries for up to maxAbsence, so that jobs survive a restart. It never retries once do may have
+// started the work.
 func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBegun bool, err error)) error {
 	defer s.endWait()
+	// A job that waits for a worker has found its actor, so the wait for the name is over.
 	ctx = cluster.OnWaiting(ctx, func(position cluster.Waiting) {
 		s.endWait()
 		s.notify(position)
@@ -51,8 +53,11 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 		if ctx.Err() != nil || !suggestsAbsence(err) {
 			return err
 		}
-		if s.unlist == nil { // It asks only once, because a registrar that restarts forgets the name.
-			if isExpected, _ := s.Node.Expects(ctx, s.Name); !isExpected { // Without an answer, err is all that is known.
+		// unlist is nil until the wait begins. The registrars are asked only then whether the actor went away recently,
+		// because a registrar that restarts forgets that.
+		if s.unlist == nil {
+			// If no registrar answers, the job fails with the original error.
+			if isExpected, _ := s.Node.Expects(ctx, s.Name); !isExpected {
 				return cmp.Or(context.Cause(ctx), err)
 			}
 			s.beginWait(ctx)
@@ -61,6 +66,7 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 		if waited >= maxAbsence {
 			return fmt.Errorf("%w; its node has stopped, and it is not back after %v", err, waited.Round(time.Second))
 		}
+		// The pause grows with the wait, because each search loads the registrars.
 		if sleep.For(ctx, min(minAbsentPause+waited/8, maxAbsentPause)) != nil {
 			return fmt.Errorf("wait for %q, whose node has stopped: %w", s.Name, context.Cause(ctx))
 		}
@@ -74,7 +80,7 @@ func (s *Search) beginWait(ctx context.Context) {
 	s.notify(cluster.Waiting{Name: s.Name, Jobs: 1})
 }
 
-// endWait takes the job off that list, if beginWait has put it there.
+// endWait stops listing the job as waiting for an absent actor. unlist is nil if the job is not listed.
 func (s *Search) endWait() {
 	if s.unlist != nil {
 		s.unlist()
@@ -90,10 +96,12 @@ func (s *Search) notify(position cluster.Waiting) {
 
 // suggestsAbsence reports whether work that has not begun may get err while the node of its actor restarts.
 func suggestsAbsence(err error) bool {
+	// Ended only serves to classify err, for work that has not begun.
 	switch Ended(Spec{}, err, false).Code {
 	case CodeActorNotFound, CodeDraining, CodeUnreachable, CodeStarting:
 		return true
-	case CodeCanceled: // That of the pool at which the work has waited.
+	// A pool that stops cancels the work that waits there.
+	case CodeCanceled:
 		return true
 	default:
 		return false

@@ -27,11 +27,14 @@ const (
 	Handover             // It calls Work.Start.
 )
 
-// tryEndpoints asks the actor of p for each endpoint that may do the work, until it has one.
+// tryEndpoints runs the work on the actor of p. It tries the candidate endpoints in order, until one exists.
 func (r *runner) tryEndpoints(p *cluster.Portal) error {
+	// Each attempt waits for the work's cleanup after a cancel, and saves its id, stack and output in r.end.
 	p = WaitForCleanup(p).OnEnd(r.recordContext)
 	candidates := r.work.candidates()
-	for len(candidates) > 1 && r.known.get(p, candidates[0].declared()) == knownMissing { // The refusal of the last one is the answer.
+	// Skipping endpoints that are known to be missing saves round trips. The last one is always tried, so that the
+	// caller gets the actor's own error.
+	for len(candidates) > 1 && r.known.get(p, candidates[0].declared()) == knownMissing {
 		candidates = candidates[1:]
 	}
 	return r.work.try(r.ctx, candidates, atActor{r, p}.askEndpoint, atActor{r, p}.lacksEndpoint)
@@ -55,7 +58,8 @@ func (r atActor) wasRefused(err, why error) bool {
 	return !r.end.MayHaveBegun && r.portal.Refused(err, why)
 }
 
-// lacksEndpoint reports whether err says that the actor lacks the endpoint of the last attempt, and remembers that.
+// lacksEndpoint reports whether the actor refused the last attempt with err because it has no such endpoint. If so,
+// that is cached, so that later jobs skip the endpoint.
 func (r atActor) lacksEndpoint(err error) bool {
 	if !r.wasRefused(err, cluster.ErrNoEndpoint) {
 		return false
@@ -64,7 +68,8 @@ func (r atActor) lacksEndpoint(err error) bool {
 	return true
 }
 
-// askEndpoint has the actor do what spec says. It makes a second attempt if the endpoint is of the other kind.
+// askEndpoint runs spec on the actor. The name of an endpoint does not tell whether it is a function or a streaming
+// task. If the first guess is refused and the work accepts both kinds (CallFirst, OpenFirst), the other is tried.
 func (r atActor) askEndpoint(spec Spec) error {
 	kind := r.firstKind(&spec)
 	err := r.attempt(spec, kind)
@@ -73,6 +78,7 @@ func (r atActor) askEndpoint(spec Spec) error {
 	}
 	switch {
 	case kind == Function && r.work.Expect == CallFirst:
+		// Later jobs then skip the failing call. OpenFirst always starts with a task, so it needs no cache.
 		r.known.set(r.portal, spec.Endpoint, knownTask)
 		err = r.attempt(spec, Task)
 	case kind == Task && r.work.Expect == OpenFirst:
@@ -81,7 +87,9 @@ func (r atActor) askEndpoint(spec Spec) error {
 	return err
 }
 
-// firstKind returns the kind of the first attempt for spec.
+// firstKind chooses how to request spec first. Work with a Start function is handed over to become a run, which can
+// outlive its client. An endpoint other than a program is opened as a streaming task if the work asks for that, or an
+// earlier refusal showed it to be one. Otherwise it is called as a function.
 func (r atActor) firstKind(spec *Spec) Kind {
 	switch expect := r.work.Expect; {
 	case r.work.Start != nil:
@@ -98,6 +106,7 @@ func (r atActor) firstKind(spec *Spec) Kind {
 func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 	r.end = End{Spec: spec} // Earlier attempts were refused, so nothing of them counts.
 	ctx := r.ctx
+	// The optional hook may replace the context of this attempt, or veto the attempt.
 	if r.work.Prepare != nil {
 		var done func()
 		if ctx, done, err = r.work.Prepare(ctx, Attempt{r.portal, spec, kind}); err != nil {
@@ -105,6 +114,7 @@ func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 		}
 		defer done()
 	}
+	// What functions and tasks print needs a separate stream, which opens now and is drained on return.
 	if r.work.Logs != nil && (kind == Function || kind == Task) {
 		defer r.watchOutput(ctx, r.portal)()
 	}
@@ -119,13 +129,17 @@ func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 		err = r.work.Start(ctx, r.portal, spec)
 	}
 	if spec.Program != nil && err != nil {
-		if failure := NotStored(r.portal, err); failure != nil { // A pool reports the start before it takes the files.
+		// If the pool could not store the job's files, the program did not run. That holds even with hasStarted,
+		// because a pool reports the start before it takes the files.
+		if failure := NotStored(r.portal, err); failure != nil {
 			return failure
 		}
 	}
+	// If a cancel raced with a refusal, nothing ran, and only the cancel is reported.
 	if r.crossesRefusal(ctx, &spec, err) {
 		return context.Cause(ctx)
 	}
+	// Only a refusal that precedes any sign of a start proves that nothing ran.
 	if r.hasStarted || !IsRefusal(r.portal, &spec, err) {
 		r.end.MayHaveBegun = true
 		r.end.Actor = r.portal.ID()
@@ -139,12 +153,16 @@ func (r atActor) crossesRefusal(ctx context.Context, spec *Spec, err error) bool
 	if r.hasStarted || ctx.Err() == nil {
 		return false
 	}
+	// After such a race, err joins the cause of ctx with the actor's answer.
 	cause, answer := crossed(err)
 	return errors.Is(cause, context.Cause(ctx)) && IsRefusal(r.portal, spec, answer)
 }
 
-// argument returns the argument for a function or a task. It waits for all of an upload, unless the actor fetches that.
+// argument returns the argument for a function or a task. An upload is a large argument that may still be arriving from
+// the client. If the actor can fetch it in pieces, which works only for functions and up to the actor's limit, the
+// result is a placeholder with IsKept set. Otherwise argument waits for the whole upload.
 func (r atActor) argument(ctx context.Context, spec *Spec, kind Kind) (arg value.Data, err error) {
+	// IsPlain keeps raw bytes from being mistaken for the packed arguments of a Python function.
 	arg = value.Data{Bytes: r.work.Bytes, JSON: spec.Arg, IsPlain: r.work.IsPlain}
 	upload := r.work.Upload
 	if upload == nil {
@@ -155,11 +173,14 @@ func (r atActor) argument(ctx context.Context, spec *Spec, kind Kind) (arg value
 		return arg, nil
 	}
 	if arg.Bytes, err = upload.Whole(ctx); err != nil {
+		// Nothing was sent, so this is a refusal. With an empty code, the code is derived from err.
 		return arg, Refuse("", err)
 	}
 	return arg, nil
 }
 
+// callFunction calls the endpoint of spec as a function, and stores the result in r.end. With OnlyCBOR, the argument
+// and the result pass through without conversion.
 func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {
 	if r.work.Expect == OnlyCBOR {
 		r.end.CBOR, err = cluster.Func[value.CBOR, value.CBOR](spec.Endpoint).Call(ctx, r.portal, spec.Arg)
@@ -169,14 +190,19 @@ func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {
 	if err != nil {
 		return err
 	}
+	// A large argument that stays here (IsKept) and a large result (Download) travel outside the call. The actor may
+	// access them only while the call lasts.
 	if arg.IsKept || r.work.Download != nil {
 		r.beginCall(r.portal.ID().UUID)
+		// endCall also decides whether a job whose upload was partly consumed may be sent again.
 		defer func() { err = r.endCall(err) }()
 	}
 	r.end.Result, err = cluster.Func[value.Data, value.Undecoded](spec.Endpoint).Call(ctx, r.portal, arg)
 	return err
 }
 
+// openTask runs the endpoint of spec as a streaming task that is connected to the client, and stores its result in
+// r.end.
 func (r atActor) openTask(ctx context.Context, spec *Spec) error {
 	arg, err := r.argument(ctx, spec, Task)
 	if err != nil {
@@ -187,6 +213,7 @@ func (r atActor) openTask(ctx context.Context, spec *Spec) error {
 	return err
 }
 
+// openProgram runs the program of spec, connected to the client, and stores its exit status in r.end.
 func (r atActor) openProgram(ctx context.Context, spec *Spec) error {
 	exit, err := Open(ctx, r.blocking(), ExecOf(spec.Endpoint), *spec.Program, r.serveProgram)
 	if err == nil {
@@ -208,10 +235,13 @@ func (r *runner) serveProgram(ctx, reading context.Context, program *programStre
 	return r.serve(ctx, reading, &Stream{Spec: r.end.Spec, program: program})
 }
 
-// serve hands a stream that has started to the client.
+// serve records that the task or program s has started, and connects it to the client through Work.Serve. ctx is for
+// sending. reading outlasts a cancel, so that the last output arrives.
 func (r *runner) serve(ctx, reading context.Context, s *Stream) error {
 	r.hasStarted = true
+	// The work has a worker now, so it need not borrow one from a calling job.
 	r.wait.Begun()
+	// Other goroutines use j.started to await the end and to read the last output. Under RunOn there is no job.
 	if j := r.job; j != nil {
 		j.mu.Lock()
 		j.started = s

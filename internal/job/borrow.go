@@ -15,20 +15,25 @@ var errLent = errors.New("a job has lent its seat")
 // waitOrBorrow waits for a worker and runs the work. If a job has sent the request, the work may also borrow the seat of
 // a job that waits for it. Otherwise nested calls could fill a pool with waiting jobs, and deadlock.
 func (r *runner) waitOrBorrow() error {
+	// A request has a grant only if a job sent it. That job can lend only if it has a table of waits.
 	granted := grant.Of(r.job.ctx)
 	callerLends := granted != nil && granted.Waiter.Table != nil
+	// Work that must not wait, or that rules out certain actors, does not borrow.
 	if !callerLends || r.work.NoWait || len(r.work.Avoid) > 0 {
 		return r.waitForWorker(r.ctx)
 	}
 	search, stop := context.WithCancelCause(r.ctx)
 	defer stop(nil)
 	work := lend.Work{ID: r.job.ID, Actor: r.work.Actor, Endpoint: r.work.Endpoint}
+	// The ordinary search races with the loan. It stops when the lender's pool reserves a worker (Held). If the wait is
+	// part of an unbreakable deadlock, the job is canceled (Refuse).
 	r.wait = granted.Waiter.Wait(work, lend.Client{Held: func() { stop(errLent) }, Refuse: r.job.cancel})
 	defer r.wait.Close()
 	err := r.waitForWorker(search)
 	if !r.end.MayHaveBegun && lacksWorker(err) {
 		err = r.useLoan(err)
 	}
+	// A job that was canceled to break a deadlock reports the cycle, not the cancel.
 	if cycle, ok := errors.AsType[*lend.CycleError](context.Cause(r.ctx)); ok && err != nil {
 		return cycle
 	}
@@ -41,9 +46,11 @@ func lacksWorker(err error) bool {
 	return mayBeDraining || errors.Is(err, errLent) || errors.Is(err, cluster.ErrBusy)
 }
 
-// useLoan does the work in the seat of its lender. If it has none, useLoan returns refusal. If the lender's pool refuses
-// the work after all, it waits for a worker in the ordinary way.
+// useLoan runs the work on an extra worker that a pool reserves because one of its jobs, the lender, waits for this
+// work. refusal is the error of the ordinary search, and is returned if no pool lends. If the lender's pool refuses the
+// work after all, useLoan goes back to the ordinary search.
 func (r *runner) useLoan(refusal error) error {
+	// If the pools were merely busy, Await also waits for a search for lenders on other nodes.
 	actor := r.wait.Await(r.ctx, errors.Is(refusal, cluster.ErrBusy))
 	switch {
 	case r.ctx.Err() != nil:
@@ -52,7 +59,8 @@ func (r *runner) useLoan(refusal error) error {
 		return refusal
 	}
 	err := r.assignTo(r.job.node.Portal(actor))
-	if !r.end.MayHaveBegun && (lacksWorker(err) || errors.Is(err, cluster.ErrNoEndpoint)) { // Another actor may take it.
+	// Nothing ran, so another actor may still take the work.
+	if !r.end.MayHaveBegun && (lacksWorker(err) || errors.Is(err, cluster.ErrNoEndpoint)) {
 		return r.waitForWorker(r.ctx)
 	}
 	return err

@@ -29,6 +29,7 @@ func Open[Arg, First, Down, Up, Ret any](
 	return t.Open(ctx, WaitForCleanup(p), arg, func(scope context.Context, s *cluster.Parent[Down, Up, Ret], first First) error {
 		reading, stop := context.WithCancelCause(context.WithoutCancel(scope))
 		defer stop(nil)
+		// When ctx ends, the task is canceled, and body may go on reading for up to MaxCleanup.
 		defer context.AfterFunc(ctx, func() {
 			s.Cancel(scope, context.Cause(ctx))
 			select {
@@ -40,8 +41,10 @@ func Open[Arg, First, Down, Up, Ret any](
 		err := body(scope, reading, s, first)
 		state := s.State()
 		isCanceledByCaller := ctx.Err() != nil && endsByOwnCancel(state)
+		// t.Open treats a cancel through s as a success, so the cause is returned explicitly. An unrelated error of
+		// body takes precedence.
 		if isCanceledByCaller && (err == nil || errors.Is(err, state.Failure)) {
-			return context.Cause(ctx) // Open would not return a cancel by s as an error.
+			return context.Cause(ctx)
 		}
 		return err
 	})
@@ -54,7 +57,8 @@ func endsByOwnCancel(s cluster.State) bool {
 	return s.CancelCalled && !s.Returned && !isCanceledByOther
 }
 
-// stackOf returns the stack trace that the work of a context reported when it was canceled, or "".
+// stackOf returns the stack trace that the work of a context reported when it was canceled, or "". s is the final state
+// of that context.
 func stackOf(s cluster.State) string {
 	if c, ok := s.Failure.(*cluster.Canceled); ok { //nolint:errorlint // A wrapped Canceled belongs to other work.
 		return c.Stack

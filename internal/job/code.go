@@ -63,10 +63,12 @@ func (e StoppingError) Error() string { return e.Why.Error() }
 // Unwrap returns the reason for the stop.
 func (e StoppingError) Unwrap() error { return e.Why }
 
-// CodeOf returns the code of err, with which work for actor has ended. actor is zero if none was found. A closed node,
-// a timeout or a lost link has its own code only if it is this node's. If the work has returned such an error, or a
-// refusal of another actor, the work has failed.
+// CodeOf classifies err, with which work for actor ended. actor is zero if none was found.
+//
+// A closed node, a timeout or a lost link has its own code only if it happened on this node. As a remote error it was
+// returned by the work, and so is an ordinary failure.
 func CodeOf(err error, actor identity.ActorID) Code {
+	// An error that this package gave an explicit code keeps it.
 	if own, ok := errors.AsType[*codedError](err); ok && own.code != "" {
 		return own.code
 	}
@@ -83,12 +85,14 @@ func CodeOf(err error, actor identity.ActorID) Code {
 		return CodeGone
 	case errors.As(err, new(StoppingError)), !isRemote && errors.Is(err, cluster.ErrClosed):
 		return CodeStopping
+	// The timeout also wins if a refusal arrived just after it.
 	case !isRemote && errors.Is(err, context.DeadlineExceeded), isLateRefusal(err):
 		return CodeDeadline
 	case canceled != nil:
 		return CodeCanceled
 	case !isRemote && errors.As(err, new(*cluster.LinkLost)):
 		return CodeLinkLost
+	// The work passed on the error of another actor that it called, which is no refusal of this job.
 	case isRemote && !remote.Source.Equal(actor):
 		return CodeFailed
 	case isRemote && remote.Type == worker.CodeBadRequest:
@@ -99,8 +103,8 @@ func CodeOf(err error, actor identity.ActorID) Code {
 	return codeOfRefusal(err)
 }
 
-// crossed splits the error of a request whose ctx has ended while the answer of an actor or its node was on its way.
-// For any other error, it returns nil twice.
+// crossed splits the error of a request whose ctx ended while the answer was on its way. The library then joins
+// exactly two errors: the cause of ctx, and the remote answer. For any other error, both results are nil.
 func crossed(err error) (cause, answer error) {
 	var joined interface{ Unwrap() []error }
 	if !errors.As(err, &joined) {
@@ -119,9 +123,11 @@ func isLateRefusal(err error) bool {
 	return isRefusal && !isRemote(cause) && errors.Is(cause, context.DeadlineExceeded)
 }
 
-// codeOfRefusal returns the code for an error of the library, and CodeFailed for any other.
+// codeOfRefusal maps the errors with which the cluster or the queue refuses work to their codes. Any other error gets
+// CodeFailed.
 func codeOfRefusal(err error) Code {
 	switch {
+	// Registrars lack a usable queue if one of them is of an earlier release.
 	case errors.Is(err, queue.ErrNoQueue):
 		return CodeOldRegistrars
 	case errors.Is(err, queue.ErrNoDispatcher):

@@ -35,7 +35,8 @@ type End struct {
 // JSON returns the result of a function or a task. It is called once.
 func (e *End) JSON() (value.JSON, error) { return toJSON(e.Result, "result", e.Spec.Endpoint) }
 
-// conclude returns the end of the job, whose last error is err.
+// conclude completes the outcome of the job with its final error, which may be nil. If nothing ran, the context id of
+// the refused attempt is dropped, because it names no work.
 func (r *runner) conclude(err error) End {
 	if !r.end.MayHaveBegun {
 		r.end.Context = identity.UUID{}
@@ -51,13 +52,17 @@ func Ended(spec Spec, err error, mayHaveBegun bool) End {
 	return e
 }
 
+// setError stores err and its code in e, unless err is nil. If the work's own code failed or rejected its input, e also
+// gets the remote stack trace, unless it has one.
 func (e *End) setError(err error) {
 	if err == nil {
 		return
 	}
+	// CodeOf treats a remote error as a plain failure unless it comes from blamed. If nothing ran, the error is a
+	// refusal whoever sent it, because a node or the manager of runs may refuse on the actor's behalf.
 	blamed := e.Actor
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
-	if isRemote && !e.MayHaveBegun { // A node or a manager may refuse for the actor.
+	if isRemote && !e.MayHaveBegun {
 		blamed = remote.Source
 	}
 	e.Err = err
@@ -68,14 +73,13 @@ func (e *End) setError(err error) {
 	}
 }
 
-// IsRefusal reports whether err, with which an attempt for spec at the actor of p has ended, proves that nothing has
-// run. It adds to [cluster.Portal.Refused] the refusals that another actor would repeat, and is the only such list above
-// the library.
+// IsRefusal reports whether err, the error of a request for spec to the actor of p, proves that nothing ran.
 func IsRefusal(p *cluster.Portal, spec *Spec, err error) bool {
-	// The cause of a cancel may be any error, and a request may have arrived before its link was lost.
+	// A cancel proves nothing, even if its cause looks like a refusal.
 	if err == nil || errors.As(err, new(*cluster.Canceled)) {
 		return false
 	}
+	// Errors from Refuse and Uncertain state the answer themselves.
 	if own, ok := errors.AsType[*codedError](err); ok {
 		return own.isRefusal
 	}
@@ -84,7 +88,8 @@ func IsRefusal(p *cluster.Portal, spec *Spec, err error) bool {
 			return true
 		}
 	}
-	// The same errors from another actor, or about another endpoint, come from a call that the work itself has made.
+	// A bad argument and a denied permission are detected before the work starts. But if they come from another actor,
+	// or name another endpoint, they belong to a call that the running work made.
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
 	if isRemote && !remote.Source.Equal(p.ID()) {
 		return false
@@ -95,6 +100,7 @@ func IsRefusal(p *cluster.Portal, spec *Spec, err error) bool {
 	if isRemote {
 		return remote.Type == TypeNotAllowed
 	}
+	// These local errors mean that the request was not sent. If a link was lost, however, it may have arrived.
 	isUnsent := errors.As(err, new(*cluster.TooLarge)) || errors.Is(err, cluster.ErrUnreachable)
 	return isUnsent && !errors.As(err, new(*cluster.LinkLost))
 }

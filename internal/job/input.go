@@ -29,8 +29,8 @@ type input struct {
 // errStreamEnded ends the sending to a stream that has ended.
 var errStreamEnded = errors.New("the job has ended")
 
-// AcceptInput lets [Job.Feed] send to s. Work.Serve calls it with its ctx, and calls stop before it returns. stop ends
-// the calls of Feed, and waits for them.
+// AcceptInput lets other goroutines send input to s through [Job.Feed], until stop is called. stop interrupts the
+// pending calls of Feed, and waits for them. Work.Serve must call stop before it returns.
 func (j *Job) AcceptInput(ctx context.Context, s *Stream) (stop func()) {
 	in := &j.input
 	scope, end := context.WithCancelCause(ctx)
@@ -38,6 +38,7 @@ func (j *Job) AcceptInput(ctx context.Context, s *Stream) (stop func()) {
 	defer in.mu.Unlock()
 	in.stream = s
 	in.scope = scope
+	// turn is a lock that keeps other messages from overtaking an upload.
 	in.turn = make(chan struct{}, 1)
 	return func() {
 		in.mu.Lock()
@@ -59,11 +60,11 @@ func (j *Job) TakesInput() bool {
 // and its own reason should come first.
 const brokenGrace = time.Second
 
-// Feed calls send with the sink of j. The context of send is also done when the work ends. If j takes no input, or no
-// more, the error has the code [CodeNoStream].
+// Feed calls send with a function that passes input to the work of j. The context of send also ends with the work. If j
+// takes no input, or no more, the error has the code [CodeNoStream].
 //
-// isPartial says that the messages are pieces of one stream of bytes. If send then fails, nobody knows how much of the
-// stream has arrived. So j gets no more input, and is canceled with the cause [Incomplete].
+// isPartial says that the messages are pieces of one upload. If send then fails, nobody knows how much arrived. So j
+// gets no more input, and is canceled with the cause [Incomplete].
 func (j *Job) Feed(ctx context.Context, isPartial bool, send func(context.Context, Sink) error) error {
 	in := &j.input
 	in.mu.Lock()
@@ -81,7 +82,8 @@ func (j *Job) Feed(ctx context.Context, isPartial bool, send func(context.Contex
 	defer stop(nil)
 	defer context.AfterFunc(scope, func() { stop(context.Cause(scope)) })()
 
-	// No message may overtake a stream of bytes, least of all the end of the input: that stream may yet break off.
+	// turn is a lock. An upload holds it throughout, while whole messages only pass through it. So nothing overtakes an
+	// upload, least of all the end of the input, which would make a broken upload look complete.
 	select {
 	case turn <- struct{}{}:
 	case <-ctx.Done():
@@ -96,16 +98,18 @@ func (j *Job) Feed(ctx context.Context, isPartial bool, send func(context.Contex
 	if isBroken {
 		return noStream("%s takes no more input, because an earlier upload has broken off", j)
 	}
+	// inputError yields CodeNoStream if the work has ended, which is not the upload's fault.
 	err := j.inputError(scope, s, send(ctx, s.Send))
 	if isPartial && err != nil && !IsNoStream(err) {
 		in.isBroken = true
+		// A client that cancels also closes its upload. The delay lets the client's own reason arrive first.
 		time.AfterFunc(brokenGrace, func() { j.cancel(j.Cause(Incomplete(err))) })
 	}
 	return err
 }
 
 // inputError returns err, or an error with the code CodeNoStream if sending to s has failed because the work or its
-// input has ended.
+// input has ended. scope is done once the job stops accepting input.
 func (j *Job) inputError(scope context.Context, s *Stream, err error) error {
 	if err == nil {
 		return nil

@@ -25,16 +25,21 @@ var internalEndpoints = []string{"actor:wait", "actor:holder", spread.Endpoint, 
 // hostEndpoints are all endpoints of an actor that starts others. The actors of users may have its prefix, too.
 var hostEndpoints = []string{"start", "condition", "entity", "owned-entity", "per-owner"}
 
-// CheckPublic returns a refusal with [CodeNotAllowed] if one of these endpoints of the actor is only for nodes.
+// CheckPublic returns a refusal with [CodeNotAllowed] if one of these endpoints of the actor is only for nodes. Nodes
+// trust each other, so clients must not reach what nodes serve for each other.
 func CheckPublic(actor string, endpoints ...string) error {
+	// A host is the actor named kind:KIND, which starts the entities of that kind. Actors of users may have the same
+	// prefix, so only the host's endpoints are refused.
 	isOfHost := func(name string) bool { return slices.Contains(hostEndpoints, name) }
 	kind, isHost := strings.CutPrefix(actor, hostPrefix)
 	if i := slices.IndexFunc(endpoints, isOfHost); isHost && i >= 0 {
 		return refuseInternal(actor+"/"+endpoints[i], fmt.Sprintf("to use an entity of this kind, call %.255sKEY", lease.KindPrefix(kind)))
 	}
+	// The announcer tells gateways about the MCP tools of apps.
 	if actor == announcer && slices.Contains(endpoints, announcement) {
 		return refuseInternal(actor+"/"+announcement, "to list the tools, send tools/list to /mcp at a gateway")
 	}
+	// Nodes and pools add these endpoints to the actors of users.
 	for _, name := range endpoints {
 		if slices.Contains(internalEndpoints, name) {
 			return refuseInternal(name, "call one of the actor's own endpoints")

@@ -51,14 +51,18 @@ func (j *Job) String() string {
 // was canceled.
 func (j *Job) Context() context.Context { return j.ctx }
 
-// register gives j its context, which is derived from ctx.
+// register derives the context of j from ctx. The role of j decides under whose name the work runs, and whether other
+// nodes can cancel it by its id.
 func (j *Job) register(ctx context.Context) (err error) {
 	switch j.Role {
 	case ForClient, Canceler:
+		// The work runs in the client's name, and any node can cancel it.
 		ctx, j.release, err = j.node.BeginRequest(ctx, j.By, j.ID)
 	case Reader:
+		// A reader only observes other work. It uses the client's name, but other nodes cannot find it.
 		ctx = j.node.As(ctx, j.By, j.ID)
 	case ForNode:
+		// The work keeps the identity that ctx has. j.listed lets lists of jobs show its id while it waits.
 		j.listed.ID = j.ID
 		ctx = work.WithRequest(ctx, &j.listed)
 	}
@@ -66,6 +70,7 @@ func (j *Job) register(ctx context.Context) (err error) {
 		return err
 	}
 	j.ctx, j.cancel = context.WithCancelCause(ctx)
+	// Such work does not run under its id, so a cancel of that id must be forwarded.
 	if j.Role == ForNode {
 		j.release = Cancelable(ctx, j.node, j.By, j.ID, j.cancel)
 	}
@@ -78,24 +83,27 @@ func (j *Job) unregister() {
 	}
 }
 
-// Cancelable registers a request of by with that id, and calls cancel if any node cancels it before end is called. It
-// is for work that does not run in the name of the request. end may be called twice.
+// Cancelable lets any node cancel work by id, although that work runs under another identity. It registers a request of
+// the client by, and forwards a cancel of that request to cancel, until end is called. If the id is in use, it cancels
+// at once. end may be called twice.
 func Cancelable(ctx context.Context, n *cluster.Node, by string, id identity.UUID, cancel context.CancelCauseFunc) (end func()) {
 	request, release, err := n.BeginRequest(context.WithoutCancel(ctx), by, id)
 	if err != nil {
 		cancel(err)
 		return func() {}
 	}
-	pass := func() {
+	forwardCancel := func() {
+		// release also ends the request, but not with a Canceled.
 		if c, ok := errors.AsType[*cluster.Canceled](context.Cause(request)); ok {
 			cancel(c)
 		}
 	}
-	unwatch := context.AfterFunc(request, pass)
+	unwatch := context.AfterFunc(request, forwardCancel)
 	return func() {
 		unwatch()
 		release()
-		pass()
+		// A cancel may have arrived between unwatch and release.
+		forwardCancel()
 	}
 }
 
@@ -105,8 +113,10 @@ func (j *Job) Cancel(cause error) { j.cancel(cause) }
 // Cause returns the cause with which to cancel j when its client has left or asks for that. It is own, unless the
 // client is a job that was canceled itself, or has failed. It may wait for the node of that job.
 func (j *Job) Cause(own error) error {
+	// The tie watches the job that sent this request. It is nil for other clients, which its methods allow.
 	tie := j.parent.Load()
-	// A token ends before the pool has worded the failure of its job.
+	// When that job dies, its connection closes and its token is revoked (ErrFailed) before its node reports why. A
+	// short wait gets the real reason.
 	if errors.Is(own, ErrDisconnected) || errors.Is(own, grant.ErrFailed) {
 		tie.AwaitDeath()
 	}
@@ -116,11 +126,13 @@ func (j *Job) Cause(own error) error {
 // Stop cancels j for its client or another one, and waits for the end of the work until ctx is done. If the link to the
 // node of the work was lost, the work may still run, and the error is that [*cluster.LinkLost].
 func (j *Job) Stop(ctx context.Context, cause error) (hasEnded bool, err error) {
+	// If the client is itself a job that was canceled, j.Cause substitutes that cancel.
 	j.cancel(j.Cause(cause))
 	if !j.assigned.Load() { // The work has not been sent to an actor, and now never will be.
 		return true, nil
 	}
 	err = j.wait(ctx)
+	// A remote LinkLost was returned by the work, which therefore has ended.
 	if lost, ok := errors.AsType[*cluster.LinkLost](err); ok && !isRemote(err) {
 		return false, lost
 	}
@@ -133,6 +145,7 @@ func (j *Job) wait(ctx context.Context) error {
 	j.mu.Lock()
 	s := j.started
 	j.mu.Unlock()
+	// s is nil unless a task or program started. Its work can end well before done, which waits for the client.
 	if s != nil {
 		return s.Wait(ctx)
 	}
@@ -147,7 +160,8 @@ func (j *Job) wait(ctx context.Context) error {
 // IsAssigned reports whether the work was sent to an actor.
 func (j *Job) IsAssigned() bool { return j.assigned.Load() }
 
-// MayBeRun reports whether j has ended as the start of a run does: without an error, and without a stream.
+// MayBeRun reports whether j may have started a run, which outlives j and must be canceled separately. Such a job has
+// finished without an error and opened no stream. A successful function call looks the same.
 func (j *Job) MayBeRun() bool {
 	select {
 	case <-j.done:

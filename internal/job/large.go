@@ -17,7 +17,7 @@ type calling struct {
 	hasResult bool // Work.Download has been called.
 }
 
-// beginCall lets that actor reach the large values of the job, until endCall.
+// beginCall allows actor to fetch the job's large argument and to deliver a large result, until endCall.
 func (r *runner) beginCall(actor identity.UUID) {
 	j := r.job
 	j.mu.Lock()
@@ -25,17 +25,20 @@ func (r *runner) beginCall(actor identity.UUID) {
 	j.calling = calling{actor: actor, work: r.work}
 }
 
-// endCall undoes beginCall, and returns the error of the call, which has ended with err. If the actor has used a value,
-// the job cannot go to another one. So its refusal becomes one of this node, and the client may send the job again.
+// endCall ends the actor's access to the job's large argument and result after a call. err is the error of that call,
+// and endCall returns the error to report.
 func (r atActor) endCall(err error) error {
 	j := r.job
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	hasResult, isTaken := j.calling.hasResult, r.work.Upload != nil && r.work.Upload.IsTaken()
 	j.calling = calling{}
+	// The actor consumed part of the upload, but no function ran. The upload cannot be replayed to another actor, so
+	// only the text of err is kept, which prevents a retry here. CodeBusy tells the client to send the job again.
 	if isTaken && !hasResult && r.hasLostUpload(err) {
 		return Refuse(CodeBusy, errors.New(err.Error()))
 	}
+	// Any other transfer counts as a start, so that the job is not repeated.
 	r.hasStarted = hasResult || isTaken
 	return err
 }
@@ -43,12 +46,15 @@ func (r atActor) endCall(err error) error {
 // hasLostUpload reports whether err proves that no function has got the argument, although the actor has begun to fetch it.
 func (r atActor) hasLostUpload(err error) bool {
 	if errors.As(err, new(*cluster.LinkLost)) {
+		// Withhold closes the upload, and reports whether its last part was never sent.
 		return r.work.Upload.Withhold()
 	}
+	// A pool answers busy when it gives up on a slow upload.
 	return r.portal.Refused(err, cluster.ErrBusy)
 }
 
-// withCall calls f if the job with that id is calling that actor. The call does not end meanwhile.
+// withCall calls f if the job with that id is in a call to actor that allows large values; calling.work is nil
+// otherwise. The lock keeps the call from ending while f runs.
 func (t *Table) withCall(id, actor identity.UUID, f func(*calling)) {
 	j := t.find(id)
 	if j == nil {
@@ -67,7 +73,8 @@ func (t *Table) Argument(job, actor identity.UUID) (v *large.Value) {
 	return v
 }
 
-// TakeResult implements [large.Callers].
+// TakeResult passes the large result v, which is still arriving from actor, to the client of job. It reports false if
+// the job is not calling that actor, has no Download function to stream results, or has a result already.
 func (t *Table) TakeResult(job, actor identity.UUID, v *large.Value) (takes bool) {
 	t.withCall(job, actor, func(c *calling) {
 		if takes = c.work.Download != nil && !c.hasResult; takes {

@@ -41,7 +41,8 @@ func ParseLostAfter(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// CheckLostAfter returns an error if d is a lease that is too short or too long.
+// CheckLostAfter returns an error if d is a lease that is too short or too long. Zero (not set) and negative values (no
+// lease) are valid.
 func CheckLostAfter(d time.Duration) error {
 	if d > 0 && (d < MinLostAfter || d > MaxLostAfter) {
 		return errLostAfter
@@ -49,10 +50,11 @@ func CheckLostAfter(d time.Duration) error {
 	return nil
 }
 
-// Lease returns the lease of a run of s, or zero for none. The first setting holds: that of s, of its function or pool,
-// of its machine, and then the default for a group.
+// Lease returns how long a run of s may go on without contact to a registrar, or zero for no limit. The first nonzero
+// setting wins: that of s, of its function or pool, or of its machine. A negative one means no limit.
 func (s *Spec) Lease(function, machine time.Duration) time.Duration {
 	d := cmp.Or(s.LostAfter, function, machine)
+	// The runs of a group work one at a time, so a silent run without a lease would block the others.
 	if d == 0 && s.Group != "" {
 		return DefaultLostAfter
 	}
@@ -62,7 +64,8 @@ func (s *Spec) Lease(function, machine time.Duration) time.Duration {
 // LostAfter is a value of [Spec.LostAfter] in a flag or a setting. Its text is empty if it is not set.
 type LostAfter time.Duration
 
-// String returns a text that Set accepts.
+// String returns "" if l is not set, "never" if it is negative, and otherwise the duration without trailing zero units,
+// such as 2h for 2h0m0s.
 func (l LostAfter) String() string {
 	switch {
 	case l == 0:

@@ -39,7 +39,7 @@ var (
 	errExpires = errors.New("want a duration above 0s, such as 10m, or a time with its zone, such as 2030-01-31T08:00:00Z")
 )
 
-// ParseRetries reads [Spec.Retries].
+// ParseRetries parses how often a run may be retried. The result is a pointer because nil means "not set" in a [Spec].
 func ParseRetries(text string) (*int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || CheckRetries(n) != nil {
@@ -59,7 +59,7 @@ func CheckRetries(n int) error {
 // ParseRetryOn reads [Spec.RetryOn], such as "error,lost".
 func ParseRetryOn(text string) (RetryOn, error) { return queue.ParseRetryOn(text) }
 
-// ParseRetryDelay reads [Spec.RetryDelay]. It refuses zero, which would mean the default.
+// ParseRetryDelay parses the pause before the first retry of a run. It refuses zero, which would mean the default.
 func ParseRetryDelay(text string) (time.Duration, error) {
 	d, err := ParseDelay(text)
 	if err != nil || d == 0 {
@@ -68,7 +68,7 @@ func ParseRetryDelay(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// ParseDelay reads [Spec.Delay].
+// ParseDelay parses how long the start of a run is postponed, from zero to [queue.MaxDelay].
 func ParseDelay(text string) (time.Duration, error) {
 	d, err := duration.Parse(text)
 	if err != nil || checkDelay(d) != nil {
@@ -84,7 +84,8 @@ func checkDelay(d time.Duration) error {
 	return nil
 }
 
-// ParseAt reads [Spec.At] in the format of RFC 3339.
+// ParseAt parses the RFC 3339 time at which a run is due. It refuses the zero time, which would mean "not set", and
+// years outside 1970 to 2200.
 func ParseAt(text string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil || t.IsZero() {
@@ -93,7 +94,7 @@ func ParseAt(text string) (time.Time, error) {
 	return t.UTC(), checkTime(t)
 }
 
-// checkTime refuses times that not all encodings can represent.
+// checkTime refuses times that not all encodings can represent. The zero time means "not set", and is valid.
 func checkTime(t time.Time) error {
 	if !t.IsZero() && (t.Year() < 1970 || t.Year() > 2200) {
 		return errors.New("want a time in the years 1970 to 2200")
@@ -101,18 +102,21 @@ func checkTime(t time.Time) error {
 	return nil
 }
 
-// ParseExpires reads either [Spec.ExpiresIn] or [Spec.ExpiresAt].
+// ParseExpires parses when a run that has not started is given up. text is a duration or a time, and the other result
+// is zero.
 func ParseExpires(text string) (in time.Duration, at time.Time, err error) {
+	// ParseRetryDelay accepts just the positive durations that are valid here.
 	if in, err = ParseRetryDelay(text); err == nil {
 		return in, at, nil
 	}
+	// errTime asks only for a time, so it is replaced by an error that names both forms.
 	if at, err = ParseAt(text); errors.Is(err, errTime) {
 		err = errExpires
 	}
 	return 0, at, err
 }
 
-// CheckUnique returns an error unless text can be a [Spec.Unique].
+// CheckUnique validates the text by which duplicates of an unfinished run are recognized.
 func CheckUnique(text string) error {
 	if len(text) > MaxUnique || !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
 		return fmt.Errorf("want at most %d bytes of UTF-8, without control characters", MaxUnique)
@@ -127,8 +131,10 @@ func (s *Spec) CheckPlan() error {
 		return errors.New("delay and at both say when the run is due; give only one")
 	case s.ExpiresIn != 0 && !s.ExpiresAt.IsZero():
 		return errors.New("expires is a duration or a time; give only one")
+	// These flags only modify the wait for the run or batch in After.
 	case (s.AfterTree || s.AfterAny) && s.After == identity.UUID{}:
 		return errors.New("after-any needs something to wait for; give an id with after or after-tree")
+	// RetryOn is a bit set, and OnAny has all valid bits.
 	case s.RetryOn&^queue.OnAny != 0:
 		return errors.New("retry-on: want error, timeout, drained or lost")
 	}
@@ -150,12 +156,13 @@ func inOption(name string, err error) error {
 	return fmt.Errorf("%s: %w", name, err)
 }
 
-// Plan returns [queue.Waiting].Plan. It is nil unless s asks for retries, times, Unique or After.
+// Plan returns the scheduling options of s for the queue, or nil if s has none.
 func (s *Spec) Plan() *queue.Plan {
 	p := queue.Plan{
 		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, Delay: s.Delay, At: s.At.UTC(),
 		ExpiresIn: s.ExpiresIn, ExpiresAt: s.ExpiresAt.UTC(), AfterTree: s.AfterTree, AfterAny: s.AfterAny,
 	}
+	// Unique and After are stored with the run instead, but count as options, so they yield an empty plan.
 	if p == (queue.Plan{}) && s.Unique == "" && s.After == (identity.UUID{}) {
 		return nil
 	}

@@ -25,19 +25,24 @@ var errNoWorker = fmt.Errorf("%w: no worker is free, and the request does not wa
 func (j *Job) Run(ctx context.Context, w *Work) End {
 	defer close(j.done)
 	j.mu.Lock()
+	// Unlike j.ctx, ctx may have a timeout, which IsCanceled must see.
 	j.limited = ctx
 	j.mu.Unlock()
+	// If another job sent this request, a cancel or failure of that parent cancels j, too.
 	if sender, ok := parent.Of(j.ctx); ok {
 		j.parent.Store(j.table.parents.Tie(j.ctx, j.node, sender, j.cancel))
 	}
-	trying, tried := attempts.Begin(ctx)
-	r := &runner{ctx: trying, work: w, job: j, known: &j.table.known}
+	// Within a series of attempts, a refusal counts as an error in metrics only if it is final.
+	seriesCtx, endSeries := attempts.Begin(ctx)
+	r := &runner{ctx: seriesCtx, work: w, job: j, known: &j.table.known}
 	j.failure = r.waitOrBorrow()
-	tried(j.failure)
+	endSeries(j.failure)
 	end := r.conclude(j.failure)
+	// No actor took this canceled job, so none has recorded the cancel.
 	if end.Err != nil && !end.MayHaveBegun && ctx.Err() != nil {
 		j.recordCancel(context.Cause(ctx))
 	}
+	// Close stops watching the parent, and accepts nil if there is none.
 	end.ParentOwner, end.IsParentCanceled = j.parent.Load().Close()
 	return end
 }
@@ -62,23 +67,26 @@ type runner struct {
 
 // waitForWorker offers the work to actors that have room, until one has not refused it. ctx ends only the wait.
 func (r *runner) waitForWorker(ctx context.Context) error {
+	// Clients must not reach endpoints that are only for nodes.
 	if err := CheckPublic(r.work.Actor, r.work.wanted()...); err != nil {
 		return err
 	}
-	// Canceling search ends only the wait, not work that has begun.
+	// search carries the work's requirements for an actor. Canceling it ends only the wait, not started work.
 	search, refuse := context.WithCancelCause(r.work.Searching(ctx))
 	defer refuse(nil)
-	// A drain refuses only work that has to wait, so the watch begins when the wait does.
+	// A gateway that is shutting down (Draining) refuses only work that has to wait, so the watch begins with the wait.
 	unwatch := func() bool { return false }
 	defer func() { unwatch() }()
-	waits := func(position cluster.Waiting) {
+	onWait := func(position cluster.Waiting) {
 		if r.work.NoWait {
 			refuse(errNoWorker)
 			return
 		}
 		if draining := r.job.table.Draining; draining != nil {
+			// onWait may be called repeatedly, so an earlier watch is replaced.
 			unwatch()
 			unwatch = context.AfterFunc(draining, func() { refuse(errWouldWait) })
+			// The job is about to be refused, so the client is not told that it waits.
 			if draining.Err() != nil {
 				return
 			}
@@ -87,7 +95,7 @@ func (r *runner) waitForWorker(ctx context.Context) error {
 			r.work.Waits(position)
 		}
 	}
-	s := Search{Node: r.job.node, Name: r.work.Actor, Waits: waits}
+	s := Search{Node: r.job.node, Name: r.work.Actor, Waits: onWait}
 	return s.Spread(search, func(p *cluster.Portal) (bool, error) {
 		err := r.assignTo(p)
 		return r.end.MayHaveBegun, err
@@ -101,17 +109,20 @@ func (r *runner) assignTo(p *cluster.Portal) error {
 	if r.ctx.Err() != nil {
 		return context.Cause(r.ctx)
 	}
+	// Lists of jobs (listed) and the deadlock detector (wait) both track where the work is. A refusal resets both,
+	// because the job then waits again.
 	r.job.listed.IsAssigned.Store(true)
 	r.wait.SentTo(p.ID())
 	err := r.tryEndpoints(p)
 	if !r.end.MayHaveBegun {
 		r.wait.SentTo(identity.ActorID{})
 	}
-	r.job.listed.IsAssigned.Store(r.end.MayHaveBegun) // After a refusal, the job waits again.
+	r.job.listed.IsAssigned.Store(r.end.MayHaveBegun)
 	return err
 }
 
-// Searching returns the ctx with which [cluster.Node.Spread] looks for an actor that can do w.
+// Searching adds the requirements of w to ctx, where [cluster.Node.Spread] reads them to choose an actor: the actors to
+// avoid, whether to fail if no worker is free, and the endpoints of which the actor needs one.
 func (w *Work) Searching(ctx context.Context) context.Context {
 	if len(w.Avoid) > 0 {
 		ctx = context.WithValue(ctx, spread.AvoidKey{}, w.Avoid)
@@ -127,7 +138,9 @@ func (j *Job) recordCancel(cause error) {
 	me := identity.ActorID{Name: j.By, UUID: j.ID, Node: j.node.ID().Node}
 	c, ok := errors.AsType[*cluster.Canceled](cause)
 	if !ok { // A disconnect or a timeout names no canceller, so it counts as a cancel by the client.
+		// Wave is the id of the cancel.
 		c = &cluster.Canceled{Canceller: me, Cause: cause, Wave: identity.New()}
+		// Such a job acts under the node's identity, so its client is the node itself.
 		if j.Role == ForNode {
 			c.Canceller = j.node.ID()
 		}

@@ -111,9 +111,10 @@ type Input struct {
 	End   bool   `cbor:",omitempty"` // No more input follows.
 }
 
-// data returns the message as a task gets it.
+// data converts the message for a task. A message without content becomes an empty byte string, because the encoding
+// between nodes turns empty bytes into nil.
 func (in Input) data() value.Data {
-	if len(in.Value) == 0 && in.Bytes == nil { // The encoding between nodes drops empty bytes.
+	if len(in.Value) == 0 && in.Bytes == nil {
 		return value.Data{Bytes: []byte{}}
 	}
 	return value.Data{Bytes: in.Bytes, JSON: in.Value}
@@ -122,7 +123,8 @@ func (in Input) data() value.Data {
 // stdin returns the message as a program gets it.
 func (in Input) stdin() []byte { return append(in.Bytes, Line(in.Value)...) }
 
-// Line returns a JSON value as a line for people: a string as it is, and other values as JSON. An empty value has none.
+// Line formats a JSON value as a line for people: a string without quotes, and other values as JSON. It returns nil for
+// no value, null and {}.
 func Line(v []byte) []byte {
 	var text string
 	switch {

@@ -30,7 +30,8 @@ type Message struct {
 	Output
 }
 
-// Send gives input to the work, or ends its input. It waits while the work does not read.
+// Send gives input to the work, or ends its input. It waits while the work does not read. Exactly one of s.task and
+// s.program is set.
 func (s *Stream) Send(ctx context.Context, in Input) error {
 	switch {
 	case s.task != nil && in.End:
@@ -43,18 +44,20 @@ func (s *Stream) Send(ctx context.Context, in Input) error {
 	return s.program.Send(ctx, in.stdin())
 }
 
-// Receive passes each message to write until the messages end. It returns the first error of the work, of write or of
-// ctx. After one of ctx, it may be called again.
+// Receive passes each message of the task or program to write, until the messages end. It returns the first error of
+// the work, of write or of ctx. After an error of ctx, it may be called again.
 func (s *Stream) Receive(ctx context.Context, write func(Message) error) error {
 	if s.task != nil {
 		return receive(ctx, s.task, func(v value.Undecoded) error { return write(Message{Value: v}) })
 	}
 	return receive(ctx, s.program, func(o Output) error {
+		// The most recent output is kept for Job.LastOutput.
 		s.tail.add(o)
 		return write(Message{Output: o})
 	})
 }
 
+// receive passes each message of s to write, until the stream ends or either of them fails.
 func receive[Down, Up, Ret any](ctx context.Context, s *cluster.Parent[Down, Up, Ret], write func(Up) error) error {
 	for v, err := range s.All(ctx) {
 		if err == nil {
@@ -67,7 +70,8 @@ func receive[Down, Up, Ret any](ctx context.Context, s *cluster.Parent[Down, Up,
 	return nil
 }
 
-// Wait waits for the end of the work, and returns its error.
+// Wait waits for the end of the work, and returns its error. The work is either a task or a program, and its result is
+// discarded.
 func (s *Stream) Wait(ctx context.Context) (err error) {
 	if s.task != nil {
 		_, err = s.task.Result(ctx)
@@ -77,7 +81,8 @@ func (s *Stream) Wait(ctx context.Context) (err error) {
 	return err
 }
 
-// Copy is Receive followed by Wait, because work may still read its input after its last message.
+// Copy passes all messages to write, and then waits for the end of the work, which may still read input after its last
+// message.
 func (s *Stream) Copy(ctx context.Context, write func(Message) error) error {
 	if err := s.Receive(ctx, write); err != nil {
 		return err
@@ -85,7 +90,8 @@ func (s *Stream) Copy(ctx context.Context, write func(Message) error) error {
 	return s.Wait(ctx)
 }
 
-// CopyJSON is Copy for a task whose client takes only JSON. It begins with the first value.
+// CopyJSON passes the values of a task to write as JSON, and waits for the task's end. It begins with s.First, the
+// value that the task sent when it started.
 func (s *Stream) CopyJSON(ctx context.Context, write func(v value.JSON, isFirst bool) error) error {
 	convert := func(v value.Undecoded, isFirst bool) error {
 		text, err := s.JSON(v)
@@ -105,7 +111,7 @@ func (s *Stream) JSON(v value.Undecoded) (value.JSON, error) {
 	return toJSON(v, "message", s.Spec.Endpoint)
 }
 
-// toJSON converts v, which is a message or the result of endpoint.
+// toJSON converts a value from endpoint to JSON. what is "message" or "result", for the error.
 func toJSON(v value.Undecoded, what, endpoint string) (value.JSON, error) {
 	text, err := v.JSON()
 	if err != nil {
@@ -114,7 +120,7 @@ func toJSON(v value.Undecoded, what, endpoint string) (value.JSON, error) {
 	return text, nil
 }
 
-// State returns the state of the context.
+// State returns the state of the task or the program, whichever s has.
 func (s *Stream) State() cluster.State {
 	if s.task != nil {
 		return s.task.State()

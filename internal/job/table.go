@@ -80,13 +80,17 @@ func (t *Table) Begin(ctx context.Context, n *cluster.Node, r Request) (*Job, er
 	case t.all == nil:
 		t.all = make(map[identity.UUID]*Job)
 	}
+	// Slots, if set, limit concurrent requests. A request that only cancels work must get through a full table.
 	if t.Slots != nil && j.Role != Canceler {
+		// The word "running" is for the error message.
 		err := t.Slots.TakeRequest(Owner(r.By), "running")
+		// A running job may always have one request, because all holders of slots may be waiting for that job.
 		if err != nil && !t.isOnlyRequest(j) {
 			return nil, err
 		}
 		j.hasSlot = err == nil
 	}
+	// register gives j its context, and fails if the id is in use elsewhere on this node.
 	if err := j.register(ctx); err != nil {
 		t.freeSlot(j)
 		return nil, Refuse(CodeIDRunning, err)
@@ -95,8 +99,8 @@ func (t *Table) Begin(ctx context.Context, n *cluster.Node, r Request) (*Job, er
 	return j, nil
 }
 
-// isOnlyRequest reports whether j comes from the job of a pool that has no other request. Then it needs no slot, because
-// all requests that have one may wait for that job. mu is held.
+// isOnlyRequest reports whether j was sent by a running job that has no other request in t. j then needs no slot,
+// because all requests that hold one may be waiting for that job. sender is nil for ordinary clients. t.mu is held.
 func (t *Table) isOnlyRequest(j *Job) bool {
 	if j.sender == nil {
 		return false
@@ -124,6 +128,7 @@ func (j *Job) Close() {
 		delete(t.all, j.ID)
 		t.freeSlot(j)
 	}
+	// Other nodes can then no longer find j by its id.
 	j.unregister()
 	j.cancel(nil)
 }

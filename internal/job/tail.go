@@ -19,7 +19,8 @@ type tail struct {
 // maxPieces limits a tail whose program changes between its two outputs all the time.
 const maxPieces = 256
 
-// add appends a copy of o, and drops the oldest output beyond MaxTail and maxPieces.
+// add appends a copy of o, and drops the oldest output beyond MaxTail bytes or maxPieces pieces. A piece is consecutive
+// output of either stdout or stderr, never both.
 func (t *tail) add(o Output) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -30,6 +31,7 @@ func (t *tail) add(o Output) {
 		if len(*first) == 0 {
 			first = &t.pieces[0].Stderr
 		}
+		// With too many pieces, the oldest is dropped whole. Otherwise only the excess bytes are.
 		n := len(*first)
 		if len(t.pieces) <= maxPieces {
 			n = min(n, t.size-MaxTail)
@@ -42,7 +44,7 @@ func (t *tail) add(o Output) {
 }
 
 // extend appends data to the last piece if that is of the same stream, and otherwise to a new one. of selects Stdout or
-// Stderr. t.mu is held.
+// Stderr. t.mu is held. Only the last MaxTail bytes of data are kept, and isCut records the loss.
 func (t *tail) extend(data []byte, of func(*Output) *[]byte) {
 	if len(data) == 0 {
 		return

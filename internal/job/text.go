@@ -10,8 +10,10 @@ func CutMiddle(text string, limit int) string {
 	switch {
 	case len(text) <= limit:
 		return text
+	// The limit leaves no room for text beside the gap.
 	case half <= 0:
 		return ""
 	}
+	// The cuts may have split characters, whose remains are dropped.
 	return strings.ToValidUTF8(text[:half]+gap+text[len(text)-half:], "")
 }

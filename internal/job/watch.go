@@ -26,13 +26,14 @@ type Watcher = cluster.Child[cluster.None, cluster.None, Output]
 // watchWindow is how many pieces may be on their way to Work.Logs.
 const watchWindow = 4
 
-// watchOutput passes the output of the next attempt at the actor of p to Work.Logs. The caller calls finish after the
-// attempt. That waits for the rest, and adds a line if some output may be missing.
+// watchOutput opens a stream from the node of p, and passes what the next attempt prints to Work.Logs. The caller calls
+// finish after the attempt, which waits for the remaining output.
 func (r *runner) watchOutput(ctx context.Context, p *cluster.Portal) (finish func()) {
-	// A cancel of the job must not end the watch, because the job may print while it cleans up.
+	// A cancel of the job aborts the watch only while it opens. Later the watch must go on, because the job may print
+	// while it cleans up.
 	watching, abort := context.WithCancel(context.WithoutCancel(ctx))
-	keep := context.AfterFunc(ctx, abort)
-	defer keep()
+	detach := context.AfterFunc(ctx, abort)
+	defer detach()
 	node := r.job.node.Service(p.ID().Node, Service).WithBuffer(cluster.Buffer{Size: watchWindow, Overrun: cluster.OverrunBlocks})
 	opened := make(chan *cluster.Parent[cluster.None, Output, cluster.None], 1)
 	var failure error
@@ -44,20 +45,24 @@ func (r *runner) watchOutput(ctx context.Context, p *cluster.Portal) (finish fun
 			return receive(ctx, s, func(o Output) error { r.work.Logs(o); return nil })
 		})
 	})
+	// The attempt must not start before the watch is open. s is nil if opening failed.
 	s := <-opened
 	return func() {
 		if s != nil {
-			_ = s.CloseSend(watching) // It fails only if the watch has ended.
+			// This asks the node to send the rest and return. It fails only if the watch has ended.
+			_ = s.CloseSend(watching)
 		}
 		wg.Wait()
 		abort()
+		// The client is warned of a failed watch, unless nothing ran or the job was canceled.
 		if why := whyUnwatched(failure); why != "" && r.end.MayHaveBegun && ctx.Err() == nil {
 			r.work.Logs(Output{Stderr: fmt.Appendf(nil, "(output of the job may be missing: %s)\n", why)})
 		}
 	}
 }
 
-// whyUnwatched explains the error of [WatchOutput]. It returns "" if there is none, or if the actor is no pool.
+// whyUnwatched explains to users why a job's output could not be watched. It returns "" for nil, and for ErrNotFound,
+// which means that the actor is no pool of processes and so has no output.
 func whyUnwatched(err error) string {
 	switch {
 	case err == nil, errors.Is(err, cluster.ErrNotFound):

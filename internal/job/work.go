@@ -55,10 +55,11 @@ type Work struct {
 	Start func(ctx context.Context, p *cluster.Portal, spec Spec) error
 }
 
-// SetID prepares w for a start that may be repeated with the same id of its run. request is as for [Spec.SetKey], and
-// covers the owner. The queue takes an id only once. Any other run gets its id as its key.
+// SetID makes it safe to repeat the start of the run id. request is a hash of the owner and of all else that must be
+// the same in a repetition.
 func (w *Work) SetID(id identity.UUID, request journal.Hash, isQueued bool) {
 	w.Request = request
+	// The queue accepts an id only once. Runs that bypass it, as those of entities always do, need an idempotency key.
 	if !isQueued || lease.IsEntity(w.Actor) {
 		w.Key = sha256.Sum256([]byte(id.String()))
 	}
@@ -85,7 +86,9 @@ type candidate struct {
 	isProgram bool
 }
 
-// candidates returns the endpoints that may do w, in the order in which they are tried.
+// candidates returns the endpoints that may do w, in the order in which they are tried. If w names none, these are the
+// default endpoint and the one named like the actor. A request for a program falls back to the plain endpoint of the
+// same name if w.Instead can build an argument for that.
 func (w *Work) candidates() (all []candidate) {
 	names := []string{w.Endpoint}
 	if w.Endpoint == "" {
@@ -93,16 +96,17 @@ func (w *Work) candidates() (all []candidate) {
 	}
 	for _, name := range names {
 		if w.Program != nil {
-			all = append(all, candidate{name, true})
+			all = append(all, candidate{name: name, isProgram: true})
 		}
 		if w.Program == nil || w.Instead != nil {
-			all = append(all, candidate{name, false})
+			all = append(all, candidate{name: name, isProgram: false})
 		}
 	}
 	return all
 }
 
-// declared returns the name under which an actor declares the endpoint.
+// declared returns the name under which an actor declares the endpoint. Programs have a suffix, which sets them apart
+// from the plain endpoint of the same name.
 func (c candidate) declared() string {
 	if c.isProgram {
 		return string(ExecOf(c.name))
@@ -118,13 +122,14 @@ func (w *Work) wanted() (names []string) {
 	return names
 }
 
-// specFor returns what to ask of an actor for that candidate.
+// specFor returns the request of w for the endpoint c. If w asks for a program but c is a plain endpoint, w.Instead
+// builds the argument. That argument includes the input, so no input is streamed.
 func (w *Work) specFor(ctx context.Context, c candidate) (spec Spec, err error) {
 	spec = w.Spec
 	spec.Endpoint = c.name
 	if w.Program != nil && !c.isProgram {
 		spec.Program = nil
-		spec.NoInput = true // The argument has the input.
+		spec.NoInput = true
 		spec.Arg, err = w.Instead(ctx)
 	}
 	return spec, err
@@ -137,6 +142,8 @@ func (w *Work) Try(ctx context.Context, ask func(Spec) error, isMissing func(err
 	return w.try(ctx, w.candidates(), ask, isMissing)
 }
 
+// try calls ask with the request for each candidate endpoint, until isMissing no longer says that the actor lacks the
+// endpoint. It returns the error of the last call.
 func (w *Work) try(ctx context.Context, candidates []candidate, ask func(Spec) error, isMissing func(error) bool) (err error) {
 	for _, c := range candidates {
 		var spec Spec

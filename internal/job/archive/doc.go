@@ -66,7 +66,7 @@ func Clean(name string) (string, error) {
 // The target must be relative. It may have ".." only at its start, and no more often than the link has directories
 // above it.
 func staysInside(name, target string) bool {
-	above, isRising := strings.Count(name, "/"), true
+	levelsLeft, isAtStart := strings.Count(name, "/"), true
 	if target == "" || path.IsAbs(target) || filepath.VolumeName(target) != "" {
 		return false
 	}
@@ -74,11 +74,11 @@ func staysInside(name, target string) bool {
 		switch element {
 		case "", ".":
 		case "..": // After a name, which may be a link, nobody can tell where this leads.
-			if above--; above < 0 || !isRising {
+			if levelsLeft--; levelsLeft < 0 || !isAtStart {
 				return false
 			}
 		default:
-			isRising = false
+			isAtStart = false
 		}
 	}
 	return true
@@ -90,7 +90,8 @@ type budget struct {
 	size    int64
 }
 
-// spend counts one entry of that size. maxSize is the limit for all of them, or 0.
+// spend counts one entry of size bytes, and fails if the archive exceeds MaxEntries or maxSize bytes in all. A maxSize
+// of 0 sets no limit.
 func (b *budget) spend(size, maxSize int64) error {
 	if b.entries++; b.entries > MaxEntries {
 		return &BadError{Why: fmt.Sprintf("has more than %d entries", MaxEntries)}

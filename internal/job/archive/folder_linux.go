@@ -18,6 +18,7 @@ type folder struct {
 	fd  int
 }
 
+// openFolder opens dir for direct system calls. The folder keeps the file, so that its descriptor stays open.
 func openFolder(dir *os.Root) (*folder, error) {
 	f, err := dir.Open(".")
 	if err != nil {
@@ -28,10 +29,12 @@ func openFolder(dir *os.Root) (*folder, error) {
 
 func (f *folder) close() { _ = f.dir.Close() } // It has no data of its own.
 
-// create writes a file that does not exist.
+// create writes content to the new file name, using buffer to copy, and sets its mode and modification time. The access
+// time is left alone.
 func (f *folder) create(name string, content io.Reader, buffer []byte, mode fs.FileMode, modTime time.Time) error {
 	fd, err := ignoringEINTR(func() (int, error) {
-		return unix.Openat(f.fd, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600) // It follows no link.
+		// With O_EXCL, an existing name fails, so no symbolic link is followed.
+		return unix.Openat(f.fd, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
 	})
 	if err != nil {
 		return err
@@ -58,6 +61,7 @@ func (f *folder) renameIfFree(from, to string) bool {
 // A descriptor is an open file.
 type descriptor int
 
+// Write writes all of p, continuing after partial writes. A write that makes no progress is an error.
 func (d descriptor) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		n, err := ignoringEINTR(func() (int, error) { return unix.Write(int(d), rest) })

@@ -17,14 +17,15 @@ func openFolder(dir *os.Root) (*folder, error) { return &folder{dir}, nil }
 
 func (*folder) close() {}
 
-// create writes a file that does not exist.
+// create writes content to the new file name, and sets its mode and modification time. It fails if name exists.
 func (f *folder) create(name string, content io.Reader, buffer []byte, mode fs.FileMode, modTime time.Time) error {
 	file, err := f.dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyBuffer(struct{ io.Writer }{file}, content, buffer) // The file itself would allocate a buffer.
-	_ = file.Chmod(mode)                                               // Some file systems have no permissions.
+	// The wrapper hides the file's ReadFrom, which would ignore buffer and allocate its own.
+	_, err = io.CopyBuffer(struct{ io.Writer }{file}, content, buffer)
+	_ = file.Chmod(mode) // Some file systems have no permissions.
 	if err = errors.Join(err, file.Close()); err != nil {
 		return err
 	}

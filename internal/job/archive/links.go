@@ -29,11 +29,13 @@ const maxLinks = 40
 // resolve follows the link with that name. It returns where the link ends, and the other links on the way. ok is false
 // if the link leads nowhere, or out of the root.
 func (s *selection) resolve(link string) (end string, hops []string, ok bool) {
+	// end is the path resolved so far, and rest holds the elements still to visit.
 	end, rest := path.Dir(link), []string{path.Base(link)}
 	for len(rest) > 0 {
 		next := path.Join(end, rest[0])
 		rest = rest[1:]
 		info, err := s.root.Lstat(next)
+		// The root rejects paths that leave it, and maxLinks stops loops.
 		if err != nil || len(hops) > maxLinks {
 			return "", nil, false
 		}
@@ -42,6 +44,7 @@ func (s *selection) resolve(link string) (end string, hops []string, ok bool) {
 			continue
 		}
 		target, err := s.root.Readlink(next)
+		// An absolute target restarts the walk at the root.
 		if filepath.IsAbs(target) {
 			end = "."
 			target, err = s.relative(target)
@@ -51,10 +54,12 @@ func (s *selection) resolve(link string) (end string, hops []string, ok bool) {
 		}
 		hops, rest = append(hops, next), append(strings.Split(filepath.ToSlash(target), "/"), rest...)
 	}
+	// The first hop is link itself.
 	return end, hops[min(1, len(hops)):], true
 }
 
-// relative returns the path from the root to an absolute path, as after ln -s "$PWD/x".
+// relative converts the absolute target of a link, as from ln -s "$PWD/x", to a path from the root. The root's own name
+// may contain symbolic links, so a target that is not below that name is compared with the resolved name.
 func (s *selection) relative(target string) (string, error) {
 	if name, err := filepath.Rel(s.root.Name(), target); err == nil && filepath.IsLocal(name) {
 		return name, nil
@@ -74,13 +79,17 @@ func (s *selection) relative(target string) (string, error) {
 // directory that is being copied points into the copy. If the original target would not work for the reader, for
 // example because it passes through links that the reader lacks, the link points directly at its final target.
 func (w walk) follow(name, target string, isNamed bool) (_, content string) {
+	// link is the path on disk. It differs from name inside a directory that is copied in place of another link.
 	link := name
 	if n := len(w.copies); n > 0 {
 		link = w.copies[n-1].real + strings.TrimPrefix(name, w.copies[n-1].name)
 	}
-	if link == name && !isNamed && w.unpacked.isUnchanged(w.root, link) { // Nobody has made it, or asked for its content.
+	// A link that the reader itself sent, and did not ask for by name, goes back as it is.
+	if link == name && !isNamed && w.unpacked.isUnchanged(w.root, link) {
 		return target, ""
 	}
+	// end is the final target, and hops are the links on the way. A link that dangles or leaves the root is not
+	// changed.
 	end, hops, ok := w.resolve(link)
 	if !ok {
 		return target, ""
@@ -95,6 +104,7 @@ func (w walk) follow(name, target string, isNamed bool) (_, content string) {
 	if i := slices.IndexFunc(w.copies, func(c copied) bool { return isBelow(end, c.real) }); i >= 0 {
 		end = w.copies[i].name + strings.TrimPrefix(end, w.copies[i].real)
 	} else if mayCopy {
+		// A link that was asked for by name is also replaced if anything below its target changed.
 		if lacks(end) || isNamed && !w.unpacked.isTreeUnchanged(w.root, end) {
 			return "", end
 		}
@@ -109,12 +119,13 @@ func (w walk) follow(name, target string, isNamed bool) (_, content string) {
 // isBelow reports whether the clean name is dir, or below it.
 func isBelow(name, dir string) bool { return dir == "." || strings.HasPrefix(name+"/", dir+"/") }
 
-// addCopy adds the file or the directory content of the root as name.
+// addCopy archives the file or directory at the path content in place of the link name.
 func (w walk) addCopy(content, name string) error {
 	info, err := w.root.Lstat(content)
 	if err != nil {
 		return Named(name, err)
 	}
+	// Links inside the copy need this mapping. w is a value and the slice is clipped, so only this subtree sees it.
 	w.copies = append(slices.Clip(w.copies), copied{content, name})
 	return w.add(w.root, content, name, info)
 }

@@ -16,7 +16,8 @@ type Pattern struct {
 // maxPatterns bounds the work for each name.
 const maxPatterns = 1000
 
-// ParsePatterns returns the patterns with these texts. Each must be a name that [Clean] accepts.
+// ParsePatterns parses path patterns, which must be relative and free of "..". The pattern "." gets no elements, and so
+// selects everything.
 func ParsePatterns(texts []string) ([]Pattern, error) {
 	if len(texts) > maxPatterns {
 		return nil, &BadError{texts[maxPatterns], "is one path too many; name a directory, or use a pattern"}
@@ -40,14 +41,16 @@ func ParsePatterns(texts []string) ([]Pattern, error) {
 //
 // Because ** matches any number of elements, match tracks all possible positions in the pattern at once, and advances
 // them by one element of the name in each round.
-func (p Pattern) match(name string) (selects, leads bool) {
+func (p Pattern) match(name string) (selects, mayMatchBelow bool) {
 	last := len(p.elements)
 	at, next := make([]bool, last+1), make([]bool, last+1) // at[i]: the first i elements match the name so far.
 	at[0] = true
 	for rest := name; ; {
+		// ** may match no element, so the position after it is reached, too.
 		for i, e := range p.elements {
 			at[i+1] = at[i+1] || at[i] && e == "**"
 		}
+		// A pattern that is used up matches the name or a directory above it, which selects everything below.
 		if at[last] || rest == "" {
 			return at[last], slices.Contains(at, true)
 		}
@@ -68,15 +71,15 @@ func (p Pattern) match(name string) (selects, leads bool) {
 
 // matchAny reports whether any pattern selects the clean name, and whether any may select something below the name, so
 // that a walk has to descend.
-func matchAny(patterns []Pattern, name string) (selects, leads bool) {
+func matchAny(patterns []Pattern, name string) (selects, mayMatchBelow bool) {
 	for _, p := range patterns {
 		s, l := p.match(name)
-		leads = leads || l
+		mayMatchBelow = mayMatchBelow || l
 		if s {
 			return true, true
 		}
 	}
-	return false, leads
+	return false, mayMatchBelow
 }
 
 // String returns the text of p.
@@ -95,6 +98,7 @@ func excludes(patterns []Pattern, name string, isDir bool) bool {
 		if isDir || !strings.HasSuffix(p.text, "/") {
 			return p.Selects(name)
 		}
+		// A name without a slash is at the top, and has no directory that could match.
 		return strings.Contains(name, "/") && p.Selects(path.Dir(name))
 	})
 }

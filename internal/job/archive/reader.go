@@ -27,6 +27,7 @@ func (e *Entry) IsLink() bool { return e.Mode&fs.ModeSymlink != 0 }
 // Read calls each for the entries of one archive, and reads not a byte more from r. The files together may have maxSize
 // bytes, unless that is 0. An error of r is returned as it is. When ctx is done, Read stops, also within a file.
 func Read(ctx context.Context, r io.Reader, maxSize int64, each func(*Entry) error) error {
+	// source saves a failure of the stream in from.err, and treats an early EOF as one.
 	from := &source{Reader: r}
 	entries := tar.NewReader(from)
 	content := stoppable{ctx, entries}
@@ -37,7 +38,8 @@ func Read(ctx context.Context, r io.Reader, maxSize int64, each func(*Entry) err
 			return nil
 		case err != nil:
 			err = &BadError{Why: "is not in the tar format: " + err.Error()}
-		case h.Typeflag == tar.TypeXGlobalHeader: // As from git archive.
+		// A global header, as from git archive, is skipped, but counts against the limit on entries.
+		case h.Typeflag == tar.TypeXGlobalHeader:
 			err = spent.spend(0, 0)
 		default:
 			e := &Entry{Content: &content}
@@ -48,6 +50,7 @@ func Read(ctx context.Context, r io.Reader, maxSize int64, each func(*Entry) err
 				err = each(e)
 			}
 		}
+		// A failed stream or a cancel is the real reason for any other error, and takes precedence.
 		if from.err != nil {
 			return from.err
 		} else if err != nil && ctx.Err() == nil {
@@ -67,6 +70,7 @@ func (e *Entry) parse(h *tar.Header) (err error) {
 	e.ModTime = h.ModTime
 	e.Size = max(0, h.Size)
 	switch h.Typeflag {
+	// A regular file needs nothing more.
 	case tar.TypeReg, tar.TypeGNUSparse:
 	case tar.TypeDir:
 		e.Mode |= fs.ModeDir
@@ -75,6 +79,7 @@ func (e *Entry) parse(h *tar.Header) (err error) {
 		if !staysInside(e.Name, e.Target) {
 			return e.errLeadsOut()
 		}
+	// A hard link names an earlier file of the archive.
 	case tar.TypeLink:
 		if e.SameAs, err = Clean(h.Linkname); err != nil {
 			return errNoEarlierFile(e.Name, h.Linkname)
@@ -103,7 +108,8 @@ type source struct {
 // saves the error, so that a failed stream can be told from a malformed archive.
 func (s *source) Read(p []byte) (n int, err error) {
 	switch n, err = s.Reader.Read(p); {
-	case err == nil || n > 0: // The next read gets the error again.
+	// An error that comes with data is put off, because the next read gets it again.
+	case err == nil || n > 0:
 		return n, nil
 	case err == io.EOF:
 		err = &BadError{Why: "is incomplete"}

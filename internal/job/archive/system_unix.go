@@ -25,7 +25,8 @@ func isForeign(file, top fs.FileInfo) bool {
 
 var user = os.Geteuid()
 
-// isReadable reports whether the permissions of a file leave no doubt that this process may read it.
+// isReadable reports whether the permissions of a file leave no doubt that this process may read it. That holds if the
+// process is root, if everybody may read the file, or if the process owns it and the owner may.
 func isReadable(file fs.FileInfo) bool {
 	if user == 0 || file.Mode()&0o444 == 0o444 {
 		return true

@@ -55,6 +55,7 @@ func (t *Tree) Close() {
 	t.leaveFolder()
 }
 
+// leaveFolder closes and forgets the cached handle of the directory in which the last file was created.
 func (t *Tree) leaveFolder() {
 	if t.folder != nil {
 		t.folder.close()
@@ -62,7 +63,8 @@ func (t *Tree) leaveFolder() {
 	t.last, t.folder = nil, nil
 }
 
-// folderOf returns dir as a folder. It is valid until the next call.
+// folderOf returns a handle for creating files in dir. The last handle is cached, because consecutive files usually
+// share a directory. It is valid until the next call.
 func (t *Tree) folderOf(dir *os.Root) (_ *folder, err error) {
 	if dir != t.last || t.folder == nil {
 		t.leaveFolder()
@@ -72,15 +74,17 @@ func (t *Tree) folderOf(dir *os.Root) (_ *folder, err error) {
 	return t.folder, err
 }
 
+// closeBelow keeps the first depth directories of the currently open path, and closes the deeper ones.
 func (t *Tree) closeBelow(depth int) {
 	for _, d := range t.open[depth:] {
-		_ = d.root.Close() // It has no data of its own.
+		// Closing a directory cannot lose data.
+		_ = d.root.Close()
 	}
 	t.open = t.open[:depth]
 }
 
-// Parent returns the directory of the clean name, and creates it if need be. It is valid until the next call of a
-// method with another name.
+// Parent opens the directory that contains the clean name, and creates missing directories on the way. The result is
+// valid until a method is called with another name.
 func (t *Tree) Parent(name string) (*os.Root, error) {
 	dir := t.root
 	for depth, start := 0, 0; ; depth++ {
@@ -90,6 +94,8 @@ func (t *Tree) Parent(name string) (*os.Root, error) {
 		}
 		base, prefix := name[start:start+length], name[:start+length]
 		start += length + 1
+		// t.open caches the directories of the previous path, one per depth. It is replaced from where the paths
+		// differ.
 		if depth == len(t.open) || t.open[depth].base != base {
 			t.closeBelow(depth)
 			below, err := t.enter(dir, prefix)
@@ -105,11 +111,13 @@ func (t *Tree) Parent(name string) (*os.Root, error) {
 // enter opens the directory name, which is in dir, and creates it if it is missing. Directories created this way are
 // counted against MaxEntries, or an archive with deep paths could evade that limit.
 func (t *Tree) enter(dir *os.Root, name string) (*os.Root, error) {
+	// t.made holds the directories that t created. mkdir adds name only if the directory did not exist.
 	if t.made[name] == nil {
 		if err := t.mkdir(dir, name, fs.ModePerm); err != nil {
 			return nil, err
 		}
 		if t.made[name] != nil {
+			// This counts one entry, without bytes or a limit on them.
 			if err := t.implied.spend(0, 0); err != nil {
 				return nil, err
 			}
@@ -127,10 +135,12 @@ func (t *Tree) mkdir(dir *os.Root, name string, mode fs.FileMode) error {
 		t.made[name] = &directory{name: name}
 		t.inOrder = append(t.inOrder, t.made[name])
 	} else if info, failure := dir.Lstat(path.Base(name)); failure != nil {
+		// Nothing is in the way, so the error of Mkdir is the one to report.
 		return Named(name, err)
 	} else if !info.IsDir() {
 		return &BadError{name, "must be a directory, but is a file or a link here"}
 	} else if t.Found != nil {
+		// The optional hook learns of directories that already existed.
 		t.Found(name, info)
 	}
 	return nil
@@ -142,6 +152,7 @@ func (t *Tree) Mkdir(e *Entry) error {
 	if err == nil {
 		err = t.mkdir(dir, e.Name, e.Mode)
 	}
+	// t.made holds only directories that t created. Finish applies these values after their content is written.
 	if d := t.made[e.Name]; d != nil {
 		d.mode, d.modTime = e.Mode.Perm(), e.ModTime
 	}
@@ -152,6 +163,7 @@ func (t *Tree) Mkdir(e *Entry) error {
 // because a parent may become inaccessible. Directories without an entry in the archive keep their defaults.
 func (t *Tree) Finish() error {
 	for _, d := range slices.Backward(t.inOrder) {
+		// Only an entry in the archive sets modTime.
 		if d.modTime.IsZero() {
 			continue
 		}
@@ -190,11 +202,13 @@ func (t *Tree) Claim(dir *os.Root, temporary, base string) bool {
 func (t *Tree) create(dir *os.Root, base string, e *Entry) error {
 	switch {
 	case e.IsLink():
+		// The form of the target was checked before, but it may pass through a link that already existed here.
 		if leadsOut(t.root, path.Join(path.Dir(e.Name), e.Target)) {
 			return e.errLeadsOut()
 		}
 		return Named(e.Name, dir.Symlink(e.Target, base))
-	case e.SameAs != "": // A second name for a symbolic link would change where that leads.
+	// A hard link must name a regular file. A symbolic link would lead elsewhere from another directory.
+	case e.SameAs != "":
 		if info, err := t.root.Lstat(e.SameAs); err != nil || !info.Mode().IsRegular() {
 			return errNoEarlierFile(e.Name, e.SameAs)
 		}

@@ -20,7 +20,8 @@ func Unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (Unp
 type Gate func(e *Entry, write func(*Entry) error) error
 
 // UnpackThrough unpacks one archive from r into root, and lets gate write, skip or refuse each entry. A file or link
-// replaces an earlier one of the same name. After an error, the last file may be incomplete.
+// replaces an earlier one of the same name. After an error, the last file may be incomplete. maxSize limits the total
+// size, unless it is 0. The result has a fingerprint of each entry, to detect later changes.
 func UnpackThrough(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate Gate) (Unpacked, error) {
 	t, all := NewTree(root), make(Unpacked)
 	defer t.Close()
@@ -63,7 +64,8 @@ type Unpacked map[uint64]struct{}
 
 var fingerprintSeed = maphash.MakeSeed()
 
-// fingerprint returns a hash of the name of e, and of what changes with its content.
+// fingerprint returns a hash by which a change of e can be detected without reading it. It covers the name, the target
+// of a link, and the size and time of a regular file.
 func (e *Entry) fingerprint() uint64 {
 	var m struct {
 		name, target  string
@@ -76,7 +78,8 @@ func (e *Entry) fingerprint() uint64 {
 	return maphash.Comparable(fingerprintSeed, m)
 }
 
-// isUnchanged reports whether name in root is as it was unpacked. For a directory, what is in it does not count.
+// isUnchanged reports whether name in root is as it was unpacked. For a directory, what is in it does not count. u
+// holds a fingerprint of the metadata of each unpacked entry.
 func (u Unpacked) isUnchanged(root *os.Root, name string) bool {
 	info, err := root.Lstat(name)
 	if err != nil {
@@ -94,6 +97,7 @@ func (u Unpacked) isUnchanged(root *os.Root, name string) bool {
 func (u Unpacked) isTreeUnchanged(root *os.Root, name string) bool {
 	return fs.WalkDir(root.FS(), name, func(name string, _ fs.DirEntry, err error) error {
 		if err == nil && !u.isUnchanged(root, name) {
+			// Any error will do to stop the walk.
 			return fs.ErrNotExist
 		}
 		return err

@@ -33,7 +33,7 @@ type Writer struct {
 	budget
 }
 
-// NewWriter returns a Writer to w. If w is nil, the Writer only counts, see [Writer.Size].
+// NewWriter returns a Writer to w. If w is nil, the Writer writes nothing, and only adds up the sizes of the files.
 func NewWriter(w io.Writer) *Writer {
 	if w == nil {
 		return new(Writer)
@@ -44,7 +44,8 @@ func NewWriter(w io.Writer) *Writer {
 // Size returns the bytes of all files that were added. The last one may be only partly written.
 func (w *Writer) Size() int64 { return w.size }
 
-// Close ends the archive. After an error, it must not be called, so that the reader knows that something is missing.
+// Close ends the archive. After an error, it must not be called, so that the reader knows that something is missing. A
+// Writer that only counts sizes has no tar stream to end.
 func (w *Writer) Close() error {
 	if w.tar == nil {
 		return nil
@@ -81,6 +82,7 @@ func (w *Writer) Add(ctx context.Context, source, as string) error {
 			return err
 		}
 	}
+	// With selected set, the walk takes every entry without consulting patterns.
 	return walk{Writer: w, ctx: ctx, selected: true}.directory(root, as)
 }
 
@@ -104,7 +106,8 @@ type walk struct {
 	copies     []copied // The links that have led here, the outermost first.
 }
 
-// directory adds the entries of dir, whose name in the archive is as.
+// directory adds the entries of dir, whose name in the archive is as. They are sorted, so that the archive is
+// reproducible.
 func (w walk) directory(dir *os.Root, as string) error {
 	f, err := dir.Open(".")
 	if err != nil {
@@ -131,11 +134,14 @@ func (w walk) directory(dir *os.Root, as string) error {
 // and files that no pattern selects. An unselected directory is still entered if a pattern may match below it. A
 // symbolic link is kept, replaced by its target's content, or skipped if it may lead out of the directory.
 func (w walk) entry(dir *os.Root, base, name string) error {
-	leads, isNamed := w.selected, !w.selected
+	// w.selected says that a directory above is selected as a whole. Otherwise a pattern must name this entry. w is a
+	// copy, so the change below applies only to this subtree.
+	mayMatch, isNamed := w.selected, !w.selected
 	if !w.selected {
-		w.selected, leads = matchAny(w.patterns, name)
+		w.selected, mayMatch = matchAny(w.patterns, name)
 	}
-	if !leads || strings.HasPrefix(base, PartPrefix) || excludes(w.Exclude, name, false) {
+	// The type is not known yet, so exclusions that apply only to directories are checked after Lstat.
+	if !mayMatch || strings.HasPrefix(base, PartPrefix) || excludes(w.Exclude, name, false) {
 		return nil
 	}
 	info, err := dir.Lstat(base)
@@ -157,6 +163,7 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 	}
 	var content string
 	target = filepath.ToSlash(target)
+	// Only a walk by patterns can omit a link's target. follow then adjusts the target, or names content to copy.
 	if w.selection != nil {
 		target, content = w.follow(name, target, isNamed)
 	}
@@ -172,9 +179,11 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 // add adds the file or directory source of dir to the archive as name. A file that was removed meanwhile is skipped. A
 // directory that is only searched for matches gets no entry of its own.
 func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
+	// Without an archive to write, a checksum to compute or an owner to check (selection), only the size matters.
 	onlyCounts := w.tar == nil && w.WantsSum == nil && w.selection == nil
 	switch {
-	case info.Mode().IsRegular() && onlyCounts && isReadable(info): // The size is enough, so the file is not opened.
+	// A file that may be unreadable is still opened, so that counting reports the error.
+	case info.Mode().IsRegular() && onlyCounts && isReadable(info):
 		if w.Added != nil {
 			w.Added(name, info, Sum{})
 		}
@@ -213,6 +222,7 @@ func (w walk) addFile(f *os.File, name string) error {
 		return Named(name, err)
 	case !info.Mode().IsRegular():
 		return w.skip(name, "it was replaced meanwhile")
+	// selection is set when a job's results are fetched. The job must not leak files by hard-linking them.
 	case w.selection != nil && isForeign(info, w.top):
 		return w.skip(name, "it is a hard link to a file of another user")
 	}
@@ -238,6 +248,7 @@ func (w walk) copy(f *os.File, name string, size int64, wantsSum bool) (sum Sum,
 	if w.buffer == nil {
 		w.buffer, w.summer = make([]byte, 32<<10), NewSummer()
 	}
+	// A nil w.tar means that the file is read only for its checksum, which summer computes.
 	from, to := io.LimitReader(&stoppable{w.ctx, f}, size), io.Writer(w.tar)
 	if w.tar == nil {
 		to = w.summer
@@ -254,7 +265,8 @@ func (w walk) copy(f *os.File, name string, size int64, wantsSum bool) (sum Sum,
 	return sum, err
 }
 
-// addEmpty adds a directory, or a link with that target.
+// addEmpty adds an entry without content: a directory, or else a symbolic link to target. It then calls the optional
+// Added hook, with a checksum only for a link.
 func (w *Writer) addEmpty(name string, info fs.FileInfo, target string) error {
 	h, sum := &tar.Header{Typeflag: tar.TypeDir, Name: name + "/"}, Sum{}
 	if !info.IsDir() {
@@ -270,18 +282,20 @@ func (w *Writer) addEmpty(name string, info fs.FileInfo, target string) error {
 	return err
 }
 
-// header begins an entry.
+// header counts an entry against the archive's limits, and writes h with the permissions and time of info. A Writer
+// that only counts has no tar stream, and writes nothing.
 func (w *Writer) header(h *tar.Header, info fs.FileInfo) error {
 	if err := w.spend(h.Size, w.MaxSize); err != nil || w.tar == nil {
 		return err
 	}
-	// Only the format PAX has fractions of a second, which make needs.
 	h.Mode = int64(info.Mode().Perm())
 	h.ModTime = info.ModTime()
+	// Only PAX keeps fractions of a second, which build tools such as make compare.
 	h.Format = tar.FormatPAX
 	return w.tar.WriteHeader(h)
 }
 
+// skip tells the optional Skipped hook why name is left out. It returns nil, so that the walk continues.
 func (w *Writer) skip(name, why string) error {
 	if w.Skipped != nil {
 		w.Skipped(name, why)
@@ -289,7 +303,8 @@ func (w *Writer) skip(name, why string) error {
 	return nil
 }
 
-// Named returns the error of a file operation with the name that users know, instead of a part or a temporary one.
+// Named replaces the path in the error of a file operation by name, the path that users know. The original may be only
+// a base name or a temporary name. Named returns nil for nil.
 func Named(name string, err error) error {
 	if err == nil {
 		return nil

@@ -60,7 +60,9 @@ func (c Client) Change(ctx context.Context, s Selection, change Change) (Batch, 
 	}
 	isSet := err == nil
 	b, err := c.Describe(ctx, s)
-	if err == nil && isSet && !b.Over { // The queue may not have answered a second time.
+	// Describe asks the queue again, and may get no answer, so the values that the change returned are used. A finished
+	// batch has no pause or limit.
+	if err == nil && isSet && !b.Over {
 		b.Paused, b.AtOnce = set.Paused, set.Limit
 	}
 	return b, err
@@ -103,8 +105,10 @@ const maxAtOnce = 32
 // Cancel cancels the runs of s on behalf of the caller in ctx, waits for them to end, and returns their number.
 //
 // A whole batch is canceled with one request, and a label run by run. If a command was still submitting runs to the
-// batch, Cancel stops that command and cancels the batch again, to catch the runs that were added in between.
+// batch, Cancel stops that command and cancels the batch again, to catch the runs that were added in between. With
+// kill, the runs get no time to clean up.
 func (c Client) Cancel(ctx context.Context, s Selection, reason string, kill bool) (int, error) {
+	// Wave is the id under which all of these cancels are explained as one.
 	client := runs.Client{Node: c.node, Kill: kill, Wave: identity.New()}
 	if !s.IsBatch() {
 		return cancelEach(ctx, client, s, reason)
@@ -125,7 +129,9 @@ const locateTimeout = 1500 * time.Millisecond
 func (c Client) stopAdding(ctx context.Context, s Selection, reason string) bool {
 	limited, stop := context.WithTimeout(ctx, locateTimeout)
 	defer stop()
-	targets, _ := c.node.Locate(limited, s.ID.String()) // Usually there is none.
+	// Locate finds the work with that id. It fails in the usual case that there is none.
+	targets, _ := c.node.Locate(limited, s.ID.String())
+	// The command appears as a request. If s is limited to one owner (OnlyBy), it must be that owner's.
 	isOther := func(t journal.Target) bool {
 		return !t.IsRequest() || s.OnlyBy != "" && !journal.IsOwnedBy(t.Opener.Name, s.OnlyBy)
 	}
@@ -136,7 +142,8 @@ func (c Client) stopAdding(ctx context.Context, s Selection, reason string) bool
 	if reason != "" {
 		cause = errors.New(reason)
 	}
-	_, _ = c.node.StopID(ctx, s.ID.String(), cause) // If it goes on, the next cancel of the batch says so.
+	// The error is ignored, because the caller cancels the batch again and reports that outcome.
+	_, _ = c.node.StopID(ctx, s.ID.String(), cause)
 	return true
 }
 
@@ -146,6 +153,7 @@ func cancelEach(ctx context.Context, client runs.Client, s Selection, reason str
 	q := s.Query()
 	q.Active, q.Limit = true, math.MaxInt32
 	list, failure := runs.ListAll(ctx, client.List, q)
+	// A query cannot express "outside any batch", so it may return runs that are not in s.
 	open := slices.DeleteFunc(list.Runs, func(r journal.Run) bool { return !s.Has(&r) })
 	var canceled atomic.Int64
 	// Queued runs come first. Otherwise they would take the workers that the others free.
@@ -157,6 +165,7 @@ func cancelEach(ctx context.Context, client runs.Client, s Selection, reason str
 				continue
 			}
 			g.Go(func() error {
+				// The shared Wave makes these cancels appear as one.
 				stopped, err := client.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: reason, Wave: client.Wave})
 				if err == nil && !stopped.HadEnded {
 					canceled.Add(1)

@@ -63,7 +63,9 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	if err != nil {
 		return nil, err
 	}
+	// So far, the set has only the runs of unresponsive nodes. c.add extends it by the runs that were retried.
 	silent := maps.Clone(c.special)
+	// Doubt tells users why the counts may be incomplete.
 	c.Doubt = list.Doubt
 	c.noteIncomplete(s.Store.Tallies(queue.TallyQuery{Batch: of.ID, Label: of.OnlyLabel}, c.add))
 	c.correct(silent)
@@ -71,12 +73,14 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	q := of.Query()
 	q.States, q.Limit = c.State, 1
 	_, err = each(ctx, s.List, q, func(r *journal.Run) bool {
+		// A failed run that was retried is not counted, and so is no example.
 		if of.Has(r) && !c.isRepeated(r) {
 			c.Run = r.ID
 		}
 		return c.Run == identity.UUID{}
 	})
-	c.Run = cmp.Or(c.Run, c.all.Newest) // The last run has just left that state.
+	// If the last run has just left that state, the newest run of all stands in.
+	c.Run = cmp.Or(c.Run, c.all.Newest)
 	if c.State == journal.RunOK && (c.Doubt != "" || c.Missing > 0) {
 		c.State = journal.RunUnknown
 	}
@@ -94,27 +98,29 @@ func (c *counter) isRepeated(r *journal.Run) bool {
 }
 
 // add adds the tally t to the counts if its runs belong to the selection. If they are retries of an earlier run, add
-// remembers that run, so that its failure can be subtracted later.
+// remembers that run, so that its failure can be subtracted later. A tally counts the runs that share a batch, label,
+// starter, actor and state.
 func (c *counter) add(t *queue.Tally) {
 	if !c.selects(runOf(t)) {
 		return
 	}
 	owner := job.Owner(t.By)
+	// The batch shows a label, owner or actor only if all of its runs agree.
 	c.keepIfSame(&c.Label, t.Label)
 	c.keepIfSame(&c.By, owner)
 	c.keepIfSame(&c.Actor, t.Actor)
 	c.all.Add(t)
 	sumOf(c.owners, owner).Add(t)
 	*c.Counts.Of(t.State) += t.Runs
-	// Only a later run counts, so runs that repeat each other cannot hide their failures.
+	// Ids sort by time. Only a later run counts as a retry, so runs that name each other cannot hide their failures.
 	if t.Repeats != (identity.UUID{}) && slices.Compare(t.Repeats[:], t.Newest[:]) < 0 {
 		c.repeats[repeat{t.Repeats, owner}] = true
 		c.special[t.Repeats] = true
 	}
 }
 
-// keepIfSame keeps in *text the value that all tallies so far share, or else "". other is that of the next tally, which
-// must not be in c.owners yet.
+// keepIfSame keeps in *text the value that all tallies so far share, or else "". other is the value of the next tally.
+// An empty c.owners marks the first tally, so the caller must update c.owners afterwards.
 func (c *counter) keepIfSame(text *string, other string) {
 	if len(c.owners) == 0 {
 		*text = other
@@ -127,6 +133,7 @@ func (c *counter) keepIfSame(text *string, other string) {
 // An unfinished run in silent, whose node does not answer, counts as unknown. A run may have changed its state since
 // the tallies were read, so a count of zero is left alone.
 func (c *counter) correct(silent map[identity.UUID]bool) {
+	// The runs are read in chunks, to bound each request. Counted returns them in the states that the tallies count.
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(c.special)), 4*journal.MaxPage) {
 		found, incomplete := c.source.Store.Counted(ids)
 		c.noteIncomplete(incomplete)
@@ -139,6 +146,7 @@ func (c *counter) correct(silent map[identity.UUID]bool) {
 			case c.isRepeated(&r):
 				*n--
 				c.Repeated++
+				// The retry takes this run's place, so the job counts once against the announced size of the batch.
 				c.owners[job.Owner(r.By)].Runs--
 				if c.source.Repeated != nil {
 					c.source.Repeated(r.ID)
@@ -155,13 +163,14 @@ func (c *counter) correct(silent map[identity.UUID]bool) {
 // anybody may add to a batch. A client counts as still submitting if it set the size or added a run within [AddPause],
 // unless it was stopped.
 func (c *counter) compareSizes() {
-	for owner, has := range c.owners {
-		size, age, incomplete := c.source.Store.Size(c.ID, owner)
+	for owner, submitted := range c.owners {
+		size, sizeAge, incomplete := c.source.Store.Size(c.ID, owner)
 		c.noteIncomplete(incomplete)
 		c.Size += size.Jobs
-		if size.Jobs > has.Runs {
-			c.Missing += size.Jobs - has.Runs
-			c.Adding = c.Adding || !size.Stopped && min(age, time.Since(identity.Born(has.Newest)).Abs()) < AddPause
+		if size.Jobs > submitted.Runs {
+			c.Missing += size.Jobs - submitted.Runs
+			// The id of the newest run holds its creation time, by a clock that may be ahead of ours.
+			c.Adding = c.Adding || !size.Stopped && min(sizeAge, time.Since(identity.Born(submitted.Newest)).Abs()) < AddPause
 		}
 	}
 }
@@ -171,6 +180,7 @@ func (c *counter) compareSizes() {
 // An announced size covers all runs of an owner, so it is not compared with a narrower selection. The batch is over
 // only if all runs ended, the counts are complete, and no client is still submitting.
 func (c *counter) conclude(list *journal.RunList) {
+	// OnlyBy is narrower than an owner if it is a name like alice/bob.
 	if c.IsBatch() && job.Owner(c.OnlyBy) == c.OnlyBy {
 		c.compareSizes()
 	}
@@ -182,12 +192,15 @@ func (c *counter) conclude(list *journal.RunList) {
 		c.Ended = c.all.Ended
 	}
 	switch {
+	// If the history may have dropped early runs, the jobs that seem to be missing may in fact have run.
 	case c.Total > 0 && c.ID != identity.UUID{} && MayLackRuns(list, c.ID, c.Since):
 		c.Doubt = cmp.Or(c.Doubt, OlderThanHistory(list))
-		c.Missing = 0 // These jobs may have run.
-	case c.Over && c.Missing > 0: // Clients of release 0.4 show only this.
+		c.Missing = 0
+	// Clients of release 0.4 do not know Missing, so the warning in Doubt repeats it.
+	case c.Over && c.Missing > 0:
 		c.Doubt = c.Lack()
 	}
+	// The batch takes the first state that any run is in. outcomes ranks unfinished states first, and success last.
 	c.State = journal.RunUnknown
 	if i := slices.IndexFunc(outcomes, func(state string) bool { return *c.Counts.Of(state) > 0 }); i >= 0 {
 		c.State = outcomes[i]
@@ -212,6 +225,7 @@ func HasTime(batch identity.UUID) bool { return batch[6]>>4 == 7 }
 // after the cut suggests that earlier runs were dropped. If nothing was trimmed, the run must predate the history by
 // more than clocks may differ.
 func MayLackRuns(list *journal.RunList, batch identity.UUID, since time.Time) bool {
+	// list.Oldest is the start of the history, or zero if unknown. Only some ids hold their creation time.
 	if list.Oldest.IsZero() || HasTime(batch) && !identity.Born(batch).Before(list.Oldest) {
 		return false
 	}

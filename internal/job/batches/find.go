@@ -54,6 +54,7 @@ func (f Finder) ask(ctx context.Context, q question) (a answer, err error) {
 	case f.Queue == nil:
 		return (&Source{List: f.List, Store: newListed(ctx, f.List)}).answer(ctx, q)
 	}
+	// The question is resent while the answer is pending. The id lets all copies share one computation.
 	q.ID = identity.New()
 	err = topic.Ask(ctx, f.Queue, q, &a)
 	return a, err
@@ -65,7 +66,9 @@ const (
 	settlePause   = 200 * time.Millisecond
 )
 
-// askSure repeats q for a moment while the answer may lack a batch, and then fails. what is the name that the user gave.
+// askSure asks q until the answer is complete, which an empty Doubt indicates. That often takes only a moment, as after
+// a registrar's start. After settleTimeout, it returns the incomplete answer with an error that quotes what, the user's
+// name for the batch.
 func (f Finder) askSure(ctx context.Context, q question, what string) (answer, error) {
 	for begun := time.Now(); ; {
 		a, err := f.ask(ctx, q)
@@ -129,6 +132,7 @@ func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 		}
 		return found, cmp.Or(ownErr, err)
 	}
+	// The caller does use this id, so the search is repeated among the caller's runs.
 	ref.By = ref.Me
 	return f.findID(ctx, ref)
 }
@@ -173,9 +177,11 @@ const maxNamed = 5
 // runs are unfinished, or else the batch of the newest such run. Runs outside any batch count as one batch. If all runs
 // of owner in the batch have the label, the result is the whole batch, which can be paused and limited.
 func (f Finder) findLabel(ctx context.Context, label, owner string) (Selection, error) {
+	// Active selects unfinished runs, and maxNamed is how many batches an error lists.
 	a, err := f.askSure(ctx, question{Search: &search{Label: label, By: owner, Active: true, Limit: maxNamed}}, label)
 	switch {
-	case len(a.IDs) > 0: // A silent node must not keep anybody from a batch that is known to go on.
+	// An unfinished batch was found. That is enough, even if a silent node makes the answer incomplete.
+	case len(a.IDs) > 0:
 		err = nil
 	case err == nil:
 		a, err = f.askSure(ctx, question{Search: &search{Label: label, By: owner, Limit: 1}}, label)
@@ -189,6 +195,7 @@ func (f Finder) findLabel(ctx context.Context, label, owner string) (Selection, 
 		return Selection{}, errorf(ErrAmbiguous, "the label %q fits several batches that have not ended: %s", label, names(a))
 	}
 	s := Selection{ID: a.IDs[0], OnlyLabel: label, OnlyBy: owner}
+	// The zero id stands for runs outside any batch, which only the label can select.
 	if s.ID == (identity.UUID{}) {
 		return s, nil
 	}
@@ -204,7 +211,9 @@ func (f Finder) findLabel(ctx context.Context, label, owner string) (Selection, 
 func (f Finder) isWholeBatch(ctx context.Context, s Selection) (bool, error) {
 	all := countQuery{Selection{ID: s.ID, OnlyBy: s.OnlyBy}}
 	whole, err := f.count(ctx, all)
+	// whole.Label is set only if all counted runs share it.
 	for begun := time.Now(); err == nil && whole.Label == s.OnlyLabel; whole, err = f.count(ctx, all) {
+		// Doubt says why runs may be missing. For a finished batch, asking again would not change that.
 		if whole.Doubt == "" || whole.Over {
 			return true, nil
 		}
@@ -255,13 +264,15 @@ func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 		return b, uncertain.Errorf("the runs of %s were not found: %s", s.Name(), b.Doubt)
 	case b.Total == 0:
 		return b, errorf(ErrUnknown, "the runs of %s are no longer known", s.Name())
-	case b.Over: // The queue no longer matters.
+	// A finished batch has no pause or limit, so a failure of the queue does not matter.
+	case b.Over:
 		return b, nil
 	case failure != nil:
 		b.Doubt = cmp.Or(b.Doubt, failure.Error())
 	default:
 		b.Paused = queued.Paused
 		b.AtOnce = queued.Limit
+		// Held counts queued runs that are on hold after a restore. It was read earlier, so it may exceed the count.
 		b.Held = min(queued.Held, b.Counts.Queued)
 	}
 	return b, nil
@@ -296,6 +307,7 @@ type BatchList struct {
 // with that label or owner. If the caller, me, shares a batch with other owners, only the caller's runs are counted.
 // The zero id stands for runs outside any batch, and is skipped.
 func (f Finder) Recent(ctx context.Context, label, by, me string, limit int) (BatchList, error) {
+	// The extra id makes up for a zero id, or shows that there are more batches.
 	a, err := f.ask(ctx, question{Search: &search{Label: label, By: by, Limit: limit + 1}})
 	if err != nil {
 		return BatchList{}, err
@@ -312,7 +324,8 @@ func (f Finder) Recent(ctx context.Context, label, by, me string, limit int) (Ba
 		switch b, err := f.describeFor(ctx, Selection{ID: id, OnlyBy: by}, me); {
 		case err == nil:
 			list.Batches = append(list.Batches, b)
-		case !errors.Is(err, ErrUnknown): // The history may just have dropped it.
+		// A batch that the history dropped since the search is skipped.
+		case !errors.Is(err, ErrUnknown):
 			return BatchList{}, err
 		}
 	}
@@ -322,6 +335,7 @@ func (f Finder) Recent(ctx context.Context, label, by, me string, limit int) (Ba
 // describeFor counts the runs of s. If they have several owners, of whom me is one, it counts only those of me.
 func (f Finder) describeFor(ctx context.Context, s Selection, me string) (Batch, error) {
 	all, err := f.Describe(ctx, s)
+	// all.By is set only if all runs have the same owner.
 	if err != nil || all.By != "" || me == "" {
 		return all, err
 	}

@@ -20,13 +20,14 @@ type History interface {
 // IDs tells whose work has an id, or its last digits. Clients choose many ids, so several owners may use one.
 type IDs struct{ History History }
 
-// Owns reports whether owner has a run, a failed call or a batch with id. A batch exists once it has a size. If Owns finds
-// none while the history may lack records, it returns an [*uncertain.Error].
+// Owns reports whether owner has a run, a failed call or a batch with id, which may be only the last digits. If it
+// finds none while the history may lack records, it returns an [*uncertain.Error].
 func (x IDs) Owns(id, owner string) (bool, error) {
 	has, incomplete := x.hasBatch(id, func(by string) bool { return journal.IsOwnedBy(by, owner) })
 	if has {
 		return true, nil
 	}
+	// A batch without runs exists once its client has announced the number of jobs. That lookup needs the whole id.
 	if batch, ok := parseID(id); ok {
 		size, _, err := x.History.Size(batch, owner)
 		if size.Jobs > 0 {
@@ -48,6 +49,7 @@ func (x IDs) IsContested(id, owner string) bool {
 		return false
 	}
 	isOther := func(by string) bool { return !journal.IsOwnedBy(by, owner) }
+	// id may be only the last digits, and so match several runs or failed calls. Two are read, as one may be owner's.
 	found := x.History.Scan(journal.RunQuery{ID: id, Calls: true, Limit: 2}).Runs
 	hasOther := slices.ContainsFunc(found, func(r journal.Run) bool { return isOther(r.By) })
 	if !hasOther {
@@ -67,6 +69,7 @@ func (x IDs) hasBatch(id string, selects func(by string) bool) (has bool, incomp
 	if batch, ok := parseID(id); ok {
 		q = queue.TallyQuery{Batch: batch}
 	}
+	// A tally is a stored count of similar runs with one starter, which saves reading each run.
 	incomplete = x.History.Tallies(q, func(t *queue.Tally) { has = has || selects(t.By) })
 	return has, incomplete
 }

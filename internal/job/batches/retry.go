@@ -85,10 +85,11 @@ func (c Client) Retry(ctx context.Context, s Selection, me string, r Retry) (Ret
 	if err != nil {
 		return Retried{}, err
 	}
-	// Clients choose the id of a batch, so that of another owner may look like one's own label.
+	// Clients choose batch ids, so another owner could pick one that looks like the caller's label to get the secrets.
 	if len(r.Env)+len(r.EnvBase64) > 0 && s.OnlyBy == "" && slices.ContainsFunc(f.runs, func(old failure) bool { return old.owner != me }) {
 		return Retried{}, errorf(ErrAmbiguous, "%s has runs of another owner; name that owner to give them variables", s.Name())
 	}
+	// The batch's concurrency limit is kept per owner. All runs in f have the same owner.
 	owner := cmp.Or(f.OnlyBy, me)
 	if len(f.runs) > 0 {
 		owner = f.runs[0].owner
@@ -111,6 +112,7 @@ func (c Client) RetryRun(ctx context.Context, run journal.Run, r Retry) (again j
 	switch {
 	case r.DryRun:
 		return again, false, errorf(ErrInvalid, "only the retry of a batch has a dry run")
+	// Nobody knows whether such a run has ended, for example because its node does not answer.
 	case runs.IsInDoubt(&run):
 		return again, false, errorf(ErrInvalid, "run %s cannot be repeated, because it may go on: %s", short, run.Reason)
 	case !run.IsOver():
@@ -120,6 +122,7 @@ func (c Client) RetryRun(ctx context.Context, run journal.Run, r Retry) (again j
 	if err != nil {
 		return again, false, err
 	}
+	// A run is retried only once. If that happened before, the queue returns the earlier retry, with another id.
 	id := identity.New()
 	if again, _, err = x.queue(ctx, run.ID, id); err != nil {
 		return journal.Run{}, false, fmt.Errorf("repeat run %s: %w", short, err)
@@ -154,6 +157,7 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 	}
 	_, err := each(ctx, listAll, journal.RunQuery{Batch: s.ID, Limit: journal.MaxPage}, func(r *journal.Run) bool {
 		owner := job.Owner(r.By)
+		// r.Repeats is the run that r retries. That counts only for a run of the same owner, and never for r itself.
 		if r.Repeats != (identity.UUID{}) && r.Repeats != r.ID {
 			isRepeated[repeat{r.Repeats, owner}] = true
 		}
@@ -168,7 +172,7 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 	if err != nil {
 		return f, err
 	}
-	// Anybody may add runs to a batch, and must not get the variables of its owner that way.
+	// Anybody may add runs to a batch, and must not receive the secret environment variables of a retry that way.
 	if len(isOwner) > 1 {
 		if !isOwner[me] {
 			return f, errorf(ErrAmbiguous, "%s has runs of several owners; name one of them", s.Name())
@@ -196,6 +200,7 @@ func failureOf(r *journal.Run) failure {
 	case r.State == journal.RunCanceled && !r.Drained:
 		f.kind = AlsoCanceled
 	}
+	// If it is uncertain that r has ended, mayGoOn holds the reason for skipping its retry.
 	if runs.IsInDoubt(r) {
 		f.mayGoOn = "it may go on: " + r.Reason
 	}
@@ -219,12 +224,14 @@ type retrier struct {
 func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner string, r Retry) (*retrier, error) {
 	x := &retrier{client: runs.Client{Node: c.node}, Retry: r, env: make(map[string]string), isUsed: make(map[string]bool)}
 	maps.Copy(x.env, r.Env)
+	// Decoding the request has already turned these values into raw bytes.
 	for name, text := range r.EnvBase64 {
 		x.env[name] = string(text)
 	}
 	if batch == (identity.UUID{}) {
 		return x, nil
 	}
+	// An empty change only reads. ErrNotFound means that the queue has no run of the batch, and so no limit.
 	open, err := c.Queue.ChangeBatch(ctx, queue.BatchChange{ID: batch, Owner: owner})
 	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return nil, err
@@ -251,6 +258,7 @@ func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 		if f.hasGroup {
 			inOrder <- struct{}{}
 		}
+		// Ids sort by time, so creating them outside the goroutines keeps the order of the runs.
 		id := identity.New()
 		g.Go(func() error {
 			if f.hasGroup {
@@ -261,6 +269,7 @@ func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 	}
 	err := cmp.Or(g.Wait(), context.Cause(ctx))
 	slices.SortFunc(x.result.Reasons, func(a, b SkippedRun) int { return slices.Compare(a.Run[:], b.Run[:]) })
+	// The user is told of supplied environment variables that no run had. Without new runs, that would be all of them.
 	for _, name := range slices.Sorted(maps.Keys(x.env)) {
 		if !x.isUsed[name] && x.result.Queued > 0 {
 			x.result.Unused = append(x.result.Unused, name)
@@ -279,6 +288,8 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 	}
 	run, spec, err := x.queue(ctx, f.run, id)
 	switch {
+	// The run's request cannot be rebuilt, its unique text is in use, its actor or endpoint is gone, or it is
+	// forbidden.
 	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, errEntity), errors.Is(err, errUnique), errors.Is(err, errAfter),
 		errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoEndpoint), job.IsNotAllowed(err), queue.IsRefused(err, queue.NotAllowed):
 		x.skip(f, err.Error())
@@ -290,12 +301,14 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 	defer x.mu.Unlock()
 	if run.ID == id {
 		x.result.Queued++
+		// The old run was canceled only because its node shut down.
 		if f.isDrained {
 			x.result.Drained++
 		}
 	} else {
 		x.result.Repeated++
 	}
+	// The result later lists the supplied environment variables that no run used.
 	if spec.Program != nil {
 		for name := range spec.Program.Env {
 			x.isUsed[name] = true
@@ -332,24 +345,32 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 		return run, spec, err
 	}
 	old := &record.Run
+	// An entity is an actor with a key. If the stored key has the owner as its prefix, sending that name again may
+	// reach a different entity.
 	if lease.MayBeOwned(old.Actor.Name, job.Owner(old.By)) {
 		return run, spec, errEntity
 	}
+	// A dry run stops here, and reports the run as if it were queued.
 	if spec, err = runs.SpecOf(&record, x.env, x.NoInput); err != nil || x.DryRun {
 		return journal.Run{ID: id}, spec, err
 	}
+	// The batch's current concurrency limit overrides the recorded one.
 	spec.AtOnce = cmp.Or(x.atOnce, spec.AtOnce)
-	if old.Batch == (identity.UUID{}) { // Nobody is attached to the new run.
+	// No client reads the new run, so it must not be canceled for lack of a reader.
+	if old.Batch == (identity.UUID{}) {
 		spec.Unattended = runs.Forever
 	}
-	// No header can have a zero byte, so no client's key is this one.
+	// Clients send their keys in HTTP headers, which cannot have a zero byte, so no key collides with this one.
 	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), sha256.Sum256(old.ID[:]))
 	ctx = x.client.Node.As(ctx, old.By, id)
 	run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
-	if queue.IsRefused(err, queue.Stopped) { // That cancel was for the jobs of the tree, and not for this request.
+	// The queue refuses children of a canceled parent. That cancel was not aimed at this retry, so the parent is
+	// dropped.
+	if queue.IsRefused(err, queue.Stopped) {
 		spec.Parent, spec.Ancestors = identity.UUID{}, ""
 		run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
 	}
+	// A retry keeps its dependency only with AfterAny. The queue refuses an unknown dependency as invalid.
 	if spec.AfterAny && queue.IsRefused(err, queue.Invalid) {
 		return journal.Run{}, spec, errAfter
 	}

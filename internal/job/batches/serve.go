@@ -49,6 +49,7 @@ var topic = runs.Topic{Name: "batches", Slow: time.Second, Timeout: answerTimeou
 func Serve(bus journal.Bus, realm string, s Source) (stop func(), err error) {
 	serving, cancel := context.WithCancel(context.Background())
 	var answers singleflight.Group
+	// hedge.Serve subscribes to the subject, and handles up to maxQuestions at a time.
 	unsubscribe, err := hedge.Serve(bus, topic.Subject(realm), maxQuestions, func(data []byte) []byte {
 		shared, _, _ := answers.Do(string(data), func() (any, error) { return s.serve(serving, data), nil })
 		encoded, _ := shared.([]byte)
@@ -64,7 +65,8 @@ func Serve(bus journal.Bus, realm string, s Source) (stop func(), err error) {
 	}, nil
 }
 
-// serve returns the answer to a message, or nil if there is none.
+// serve decodes a node's question about batches, and returns the encoded answer. After any error it returns nil, which
+// sends no reply: the node has then stopped waiting, or gets the answer of another registrar.
 func (s *Source) serve(ctx context.Context, data []byte) []byte {
 	ctx, stop := context.WithTimeout(ctx, answerTimeout)
 	defer stop()
@@ -73,7 +75,7 @@ func (s *Source) serve(ctx context.Context, data []byte) []byte {
 		return nil
 	}
 	a, err := s.answer(ctx, q)
-	if err != nil { // The node has stopped waiting, or gets the answer of another registrar.
+	if err != nil {
 		return nil
 	}
 	return queue.Marshal(a)

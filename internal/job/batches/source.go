@@ -38,6 +38,7 @@ func each(ctx context.Context, list runs.Lister, q journal.RunQuery, visit func(
 		page, err := list(ctx, q)
 		doubt = cmp.Or(doubt, page.Doubt)
 		page.Doubt = doubt
+		// ContainsFunc serves as a loop that ends when visit returns false.
 		isStopped := slices.ContainsFunc(page.Runs, func(r journal.Run) bool { return !visit(&r) })
 		isLast := !page.More || len(page.Runs) == 0
 		if err != nil || isStopped || isLast {
@@ -69,13 +70,17 @@ func (s *Source) search(ctx context.Context, q search) (answer, error) {
 	wanted := journal.RunQuery{Label: q.Label, By: q.By, Active: q.Active}
 	list, err := s.List(ctx, atWork(wanted))
 	sums := make(map[identity.UUID]*queue.Tally)
+	// A tally is a stored count of similar runs, and runOf returns the fields that they share.
 	incomplete := s.Store.Tallies(queue.TallyQuery{Label: q.Label}, func(t *queue.Tally) {
 		if wanted.Selects(runOf(t)) {
 			sumOf(sums, t.Batch).Add(t)
 		}
 	})
+	// Tallies come in parts, some of them negative, so a sum may show that no matching run is left.
 	maps.DeleteFunc(sums, func(_ identity.UUID, t *queue.Tally) bool { return t.Runs <= 0 })
+	// Run ids sort by time.
 	ids := slices.SortedFunc(maps.Keys(sums), func(a, b identity.UUID) int { return slices.Compare(sums[b].Newest[:], sums[a].Newest[:]) })
+	// Callers may ask for one more than MaxList, to see whether a full list is complete.
 	n := min(len(ids), max(q.Limit, 0), MaxList+1)
 	return answer{IDs: ids[:n], More: n < len(ids), Doubt: cmp.Or(list.Doubt, uncertain.Reason(incomplete))}, err
 }
@@ -107,7 +112,8 @@ func newListed(ctx context.Context, list runs.Lister) listed {
 	return listed{read, make(map[identity.UUID]journal.Run)}
 }
 
-// Tallies yields a tally for each run that q selects, and remembers the failed runs for Counted.
+// Tallies lists the runs that q selects, and yields each as a count of one. It saves the failed runs, which Counted
+// must return later. The error says why runs may be missing.
 func (l listed) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (incomplete error) {
 	list, err := l.read(journal.RunQuery{Batch: q.Batch, Label: q.Label, Limit: journal.MaxPage}, func(r *journal.Run) bool {
 		if hasFailed(r) {
@@ -122,10 +128,11 @@ func (l listed) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (incomplet
 	return uncertain.Because(list.Doubt)
 }
 
-// Counted returns the failed runs that Tallies has seen. Any other id gets the zero run.
+// Counted returns the runs with these ids from the failed runs that Tallies saved. Any other id yields the zero run,
+// which is harmless because it matches no selection.
 func (l listed) Counted(ids []identity.UUID) (found []journal.Run, incomplete error) {
 	for _, id := range ids {
-		found = append(found, l.failed[id]) // No selection has the zero run.
+		found = append(found, l.failed[id])
 	}
 	return found, nil
 }

@@ -57,7 +57,9 @@ func (r registrars) ask(ctx context.Context, topic string, data []byte) ([]byte,
 // level of the protocol. Earlier ones do not listen at all, but unlike a registrar in a user's program, they list actors.
 func (r registrars) lookOld(ctx context.Context) bool {
 	data, err := r.ask(ctx, "queue", queue.EncodeRequest(queue.Ping{}, time.Time{}))
+	// ErrUnreachable means that nobody listens.
 	if errors.Is(err, fault.ErrUnreachable) {
+		// Any reply proves that actors are listed, so the name does not matter.
 		_, err := r.ask(ctx, "list", []byte(`{"name": "nobody"}`))
 		return err == nil
 	}
@@ -96,7 +98,7 @@ func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	return nil
 }
 
-// allow remembers that node is new enough, so that Check does not ask it again.
+// allow remembers that node is new enough, so that Check does not ask it again. A full cache is emptied.
 func (c *Callers) allow(node identity.UUID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -53,7 +53,8 @@ func answer(tokens *keys.TokenSet, request []byte) []byte {
 	return []byte{byte(s)}
 }
 
-// parseStanding decodes a reply about a token's status. A failed request or an unknown reply counts as Unsure.
+// parseStanding decodes a reply about a token's status. A failed request or an unknown reply counts as Unsure. A valid
+// reply is one byte, and Missing is the highest status.
 func parseStanding(data []byte, err error) keys.Standing {
 	if err != nil || len(data) != 1 || keys.Standing(data[0]) > keys.Missing {
 		return keys.Unsure
@@ -82,7 +83,8 @@ type source interface {
 // A nodeSource asks through a node.
 type nodeSource struct{ node *cluster.Node }
 
-// askRegistrar asks one registrar, and the others only if that is slow.
+// askRegistrar asks one registrar for the status of a token, and all of them if there is no reply within askSlow.
+// Without any reply, the status is Unsure.
 func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -90,7 +92,8 @@ func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing 
 	return parseStanding(hedge.Ask(ctx, registrars.Bus, subject(registrars.Realm), queue.Marshal(q), askSlow))
 }
 
-// askAllRegistrars returns the first answer of any registrar. With q.OnlyValid, that tells whether one accepts the token.
+// askAllRegistrars asks all registrars for the status of a token, and returns the first reply, or Unsure. With
+// q.OnlyValid, only those that accept the token reply.
 func (s nodeSource) askAllRegistrars(ctx context.Context, q question) keys.Standing {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -98,10 +101,12 @@ func (s nodeSource) askAllRegistrars(ctx context.Context, q question) keys.Stand
 	return parseStanding(registrars.Bus.Request(ctx, subject(registrars.Realm)+hedge.ToAll, queue.Marshal(q)))
 }
 
-// askGateway asks the gateway on node, which may have tokens that the registrars never had.
+// askGateway asks the gateway on node for the status of a token, because a gateway may have tokens that the registrars
+// never had. Without a reply, the status is Unsure.
 func (s nodeSource) askGateway(ctx context.Context, node identity.UUID, q question) keys.Standing {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
+	// The short grace keeps a silent gateway from delaying the return long after the timeout.
 	gateway := s.node.Service(identity.NodeID{Name: "gateway", UUID: node}, service).WithCancelGrace(askSlow)
 	return parseStanding(askStanding.Call(ctx, gateway, queue.Marshal(q)))
 }

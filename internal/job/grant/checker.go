@@ -67,7 +67,8 @@ func NewChecker() *Checker {
 	return c
 }
 
-// Close ends the open questions. It may be called twice.
+// Close cancels the background checks of tokens, and waits for them. The lock ensures that no new check starts after
+// the cancel. Close may be called twice.
 func (c *Checker) Close() {
 	c.mu.Lock()
 	c.stop()
@@ -115,6 +116,7 @@ func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 // is older than staleTime. After an unanswered check the longer outageTime applies, so that an outage hardly slows jobs
 // down.
 func (c *Checker) check(ctx context.Context, from source, o Origin) checkResult {
+	// This also starts the refresh that await waits for.
 	v := c.look(from, o)
 	if age := time.Since(v.at); age >= outageTime || v.isAnswered && age >= staleTime {
 		return v.await(ctx)
@@ -122,7 +124,8 @@ func (c *Checker) check(ctx context.Context, from source, o Origin) checkResult 
 	return v.checkResult
 }
 
-// await returns the result of the open question of v. If there is none, or when ctx is done, it returns what v has.
+// await waits for the pending refresh of a token's status, and returns its result. If none is pending, or ctx ends
+// first, it returns the cached result.
 func (v cacheEntry) await(ctx context.Context) checkResult {
 	if v.open == nil {
 		return v.checkResult
@@ -185,14 +188,17 @@ func (f checkResult) renew(ctx context.Context, from source) checkResult {
 	q := question{Prefix: f.origin.Prefix, NeedsLabel: f.origin.NeedsLabel}
 	s := from.askRegistrar(ctx, q)
 	switch {
+	// Either answer shows that the registrars know the token, which IsListed records for good.
 	case s == keys.Valid, s == keys.Expired:
 		f.origin.IsListed = true
+	// The registrars never knew the token, and there is no gateway to ask.
 	case !f.origin.IsListed && f.origin.Gateway == identity.UUID{}:
 		s = keys.Unsure
 	case !f.origin.IsListed:
 		s = from.askGateway(ctx, f.origin.Gateway, q)
 	}
-	if f.origin.IsListed && (s == keys.Missing || s == keys.Expired) { // Its file or its clock may differ from the others.
+	// One registrar's token file or clock may differ from the others. With OnlyValid, only those that accept reply.
+	if f.origin.IsListed && (s == keys.Missing || s == keys.Expired) {
 		q.OnlyValid = true
 		if from.askAllRegistrars(ctx, q) == keys.Valid {
 			s = keys.Valid
@@ -201,6 +207,8 @@ func (f checkResult) renew(ctx context.Context, from source) checkResult {
 	f.isAnswered = s != keys.Unsure
 	if f.isAnswered {
 		f.standing = s
+		// A token that is valid after its recorded expiry was extended, so that expiry must not end it during an
+		// outage.
 		f.isExtended = s == keys.Valid && f.origin.HasExpired(time.Now())
 	}
 	return f
@@ -210,6 +218,7 @@ func (f checkResult) renew(ctx context.Context, from source) checkResult {
 // decides, unless the token was seen to be valid after that time.
 func (f checkResult) err() error {
 	switch {
+	// A token is revoked by removing it from the token file.
 	case f.standing == keys.Missing:
 		return errRevoked
 	case f.standing == keys.Expired, !f.isAnswered && !f.isExtended && f.origin.HasExpired(time.Now()):

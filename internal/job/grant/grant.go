@@ -85,6 +85,7 @@ func (g *Grant) Revoke(hasFailed bool) {
 	if hasFailed {
 		why = ErrFailed
 	}
+	// The job's pool appears as the canceller, and Wave is the id of this cancel.
 	g.end(&cluster.Canceled{Canceller: g.Pool, Cause: why, Wave: identity.New()})
 }
 
@@ -96,7 +97,8 @@ func (g *Grant) AddRun(id identity.UUID) {
 }
 
 // AddShared lets the job read a unique run that already existed when the job tried to start it. If the run is recorded
-// already, the job keeps the rights that it has.
+// already, the job keeps the rights that it has. A shared run was started by somebody else, so the job may only read
+// it.
 func (g *Grant) AddShared(id identity.UUID) {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
@@ -106,7 +108,8 @@ func (g *Grant) AddShared(id identity.UUID) {
 	}
 }
 
-// add records a run. The caller holds the table's mu.
+// add records that the job may access the run id. The value false means that the job has not polled the run yet. The
+// maps are made on first use, because most jobs start no run. The table's mu is held.
 func (g *Grant) add(id identity.UUID) {
 	if g.runs == nil {
 		g.runs = make(map[identity.UUID]bool)
@@ -122,7 +125,8 @@ func (g *Grant) IsShared(id identity.UUID) bool {
 	return g.shared[id]
 }
 
-// NotePoll records that the job has asked for the state of a run from AddRun, and reports whether it has done so before.
+// NotePoll records that the job asked for the state of the run id, and reports whether it did so before. Repeated polls
+// count as waiting for the run. Runs that the job has no access to are not recorded.
 func (g *Grant) NotePoll(id identity.UUID) (isRepeat bool) {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
@@ -133,7 +137,7 @@ func (g *Grant) NotePoll(id identity.UUID) (isRepeat bool) {
 	return isRepeat
 }
 
-// HasRun reports whether AddRun has recorded id.
+// HasRun reports whether the job may access the run id, because the job started that run or shares it.
 func (g *Grant) HasRun(id identity.UUID) bool {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
@@ -144,7 +148,8 @@ func (g *Grant) HasRun(id identity.UUID) bool {
 // minDigits is how many of its last digits name a run.
 const minDigits = 6
 
-// FindRun returns the run from AddRun that text names, by its whole id or by last digits that no other one has.
+// FindRun looks text up among the runs that the job started or shares. text is a whole id, or at least minDigits last
+// digits that match only one run.
 func (g *Grant) FindRun(text string) (id identity.UUID, ok bool) {
 	if id.UnmarshalText([]byte(text)) == nil {
 		return id, g.HasRun(id)

@@ -52,7 +52,9 @@ func (o Origin) text() string {
 	return base64.RawURLEncoding.EncodeToString(data)
 }
 
-// parseOrigin is the reverse of text. ok is false if text is empty or has another format.
+// parseOrigin decodes the reference to the client token that started a job. text is the base64 of 8 bytes of the
+// token's hash, 8 bytes of expiry, one byte of flags, and optionally the id of the gateway that admitted the token. ok
+// is false if text is empty or malformed.
 func parseOrigin(text string) (o Origin, ok bool) {
 	data, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(data) < originSize {

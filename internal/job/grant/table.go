@@ -34,8 +34,8 @@ func NewTable(listen Listen) *Table {
 	return &Table{listen: listen, random: rand.NewChaCha8(seed), byToken: make(map[string]*Grant)}
 }
 
-// Hold keeps the gateway at url until release is called, which may happen twice. Only the first of several holds can
-// fail.
+// Hold keeps the gateway through which jobs call other actors listening, until release is called. The first holder
+// opens the port, and the last release closes it. Calling release again does nothing.
 func (t *Table) Hold() (url string, release func(), err error) {
 	t.holding.Lock()
 	defer t.holding.Unlock()
@@ -48,6 +48,7 @@ func (t *Table) Hold() (url string, release func(), err error) {
 	return t.url, sync.OnceFunc(t.release), nil
 }
 
+// release drops one reference to the gateway for jobs, and closes its port after the last.
 func (t *Table) release() {
 	t.holding.Lock()
 	defer t.holding.Unlock()

@@ -60,7 +60,8 @@ func (c *Carrier) Add(callers Callers) {
 	c.callers = append(c.callers, callers)
 }
 
-// Provide makes c work through n, until that closes. It must be called before the node has a job. limit answers [Limit].
+// Provide offers the endpoints through which other nodes fetch large arguments from n and deliver large results. It
+// must be called before n has a job. limit returns the size of the largest argument that a local actor fetches.
 func (c *Carrier) Provide(n *cluster.Node, limit func(actor identity.UUID) int) error {
 	c.node = n
 	tellLimit := func(_ context.Context, actor identity.UUID) (int, error) { return limit(actor), nil }
@@ -96,7 +97,8 @@ func (c *Carrier) takeResult(job, actor identity.UUID, v *Value) bool {
 	return slices.ContainsFunc(c.all(), func(callers Callers) bool { return callers.TakeResult(job, actor, v) })
 }
 
-// serveFetch serves fetch on the caller's node: it sends the argument of that job to the pool that asks.
+// serveFetch sends the large argument of job to the pool that asks for it: first the size, and then the bytes in
+// pieces. It runs on the node of the job's caller.
 func (c *Carrier) serveFetch(ctx context.Context, s *cluster.Child[int, cluster.None, []byte], job identity.UUID) (none cluster.None, err error) {
 	v, err := c.argument(job, s.Peer().UUID)
 	if err != nil {
@@ -108,8 +110,8 @@ func (c *Carrier) serveFetch(ctx context.Context, s *cluster.Child[int, cluster.
 	return none, v.sendPieces(ctx, s.Send)
 }
 
-// serveDeliver serves deliver on the caller's node: it receives the announced result. It declines one that is too large,
-// or that no job takes.
+// serveDeliver receives a large result from a pool, on the node of the job's caller. Its first reply says whether it
+// accepts the result. It declines an invalid size, or a result that the job a.Caller does not take.
 func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byte, cluster.None], a announcement) (none cluster.None, err error) {
 	if a.Size <= 0 || a.Size > c.node.MaxMessage() {
 		return none, s.Started(ctx, false)
@@ -121,6 +123,7 @@ func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byt
 	if err := s.Started(ctx, true); err != nil {
 		return none, v.fail(err)
 	}
+	// The pool's worker waits at most MaxWait for a slow client. After that, the rest is buffered in memory.
 	return none, v.collect(ctx, Sender{Wait: MaxWait})
 }
 
@@ -128,6 +131,7 @@ func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byt
 // still arrives. A caller on this node shares its buffer. From another node, the argument is streamed into a new
 // buffer, and may have at most limit bytes.
 func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Context, *Value) error) error {
+	// state.Peer is the caller, whose UUID is the id of the job, and state.Me is the pool.
 	state, _ := cluster.Current(ctx)
 	if state.Peer.Node.UUID == state.Me.Node.UUID {
 		v, err := c.argument(state.Peer.UUID, state.Me.UUID)
@@ -147,7 +151,8 @@ func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Con
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		defer v.Close()
-		wg.Go(func() { _ = v.collect(ctx, Sender{}) }) // receive gets its error.
+		// The zero Sender waits for a slow receiver without limit. An error reaches receive through v.
+		wg.Go(func() { _ = v.collect(ctx, Sender{}) })
 		return receive(ctx, v)
 	})
 	return err
@@ -157,9 +162,11 @@ func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Con
 // A caller on this node shares the buffer. If the caller declines or cannot be asked, Deliver returns the whole value,
 // to be sent as the ordinary answer to the call.
 func (c *Carrier) Deliver(ctx context.Context, v *Value) (whole []byte, err error) {
+	// state.Peer is the caller, whose UUID is the id of the job, and state.Me is the pool.
 	state, _ := cluster.Current(ctx)
 	if state.Peer.Node.UUID == state.Me.Node.UUID {
 		if c.takeResult(state.Peer.UUID, state.Me.UUID, v) {
+			// The caller is already reading v, so only the outcome of filling v counts, even after a cancel.
 			return nil, v.wait(context.WithoutCancel(ctx))
 		}
 		return v.Whole(ctx)

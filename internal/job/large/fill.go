@@ -33,10 +33,12 @@ type Sender struct {
 	waited time.Duration
 }
 
-// begin returns what s must call when it is done with v. If ctx is done before that, v breaks off. It also limits s.Wait
-// to half of the time that ctx has left.
+// begin prepares s to fill v, and makes v fail if ctx ends before v is complete. The sender must call end when it is
+// done, which releases the buffer and wakes those who wait for the whole value.
 func (s *Sender) begin(ctx context.Context, v *Value) (end func()) {
-	if deadline, ok := ctx.Deadline(); ok && s.Wait > 0 { // A slow receiver must not make the work time out.
+	// s.Wait is how long s waits for a slow receiver. It is cut to half of the remaining time, so that the work does
+	// not time out. It must stay above zero, which means no limit.
+	if deadline, ok := ctx.Deadline(); ok && s.Wait > 0 {
 		s.Wait = max(1, min(s.Wait, time.Until(deadline)/2))
 	}
 	unwatch := context.AfterFunc(ctx, func() { v.breakOff(context.Cause(ctx)) })
@@ -47,7 +49,7 @@ func (s *Sender) begin(ctx context.Context, v *Value) (end func()) {
 	}
 }
 
-// breakOff ends v because of err, unless all of it has arrived.
+// breakOff ends v because of err, unless all of it has arrived. An earlier error is kept.
 func (v *Value) breakOff(err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -57,8 +59,9 @@ func (v *Value) breakOff(err error) {
 	}
 }
 
-// Fill reads v from from, and returns when all of it has arrived. If ctx is done, v is closed or a read fails before that,
-// v breaks off, and Fill returns why. It does not interrupt a read.
+// Fill reads v from from, and returns when all of it has arrived. If ctx is done, v is closed or a read fails before
+// that, v breaks off, and Fill returns why. It does not interrupt a read. s says how long to wait for a slow receiver
+// before the rest is buffered in memory.
 func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
 	defer s.begin(ctx, v)()
 	for written := 0; written < v.size; {
@@ -66,10 +69,12 @@ func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
 			return v.fail(err)
 		}
 		v.mu.Lock()
+		// room is the next free stretch of the ring buffer. The receiver does not touch it, so the read needs no lock.
 		room := v.span(written, min(partSize, v.size-written, v.room()))
 		v.mu.Unlock()
 		n, err := from.Read(room)
 		written += n
+		// The size is known, so EOF is an error, except together with the last bytes.
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
@@ -92,20 +97,22 @@ var errOverrun = errors.New("the other node has sent more than it may")
 // half a window, only when v has room for a whole window more.
 func (v *Value) collect(ctx context.Context, s Sender) error {
 	defer s.begin(ctx, v)()
-	var unread atomic.Int64
-	isDue := make(chan struct{}, 1)
-	took := work.Divert(ctx, func(payload []byte) {
-		if isLast := v.add(payload); unread.Add(1) >= int64(inFlight.Size/2) || isLast {
-			chans.Signal(isDue)
+	var unacked atomic.Int64
+	ackDue := make(chan struct{}, 1)
+	// Divert passes the stream's messages to the callback. Each call of ack lets the peer send one more.
+	ack := work.Divert(ctx, func(payload []byte) {
+		if isLast := v.add(payload); unacked.Add(1) >= int64(inFlight.Size/2) || isLast {
+			chans.Signal(ackDue)
 		}
 	})
 	for {
 		select {
-		case <-isDue:
+		case <-ackDue:
 		case <-ctx.Done():
+			// Unless v is complete, awaitRoom then returns this error.
 			v.breakOff(context.Cause(ctx))
 		}
-		n := unread.Swap(0)
+		n := unacked.Swap(0)
 		if err := v.awaitRoom(&s, inFlight.Size*pieceSize); err != nil {
 			return v.fail(err)
 		}
@@ -113,12 +120,13 @@ func (v *Value) collect(ctx context.Context, s Sender) error {
 			return nil
 		}
 		for range n {
-			took()
+			ack()
 		}
 	}
 }
 
-// add appends the bytes of a message to v, and reports whether v takes no more. It does not block.
+// add appends the bytes of a message to v, and reports whether v takes no more. It does not block. A message that is
+// malformed, or exceeds the free room or the announced size, makes v fail.
 func (v *Value) add(payload []byte) (isLast bool) {
 	piece, err := value.DecodeRaw(payload)
 	v.mu.Lock()
@@ -131,6 +139,7 @@ func (v *Value) add(payload []byte) (isLast bool) {
 	case len(piece) > min(v.room(), v.size-v.written):
 		v.err = errOverrun
 	default:
+		// The buffer is a ring, so a piece that wraps around takes two copies.
 		for len(piece) > 0 {
 			n := copy(v.span(v.written, len(piece)), piece)
 			piece = piece[n:]
@@ -156,6 +165,7 @@ func (v *Value) hasArrived() bool {
 func (v *Value) awaitRoom(s *Sender, n int) error {
 	for {
 		v.mu.Lock()
+		// While needed is set, the receiver signals hasRoom as soon as that much is free.
 		v.needed = min(n, v.size-v.written)
 		if v.err != nil || v.room() >= v.needed {
 			defer v.mu.Unlock()
@@ -163,6 +173,7 @@ func (v *Value) awaitRoom(s *Sender, n int) error {
 			return v.err
 		}
 		left := min(s.Wait, firstWait+time.Duration(v.read/minRate)*time.Second) - s.waited
+		// A Wait of zero means no limit.
 		mustGrow := v.wantsAll || s.Wait > 0 && left <= 0
 		size := v.size - v.read
 		v.mu.Unlock()
@@ -182,19 +193,23 @@ func (v *Value) awaitRoom(s *Sender, n int) error {
 	}
 }
 
-// grow replaces the ring with size bytes of memory, which are enough for all that the receiver has not got.
+// grow replaces the ring buffer by one of size bytes, enough for all that the receiver has not read, so that the sender
+// need not wait any more. The optional s.Reserve may refuse that memory.
 func (v *Value) grow(s *Sender, size int) error {
 	if s.Reserve != nil {
 		if err := s.Reserve(size); err != nil {
 			return err
 		}
 	}
+	// The spare capacity lets a pool add a header without another allocation.
 	rest := make([]byte, size, size+spare)
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	// The unread bytes may wrap around the end of the ring.
 	for n := 0; v.read+n < v.written; {
 		n += copy(rest[n:], v.span(v.read+n, v.written-v.read-n))
 	}
+	// base is the offset in the value at which buf starts.
 	v.buf, v.base = rest, v.read
 	return nil
 }

@@ -54,8 +54,10 @@ type Value struct {
 // New returns an empty value that will have size bytes, which must be more than 0. The caller must fill it.
 func New(size int) *Value {
 	v := &Value{size: size, hasData: make(chan struct{}, 1), hasRoom: make(chan struct{}, 1), filled: make(chan struct{})}
+	// window remembers the pooled ring buffer for recycling, because buf may be replaced by a larger one.
 	v.window = windows.Get().(*[Window]byte)
 	v.buf = v.window[:]
+	// The sender counts as a user from the start, so that the buffer is not recycled before it is done.
 	v.users = 1
 	return v
 }
@@ -73,7 +75,8 @@ func (v *Value) IsTaken() bool {
 // Close ends v, and makes the other methods fail. It does not wait, and may be called twice.
 func (v *Value) Close() { _ = v.fail(errClosed) }
 
-// Withhold closes v, and reports whether it is certain that no receiver has all of it.
+// Withhold closes v, and reports whether it is certain that no receiver has all of it. A receiver may have all if Copy
+// handed out the last part (hasGivenAll), or if Whole was called (wantsAll).
 func (v *Value) Withhold() bool {
 	v.Close()
 	v.mu.Lock()
@@ -104,10 +107,12 @@ func (v *Value) leave() {
 // sender if there is room or the buffer must grow, and both after an error. Once v has failed or is fully read, and no
 // call uses the buffer, update recycles the buffer.
 func (v *Value) update() {
+	// A receiver that wants the value whole (wantsAll) takes no parts, so the sender must grow the buffer.
 	isPartReady := !v.wantsAll && v.written-v.read >= partSize
 	if v.err != nil || v.written == v.size || isPartReady {
 		chans.Signal(v.hasData)
 	}
+	// needed is the room that the sender waits for, or 0 if it does not wait.
 	hasNeededRoom := v.needed > 0 && v.room() >= v.needed
 	if v.err != nil || v.wantsAll || hasNeededRoom {
 		chans.Signal(v.hasRoom)
@@ -115,6 +120,7 @@ func (v *Value) update() {
 	if v.users > 0 || v.err == nil && v.read < v.size {
 		return
 	}
+	// window is the pooled buffer. It is nil if it was recycled already, or if the receiver may keep it.
 	if v.window != nil {
 		windows.Put(v.window)
 	}
@@ -130,11 +136,13 @@ func (v *Value) span(from, n int) []byte {
 	return v.buf[start:min(start+n, len(v.buf))]
 }
 
-// Copy passes v to write in parts, which write must not keep. It returns nil after the last one. Otherwise it ends v.
+// Copy passes v to write in parts as they arrive. The parts belong to a ring buffer, so write must not keep them, and v
+// can be copied only once. An error of write or ctx also fails v, which stops the sender.
 func (v *Value) Copy(ctx context.Context, write func(part []byte) error) error {
 	v.mu.Lock()
 	wasTaken := v.isTaken
 	v.isTaken = true
+	// This keeps the buffer from being recycled until Copy returns.
 	v.users++
 	v.mu.Unlock()
 	defer v.leave()
@@ -181,19 +189,23 @@ func (v *Value) awaitPart(ctx context.Context) ([]byte, error) {
 		return nil, v.err
 	}
 	part := v.span(v.read, min(partSize, v.written-v.read))
+	// Once the last part is handed out, Withhold can no longer promise that the receiver lacks the value.
 	v.hasGivenAll = v.read+len(part) == v.size
 	return part, nil
 }
 
-// Whole waits for all of v, and returns it. It may be called again, and Copy may follow it.
+// Whole waits for all of v, and returns it. It may be called again, and Copy may follow it. It fails after Copy
+// (isTaken), which discards the bytes that it has passed on.
 func (v *Value) Whole(ctx context.Context) ([]byte, error) {
 	v.mu.Lock()
 	if v.isTaken {
 		v.mu.Unlock()
 		return nil, errTaken
 	}
+	// This tells the sender to grow the buffer to the full size instead of waiting for room.
 	v.wantsAll = true
-	v.window = nil // The caller may keep it.
+	// The caller may keep the buffer, so it must not return to the pool.
+	v.window = nil
 	v.update()
 	v.mu.Unlock()
 	if err := v.wait(ctx); err != nil {
@@ -207,7 +219,8 @@ func (v *Value) Whole(ctx context.Context) ([]byte, error) {
 	return v.buf[:v.size], nil
 }
 
-// wait returns nil when all of v has arrived, or else why it will not.
+// wait waits until the sender is done, which closes v.filled. It returns nil if all of v arrived, even if v was closed
+// since, and otherwise the reason.
 func (v *Value) wait(ctx context.Context) error {
 	select {
 	case <-v.filled:

@@ -40,11 +40,12 @@ type detector struct {
 // watch scans for lenders and deadlocks while work may be waiting for a worker, until t is closed.
 //
 // Only work that has waited for minPause causes a scan, so that short calls cost nothing. Younger waits are checked
-// again after the pause.
+// again after the pause. A lender is a waiting job whose pool can run the awaited work on an extra worker.
 func (t *Table) watch() {
 	d := detector{Table: t}
 	for pause := minPause; sleep.For(t.life, pause) == nil; {
 		began, waits := time.Now(), t.copyWaits()
+		// again stays nil without a scan, so that an idle table sleeps until a wait changes.
 		var again <-chan time.Time
 		switch {
 		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun && began.Sub(w.since) >= minPause }):
@@ -61,9 +62,9 @@ func (t *Table) watch() {
 	}
 }
 
-// pauseAfter returns how long to pause after a scan that lasted for took. The pause is normally restFactor times as
-// long, to keep scans cheap. Shortly after a deadlock needed an urgent loan it is not stretched, because work may then
-// advance by only one loan per scan.
+// pauseAfter returns how long to pause after a deadlock scan that lasted for took. The pause is normally restFactor
+// times as long, to keep scans cheap. It is not stretched shortly after a scan asked for an extra worker to break a
+// deadlock, because work may then advance by only one such loan per scan.
 func (d *detector) pauseAfter(took time.Duration) time.Duration {
 	if time.Since(d.urgedAt) > maxPause {
 		took *= restFactor
@@ -71,7 +72,7 @@ func (d *detector) pauseAfter(took time.Duration) time.Duration {
 	return min(max(minPause, took), maxPause)
 }
 
-// copyWaits returns the state of all waits.
+// copyWaits returns a snapshot of all that this node's jobs wait for, which can be read without the lock.
 func (t *Table) copyWaits() (all []Wait) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,7 +84,8 @@ func (t *Table) copyWaits() (all []Wait) {
 	return all
 }
 
-// describe groups waits by their jobs and pools.
+// describe converts waits to the form that nodes exchange to detect deadlocks: pools with their capacity (Room), each
+// with its waiting jobs, each with the work that it waits for and where that was sent (At).
 func describe(waits []Wait) (all []*poolView) {
 	pools, jobs := map[Pool]*poolView{}, map[*Waiter]*jobView{}
 	for i := range waits {
@@ -106,16 +108,20 @@ func describe(waits []Wait) (all []*poolView) {
 //
 // Each local wait without a loan gets one from a waiting ancestor in the pool that it needs. A deadlock is broken by an
 // urgent loan if a pool can grant one. Otherwise the chosen wait is refused by its own node, but only after the
-// deadlock has lasted, because the graph is no consistent snapshot.
+// deadlock has lasted, because the graph is no consistent snapshot. A loan is an extra worker that a pool grants in
+// place of one of its waiting jobs, the lender.
 func (d *detector) scan(waits []Wait) time.Duration {
 	g := newGraph()
 	g.add(describe(waits))
+	// The local waits are saved before explore adds those of other nodes.
 	own := g.waits
 	d.explore(g)
 	found := g.findDeadlock()
 	for _, view := range own {
 		w, lender := d.find(view), g.lender(view)
+		// This does nothing if the wait has ended and w is nil. Otherwise it also requests the loan that is set here.
 		w.change(func() {
+			// Await may now stop hoping for a lender on another node.
 			w.isScanned = true
 			switch {
 			case found != nil && found.wait == view && found.lender != nil:
@@ -126,10 +132,12 @@ func (d *detector) scan(waits []Wait) time.Duration {
 			}
 		})
 	}
+	// Nothing needs to be refused, so the timing of a suspected deadlock starts over.
 	if found == nil || found.lender != nil {
 		d.suspect = identity.UUID{}
 		return maxPause
 	}
+	// w is nil if the wait belongs to another node. A run that has left the queue meanwhile is not stuck.
 	w := d.find(found.wait)
 	if d.hasLasted(found) && w != nil && w.mayNeedWorker(d.life) {
 		w.client.Refuse(found.refusal())
@@ -179,11 +187,13 @@ func (t *Table) explore(g *graph) {
 }
 
 // targets returns the pools that could do the work of w. An entity that is not located yet could start on any host of
-// its kind, while a located one has only its own pool. known caches the lookups by name.
+// its kind, while a located one has only its own pool. known caches the lookups by name. An entity is an actor that is
+// started on demand for one key.
 func (t *Table) targets(w *waitView, known map[string][]site) []site {
 	name, toSite := w.Work.Actor, siteOf
 	switch {
 	case w.needsKey():
+		// The hosts of a kind are registered under this name.
 		name, toSite = "kind:"+lease.KindOf(name), hostSite
 	case lease.IsEntity(name):
 		return []site{w.At}
@@ -194,12 +204,14 @@ func (t *Table) targets(w *waitView, known map[string][]site) []site {
 	return known[name]
 }
 
-// lookUp returns the pools with that name, or nil if they are not known.
+// lookUp asks the registry for the actors with that name, and converts each with toSite to its key in the wait-for
+// graph. It returns nil if the registry does not answer.
 func (t *Table) lookUp(name string, toSite func(identity.ActorID) site) (sites []site) {
 	ctx, stop := context.WithTimeout(t.life, askTimeout)
 	defer stop()
 	actors, err := t.node.QueryAll(ctx, name)
-	if errors.Is(err, cluster.ErrNotFound) { // A pool that drains is not registered, but still serves its own jobs.
+	// A draining pool is not registered, but still serves its own jobs, so the pool is assumed to be on this node.
+	if errors.Is(err, cluster.ErrNotFound) {
 		return []site{{name, t.node.ID().Node}}
 	}
 	for _, a := range actors {
@@ -208,15 +220,17 @@ func (t *Table) lookUp(name string, toSite func(identity.ActorID) site) (sites [
 	return sites
 }
 
-// ask returns the pools of those nodes that answer.
+// ask asks nodes concurrently for their pools that have waiting jobs. A node that does not answer contributes none, so
+// it counts as making progress and causes no false deadlock.
 func (t *Table) ask(nodes []identity.NodeID) []*poolView {
 	ctx, stop := context.WithTimeout(t.life, askTimeout)
 	defer stop()
 	answers := make([][]*poolView, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
+		// The short grace keeps a silent node from delaying the scan beyond the timeout.
 		p := t.node.Service(node, waitsService).WithCancelGrace(minPause)
-		wg.Go(func() { answers[i], _ = listWaits.Call(ctx, p, cluster.None{}) }) // A silent node counts as making progress.
+		wg.Go(func() { answers[i], _ = listWaits.Call(ctx, p, cluster.None{}) })
 	}
 	wg.Wait()
 	return slices.Concat(answers...)

@@ -70,11 +70,13 @@ func newGraph() *graph {
 func (g *graph) add(pools []*poolView) {
 	for _, p := range pools {
 		g.pools[p.Site] = p
+		// Keys is the host's limit on entities, and is set only for the pool of an entity.
 		if p.Room.Keys > 0 {
 			g.addKey(p)
 		}
 		for _, j := range p.Jobs {
 			j.pool = p
+			// Caller is the id of the work that j does, under which other jobs wait for j.
 			g.doers[j.Job.Caller] = j
 			for _, w := range j.Waits {
 				w.job = j
@@ -103,7 +105,8 @@ func (g *graph) addKey(key *poolView) {
 
 // chain returns the job of w, the one that waits for that job, and so on.
 //
-// The length is bounded by the number of waits, so that a cycle cannot cause an endless loop.
+// The length is bounded by the number of waits, so that a cycle cannot cause an endless loop. Job.Caller is the id of
+// the work that a job does, and g.waiters maps that id to the job that awaits it.
 func (g *graph) chain(w *waitView) (jobs []*jobView) {
 	for j := w.job; j != nil && len(jobs) <= len(g.waits); j = g.waiters[j.Job.Caller] {
 		jobs = append(jobs, j)
@@ -111,7 +114,8 @@ func (g *graph) chain(w *waitView) (jobs []*jobView) {
 	return jobs
 }
 
-// lender returns the nearest job that waits for the work of w in a pool that could do it, or nil.
+// lender returns the nearest job that waits for the work of w, directly or through other jobs, and runs in the pool
+// which that work needs. The work can borrow that job's place. lender returns nil if there is no such job.
 func (g *graph) lender(w *waitView) *jobView {
 	for _, j := range g.chain(w) {
 		if j.Job.Actor.Name == w.Work.Actor {
@@ -127,6 +131,7 @@ func (g *graph) lender(w *waitView) *jobView {
 // that needs a worker is blocked only if every pool that could do it is full, and all jobs there wait. A pool that is
 // missing from g has no known waiting job.
 func (g *graph) blockers(w *waitView) (jobs []*jobView) {
+	// A job that only polls may stop at any time, so the search for work to refuse ignores polls.
 	if w.Work.IsPolled && g.ignoresPolls {
 		return nil
 	}
@@ -153,7 +158,7 @@ func (g *graph) isStuck(w *waitView) bool {
 }
 
 // markStuck marks the jobs that can never end. It first marks all waiting jobs, and then unmarks those without a stuck
-// wait until nothing changes.
+// wait until nothing changes. A wait is stuck if it is blocked only by marked jobs.
 func (g *graph) markStuck() {
 	for _, w := range g.waits {
 		w.job.isStuck = true
@@ -182,6 +187,7 @@ type deadlock struct {
 // justifies an extra worker but no refusal. If no pool has such a worker, the search is therefore repeated without
 // polls.
 func (g *graph) findDeadlock() *deadlock {
+	// d.lender is set if a pool can break the deadlock with an extra worker.
 	if d := g.chooseDeadlock(); d == nil || d.lender != nil {
 		return d
 	}
@@ -197,10 +203,13 @@ func (g *graph) chooseDeadlock() *deadlock {
 	g.markStuck()
 	var lendable, others []*deadlock
 	for _, w := range g.waits {
+		// Only stuck work that still needs a worker is a candidate. Work in g.doers has one.
 		if g.doers[w.Work.ID] != nil || !g.isStuck(w) {
 			continue
 		}
+		// The depth is the number of nested callers that wait for the work.
 		d, jobs := &deadlock{wait: w, depth: len(g.chain(w))}, g.blockers(w)
+		// A pool without an Obstacle can start an extra worker.
 		if i := slices.IndexFunc(jobs, func(j *jobView) bool { return j.pool.Room.Obstacle == "" }); i >= 0 {
 			d.lender = jobs[i]
 			lendable = append(lendable, d)
@@ -213,6 +222,7 @@ func (g *graph) chooseDeadlock() *deadlock {
 			return cmp.Or(cmp.Compare(b.depth, a.depth), slices.Compare(a.wait.Work.ID[:], b.wait.Work.ID[:]))
 		})
 		for _, d := range deadlocks {
+			// A stuck wait may only be behind a cycle. It is part of one if it leads back to its own job.
 			if d.cycle = g.path(d.wait, d.wait.job, map[*jobView]bool{}); d.cycle != nil {
 				return d
 			}
@@ -221,7 +231,8 @@ func (g *graph) chooseDeadlock() *deadlock {
 	return nil
 }
 
-// path returns the stuck jobs through which w waits for goal, ending with goal, or nil.
+// path returns the stuck jobs through which w waits for goal, ending with goal, or nil. It searches the wait-for graph
+// depth first, and seen holds the jobs already visited.
 func (g *graph) path(w *waitView, goal *jobView, seen map[*jobView]bool) []*jobView {
 	if !g.isStuck(w) {
 		return nil
@@ -255,12 +266,15 @@ func (d *deadlock) refusal() *CycleError {
 			steps = append(steps, "a job of another owner")
 		}
 	}
+	// The cycle starts at a job that occupies the needed pool. Obstacle says why that pool cannot add a worker.
 	full := d.cycle[0].pool
 	name, obstacle := full.Site.Name, full.Room.Obstacle
+	// The work is for an entity, an actor per key, that cannot start. So the limit is that on the number of entities.
 	if d.wait.needsKey() {
 		name = d.wait.Work.Actor
 		obstacle = "there is no room for another key, because all are in calls that wait; raise workers for this kind of entity"
 	}
+	// The endpoint may be empty.
 	steps = append(steps, strings.TrimSuffix(name+"/"+d.wait.Work.Endpoint, "/"))
 	return &CycleError{Steps: steps, Obstacle: obstacle}
 }

@@ -24,7 +24,7 @@ type poll struct {
 
 // Poll records that the job keeps polling a run, which counts as waiting for the run. The wait closes after pollLasts,
 // at EndPoll, or when life is done. Poll returns nil if the job cannot lend, already waits for this run, or polls too
-// many.
+// many. A recorded wait lets the run borrow the job's place in its pool; without a Table, the job cannot lend that.
 func (j *Waiter) Poll(life context.Context, work Work, c Client) *Wait {
 	ctx, stop := context.WithTimeout(life, pollLasts)
 	if j.Table == nil || !j.addPoll(work.ID, stop) {
@@ -52,7 +52,8 @@ func (j *Waiter) addPoll(run identity.UUID, stop context.CancelFunc) bool {
 	if len(j.polls) >= maxPolls {
 		for _, p := range j.polls {
 			if time.Since(p.askedAt) >= pollYields {
-				p.stop() // The next poll finds room.
+				// The entry is removed asynchronously, so only a later poll finds room.
+				p.stop()
 			}
 		}
 		return false
@@ -64,7 +65,7 @@ func (j *Waiter) addPoll(run identity.UUID, stop context.CancelFunc) bool {
 	return true
 }
 
-// EndPoll ends the wait for a polled run, if there is one.
+// EndPoll ends the wait for a polled run, if there is one. A job without a Table records no waits.
 func (j *Waiter) EndPoll(run identity.UUID) {
 	if j.Table == nil {
 		return

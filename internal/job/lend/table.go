@@ -99,8 +99,9 @@ type Table struct {
 	byWork map[identity.UUID][]*Wait
 }
 
-// Provide returns an empty table, which other nodes can ask. The caller must close it. take fetches a queued run for the
-// worker that is held for it, and must not block.
+// Provide returns an empty table of what the jobs of n wait for, and starts its deadlock detector. Other nodes can list
+// the waits, and ask to borrow a worker. take fetches a queued run for the worker that is reserved for it, and must not
+// block. The caller must close the table.
 func Provide(n *cluster.Node, take func(Loan, Hold)) (*Table, error) {
 	t := &Table{node: n, take: take, changed: make(chan struct{}, 1), byWork: map[identity.UUID][]*Wait{}}
 	list := func(context.Context, cluster.None) ([]*poolView, error) { return describe(t.copyWaits()), nil }
@@ -112,7 +113,8 @@ func Provide(n *cluster.Node, take func(Loan, Hold)) (*Table, error) {
 	return t, nil
 }
 
-// Close ends all loans that t has asked for, and waits for its goroutines.
+// Close cancels the deadlock detector and all requests to borrow a worker, and waits for their goroutines. The lock
+// ensures that no new request starts after the cancel.
 func (t *Table) Close() {
 	t.mu.Lock()
 	t.end()
@@ -121,14 +123,17 @@ func (t *Table) Close() {
 }
 
 // borrow asks the lender's pool, on this node or another, to reserve a worker for the work of l, and calls held when
-// one is reserved. It returns when the loan ends, and reports whether the work started in that pool.
+// one is reserved. It returns when the loan ends, and reports whether the work started in that pool. The lender is the
+// waiting job whose place the work borrows.
 func (t *Table) borrow(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
 	node := l.Lender.Actor.Node
 	if node == t.node.ID().Node {
 		return t.lend(ctx, l, held)
 	}
+	// The grace limits how long a cancel waits for a silent node.
 	p := t.node.Service(node, loansService).WithCancelGrace(askTimeout)
 	return borrow.Open(ctx, p, l, func(ctx context.Context, c *cluster.Parent[cluster.None, bool, bool], _ cluster.None) error {
+		// Each message says that a worker is reserved.
 		for _, err := range c.All(ctx) {
 			if err != nil {
 				return err
@@ -140,7 +145,8 @@ func (t *Table) borrow(ctx context.Context, l Loan, held func()) (hasBegun bool,
 }
 
 // serveLoan handles another node's request for a loan from a job of this node. It sends a message when a worker is
-// reserved, and returns whether the work started here.
+// reserved, and returns whether the work started here. A loan lets work run on an extra worker in place of a job that
+// waits for it.
 func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, bool], l Loan) (bool, error) {
 	if err := c.Started(ctx, cluster.None{}); err != nil {
 		return false, err
@@ -152,13 +158,14 @@ var errNoLender = errors.New("the job that was to lend its seat waits no longer"
 
 // lend asks the pool of a lender on this node to reserve a worker, and calls held when one is reserved. A queued run
 // does not come by itself, so it is then fetched from the registrars. lend returns when the loan ends, and fails if the
-// lender no longer waits.
+// lender no longer waits. The lender is the waiting job whose place the work borrows.
 func (t *Table) lend(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
 	p := t.poolOf(l.Lender.ID)
 	if p == nil {
 		return false, errNoLender
 	}
 	return p.Lend(ctx, l, func(h Hold) {
+		// QueuedBy is set only for a run in the registrars' queue.
 		if l.Work.QueuedBy != "" {
 			t.take(l, h)
 		}

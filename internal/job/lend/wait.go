@@ -47,19 +47,20 @@ type Wait struct {
 	holder    identity.ActorID   // The actor that has held a worker for the work, or zero.
 }
 
-// Wait records that the job waits for work, until the result is closed. It returns nil if the job lends nothing.
-//
-// A run that is not in the registrars' queue counts as started, and so asks for no loan. For other work, a lender on
-// this node is used at once, without waiting for a scan.
+// Wait records that the job waits for work, until the result is closed. Meanwhile the work may get a loan: an extra
+// worker in the pool of a job that waits for it. Wait returns nil if the job has no Table, and so lends nothing.
 func (j *Waiter) Wait(work Work, c Client) *Wait {
 	t := j.Table
 	if t == nil {
 		return nil
 	}
 	w := &Wait{waiter: j, work: work, client: c, since: time.Now(), changed: make(chan struct{}, 1)}
+	// Only a run has IsQueued, and only one in the registrars' queue has QueuedBy. Any other run counts as started, and
+	// asks for no loan.
 	w.hasBegun = c.IsQueued != nil && work.QueuedBy == ""
 	w.change(func() {
 		t.byWork[work.ID] = append(t.byWork[work.ID], w)
+		// A lender on this node is used at once, without waiting for the deadlock detector, which is woken below.
 		w.loan = t.nearbyLoan(w)
 	})
 	chans.Signal(t.changed)
@@ -75,6 +76,7 @@ func (t *Table) nearbyLoan(w *Wait) *Loan {
 		if job.Actor.Name == w.work.Actor {
 			return &Loan{Lender: *job, Work: w.work}
 		}
+		// job.Caller is the id of the work that job does, so these are the waits for job.
 		above := t.byWork[job.Caller]
 		if len(above) == 0 {
 			break
@@ -98,11 +100,12 @@ func (w *Wait) HasBegun() bool {
 	return w.hasBegun
 }
 
-// Close ends w. It may be called twice.
+// Close removes w from its table, and wakes the deadlock detector. It may be called twice.
 func (w *Wait) Close() {
 	w.change(func() {
 		t, id := w.waiter.Table, w.work.ID
-		w.hasBegun = true // It needs no worker any more.
+		// Work that counts as begun needs no worker, so this cancels a pending request to borrow one.
+		w.hasBegun = true
 		t.byWork[id] = slices.DeleteFunc(t.byWork[id], func(other *Wait) bool { return other == w })
 		if len(t.byWork[id]) == 0 {
 			delete(t.byWork, id)
@@ -113,7 +116,7 @@ func (w *Wait) Close() {
 
 // Await waits until a lender's pool reserves a worker for the work, and returns that pool's actor. It returns zero when
 // no loan can be expected, ctx is done or the table closes. With anywhere, it does not give up before other nodes were
-// scanned for a lender.
+// scanned for a lender. A lender is a waiting job whose place in its pool the work may borrow.
 func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 	for t := w.waiter.Table; ctx.Err() == nil && t.life.Err() == nil; {
 		t.mu.Lock()
@@ -136,7 +139,7 @@ func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 
 // change runs edit under the table's lock, and then brings the request for a loan in line with the new state. It
 // cancels a request that is no longer needed or is for another loan, and starts a missing one unless the table is
-// closed. It does nothing if w is nil.
+// closed. It does nothing if w is nil. A loan is an extra worker for the awaited work.
 func (w *Wait) change(edit func()) {
 	if w == nil {
 		return
@@ -146,6 +149,7 @@ func (w *Wait) change(edit func()) {
 	defer t.mu.Unlock()
 	before := w.loan
 	edit()
+	// This wakes Await.
 	defer chans.Signal(w.changed)
 	needsLoan := w.needsLoan()
 	if w.stop != nil && (!needsLoan || w.loan != before) {
@@ -163,16 +167,16 @@ func (w *Wait) change(edit func()) {
 // needsLoan reports whether the work should borrow a worker: a lender is known, the work has not started, and it was
 // not sent to a pool other than the lender's, where the loan would not help. The table's mu is held.
 func (w *Wait) needsLoan() bool {
-	if w.loan == nil || w.hasBegun || lease.IsEntity(w.work.Actor) { // An entity has only one process.
+	// An entity has only one process, so it has no extra worker to lend.
+	if w.loan == nil || w.hasBegun || lease.IsEntity(w.work.Actor) {
 		return false
 	}
+	// w.at is zero while the work is not at any pool.
 	return w.at == site{} || w.at == siteOf(w.loan.Lender.Actor)
 }
 
-// borrow asks for l until the work has begun, the lender is gone, or ctx is done.
-//
-// A reserved worker is held only briefly, so the request is repeated with backoff. For a run, only the queue can
-// confirm that it started.
+// borrow asks the pool of l.Lender to reserve an extra worker for the awaited work, until the work starts, the lender
+// is gone, or ctx is done. A worker is reserved only briefly, so the request is repeated with backoff.
 func (w *Wait) borrow(ctx context.Context, l *Loan) {
 	held := func() {
 		w.change(func() { w.holder = l.Lender.Actor })
@@ -185,19 +189,24 @@ func (w *Wait) borrow(ctx context.Context, l *Loan) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		case err != nil: // The next scan looks for another lender.
+		// Without a loan, the detector's next scan looks for another lender.
+		case err != nil:
 			w.change(func() { w.loan = nil })
 			return
-		case hasBegun && w.client.IsQueued == nil: // An earlier release of the queue may have sent another run.
+		// IsQueued is nil for a call. For a run, hasBegun proves nothing, because a queue of an earlier release may
+		// have given the worker another run.
+		case hasBegun && w.client.IsQueued == nil:
 			w.Begun()
 			return
+		// This pauses before the next try, and then asks the queue whether a run still waits.
 		case sleep.For(ctx, pause) != nil || !w.mayNeedWorker(ctx):
 			return
 		}
 	}
 }
 
-// mayNeedWorker returns false if the work is a run that has left the queue, and records that.
+// mayNeedWorker returns false if the work is a run that has left the queue, and records that. Only runs have IsQueued,
+// so other work always may need a worker.
 func (w *Wait) mayNeedWorker(ctx context.Context) bool {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()

@@ -104,6 +104,7 @@ func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 			isRun[active.Runs[i].ID] = true
 		}
 		found.Items = slices.DeleteFunc(found.Items, func(i work.Item) bool { return isRun[ofItem(&i).ID] })
+		// The runs are dropped, but the warning that their list may be incomplete stays.
 		active = journal.RunList{Doubt: active.Doubt}
 	}
 	return Merge(&active, found, q.Limit), nil
@@ -123,14 +124,18 @@ func identifyRuns(ctx context.Context, list runs.Lister, q Query, active *journa
 	for i := range found.Items {
 		undecided[ofItem(&found.Items[i]).ID] = true
 	}
+	// Work without an id cannot be a run.
 	delete(undecided, identity.UUID{})
 	for i := range active.Runs {
 		delete(undecided, active.Runs[i].ID)
 	}
 	hasEnded := make(map[identity.UUID]bool)
-	// A complete list lacks only runs that have begun since. They are among the newest, and may have ended by now.
+	// If active is truncated (More), the unfinished runs are paged through. Otherwise it lacks only runs that started
+	// since. These may have ended by now, but are so new that one page decides all. Private adds their arguments'
+	// summary.
 	query := journal.RunQuery{By: q.By, Active: active.More, Limit: journal.MaxPage, Private: true}
 	for pages := 0; len(undecided) > 0 && pages < maxPages; pages++ {
+		// Before is exclusive, and ids sort by time.
 		query.Before = successor(slices.MaxFunc(slices.Collect(maps.Keys(undecided)), compareIDs))
 		page, err := list(ctx, query)
 		if err != nil {
@@ -160,7 +165,7 @@ func identifyRuns(ctx context.Context, list runs.Lister, q Query, active *journa
 // compareIDs orders ids as the list of runs does, but the oldest first.
 func compareIDs(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) }
 
-// successor returns the lowest id above id.
+// successor returns id plus one, as a big-endian number. A byte that wraps to zero carries into the one before it.
 func successor(id identity.UUID) identity.UUID {
 	for i := range slices.Backward(id[:]) {
 		if id[i]++; id[i] != 0 {
@@ -172,12 +177,14 @@ func successor(id identity.UUID) identity.UUID {
 
 // ActiveRuns asks list for the runs of q that have not ended.
 func ActiveRuns(ctx context.Context, list func(context.Context, journal.RunQuery) (journal.RunList, error), q Query) (journal.RunList, error) {
+	// Private adds a summary of the arguments. Waits adds why queued runs wait, which matters only if runs are shown.
 	query := journal.RunQuery{By: q.By, Active: true, Limit: q.Limit, Private: true, Waits: !q.NoRuns}
 	active, err := list(ctx, query)
 	if err != nil || !active.More {
 		return active, err
 	}
-	// The list has the newest runs, so a long queue hides those that run.
+	// A truncated list has the newest runs, so a long queue hides the started ones. They are fetched separately, and
+	// Merge removes duplicates.
 	query.States = journal.RunRunning + "," + journal.RunUnknown
 	begun, err := list(ctx, query)
 	active.Runs = append(begun.Runs, active.Runs...)
@@ -189,6 +196,7 @@ func ActiveRuns(ctx context.Context, list func(context.Context, journal.RunQuery
 // cannot be matched, so each gets an entry.
 func Merge(active *journal.RunList, found work.List, limit int) List {
 	list := List{Jobs: []ActiveJob{}, More: active.More || found.More}
+	// Each source may say why it is incomplete. The distinct reasons are joined.
 	list.Doubt = strings.Join(slices.DeleteFunc(slices.Compact([]string{active.Doubt, found.Doubt}), func(s string) bool { return s == "" }), "; ")
 	index := make(map[identity.UUID]int)
 	add := func(j ActiveJob) {
@@ -197,7 +205,8 @@ func Merge(active *journal.RunList, found work.List, limit int) List {
 		case !isListed || j.ID == identity.UUID{}:
 			index[j.ID] = len(list.Jobs)
 			list.Jobs = append(list.Jobs, j)
-		case j.State == Canceling, list.Jobs[i].waits() && j.State == Running: // Nodes know that before registrars do.
+		// Nodes learn of a cancel or a start before the registrars do, so their state wins, and reasons for waiting go.
+		case j.State == Canceling, list.Jobs[i].waits() && j.State == Running:
 			list.Jobs[i].State = j.State
 			list.Jobs[i].Node = j.Node
 			list.Jobs[i].Reason, list.Jobs[i].Waits = "", nil

@@ -59,13 +59,15 @@ type entry struct {
 	expiry  time.Time
 }
 
-// Provide returns an empty Jobs, which other nodes can watch until n closes.
+// Provide returns an empty set of jobs. Until n closes, other nodes can watch these jobs for a cancel or failure, and
+// ask for their ancestors.
 func Provide(n *cluster.Node) (*Jobs, error) {
 	j := &Jobs{byID: make(map[identity.UUID]*entry)}
 	return j, errors.Join(n.Offer(service, watch.Serve(j.watch)), n.Offer(lineageService, askLineage.Serve(j.lineage)))
 }
 
-// Add adds the endpoint that runs in ctx as the job id, until Remove is called. It replaces an earlier job with that id.
+// Add adds the endpoint that runs in ctx as the job id, until Remove is called. It replaces an earlier job with that
+// id. A nil *Jobs tracks nothing.
 func (j *Jobs) Add(ctx context.Context, id identity.UUID) {
 	if j != nil {
 		j.mu.Lock()
@@ -78,7 +80,7 @@ func (j *Jobs) Add(ctx context.Context, id identity.UUID) {
 // the job are canceled because of it. Remove does nothing if no job with that id runs.
 //
 // A successful job is forgotten at once. A failed or canceled one is kept for failureLife, because its requests may
-// still be on their way.
+// still be on their way. A nil *Jobs tracks nothing.
 func (j *Jobs) Remove(id identity.UUID, failure error) {
 	if j == nil {
 		return
@@ -86,6 +88,7 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e := j.byID[id]
+	// A nil ctx marks a job that has ended already.
 	if e == nil || e.ctx == nil {
 		return
 	}
@@ -97,8 +100,10 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	if failure != nil && e.ctx.Err() == nil {
 		// Only the text is passed on. A failure that wraps a cancel or a timeout must not pass for one of the request.
 		cause := fmt.Errorf("the calling job has failed: %.*s", maxReason, failure.Error())
+		// Wave is the id of the new cancel, and Hop counts the one step from the job to its requests.
 		e.cancel = &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
 	}
+	// Late requests need only the job's ancestors and its caller, so the context can be freed.
 	e.lineage = lineageOf(e.ctx)
 	e.ctx = nil
 	e.owner = state.Peer.Name
@@ -118,7 +123,7 @@ func (j *Jobs) forget() {
 	}
 }
 
-// find returns the entry of a job, or nil.
+// find returns the entry of a job, or nil. It first drops failed jobs that were kept long enough.
 func (j *Jobs) find(id identity.UUID) *entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -145,26 +150,31 @@ func (j *Jobs) watch(ctx context.Context, c *cluster.Child[*string, cluster.None
 		return nil, c.Started(ctx, nil)
 	}
 	e := j.read(found)
+	// The job has failed already.
 	if e.cancel != nil {
 		return fault.Marshal(e.cancel, e.cancel.Canceller), c.Started(ctx, &e.owner)
 	}
 	job := e.ctx
+	// The job was canceled and has ended, so nothing is left to watch.
 	if job == nil {
 		return nil, c.Started(ctx, nil)
 	}
 	state, _ := cluster.Current(job)
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
-	// What a canceled job begins is its cleanup. That may run, and learns of the cancel only if its client leaves.
+	// A request that an already canceled job sends is part of its cleanup, and may run. So only a later cancel ends the
+	// wait.
 	if !isCanceled(job) {
 		defer context.AfterFunc(job, stop)()
 	}
 	if err := c.Started(ctx, &state.Peer.Name); err != nil {
 		return nil, err
 	}
-	for range c.All(waiting) { // The watcher sends nothing, so anything but its silence ends the wait.
+	// The watcher sends no messages, so this blocks until it closes the stream or waiting is done.
+	for range c.All(waiting) {
 		break
 	}
+	// The job may have failed during the wait.
 	if e = j.read(found); e.cancel != nil {
 		return fault.Marshal(e.cancel, state.Me), nil
 	}
@@ -172,6 +182,7 @@ func (j *Jobs) watch(ctx context.Context, c *cluster.Child[*string, cluster.None
 		return nil, nil
 	}
 	cause := context.Cause(job)
+	// Hop counts the steps that a cancel has traveled.
 	passed := &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
 	if up, ok := errors.AsType[*cluster.Canceled](cause); ok {
 		passed.Wave = up.Wave

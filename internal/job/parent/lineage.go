@@ -36,7 +36,7 @@ type lineage struct {
 // LineageOf returns the lineage of the job whose endpoint runs in ctx.
 func LineageOf(ctx context.Context) journal.Lineage { return lineageOf(ctx).IDs }
 
-// Last returns the job whose lineage l is, or zero.
+// Last returns the last id of l, or zero if l is empty. A lineage lists a job's ancestors and then the job itself.
 func Last(l journal.Lineage) (id identity.UUID) {
 	if ids := l.IDs(); len(ids) > 0 {
 		id = ids[len(ids)-1]
@@ -76,9 +76,11 @@ func (j *Jobs) lineage(_ context.Context, id identity.UUID) (lineage, error) {
 	return lineageOf(e.ctx), nil
 }
 
-// Lineage returns the lineage of job, for work that it starts under the name by. It is empty if the cluster has no such job,
-// or if that has another owner. It fails only if the job's own node cannot be asked, with [cluster.ErrUnreachable].
+// Lineage returns the ids of the ancestors of job, followed by its own, for work that job starts under the name by. The
+// result is empty if there is no such job, or if it has another owner than by. If the job's node cannot be asked,
+// Lineage retries for lineageTimeout, and then fails with [cluster.ErrUnreachable].
 func (w *Watcher) Lineage(ctx context.Context, n *cluster.Node, job Job, by string) (journal.Lineage, error) {
+	// The node asks in its own name, so that the lookup does not count as work of the client.
 	ctx, stop := context.WithTimeout(n.As(ctx, n.ID().Name, n.ID().UUID), lineageTimeout)
 	defer stop()
 	l, err := w.findLineage(ctx, n, job)
@@ -99,7 +101,8 @@ func (w *Watcher) Lineage(ctx context.Context, n *cluster.Node, job Job, by stri
 // then searches the cluster. The result is zero if no node has the job.
 func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (lineage, error) {
 	if node := w.guess(n, job.Node); node != (identity.NodeID{}) {
-		brief, stop := context.WithTimeout(ctx, askTimeout) // The node may have restarted.
+		// The cached node may have restarted under a new id, so it gets only a short time.
+		brief, stop := context.WithTimeout(ctx, askTimeout)
 		defer stop()
 		if l, err := askLineage.Call(brief, lineagesOf(n, node), job.ID); err == nil && l != (lineage{}) {
 			return l, nil
@@ -112,7 +115,8 @@ func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (li
 	w.remember(found.Actor.Node)
 	p := lineagesOf(n, found.Actor.Node)
 	l, err := askLineage.Call(ctx, p, job.ID)
-	if p.Refused(err, cluster.ErrNotFound) { // Nodes of release 0.4 lack the service.
+	// Nodes of release 0.4 lack the service. The job then has no known ancestors, and its caller is the owner.
+	if p.Refused(err, cluster.ErrNotFound) {
 		return extend("", found.Opener, job.ID), nil
 	}
 	return l, err
@@ -127,6 +131,7 @@ func search(ctx context.Context, n *cluster.Node, job Job) (*journal.Target, err
 	switch {
 	case err != nil:
 		return nil, err
+	// Locate also matches other kinds of ids, but a job is named by the id of its context.
 	case len(found.Targets) > 0 && found.Targets[0].Context == job.ID:
 		return &found.Targets[0], nil
 	case slices.ContainsFunc(found.Silent, func(node identity.NodeID) bool { return node.Name == job.Node }):

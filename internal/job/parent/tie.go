@@ -79,6 +79,8 @@ type Tie struct {
 func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func(cause error)) *Tie {
 	// The node watches in its own name, so that the watch does not count as work of the request's owner.
 	watching, stop := context.WithCancel(context.Background())
+	// begun is closed when the watch is in place or has failed. asked is closed when Tie.Cause wants the result at
+	// once.
 	begun, asked := make(chan struct{}), make(chan struct{})
 	t := &Tie{
 		stop: stop, asked: asked, done: make(chan struct{}),
@@ -87,6 +89,7 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 	t.wg.Go(func() {
 		defer close(t.done)
 		defer t.begun()
+		// This blocks until the watch ends, and sets t.cancel if the job was canceled or failed.
 		w.watch(watching, n, job, t)
 		if t.cancel != nil && ctx.Err() == nil {
 			record(ctx, n, t.cancel, t.owner)
@@ -106,10 +109,12 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 // cluster. It gives up if the search fails, finds something else, or leads to the node that was just tried.
 func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
 	node := w.guess(n, job.Node)
+	// watchAt reports false if the job may be on another node.
 	if node != (identity.NodeID{}) && t.watchAt(ctx, n, node, job.ID) {
 		return
 	}
 	found, err := n.Locate(ctx, job.ID.String())
+	// Without an error, Locate returns at least one match.
 	if err != nil || found[0].Context != job.ID || found[0].Actor.Node == node {
 		return
 	}
@@ -118,7 +123,8 @@ func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
 	t.watchAt(ctx, n, node, job.ID)
 }
 
-// guess returns the node that probably has that name, or zero.
+// guess returns the node that probably has that name: n itself, or the one cached by an earlier search, which may have
+// restarted since. It returns zero if there is neither.
 func (w *Watcher) guess(n *cluster.Node, name string) identity.NodeID {
 	if own := n.ID().Node; own.Name == name {
 		return own
@@ -139,26 +145,31 @@ func (w *Watcher) remember(node identity.NodeID) {
 }
 
 // watchAt watches the job id on node until the job is canceled or has ended. It reports false if the job may be on
-// another node.
+// another node. If the job is canceled or fails, the cause is stored in t.cancel.
 func (t *Tie) watchAt(ctx context.Context, n *cluster.Node, node identity.NodeID, id identity.UUID) (isSettled bool) {
 	// A node that does not answer must not hold up the end of the request.
 	p := n.Service(node, service).WithCancelGrace(askTimeout)
 	packed, err := watch.Open(ctx, p, id, func(ctx context.Context, c *cluster.Parent[cluster.None, cluster.None, []byte], owner *string) error {
+		// The first reply is the job's owner, or nil if the node has no such job.
 		if isSettled = owner != nil; !isSettled {
 			return nil
 		}
 		t.owner = *owner
+		// The watch is in place, so the job's request may start.
 		t.begun()
 		return await(ctx, t, c)
 	})
 	if len(packed) > 0 {
-		cause, _ := fault.Unmarshal(packed) // If it is unreadable, the request ends by its disconnect.
+		// If the cause is unreadable, the request still ends when its client disconnects.
+		cause, _ := fault.Unmarshal(packed)
 		t.cancel, _ = errors.AsType[*cluster.Canceled](cause)
 	}
-	return isSettled || p.Refused(err, cluster.ErrNotFound) // Nodes of earlier releases lack the service.
+	// Nodes of earlier releases lack the service, so searching further would not help.
+	return isSettled || p.Refused(err, cluster.ErrNotFound)
 }
 
-// await waits for the result of c. It asks for that result at once when the request wants it.
+// await waits for the end of c, a watch of the job that sent a request. t.asked is closed when the request needs to
+// know at once whether that job was canceled. Closing the stream then makes the job's node answer immediately.
 func await(ctx context.Context, t *Tie, c *cluster.Parent[cluster.None, cluster.None, []byte]) error {
 	ctx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -190,9 +201,10 @@ func record(ctx context.Context, n *cluster.Node, c *cluster.Canceled, caller st
 	n.Journal().Add(&e)
 }
 
-// Cause returns the cause with which to cancel a request whose client has left or asks for that: the parent's cancel
-// if there is one, and otherwise own. A canceled job may drop its requests before the watch has reported the cancel, so
-// Cause asks the parent's node, which ends the watch.
+// Cause returns the cause with which to cancel a request whose client has left or asks for that: the parent's cancel if
+// there is one, and otherwise own. A canceled job may drop its requests before the watch has reported the cancel, so
+// Cause asks the parent's node, which ends the watch. The parent is the job that sent the request, and t is nil if
+// there is none.
 func (t *Tie) Cause(own error) error {
 	if t == nil {
 		return own
@@ -209,7 +221,8 @@ func (t *Tie) Cause(own error) error {
 }
 
 // AwaitDeath waits a moment for the end of the parent. If a worker dies, its connections close before its node knows
-// that its jobs have failed. So a request whose client has disconnected calls AwaitDeath before [Tie.Cause].
+// that its jobs have failed. So a request whose client has disconnected calls AwaitDeath before [Tie.Cause]. The parent
+// is the job that sent the request, and t is nil if there is none.
 func (t *Tie) AwaitDeath() {
 	if t == nil {
 		return
@@ -220,7 +233,8 @@ func (t *Tie) AwaitDeath() {
 	}
 }
 
-// Close ends the watch. If the parent was canceled or has failed, it returns the name of the parent's caller.
+// Close stops watching the parent, the job that sent the request. It returns who started the parent, and whether the
+// parent was canceled or failed. t is nil for a request without a parent.
 func (t *Tie) Close() (owner string, wasCanceled bool) {
 	if t == nil {
 		return "", false

@@ -34,7 +34,8 @@ func (a Accept) maxSize() Bytes { return cmp.Or(a.MaxSize, 64<<30) }
 // hasTmp reports whether each process gets a temporary directory.
 func (c Config) hasTmp() bool { return c.Tmp || c.Accept.Send || c.Accept.Fetch }
 
-// checkAccept reports the mistakes in Accept.
+// checkAccept calls wrong for mistakes in c.Accept, which says whether callers may pass variables, a directory and
+// files to a program. Only the protocol Lines starts a process for each job.
 func (c Config) checkAccept(wrong func(format string, args ...any)) {
 	a := c.Accept
 	checkPatterns("accept.env", a.Env, wrong)
@@ -52,7 +53,8 @@ func (c Config) checkAccept(wrong func(format string, args ...any)) {
 	}
 }
 
-// checkPatterns reports the mistakes in a setting that has names of variables.
+// checkPatterns calls wrong for each entry of a setting that is neither the name of an environment variable nor a glob
+// pattern for such names. Matching against "" only checks the syntax.
 func checkPatterns(setting string, patterns []string, wrong func(format string, args ...any)) {
 	for _, pattern := range patterns {
 		if _, err := path.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "=") {
@@ -83,9 +85,11 @@ func (c Config) accepts(arg *jobs.ExecArgs) error {
 		return refuse("fetch files", "set accept.fetch: true")
 	case arg.Dir != "" && !c.Accept.Dir:
 		return refuse("choose a directory", "set accept.dir: true")
+	// Without a directory of the pool, arg.Dir can only be among the files that the job sends.
 	case arg.Dir != "" && c.Dir == "" && !arg.Files:
 		return badRequest("the directory %.200q does not exist, because the job has sent no files", arg.Dir)
 	}
+	// These calls only validate: the paths must be relative, and free of "..".
 	if _, err := archive.Clean(arg.Dir); err != nil && arg.Dir != "" {
 		return badRequest("the directory %v", err)
 	}
@@ -95,8 +99,9 @@ func (c Config) accepts(arg *jobs.ExecArgs) error {
 	return nil
 }
 
-// setsVariable reports whether the pool gives a variable a value that depends on the job or on its slot, or that
-// chooses a login.
+// setsVariable reports whether the pool itself sets the environment variable name, so that callers must not. Those are
+// the variables that describe the job, the worker's slot number, the saved login to use (envUse), TMPDIR if each
+// process gets its own, and the variables that c.Slots configures for individual workers.
 func (c Config) setsVariable(name string) bool {
 	if strings.HasPrefix(name, "TANDEM_JOB_") || name == worker.EnvSlot || name == envUse {
 		return true
