@@ -136,7 +136,7 @@ func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 		}
 	}
 	// If a cancel raced with a refusal, nothing ran, and only the cancel is reported.
-	if r.crossesRefusal(ctx, &spec, err) {
+	if r.cancelRacedRefusal(ctx, &spec, err) {
 		return context.Cause(ctx)
 	}
 	// Only a refusal that precedes any sign of a start proves that nothing ran.
@@ -147,14 +147,14 @@ func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 	return err
 }
 
-// crossesRefusal reports whether ctx has ended while the actor's refusal was on its way. Nothing has run then, and
+// cancelRacedRefusal reports whether ctx has ended while the actor's refusal was on its way. Nothing has run then, and
 // the refusal no longer matters.
-func (r atActor) crossesRefusal(ctx context.Context, spec *Spec, err error) bool {
+func (r atActor) cancelRacedRefusal(ctx context.Context, spec *Spec, err error) bool {
 	if r.hasStarted || ctx.Err() == nil {
 		return false
 	}
 	// After such a race, err joins the cause of ctx with the actor's answer.
-	cause, answer := crossed(err)
+	cause, answer := splitRacedError(err)
 	return errors.Is(cause, context.Cause(ctx)) && IsRefusal(r.portal, spec, answer)
 }
 
@@ -209,21 +209,22 @@ func (r atActor) openTask(ctx context.Context, spec *Spec) error {
 		return err
 	}
 	task := cluster.Task[value.Data, value.Undecoded, value.Data, value.Undecoded, value.Undecoded](spec.Endpoint)
-	r.end.Result, err = Open(ctx, r.blocking(), task, arg, r.serveTask)
+	r.end.Result, err = Open(ctx, r.withBackpressure(), task, arg, r.serveTask)
 	return err
 }
 
 // openProgram runs the program of spec, connected to the client, and stores its exit status in r.end.
 func (r atActor) openProgram(ctx context.Context, spec *Spec) error {
-	exit, err := Open(ctx, r.blocking(), ExecOf(spec.Endpoint), *spec.Program, r.serveProgram)
+	exit, err := Open(ctx, r.withBackpressure(), ExecOf(spec.Endpoint), *spec.Program, r.serveProgram)
 	if err == nil {
 		r.end.Exit = &exit
 	}
 	return err
 }
 
-// blocking returns the portal for a stream. Work that writes faster than its client reads waits, and loses nothing.
-func (r atActor) blocking() *cluster.Portal {
+// withBackpressure returns the portal for a stream. Work that writes faster than its client reads waits, and loses
+// nothing.
+func (r atActor) withBackpressure() *cluster.Portal {
 	return r.portal.WithBuffer(cluster.Buffer{Size: r.work.Window, Overrun: cluster.OverrunBlocks})
 }
 

@@ -103,9 +103,9 @@ func CodeOf(err error, actor identity.ActorID) Code {
 	return codeOfRefusal(err)
 }
 
-// crossed splits the error of a request whose ctx ended while the answer was on its way. The library then joins
+// splitRacedError splits the error of a request whose ctx ended while the answer was on its way. The library then joins
 // exactly two errors: the cause of ctx, and the remote answer. For any other error, both results are nil.
-func crossed(err error) (cause, answer error) {
+func splitRacedError(err error) (cause, answer error) {
 	var joined interface{ Unwrap() []error }
 	if !errors.As(err, &joined) {
 		return nil, nil
@@ -118,7 +118,7 @@ func crossed(err error) (cause, answer error) {
 
 // isLateRefusal reports whether this node's timeout has passed before a refusal has arrived, from whichever actor.
 func isLateRefusal(err error) bool {
-	cause, answer := crossed(err)
+	cause, answer := splitRacedError(err)
 	isRefusal := slices.ContainsFunc(refusals, func(why error) bool { return errors.Is(answer, why) })
 	return isRefusal && !isRemote(cause) && errors.Is(cause, context.DeadlineExceeded)
 }

@@ -37,7 +37,7 @@ type Job struct {
 	listed   work.Request // For the role ForNode.
 
 	mu      sync.Mutex      // Guards what follows.
-	limited context.Context // That of Run, which may have a timeout.
+	runCtx  context.Context // That of Run, which may have a timeout.
 	started *Stream         // The task or program that has started. It may have ended.
 	calling calling         // The call that is under way, if its pool may ask for large values.
 }
@@ -177,7 +177,7 @@ func (j *Job) MayBeRun() bool {
 func (j *Job) IsCanceled() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.ctx.Err() != nil || j.limited != nil && j.limited.Err() != nil
+	return j.ctx.Err() != nil || j.runCtx != nil && j.runCtx.Err() != nil
 }
 
 // LogCancel logs the cause if j was canceled. It must be called before Close.

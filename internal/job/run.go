@@ -26,7 +26,7 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	defer close(j.done)
 	j.mu.Lock()
 	// Unlike j.ctx, ctx may have a timeout, which IsCanceled must see.
-	j.limited = ctx
+	j.runCtx = ctx
 	j.mu.Unlock()
 	// If another job sent this request, a cancel or failure of that parent cancels j, too.
 	if sender, ok := parent.Of(j.ctx); ok {
@@ -68,7 +68,7 @@ type runner struct {
 // waitForWorker offers the work to actors that have room, until one has not refused it. ctx ends only the wait.
 func (r *runner) waitForWorker(ctx context.Context) error {
 	// Clients must not reach endpoints that are only for nodes.
-	if err := CheckPublic(r.work.Actor, r.work.wanted()...); err != nil {
+	if err := CheckPublic(r.work.Actor, r.work.endpointNames()...); err != nil {
 		return err
 	}
 	// search carries the work's requirements for an actor. Canceling it ends only the wait, not started work.
@@ -130,7 +130,7 @@ func (w *Work) Searching(ctx context.Context) context.Context {
 	if w.NoWait {
 		ctx = context.WithValue(ctx, spread.NoWaitKey{}, true)
 	}
-	return context.WithValue(ctx, spread.WantedKey{}, w.wanted())
+	return context.WithValue(ctx, spread.WantedKey{}, w.endpointNames())
 }
 
 // recordCancel adds to the journal who has canceled a job that never reached an actor, so that its id can be explained.

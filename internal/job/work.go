@@ -114,8 +114,8 @@ func (c candidate) declared() string {
 	return c.name
 }
 
-// wanted returns the endpoints of which an actor needs one.
-func (w *Work) wanted() (names []string) {
+// endpointNames returns the endpoints of which an actor needs one.
+func (w *Work) endpointNames() (names []string) {
 	for _, c := range w.candidates() {
 		names = append(names, c.declared())
 	}

@@ -52,11 +52,11 @@ func NewTree(root *os.Root) *Tree {
 // Close closes the open directories, but not the root.
 func (t *Tree) Close() {
 	t.closeBelow(0)
-	t.leaveFolder()
+	t.closeFolder()
 }
 
-// leaveFolder closes and forgets the cached handle of the directory in which the last file was created.
-func (t *Tree) leaveFolder() {
+// closeFolder closes and forgets the cached handle of the directory in which the last file was created.
+func (t *Tree) closeFolder() {
 	if t.folder != nil {
 		t.folder.close()
 	}
@@ -67,7 +67,7 @@ func (t *Tree) leaveFolder() {
 // share a directory. It is valid until the next call.
 func (t *Tree) folderOf(dir *os.Root) (_ *folder, err error) {
 	if dir != t.last || t.folder == nil {
-		t.leaveFolder()
+		t.closeFolder()
 		t.last = dir
 		t.folder, err = openFolder(dir)
 	}

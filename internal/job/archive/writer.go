@@ -78,7 +78,7 @@ func (w *Writer) Add(ctx context.Context, source, as string) error {
 	}
 	defer root.Close() //nolint:errcheck // It was only read.
 	if as != "." {
-		if err := w.addEmpty(as, info, ""); err != nil {
+		if err := w.addDirOrLink(as, info, ""); err != nil {
 			return err
 		}
 	}
@@ -173,7 +173,7 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 	case !staysInside(name, target):
 		return w.skip(name, fmt.Sprintf("it is a link to %q, which may lead out of the directory", target))
 	}
-	return w.addEmpty(name, info, target)
+	return w.addDirOrLink(name, info, target)
 }
 
 // add adds the file or directory source of dir to the archive as name. A file that was removed meanwhile is skipped. A
@@ -205,7 +205,7 @@ func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
 	}
 	defer below.Close() //nolint:errcheck // It was only read.
 	if w.selected {
-		if err := w.addEmpty(name, info, ""); err != nil {
+		if err := w.addDirOrLink(name, info, ""); err != nil {
 			return err
 		}
 	}
@@ -265,9 +265,9 @@ func (w walk) copy(f *os.File, name string, size int64, wantsSum bool) (sum Sum,
 	return sum, err
 }
 
-// addEmpty adds an entry without content: a directory, or else a symbolic link to target. It then calls the optional
-// Added hook, with a checksum only for a link.
-func (w *Writer) addEmpty(name string, info fs.FileInfo, target string) error {
+// addDirOrLink adds an entry without content: a directory, or else a symbolic link to target. It then calls the
+// optional Added hook, with a checksum only for a link.
+func (w *Writer) addDirOrLink(name string, info fs.FileInfo, target string) error {
 	h, sum := &tar.Header{Typeflag: tar.TypeDir, Name: name + "/"}, Sum{}
 	if !info.IsDir() {
 		h.Typeflag = tar.TypeSymlink

@@ -30,11 +30,11 @@ func hasFailed(r *journal.Run) bool { return r.IsOver() && r.State != journal.Ru
 // A counter adds up the tallies of a selection.
 type counter struct {
 	Batch
-	source  *Source
-	all     queue.Tally
-	owners  map[string]*queue.Tally
-	repeats map[repeat]bool
-	special map[identity.UUID]bool // The runs that do not count in their stored states.
+	source    *Source
+	all       queue.Tally
+	owners    map[string]*queue.Tally
+	repeats   map[repeat]bool
+	toCorrect map[identity.UUID]bool // The runs that do not count in their stored states.
 }
 
 // A repeat is a run that a run of this owner says it repeats.
@@ -52,11 +52,11 @@ type repeat struct {
 func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	c := counter{
 		Batch: Batch{Selection: of}, source: s,
-		owners: make(map[string]*queue.Tally), repeats: make(map[repeat]bool), special: make(map[identity.UUID]bool),
+		owners: make(map[string]*queue.Tally), repeats: make(map[repeat]bool), toCorrect: make(map[identity.UUID]bool),
 	}
-	list, err := each(ctx, s.List, atWork(of.Query()), func(r *journal.Run) bool {
+	list, err := eachRun(ctx, s.List, onlyStarted(of.Query()), func(r *journal.Run) bool {
 		if r.State == journal.RunUnknown {
-			c.special[r.ID] = true
+			c.toCorrect[r.ID] = true
 		}
 		return true
 	})
@@ -64,7 +64,7 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 		return nil, err
 	}
 	// So far, the set has only the runs of unresponsive nodes. c.add extends it by the runs that were retried.
-	silent := maps.Clone(c.special)
+	silent := maps.Clone(c.toCorrect)
 	// Doubt tells users why the counts may be incomplete.
 	c.Doubt = list.Doubt
 	c.noteIncomplete(s.Store.Tallies(queue.TallyQuery{Batch: of.ID, Label: of.OnlyLabel}, c.add))
@@ -72,7 +72,7 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	c.conclude(&list)
 	q := of.Query()
 	q.States, q.Limit = c.State, 1
-	_, err = each(ctx, s.List, q, func(r *journal.Run) bool {
+	_, err = eachRun(ctx, s.List, q, func(r *journal.Run) bool {
 		// A failed run that was retried is not counted, and so is no example.
 		if of.Has(r) && !c.isRepeated(r) {
 			c.Run = r.ID
@@ -115,7 +115,7 @@ func (c *counter) add(t *queue.Tally) {
 	// Ids sort by time. Only a later run counts as a retry, so runs that name each other cannot hide their failures.
 	if t.Repeats != (identity.UUID{}) && slices.Compare(t.Repeats[:], t.Newest[:]) < 0 {
 		c.repeats[repeat{t.Repeats, owner}] = true
-		c.special[t.Repeats] = true
+		c.toCorrect[t.Repeats] = true
 	}
 }
 
@@ -134,7 +134,7 @@ func (c *counter) keepIfSame(text *string, other string) {
 // the tallies were read, so a count of zero is left alone.
 func (c *counter) correct(silent map[identity.UUID]bool) {
 	// The runs are read in chunks, to bound each request. Counted returns them in the states that the tallies count.
-	for ids := range slices.Chunk(slices.Collect(maps.Keys(c.special)), 4*journal.MaxPage) {
+	for ids := range slices.Chunk(slices.Collect(maps.Keys(c.toCorrect)), 4*journal.MaxPage) {
 		found, incomplete := c.source.Store.Counted(ids)
 		c.noteIncomplete(incomplete)
 		for _, r := range found {

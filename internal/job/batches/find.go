@@ -66,10 +66,10 @@ const (
 	settlePause   = 200 * time.Millisecond
 )
 
-// askSure asks q until the answer is complete, which an empty Doubt indicates. That often takes only a moment, as after
-// a registrar's start. After settleTimeout, it returns the incomplete answer with an error that quotes what, the user's
-// name for the batch.
-func (f Finder) askSure(ctx context.Context, q question, what string) (answer, error) {
+// askUntilComplete asks q until the answer is complete, which an empty Doubt indicates. That often takes only a moment,
+// as after a registrar's start. After settleTimeout, it returns the incomplete answer with an error that quotes what,
+// the user's name for the batch.
+func (f Finder) askUntilComplete(ctx context.Context, q question, what string) (answer, error) {
 	for begun := time.Now(); ; {
 		a, err := f.ask(ctx, q)
 		if err != nil || a.Doubt == "" {
@@ -152,7 +152,7 @@ func (f Finder) findNewest(ctx context.Context, ref Ref) (none journal.Run, _ er
 		q := question{Digits: ref.Text, By: ref.By}
 		a, err := f.ask(ctx, q)
 		if err == nil && len(a.IDs) == 0 && a.Doubt != "" {
-			a, err = f.askSure(ctx, q, ref.Text)
+			a, err = f.askUntilComplete(ctx, q, ref.Text)
 		}
 		if err != nil {
 			return none, err
@@ -178,13 +178,13 @@ const maxNamed = 5
 // of owner in the batch have the label, the result is the whole batch, which can be paused and limited.
 func (f Finder) findLabel(ctx context.Context, label, owner string) (Selection, error) {
 	// Active selects unfinished runs, and maxNamed is how many batches an error lists.
-	a, err := f.askSure(ctx, question{Search: &search{Label: label, By: owner, Active: true, Limit: maxNamed}}, label)
+	a, err := f.askUntilComplete(ctx, question{Search: &search{Label: label, By: owner, Active: true, Limit: maxNamed}}, label)
 	switch {
 	// An unfinished batch was found. That is enough, even if a silent node makes the answer incomplete.
 	case len(a.IDs) > 0:
 		err = nil
 	case err == nil:
-		a, err = f.askSure(ctx, question{Search: &search{Label: label, By: owner, Limit: 1}}, label)
+		a, err = f.askUntilComplete(ctx, question{Search: &search{Label: label, By: owner, Limit: 1}}, label)
 	}
 	switch {
 	case err != nil:

@@ -155,7 +155,7 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 	listAll := func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
 		return runs.ListAll(ctx, list, q)
 	}
-	_, err := each(ctx, listAll, journal.RunQuery{Batch: s.ID, Limit: journal.MaxPage}, func(r *journal.Run) bool {
+	_, err := eachRun(ctx, listAll, journal.RunQuery{Batch: s.ID, Limit: journal.MaxPage}, func(r *journal.Run) bool {
 		owner := job.Owner(r.By)
 		// r.Repeats is the run that r retries. That counts only for a run of the same owner, and never for r itself.
 		if r.Repeats != (identity.UUID{}) && r.Repeats != r.ID {

@@ -31,9 +31,9 @@ type Source struct {
 	Repeated func(run identity.UUID)
 }
 
-// each calls visit for the runs that q selects, the newest first, until visit returns false. q.Limit is the size of the
-// first page. It returns the last page, whose Doubt is set if any page may be incomplete.
-func each(ctx context.Context, list runs.Lister, q journal.RunQuery, visit func(*journal.Run) bool) (journal.RunList, error) {
+// eachRun calls visit for the runs that q selects, the newest first, until visit returns false. q.Limit is the size of
+// the first page. It returns the last page, whose Doubt is set if any page may be incomplete.
+func eachRun(ctx context.Context, list runs.Lister, q journal.RunQuery, visit func(*journal.Run) bool) (journal.RunList, error) {
 	for doubt := ""; ctx.Err() == nil; {
 		page, err := list(ctx, q)
 		doubt = cmp.Or(doubt, page.Doubt)
@@ -49,8 +49,9 @@ func each(ctx context.Context, list runs.Lister, q journal.RunQuery, visit func(
 	return journal.RunList{}, context.Cause(ctx)
 }
 
-// atWork narrows q to the runs that nodes work on. A list of them brings the store up to date, and says what it may lack.
-func atWork(q journal.RunQuery) journal.RunQuery {
+// onlyStarted narrows q to the runs that nodes work on. A list of them brings the store up to date, and says what it
+// may lack.
+func onlyStarted(q journal.RunQuery) journal.RunQuery {
 	q.States, q.Limit = journal.RunRunning+","+journal.RunUnknown, journal.MaxPage
 	return q
 }
@@ -68,7 +69,7 @@ type search struct {
 // date, and to learn whether it may be incomplete.
 func (s *Source) search(ctx context.Context, q search) (answer, error) {
 	wanted := journal.RunQuery{Label: q.Label, By: q.By, Active: q.Active}
-	list, err := s.List(ctx, atWork(wanted))
+	list, err := s.List(ctx, onlyStarted(wanted))
 	sums := make(map[identity.UUID]*queue.Tally)
 	// A tally is a stored count of similar runs, and runOf returns the fields that they share.
 	incomplete := s.Store.Tallies(queue.TallyQuery{Label: q.Label}, func(t *queue.Tally) {
@@ -107,7 +108,7 @@ type listed struct {
 // newListed returns a store that computes its answers by paging through list until ctx is done.
 func newListed(ctx context.Context, list runs.Lister) listed {
 	read := func(q journal.RunQuery, visit func(*journal.Run) bool) (journal.RunList, error) {
-		return each(ctx, list, q, visit)
+		return eachRun(ctx, list, q, visit)
 	}
 	return listed{read, make(map[identity.UUID]journal.Run)}
 }

@@ -109,7 +109,7 @@ func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 	if !ok {
 		return nil
 	}
-	return func() error { return c.look(nodeSource{n}, o).err() }
+	return func() error { return c.peekAndRefresh(nodeSource{n}, o).err() }
 }
 
 // check returns the status of the token o for a new request. It uses the cached result, or waits for a refresh if that
@@ -117,7 +117,7 @@ func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 // down.
 func (c *Checker) check(ctx context.Context, from source, o Origin) checkResult {
 	// This also starts the refresh that await waits for.
-	v := c.look(from, o)
+	v := c.peekAndRefresh(from, o)
 	if age := time.Since(v.at); age >= outageTime || v.isAnswered && age >= staleTime {
 		return v.await(ctx)
 	}
@@ -138,9 +138,9 @@ func (v cacheEntry) await(ctx context.Context) checkResult {
 	}
 }
 
-// look returns the cached status of the token o without waiting. If that is older than freshTime, look starts a refresh
-// in the background, unless one is running or c is closed.
-func (c *Checker) look(from source, o Origin) cacheEntry {
+// peekAndRefresh returns the cached status of the token o without waiting. If that is older than freshTime, it starts a
+// refresh in the background, unless one is running or c is closed.
+func (c *Checker) peekAndRefresh(from source, o Origin) cacheEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := c.entryFor(o)

@@ -41,21 +41,21 @@ func (s *Sender) begin(ctx context.Context, v *Value) (end func()) {
 	if deadline, ok := ctx.Deadline(); ok && s.Wait > 0 {
 		s.Wait = max(1, min(s.Wait, time.Until(deadline)/2))
 	}
-	unwatch := context.AfterFunc(ctx, func() { v.breakOff(context.Cause(ctx)) })
+	unwatch := context.AfterFunc(ctx, func() { v.failIfIncomplete(context.Cause(ctx)) })
 	return func() {
 		unwatch()
-		v.leave()
+		v.releaseBuffer()
 		close(v.filled)
 	}
 }
 
-// breakOff ends v because of err, unless all of it has arrived. An earlier error is kept.
-func (v *Value) breakOff(err error) {
+// failIfIncomplete ends v because of err, unless all of it has arrived. An earlier error is kept.
+func (v *Value) failIfIncomplete(err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.err == nil && v.written < v.size {
 		v.err = err
-		v.update()
+		v.wakeAndRecycle()
 	}
 }
 
@@ -70,7 +70,7 @@ func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
 		}
 		v.mu.Lock()
 		// room is the next free stretch of the ring buffer. The receiver does not touch it, so the read needs no lock.
-		room := v.span(written, min(partSize, v.size-written, v.room()))
+		room := v.ringSlice(written, min(partSize, v.size-written, v.room()))
 		v.mu.Unlock()
 		n, err := from.Read(room)
 		written += n
@@ -83,7 +83,7 @@ func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
 		}
 		v.mu.Lock()
 		v.written = written
-		v.update()
+		v.wakeAndRecycle()
 		v.mu.Unlock()
 	}
 	return nil
@@ -110,7 +110,7 @@ func (v *Value) collect(ctx context.Context, s Sender) error {
 		case <-ackDue:
 		case <-ctx.Done():
 			// Unless v is complete, awaitRoom then returns this error.
-			v.breakOff(context.Cause(ctx))
+			v.failIfIncomplete(context.Cause(ctx))
 		}
 		n := unacked.Swap(0)
 		if err := v.awaitRoom(&s, inFlight.Size*pieceSize); err != nil {
@@ -141,12 +141,12 @@ func (v *Value) add(payload []byte) (isLast bool) {
 	default:
 		// The buffer is a ring, so a piece that wraps around takes two copies.
 		for len(piece) > 0 {
-			n := copy(v.span(v.written, len(piece)), piece)
+			n := copy(v.ringSlice(v.written, len(piece)), piece)
 			piece = piece[n:]
 			v.written += n
 		}
 	}
-	v.update()
+	v.wakeAndRecycle()
 	return v.err != nil || v.written == v.size
 }
 
@@ -207,7 +207,7 @@ func (v *Value) grow(s *Sender, size int) error {
 	defer v.mu.Unlock()
 	// The unread bytes may wrap around the end of the ring.
 	for n := 0; v.read+n < v.written; {
-		n += copy(rest[n:], v.span(v.read+n, v.written-v.read-n))
+		n += copy(rest[n:], v.ringSlice(v.read+n, v.written-v.read-n))
 	}
 	// base is the offset in the value at which buf starts.
 	v.buf, v.base = rest, v.read

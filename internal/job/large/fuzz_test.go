@@ -12,7 +12,7 @@ func FuzzValue_takesNoMoreThanItsSize(f *testing.F) {
 	f.Add(uint16(3), []byte("abc"), []byte("def"))
 	f.Fuzz(func(t *testing.T, last uint16, first, second []byte) {
 		v := New(int(last) + 1)
-		defer v.leave()
+		defer v.releaseBuffer()
 		defer v.Close()
 		var sent []byte
 		for _, payload := range [][]byte{first, second} {

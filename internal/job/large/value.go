@@ -91,22 +91,22 @@ func (v *Value) fail(err error) error {
 	if v.err == nil {
 		v.err = err
 	}
-	v.update()
+	v.wakeAndRecycle()
 	return v.err
 }
 
-// leave records that the sender or a receiver no longer uses the buffer, so that it can be recycled.
-func (v *Value) leave() {
+// releaseBuffer records that the sender or a receiver no longer uses the buffer, so that it can be recycled.
+func (v *Value) releaseBuffer() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.users--
-	v.update()
+	v.wakeAndRecycle()
 }
 
-// update is called after each change of state, with mu held. It wakes the receiver if there is enough to read, the
-// sender if there is room or the buffer must grow, and both after an error. Once v has failed or is fully read, and no
-// call uses the buffer, update recycles the buffer.
-func (v *Value) update() {
+// wakeAndRecycle is called after each change of state, with mu held. It wakes the receiver if there is enough to read,
+// the sender if there is room or the buffer must grow, and both after an error. Once v has failed or is fully read, and
+// no call uses the buffer, it recycles the buffer.
+func (v *Value) wakeAndRecycle() {
 	// A receiver that wants the value whole (wantsAll) takes no parts, so the sender must grow the buffer.
 	isPartReady := !v.wantsAll && v.written-v.read >= partSize
 	if v.err != nil || v.written == v.size || isPartReady {
@@ -130,8 +130,8 @@ func (v *Value) update() {
 // room returns how many more bytes fit into buf. mu is held.
 func (v *Value) room() int { return len(v.buf) - (v.written - v.read) }
 
-// span returns the part of buf that begins with the byte number from, and has up to n bytes. mu is held.
-func (v *Value) span(from, n int) []byte {
+// ringSlice returns the part of buf that begins with the byte number from, and has up to n bytes. mu is held.
+func (v *Value) ringSlice(from, n int) []byte {
 	start := (from - v.base) % len(v.buf)
 	return v.buf[start:min(start+n, len(v.buf))]
 }
@@ -145,7 +145,7 @@ func (v *Value) Copy(ctx context.Context, write func(part []byte) error) error {
 	// This keeps the buffer from being recycled until Copy returns.
 	v.users++
 	v.mu.Unlock()
-	defer v.leave()
+	defer v.releaseBuffer()
 	if wasTaken {
 		return errTaken
 	}
@@ -161,7 +161,7 @@ func (v *Value) Copy(ctx context.Context, write func(part []byte) error) error {
 		read += len(part)
 		v.mu.Lock()
 		v.read = read
-		v.update()
+		v.wakeAndRecycle()
 		v.mu.Unlock()
 	}
 	return nil
@@ -188,7 +188,7 @@ func (v *Value) awaitPart(ctx context.Context) ([]byte, error) {
 	case v.err != nil:
 		return nil, v.err
 	}
-	part := v.span(v.read, min(partSize, v.written-v.read))
+	part := v.ringSlice(v.read, min(partSize, v.written-v.read))
 	// Once the last part is handed out, Withhold can no longer promise that the receiver lacks the value.
 	v.hasGivenAll = v.read+len(part) == v.size
 	return part, nil
@@ -206,7 +206,7 @@ func (v *Value) Whole(ctx context.Context) ([]byte, error) {
 	v.wantsAll = true
 	// The caller may keep the buffer, so it must not return to the pool.
 	v.window = nil
-	v.update()
+	v.wakeAndRecycle()
 	v.mu.Unlock()
 	if err := v.wait(ctx); err != nil {
 		return nil, err

@@ -32,9 +32,9 @@ const (
 // [Table.watch].
 type detector struct {
 	*Table
-	suspect identity.UUID // The work that the latest scans would refuse, or zero.
-	since   time.Time     // When the first of these ended.
-	urgedAt time.Time     // When a scan last found the need for an urgent loan.
+	suspect        identity.UUID // The work that the latest scans would refuse, or zero.
+	since          time.Time     // When the first of these ended.
+	lastUrgentLoan time.Time     // When a scan last found the need for an urgent loan.
 }
 
 // watch scans for lenders and deadlocks while work may be waiting for a worker, until t is closed.
@@ -66,7 +66,7 @@ func (t *Table) watch() {
 // times as long, to keep scans cheap. It is not stretched shortly after a scan asked for an extra worker to break a
 // deadlock, because work may then advance by only one such loan per scan.
 func (d *detector) pauseAfter(took time.Duration) time.Duration {
-	if time.Since(d.urgedAt) > maxPause {
+	if time.Since(d.lastUrgentLoan) > maxPause {
 		took *= restFactor
 	}
 	return min(max(minPause, took), maxPause)
@@ -126,7 +126,7 @@ func (d *detector) scan(waits []Wait) time.Duration {
 			switch {
 			case found != nil && found.wait == view && found.lender != nil:
 				w.loan = &Loan{Lender: found.lender.Job, Work: w.work, IsUrgent: true}
-				d.urgedAt = time.Now()
+				d.lastUrgentLoan = time.Now()
 			case w.loan == nil && lender != nil:
 				w.loan = &Loan{Lender: lender.Job, Work: w.work}
 			}
@@ -192,7 +192,7 @@ func (t *Table) explore(g *graph) {
 func (t *Table) targets(w *waitView, known map[string][]site) []site {
 	name, toSite := w.Work.Actor, siteOf
 	switch {
-	case w.needsKey():
+	case w.needsEntity():
 		// The hosts of a kind are registered under this name.
 		name, toSite = "kind:"+lease.KindOf(name), hostSite
 	case lease.IsEntity(name):

@@ -48,8 +48,8 @@ type waitView struct {
 	targets []site // The pools that could do the work; nil if they are not known.
 }
 
-// needsKey reports whether the work is for an entity that has not been found or started yet.
-func (w *waitView) needsKey() bool { return lease.IsEntity(w.Work.Actor) && w.At == site{} }
+// needsEntity reports whether the work is for an entity that has not been found or started yet.
+func (w *waitView) needsEntity() bool { return lease.IsEntity(w.Work.Actor) && w.At == site{} }
 
 // A graph says which jobs wait for which.
 type graph struct {
@@ -270,7 +270,7 @@ func (d *deadlock) refusal() *CycleError {
 	full := d.cycle[0].pool
 	name, obstacle := full.Site.Name, full.Room.Obstacle
 	// The work is for an entity, an actor per key, that cannot start. So the limit is that on the number of entities.
-	if d.wait.needsKey() {
+	if d.wait.needsEntity() {
 		name = d.wait.Work.Actor
 		obstacle = "there is no room for another key, because all are in calls that wait; raise workers for this kind of entity"
 	}

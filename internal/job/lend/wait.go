@@ -39,12 +39,12 @@ type Wait struct {
 	changed chan struct{} // Signals that what Await looks at has changed.
 
 	// The table's mu guards what follows.
-	at        site
-	hasBegun  bool
-	isScanned bool               // Other nodes were searched for a lender.
-	loan      *Loan              // nil while no lender is known.
-	stop      context.CancelFunc // Gives up that loan; nil unless it is being asked for.
-	holder    identity.ActorID   // The actor that has held a worker for the work, or zero.
+	at         site
+	hasBegun   bool
+	isScanned  bool               // Other nodes were searched for a lender.
+	loan       *Loan              // nil while no lender is known.
+	cancelLoan context.CancelFunc // Gives up that loan; nil unless it is being asked for.
+	holder     identity.ActorID   // The actor that has held a worker for the work, or zero.
 }
 
 // Wait records that the job waits for work, until the result is closed. Meanwhile the work may get a loan: an extra
@@ -121,7 +121,7 @@ func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 	for t := w.waiter.Table; ctx.Err() == nil && t.life.Err() == nil; {
 		t.mu.Lock()
 		holder := w.holder
-		isAskingLender := w.stop != nil
+		isAskingLender := w.cancelLoan != nil
 		awaitsSearch := anywhere && !w.isScanned && !w.hasBegun
 		t.mu.Unlock()
 		mayGetLoan := isAskingLender || awaitsSearch
@@ -152,13 +152,13 @@ func (w *Wait) change(edit func()) {
 	// This wakes Await.
 	defer chans.Signal(w.changed)
 	needsLoan := w.needsLoan()
-	if w.stop != nil && (!needsLoan || w.loan != before) {
-		w.stop()
-		w.stop = nil
+	if w.cancelLoan != nil && (!needsLoan || w.loan != before) {
+		w.cancelLoan()
+		w.cancelLoan = nil
 	}
-	if w.stop == nil && needsLoan && t.life.Err() == nil {
+	if w.cancelLoan == nil && needsLoan && t.life.Err() == nil {
 		ctx, stop := context.WithCancel(t.life)
-		w.stop = stop
+		w.cancelLoan = stop
 		loan := w.loan
 		t.wg.Go(func() { w.borrow(ctx, loan) })
 	}

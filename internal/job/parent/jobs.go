@@ -109,12 +109,12 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	e.owner = state.Peer.Name
 	e.expiry = time.Now().Add(failureLife)
 	j.failures = append(j.failures, e)
-	j.forget()
+	j.dropOldFailures()
 }
 
-// forget drops the oldest failed jobs while they are expired or too many. If the id was reused meanwhile, the newer
-// entry stays. The caller holds the mutex.
-func (j *Jobs) forget() {
+// dropOldFailures drops the oldest failed jobs while they are expired or too many. If the id was reused meanwhile, the
+// newer entry stays. The caller holds the mutex.
+func (j *Jobs) dropOldFailures() {
 	for len(j.failures) > maxFailures || len(j.failures) > 0 && time.Now().After(j.failures[0].expiry) {
 		if e := j.failures[0]; j.byID[e.id] == e {
 			delete(j.byID, e.id)
@@ -127,7 +127,7 @@ func (j *Jobs) forget() {
 func (j *Jobs) find(id identity.UUID) *entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.forget()
+	j.dropOldFailures()
 	return j.byID[id]
 }
 

@@ -100,7 +100,7 @@ func (w *Watcher) Lineage(ctx context.Context, n *cluster.Node, job Job, by stri
 // findLineage asks the node of job for the job's ancestors and owner. It first tries the cached node of that name, and
 // then searches the cluster. The result is zero if no node has the job.
 func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (lineage, error) {
-	if node := w.guess(n, job.Node); node != (identity.NodeID{}) {
+	if node := w.cachedNode(n, job.Node); node != (identity.NodeID{}) {
 		// The cached node may have restarted under a new id, so it gets only a short time.
 		brief, stop := context.WithTimeout(ctx, askTimeout)
 		defer stop()

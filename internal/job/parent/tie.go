@@ -92,7 +92,7 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 		// This blocks until the watch ends, and sets t.cancel if the job was canceled or failed.
 		w.watch(watching, n, job, t)
 		if t.cancel != nil && ctx.Err() == nil {
-			record(ctx, n, t.cancel, t.owner)
+			recordCancel(ctx, n, t.cancel, t.owner)
 			cancel(t.cancel)
 		}
 	})
@@ -108,7 +108,7 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 // watch watches job for t until the job ends. It first tries the cached node of that name, and then searches the
 // cluster. It gives up if the search fails, finds something else, or leads to the node that was just tried.
 func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
-	node := w.guess(n, job.Node)
+	node := w.cachedNode(n, job.Node)
 	// watchAt reports false if the job may be on another node.
 	if node != (identity.NodeID{}) && t.watchAt(ctx, n, node, job.ID) {
 		return
@@ -123,9 +123,9 @@ func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
 	t.watchAt(ctx, n, node, job.ID)
 }
 
-// guess returns the node that probably has that name: n itself, or the one cached by an earlier search, which may have
-// restarted since. It returns zero if there is neither.
-func (w *Watcher) guess(n *cluster.Node, name string) identity.NodeID {
+// cachedNode returns the node that probably has that name: n itself, or the one cached by an earlier search, which may
+// have restarted since. It returns zero if there is neither.
+func (w *Watcher) cachedNode(n *cluster.Node, name string) identity.NodeID {
 	if own := n.ID().Node; own.Name == name {
 		return own
 	}
@@ -186,10 +186,10 @@ func await(ctx context.Context, t *Tie, c *cluster.Parent[cluster.None, cluster.
 	return err
 }
 
-// record adds an event to the journal which says that the cancel c of a job reached the job's request in ctx, so that
-// tandem explain can show the path. caller started the job; if the request has another owner, the event is marked as
-// foreign. A relayed cancel also names the original canceller.
-func record(ctx context.Context, n *cluster.Node, c *cluster.Canceled, caller string) {
+// recordCancel adds an event to the journal which says that the cancel c of a job reached the job's request in ctx, so
+// that tandem explain can show the path. caller started the job; if the request has another owner, the event is marked
+// as foreign. A relayed cancel also names the original canceller.
+func recordCancel(ctx context.Context, n *cluster.Node, c *cluster.Canceled, caller string) {
 	me, _ := cluster.Self(ctx)
 	e := journal.Event{Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave, Hop: c.Hop}
 	e.Foreign = spread.OwnerOf(caller) != spread.OwnerOf(me.Name)
