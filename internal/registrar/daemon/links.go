@@ -17,13 +17,16 @@ const NoLinks = "off"
 // link, so the advertised host replaces it.
 func (c *Config) dashboardAddress(listening, gossip string, isEncrypted bool) weblink.Address {
 	if c.DashboardURL != "" {
-		base, _ := weblink.Parse(c.DashboardURL) // NoLinks is no URL.
+		// The setting NoLinks does not parse, and the resulting empty base turns links off.
+		base, _ := weblink.Parse(c.DashboardURL)
 		return weblink.Address{Base: base}
 	}
-	// The addresses are in use, so they can be split.
-	host, _, _ := net.SplitHostPort(c.HTTP) // A certificate may have this name, and not its address.
+	// Prefer the configured host to the bound IP address, which a certificate may lack. All addresses are in use, so
+	// splitting them cannot fail.
+	host, _, _ := net.SplitHostPort(c.HTTP)
 	bound, port, _ := net.SplitHostPort(listening)
-	// A server gives its advertised name to everyone who logs in, wherever it listens.
+	// A registrar that enrolls machines gives its advertised name to everyone who logs in, so its links use that name
+	// wherever it listens.
 	if ip, _ := netip.ParseAddr(bound); ip.IsUnspecified() || c.Enrolling.Handler != nil {
 		known, _, _ := net.SplitHostPort(gossip)
 		host = cmp.Or(c.Advertise, known)

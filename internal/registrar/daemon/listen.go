@@ -27,11 +27,13 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	}
 	if r.cfg.OwnUserOnly {
 		cfg.OwnUserOnly = true
-		cfg.ClusterName = "" // It then has no port for other NATS servers.
+		// Without a cluster name, the broker opens no port for other NATS servers, which other users could reach.
+		cfg.ClusterName = ""
 	}
 	if ip, err := netip.ParseAddr(host); err != nil || !ip.IsLoopback() {
 		cfg.Advertise = r.cfg.Advertise
 	}
+	// Port 0 picks a free port, and needs no check.
 	if cfg.ClusterPort != 0 {
 		addr := net.JoinHostPort(host, strconv.Itoa(cfg.ClusterPort))
 		if err := checkFree(addr, "tcp"); err != nil {
@@ -41,7 +43,8 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	return broker.Start(ctx, cfg)
 }
 
-// route returns the route to the built-in NATS that this registrar gossips, or "" if there is none.
+// route returns the address and ID of the embedded NATS server, which this registrar gossips so that others link to it.
+// It returns "" if NATS is external, or if the registrar is private to one OS user and so accepts no links.
 func (r *registrar) route() string {
 	if r.broker == nil || r.cfg.OwnUserOnly {
 		return ""
@@ -49,8 +52,9 @@ func (r *registrar) route() string {
 	return routeOf(r.advertised(r.broker.ClusterAddr()), r.broker.ID())
 }
 
-// advertised returns addr with the host of Config.Advertise, if addr stands for all interfaces.
+// advertised replaces a wildcard host in addr, such as 0.0.0.0, by Config.Advertise, if that is set.
 func (r *registrar) advertised(addr string) string {
+	// withLoopbackHost changes only wildcard addresses, so it serves as the test for one.
 	if _, port, err := net.SplitHostPort(addr); err == nil && reachable(addr) != addr && r.cfg.Advertise != "" {
 		addr = net.JoinHostPort(r.cfg.Advertise, port)
 	}
@@ -91,8 +95,8 @@ func checkFree(addr string, networks ...string) error {
 	return nil
 }
 
-// reachable returns addr with a loopback address, if it stands for all interfaces. It keeps the
-// scheme.
+// reachable replaces a wildcard host in addr, such as 0.0.0.0, by the loopback address, so that local clients can dial
+// it. addr may have a scheme, which is kept.
 func reachable(addr string) string {
 	scheme, rest, ok := strings.Cut(addr, "://")
 	if !ok {

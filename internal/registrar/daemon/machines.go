@@ -28,6 +28,7 @@ func (c *credentials) admitMachine(p *keys.Proof, refusal error) (*broker.Access
 		return nil, fmt.Errorf("%w, nor that of a machine; that may have been removed", refusal)
 	}
 	access := nodeAccess(p.Realm, p.UUID)
+	// The label lets the registrar tell later which machine a connection belongs to.
 	access.Label = machines.Login{Node: p.UUID, Machine: m.Hash}.Label()
 	api := namespace.Of(p.Realm) + "api."
 	access.Publish = slices.DeleteFunc(access.Publish, func(subject string) bool { return subject == api+"*" })
@@ -55,6 +56,7 @@ func (b *guardedBus) Subscribe(subject, queue string, handle machines.Handler) (
 // dialData opens r.data, the connection for events and requests. At a server, it also starts the guard that limits what
 // machines may ask there. The guard is needed only once a machine has a key of its own.
 func (r *registrar) dialData(ctx context.Context, url, name string) error {
+	// With a queue size of 0, publishing waits for the connection instead of dropping messages.
 	bus, err := r.dial(ctx, url, name, 0)
 	if err != nil {
 		return err
@@ -67,7 +69,8 @@ func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	return err
 }
 
-// recordMachines starts to record machines.
+// recordMachines starts tracking the machines that joined this server. A plain registrar, without Config.Server, has no
+// joined machines.
 func (r *registrar) recordMachines() (err error) {
 	if r.cfg.Server != nil {
 		r.machines, err = machines.Start(machines.Config{
@@ -77,12 +80,14 @@ func (r *registrar) recordMachines() (err error) {
 	return err
 }
 
-// isServerFunc returns a function that reports whether a node has the name of that of a server, or nil without servers.
+// isServerFunc returns a function that reports whether a node is the built-in node of one of the cluster's servers,
+// judging by its name. It returns nil for a plain registrar, which is not part of a server.
 func (r *registrar) isServerFunc() func(identity.NodeID) bool {
 	if r.cfg.Server == nil {
 		return nil
 	}
 	return func(node identity.NodeID) bool {
+		// Others omits the server with the given name, so "" lists all servers.
 		return slices.ContainsFunc(r.cfg.Server.Recent().Others(""), func(s enroll.Server) bool { return s.Node() == node.Name })
 	}
 }

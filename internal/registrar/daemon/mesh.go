@@ -52,37 +52,40 @@ const splitAfter = 10 * time.Second
 // reports that it is not ready, so that new nodes all join the larger side. Of two equal sides, the one with the
 // lowest ID is ready.
 func (m *mesh) watch(now time.Time, s discovery.Status) {
-	apart := make(map[string]time.Time)
+	unlinkedSince := make(map[string]time.Time)
 	var found partition
-	var names []string
-	here := 1
+	var namesThere []string
+	// "Here" is the side of this registrar, including itself, and "there" are the members cut off from it.
+	sizeHere := 1
 	lowestHere := s.ID.String()
 	lowestThere := ""
 	for member, server := range others(s) {
 		id := member.ID.String()
 		if m.broker.IsLinked(server) {
-			here, lowestHere = here+1, min(lowestHere, id)
+			sizeHere, lowestHere = sizeHere+1, min(lowestHere, id)
 			continue
 		}
 		since, known := m.apart[server]
 		if !known {
 			since = now
 		}
-		apart[server] = since
+		unlinkedSince[server] = since
 		if now.Sub(since) < splitAfter {
-			here, lowestHere = here+1, min(lowestHere, id) // Its link may be coming up.
+			sizeHere, lowestHere = sizeHere+1, min(lowestHere, id) // Its link may be coming up.
 			continue
 		}
+		// A gossiped route is an address, a space and a server ID.
 		addr, _, _ := strings.Cut(member.Route, " ")
-		names = append(names, fmt.Sprintf("%s at %s", member.Name, reachableFrom(member.Addr, addr)))
+		namesThere = append(namesThere, fmt.Sprintf("%s at %s", member.Name, reachableFrom(member.Addr, addr)))
 		if lowestThere == "" || id < lowestThere {
 			lowestThere = id
 		}
 	}
-	found.isMinority = here < len(names) || here == len(names) && lowestThere < lowestHere
-	m.apart = apart
+	found.isMinority = sizeHere < len(namesThere) || sizeHere == len(namesThere) && lowestThere < lowestHere
+	m.apart = unlinkedSince
+	// Log only changes of the state. Nil means no partition.
 	before := m.split.Load()
-	if len(names) == 0 {
+	if len(namesThere) == 0 {
 		m.split.Store(nil)
 		if before != nil {
 			// Log: The split is over.
@@ -90,8 +93,8 @@ func (m *mesh) watch(now time.Time, s discovery.Status) {
 		}
 		return
 	}
-	slices.Sort(names)
-	found.text = "split: its NATS server is not linked to that of registrar " + strings.Join(names, ", ") +
+	slices.Sort(namesThere)
+	found.text = "split: its NATS server is not linked to that of registrar " + strings.Join(namesThere, ", ") +
 		", so nodes that use the one do not reach those that use the other; open that port between the registrars"
 	m.split.Store(&found)
 	if before == nil || before.text != found.text {
@@ -132,6 +135,7 @@ func (m *mesh) run(ctx context.Context, status func() discovery.Status) {
 func (m *mesh) update(s discovery.Status) {
 	routes := make(map[string]string)
 	for member, server := range others(s) {
+		// A gossiped route is an address, a space and a server ID.
 		addr, _, _ := strings.Cut(member.Route, " ")
 		routes[server] = "nats://" + reachableFrom(member.Addr, addr)
 	}
@@ -141,12 +145,14 @@ func (m *mesh) update(s discovery.Status) {
 		}
 	}
 	if maps.Equal(routes, m.routes) {
+		// The routes are unchanged, but a link may be down because its password was rotated.
 		m.renew()
 		return
 	}
 	// A restarted registrar has a new server ID but the same route, so remove duplicates.
 	all := slices.Compact(slices.Sorted(maps.Values(routes)))
 	if err := m.broker.Link(all); err != nil {
+		// Log each error once, not on every attempt.
 		if m.failed != err.Error() {
 			m.failed = err.Error()
 			// Log: The NATS server refused the list of other servers, and the registrar tries again. If `tandem
@@ -177,6 +183,7 @@ func (m *mesh) renew() {
 func others(s discovery.Status) iter.Seq2[discovery.Member, string] {
 	return func(yield func(discovery.Member, string) bool) {
 		for _, member := range s.Members {
+			// A gossiped route is an address, a space and a server ID.
 			addr, server, ok := strings.Cut(member.Route, " ")
 			if _, _, err := net.SplitHostPort(addr); !ok || err != nil {
 				continue // It has no built-in NATS.
@@ -188,7 +195,8 @@ func others(s discovery.Status) iter.Seq2[discovery.Member, string] {
 	}
 }
 
-// apart returns the name of a member whose NATS is not linked yet, or "".
+// apart returns the name of a member whose NATS is not linked yet, or "". It skips a dead member whose address already
+// belongs to a successor, because that link will never come up.
 func apart(s discovery.Status, broker linker) string {
 	for member, server := range others(s) {
 		if !broker.IsLinked(server) && !isReplaced(s, member) {
@@ -198,8 +206,8 @@ func apart(s discovery.Status, broker linker) string {
 	return ""
 }
 
-// reachableFrom returns addr with the host of the member's gossip, if addr stands for all
-// interfaces.
+// reachableFrom makes an address that another registrar listens on dialable. If addr has a wildcard host such as
+// 0.0.0.0, it gets the host of member, that registrar's gossip address. Otherwise addr is returned unchanged.
 func reachableFrom(member, addr string) string {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil || !at.Addr().IsUnspecified() {

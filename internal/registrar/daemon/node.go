@@ -23,7 +23,8 @@ const (
 	joinNodeTimeout = 8 * time.Second
 )
 
-// work returns what the dashboard needs for runs, batches and jobs.
+// work returns what the dashboard needs for runs, batches and jobs. The dashboard's node starts on demand, and stays
+// for pageLinger after each use, so that a polling page does not restart it every time.
 func (r *registrar) work() dashboard.Work {
 	return dashboard.Work{
 		History: r.history, Queue: &queue.Client{Bus: r.data, Realm: r.cfg.Realm},
@@ -36,6 +37,7 @@ func (r *registrar) nodeStarter(url string) func(context.Context) (*cluster.Node
 	return func(ctx context.Context) (*cluster.Node, error) {
 		ctx, stop := context.WithTimeout(ctx, joinNodeTimeout)
 		defer stop()
+		// With a queue size of 0, publishing waits for the connection instead of dropping messages.
 		bus, err := transport.Dial(ctx, r.dialConfig(url, dashboardName, 0))
 		if err != nil {
 			return nil, err
@@ -62,7 +64,8 @@ type sharedNode struct {
 	isClosed bool
 }
 
-// use calls f with the node, which then stays for at least linger.
+// use calls f with the shared node, which it starts if necessary. Afterwards the node stays up for at least linger, so
+// that the next call can reuse it.
 func (s *sharedNode) use(ctx context.Context, linger time.Duration, f func(*cluster.Node) error) error {
 	n, err := s.acquire(ctx)
 	if err != nil {
@@ -102,7 +105,8 @@ func (s *sharedNode) acquire(ctx context.Context) (_ *cluster.Node, err error) {
 	return s.node, nil
 }
 
-// closeIfIdle closes the node if it has no users, now or when its time is over. s.mu is held.
+// closeIfIdle closes the node if it has no users and its linger time, which ends at s.until, is over. If time is left,
+// a timer checks again then. s.mu must be held.
 func (s *sharedNode) closeIfIdle() {
 	if s.timer != nil {
 		s.timer.Stop()

@@ -41,20 +41,24 @@ func (r *registrar) refuseOldCluster(ctx context.Context) error {
 // While gossip may still bring members or versions, the decision is put off for a limited time. hasSeeds says that this
 // registrar was given addresses to join.
 func judgeCluster(s discovery.Status, hasSeeds bool, waited time.Duration) (isDecided bool, err error) {
+	// Ignore this registrar, and dead members whose addresses already belong to successors.
 	others := slices.DeleteFunc(slices.Clone(s.Members), func(m discovery.Member) bool { return m.ID == s.ID || isReplaced(s, m) })
-	old := slices.IndexFunc(others, isOld)
+	firstOld := slices.IndexFunc(others, isOld)
+	// A member whose version is still unknown is neither old nor recent.
 	mayLearnMore := s.IsJoining || slices.ContainsFunc(others, func(m discovery.Member) bool { return !isOld(m) })
 	switch {
 	case slices.ContainsFunc(others, isRecent):
 		return true, nil
-	case old < 0:
+	case firstOld < 0:
 		return !mayLearnMore || waited >= meetTimeout, nil
 	case mayLearnMore && waited < versionsTimeout:
 		return false, nil
-	case len(others) == 1 && !hasSeeds: // That one has joined this one, and must not prevent its restart.
+	case len(others) == 1 && !hasSeeds:
+		// This registrar did not ask to join anyone. A stray old registrar that contacted it must not prevent its
+		// restart.
 		return true, nil
 	}
-	return true, refusalOf(others[old])
+	return true, refusalOf(others[firstOld])
 }
 
 // isOld reports whether m is known to be too old. A registrar whose state has not arrived yet is neither old nor recent.
@@ -76,12 +80,15 @@ func withoutOld(s discovery.Status) discovery.Status {
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), isOld)
 	s.Missing = slices.DeleteFunc(slices.Clone(s.Missing), isOld)
 	if rest := len(s.Members) + len(s.Missing); rest < all {
-		s.Known = min(s.Known, rest) // Known may not count an old one yet, so a subtraction could remove another.
+		// Known is the size of the cluster. It may not include an old registrar yet, so it is capped, where subtracting
+		// could make it too small.
+		s.Known = min(s.Known, rest)
 	}
 	return s
 }
 
-// oldRegistrars returns a sentence for each live registrar that is too old.
+// oldRegistrars returns a sentence for each live registrar that is too old. It skips a dead member that gossip still
+// lists although a successor has its address.
 func oldRegistrars(s discovery.Status) (refusals []string) {
 	for _, m := range s.Members {
 		if isOld(m) && !isReplaced(s, m) {

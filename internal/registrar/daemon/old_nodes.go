@@ -29,14 +29,16 @@ const (
 	oldGrace = queue.MaxWait
 )
 
-// refuseOldNodes asks the nodes of old releases what they are, and drains ours. After a failure, the next call tries again.
+// refuseOldNodes finds out which processes of unsupported releases are Tandem's own nodes, and drains those. Programs
+// of users may be of any release, and are left alone. After a failure, the next call tries again.
 func (r *registrar) refuseOldNodes(ctx context.Context) {
 	forEachNode(ctx, r.oldNodes.update(time.Now(), r.discovery.Nodes()), func(ctx context.Context, node identity.NodeID) {
 		r.oldNodes.record(node, r.kindOf(ctx, node.UUID))
 	})
 	forEachNode(ctx, r.oldNodes.toDrain(), func(ctx context.Context, node identity.NodeID) {
 		_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: new(oldGrace)})
-		if err == nil || errors.Is(err, cluster.ErrNotFound) { // The latter is a node that is too old to drain.
+		// ErrNotFound means that the node's release cannot drain, so asking again is pointless.
+		if err == nil || errors.Is(err, cluster.ErrNotFound) {
 			r.oldNodes.record(node, refusedNode)
 		}
 	})
@@ -55,8 +57,10 @@ func forEachNode(ctx context.Context, nodes []identity.NodeID, f func(context.Co
 	}
 }
 
-// kindOf asks a node whether it keeps runs or has pools, as only our own nodes do.
+// kindOf tells Tandem's own nodes from the programs of users: only the former store runs or have pools of workers. It
+// returns silentNode if node does not answer.
 func (r *registrar) kindOf(ctx context.Context, node identity.UUID) nodeKind {
+	// The listed runs do not matter, only the flag Keeps, which says that the node stores runs.
 	runs, err := r.journal.RunsOf(ctx, node, journal.RunQuery{Limit: 1}, nil)
 	switch {
 	case err != nil:
@@ -64,7 +68,9 @@ func (r *registrar) kindOf(ctx context.Context, node identity.UUID) nodeKind {
 	case runs.Keeps:
 		return ownNode
 	}
-	if pools, _ := r.journal.Pools(ctx, node, ""); len(pools) > 0 { // After an error, it is asked again later.
+	// The empty name asks for no details about jobs. An error is harmless, because a presumed user program is asked
+	// again later.
+	if pools, _ := r.journal.Pools(ctx, node, ""); len(pools) > 0 {
 		return ownNode
 	}
 	return userProgram
@@ -124,7 +130,9 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 			upgraded[record.Node.Name] = true
 			continue
 		}
-		if record.LastSeen.IsZero() { // Only gossip knows it, and an old registrar may have dropped its version.
+		// Without a heartbeat, the node is known only from gossip. It may merely look old, because an old registrar
+		// drops the version when it passes a record on.
+		if record.LastSeen.IsZero() {
 			continue
 		}
 		n := o.byID[record.Node]
@@ -135,6 +143,7 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 		n.lastSeen, n.isDraining = now, record.Draining
 	}
 	for id, n := range o.byID {
+		// The loop above stamped every live node with now.
 		n.isUp = n.lastSeen.Equal(now)
 		mayReturn := n.isOurs() && !upgraded[id.Name] && now.Sub(n.lastSeen) < namedFor
 		switch {
@@ -155,7 +164,8 @@ func (o *oldNodes) record(node identity.NodeID, kind nodeKind) {
 	o.byID[node].kind = kind
 }
 
-// toDrain returns our own nodes that are up, and not draining yet.
+// toDrain returns the outdated processes that still need a request to drain: those that are Tandem's own nodes rather
+// than programs of users, are up, and are not draining yet.
 func (o *oldNodes) toDrain() (nodes []identity.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -167,7 +177,8 @@ func (o *oldNodes) toDrain() (nodes []identity.NodeID) {
 	return nodes
 }
 
-// refusals returns a sentence for each name of a node of ours that is too old.
+// refusals returns sorted messages for operators about Tandem's own nodes that are too old. Programs of users may be of
+// any release, and are left out. A restarted node has several ids but one name, so duplicates are removed.
 func (o *oldNodes) refusals() (texts []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// admitting returns l, limited to the users who may use the HTTP API.
+// admitting returns the listener for the HTTP API. With Config.OwnUserOnly, it wraps l to refuse connections from other
+// OS users.
 func (r *registrar) admitting(l net.Listener) net.Listener {
 	if r.cfg.OwnUserOnly {
 		return web.OwnUserOnly(l)

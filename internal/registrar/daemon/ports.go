@@ -42,7 +42,9 @@ func (r *registrar) portsSubject(id identity.UUID) string {
 	return namespace.Of(r.cfg.Realm) + "reg.ports." + id.String()
 }
 
-// servePorts answers askPorts requests from other registrars until the bus closes.
+// servePorts tells other registrars on request which addresses this one listens on, so that they can probe them. These
+// are the address of the membership ring and, if NATS is embedded, those for its clients and its links. The
+// subscription lasts until the bus closes.
 func (r *registrar) servePorts() error {
 	own := ports{Ring: r.ring.Addr(), RingID: r.ringID}
 	if r.broker != nil {
@@ -60,7 +62,7 @@ func (r *registrar) servePorts() error {
 	return err
 }
 
-// askPorts asks another registrar by NATS.
+// askPorts asks the registrar m over NATS which addresses it listens on.
 func (r *registrar) askPorts(ctx context.Context, m discovery.Member) (p ports, err error) {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -96,6 +98,7 @@ func (r *registrar) probe(ctx context.Context) []string {
 			continue
 		}
 		f.Go(func() {
+			// A gossiped route is the address for links to the member's embedded NATS, a space and that server's ID.
 			route, server, _ := strings.Cut(m.Route, " ")
 			switch p, err := r.askPorts(ctx, m); {
 			case err == nil:
@@ -116,7 +119,8 @@ func (r *registrar) probe(ctx context.Context) []string {
 	return f.all
 }
 
-// probePorts tries the ports of a registrar that seems to run.
+// probePorts tries the gossip address of the registrar m and its ports p, and adds a finding for each that does not
+// answer. The probes run in the background, so the caller must wait for f. UDP pings may be lost, and are repeated.
 func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Member, p ports) {
 	connects := func(addr string) bool {
 		c, err := (&net.Dialer{Timeout: portTimeout}).DialContext(ctx, "tcp", addr)
@@ -164,6 +168,7 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 	members := r.ring.Members()
 	for _, n := range r.discovery.Nodes() {
 		heard[n.Node.UUID] = n.State == discovery.StateUp || time.Since(n.LastSeen) < silentAfter
+		// A guest is a node for which the gossip ring had no room. It is not a member, but answers pings at GuestAddr.
 		if _, err := netip.ParseAddrPort(n.GuestAddr); err == nil {
 			members = append(members, discovery.RingMember{ID: n.Node.UUID, Name: n.Node.Name, Role: discovery.RoleNode, Addr: n.GuestAddr})
 		}
@@ -171,7 +176,8 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 	members = slices.DeleteFunc(members, func(m discovery.RingMember) bool { return m.Role != discovery.RoleNode || heard[m.ID] })
 	for _, m := range toProbe(members, r.ring.PingAt) {
 		f.Go(func() {
-			// A node that is closing has left the registry, but still listens to its peers.
+			// Ask NATS whether the node subscribes to its control subject; known is false if NATS cannot tell. The
+			// registry is not enough, because a closing node leaves it while still connected.
 			listens, known := r.data.Holds(ctx, namespace.Of(r.cfg.Realm)+"n."+m.ID.String()+".ctl.*")
 			if known && !listens && r.ring.PingAt(m.ID, m.Addr) {
 				host, _, _ := net.SplitHostPort(m.Addr) // It is an IP address and a port.
@@ -181,8 +187,8 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 	}
 }
 
-// toProbe returns up to maxSilent of the silent nodes. If there are more, it picks those that answer a ping, because
-// dead guests stay in the registry for minutes and would leave no room.
+// toProbe returns up to maxSilent of the silent nodes. If there are more, it pings up to maxPinged and picks those that
+// answer, because dead nodes can stay in the registry for minutes and would crowd out the live ones.
 func toProbe(silent []discovery.RingMember, ping func(id identity.UUID, addr string) bool) (picked []discovery.RingMember) {
 	if len(silent) <= maxSilent {
 		return silent

@@ -44,12 +44,14 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	r := &registrar{cfg: cfg, failed: make(chan error, 1)}
+	// This runs last, because the history must be closed before it is uploaded for a successor.
 	defer r.handOver(ctx)
 	defer func() {
 		if e := stop(r.parts(), cfg.StopGrace, cfg.Abort); e != nil {
 			err = errors.Join(err, fmt.Errorf("stop registrar: %w", e))
 			return
 		}
+		// Wait only after a clean stop. The goroutines of a stuck part might never end.
 		r.wg.Wait()
 	}()
 	if err := r.start(ctx); err != nil {
@@ -62,6 +64,8 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	defer stopBackground()
 	r.wg.Go(func() { returnMemory(background) })
 	r.wg.Go(func() { r.refuseOldProcesses(background) })
+	// Handover servers carry the history from a lone registrar to its successor. Their copies are outdated from now on,
+	// and are withdrawn. If other registrars outlive this one, no new copy is needed.
 	if r.handover != nil {
 		r.retiringArchives.Go(func() { r.handover.Sweep(background) })
 		defer func() { r.leavesOthers = len(r.group().Others) > 0 }()
@@ -70,8 +74,10 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	case <-ctx.Done():
 		return nil
 	case err := <-r.served:
+		// The HTTP server stopped.
 		return err
 	case err := <-r.failed:
+		// The history cannot go on.
 		return err
 	}
 }
@@ -127,14 +133,17 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	if r.cfg.Server != nil {
+		// A server always has keys. It also admits machines that joined with keys of their own.
 		r.keys.server = r.cfg.Server
 	}
+	// Fail early if the TLS files are unusable.
 	if _, err := r.clusterCertificate(); err != nil {
 		return err
 	}
 	if err := r.openState(); err != nil {
 		return err
 	}
+	// Fetch the history that a predecessor may have left at a handover server.
 	if err := r.takeOver(ctx); err != nil {
 		return err
 	}
@@ -142,6 +151,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return &ListenError{PortHTTP, r.cfg.HTTP, err}
 	}
 	url := r.cfg.NATS
+	// Without an external NATS server, run an embedded one.
 	if url == "" {
 		if r.broker, err = r.startBroker(ctx); err != nil {
 			return err
@@ -154,6 +164,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.startDiscovery(ctx); err != nil {
 		return err
 	}
+	// The default state directory is chosen by the bound addresses, so the ports must be open by now.
 	r.claimDefaultDir()
 	if err := r.startVoter(); err != nil {
 		return err
@@ -174,6 +185,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServerFunc(),
 	})
+	// The following services answer requests over NATS.
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
 		return err
 	}
@@ -188,6 +200,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	r.served = make(chan error, 1)
 	listener := r.admitting(r.listener)
+	// Serve HTTPS if there is a certificate. Brought is an additional one that the operator supplied.
 	if c := r.keys.tlsFiles().Web(r.cfg.Brought); c != nil {
 		listener = tls.NewListener(listener, c)
 	}
@@ -200,7 +213,8 @@ func (r *registrar) start(ctx context.Context) (err error) {
 const brokerTimeout = time.Minute
 
 // dial connects to the registrar's NATS. The embedded server is known to be running, so it gets a generous timeout
-// unless ctx has a deadline. The error is a [*DialError].
+// unless ctx has a deadline. The error is a [*DialError]. queued is how many outgoing messages are buffered; with 0,
+// publishing waits for the connection.
 func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*transport.NATS, error) {
 	if _, ok := ctx.Deadline(); !ok && r.broker != nil {
 		limited, stop := context.WithTimeout(ctx, brokerTimeout)
@@ -215,12 +229,14 @@ func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*tr
 }
 
 // dialConfig says how to connect to a NATS: with the credentials, if there are any, or with the
-// cluster's keys. The certificate of the built-in NATS is accepted whatever name it has.
+// cluster's keys. The certificate of the built-in NATS is accepted whatever name it has. queued is how many outgoing
+// messages are buffered; with 0, publishing waits for the connection.
 func (r *registrar) dialConfig(url, name string, queued int) transport.DialConfig {
 	c := transport.DialConfig{
 		URL: url, Name: name, Credentials: r.cfg.Credentials, Login: r.keys.natsLogin(), Queue: queued, Logger: r.cfg.Logger,
 		TLS: r.keys.tlsFiles().Client(), Certificates: r.keys.tlsFiles(),
 	}
+	// The credentials file is meant only for an external NATS server.
 	if r.broker != nil {
 		c.Credentials, c.TLS = "", r.keys.tlsFiles().Peer()
 	}
@@ -266,6 +282,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 	if r.cfg.Advertise != "" {
 		advertise = net.JoinHostPort(r.cfg.Advertise, "0") // Port 0 stands for the port that is bound.
 	}
+	// The ring is a second gossip group, which includes the nodes. The registry depends on it.
 	if err := r.startRing(advertise); err != nil {
 		return err
 	}
@@ -286,6 +303,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 // startMesh links the built-in NATS to those of the other registrars. A server whose routes change
 // rejects clients that are just logging in, so the registrar's own connections must be there before.
 func (r *registrar) startMesh() {
+	// An external NATS is linked by its operator.
 	if r.broker == nil {
 		return
 	}
@@ -296,7 +314,9 @@ func (r *registrar) startMesh() {
 	running.Go(func() { r.mesh.run(meshing, r.discovery.Status) })
 }
 
-// startRing joins the membership of all processes.
+// startRing joins the ring, the gossip group in which registrars and nodes watch each other for failures. By default it
+// listens on a free port of the host that the registrars' own gossip uses. The ring is encrypted with the node key, so
+// that nodes can take part, and finds its other members over NATS.
 func (r *registrar) startRing(advertise string) (err error) {
 	bind := r.cfg.Ring
 	if bind == "" {
@@ -321,7 +341,8 @@ func (r *registrar) startRing(advertise string) (err error) {
 	return nil
 }
 
-// ready returns the addresses of all parts.
+// ready returns the addresses that the started registrar announces. An embedded NATS server (r.broker) supplies its own
+// addresses, and the URL of an external one is stripped of credentials.
 func (r *registrar) ready() Ready {
 	ready := Ready{
 		Name:       r.cfg.Name,
@@ -331,6 +352,7 @@ func (r *registrar) ready() Ready {
 		GossipAddr: r.discovery.GossipAddr(),
 		RingAddr:   r.ring.Addr(),
 	}
+	// A TLS configuration exists only if the registrar has a certificate.
 	if r.keys.tlsFiles().Server() != nil {
 		ready.HTTPURL = "https://" + reachable(r.listener.Addr().String())
 	}
@@ -351,6 +373,7 @@ const joinTimeout = 10 * time.Second
 // or on the smaller side of a partition. After a start, it also waits for the other registrars and the links to their
 // NATS servers, but only for joinTimeout, because they may be down.
 func (r *registrar) isReady() error {
+	// Denied reports permissions that the NATS server withholds from this registrar.
 	if err := errors.Join(r.discovery.Ready(), r.bus.Denied()); err != nil {
 		return err
 	}
@@ -361,9 +384,11 @@ func (r *registrar) isReady() error {
 	if time.Since(r.started) >= joinTimeout {
 		return nil
 	}
+	// Members includes this registrar.
 	if len(r.cfg.Join) > 0 && len(s.Members) < 2 {
 		return errors.New("no other registrar has answered yet")
 	}
+	// With an external NATS, there are no links to wait for.
 	if r.broker == nil {
 		return nil
 	}

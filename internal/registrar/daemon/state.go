@@ -56,6 +56,7 @@ func (r *registrar) claimDefaultDir() {
 		return
 	}
 	var failures error
+	// Use the first root that works.
 	for _, root := range r.cfg.StateRoots {
 		path, lock, err := defaultdir.Claim(root.Path, r.cfg.label(r.ready()))
 		if err != nil {
@@ -63,8 +64,10 @@ func (r *registrar) claimDefaultDir() {
 			continue
 		}
 		r.stateLock = lock
+		// r.state, which would store those addresses, stays nil.
 		r.cfg.StateDir = path
 		r.cfg.IsStateTemporary = r.cfg.IsStateTemporary || root.IsTemporary
+		// The directory may be a temporary one in memory, so the history gets the smaller default limit.
 		r.cfg.HistorySize = cmp.Or(r.cfg.HistorySize, store.DefaultTemporarySize)
 		r.hasDefaultDir = true
 		// Log: The registrar has neither `--state-dir` nor `--database`, and keeps the history and the queue in `dir`.
@@ -80,6 +83,7 @@ func (r *registrar) claimDefaultDir() {
 // random, another fixed port serves, or else the working directory.
 func (c Config) label(ready Ready) defaultdir.Label {
 	host, _ := os.Hostname() // Without it, the other fields still tell most registrars apart.
+	// An external NATS may have several URLs. Neither their credentials nor their order may affect the label.
 	urls := strings.Split(address.Strip(ready.NATSURL), ",")
 	slices.Sort(urls)
 	label := defaultdir.Label{
@@ -107,7 +111,8 @@ func hasFixedPort(addr string) bool {
 	return strings.TrimLeft(port, "0") != ""
 }
 
-// absolute returns the absolute form of path, if there is one.
+// absolute returns the absolute form of path, or path itself on failure. An empty path means "not set", and stays
+// empty.
 func absolute(path string) string {
 	if full, err := filepath.Abs(path); err == nil && path != "" {
 		return full

@@ -23,6 +23,7 @@ func (r *registrar) parts() (parts []part) {
 	if r.http != nil {
 		parts = append(parts, part{"http", r.http.Close})
 	} else if r.listener != nil {
+		// The start failed before the HTTP server took over the listener.
 		parts = append(parts, part{"http", func(context.Context) error { return r.listener.Close() }})
 	}
 	if r.node != nil {
@@ -55,16 +56,19 @@ func (r *registrar) parts() (parts []part) {
 	return parts
 }
 
-// closeService ends the API over NATS, the collection of events, and the history.
+// closeService ends the API over NATS, the collection of events, and the history. Parts that never started are nil.
 func (r *registrar) closeService() error {
 	if r.data.guard != nil {
 		defer r.data.guard.Close()
 	}
 	if r.machines != nil {
 		r.machines.Stop()
-		defer r.machines.Wait() // The end of the history ends what it waits for.
+		// The tracker may be blocked in the history, so wait for it only after that is closed.
+		defer r.machines.Wait()
 	}
-	if r.stopLocator != nil { // First, because clients take a locator without a queue for an earlier release.
+	// The locator, which finds work by id, must stop before the queue in the history does. Clients take a registrar
+	// with a locator but no queue for an old release.
+	if r.stopLocator != nil {
 		r.stopLocator()
 	}
 	if r.stopService != nil {
@@ -80,15 +84,18 @@ func (r *registrar) closeService() error {
 		r.journal.Close()
 	}
 	var err error
-	if r.history != nil { // Before the bus, over which it confirms its last writes.
+	// The history confirms its last writes over the bus, so it closes first.
+	if r.history != nil {
 		err = r.history.Close()
+		// The file may now be handed over to a successor.
 		r.isHistoryClosed.Store(true)
 	}
 	return errors.Join(err, r.data.Close())
 }
 
-// closeBus closes the connection to NATS. Close waits only a second for the last messages to arrive. A broker in this
-// process is slow only while the whole process is, so it gets until ctx is done.
+// closeBus closes the connection to NATS. Close alone waits only a second for the last messages to arrive. An embedded
+// server (r.broker) is known to be alive, even if the process is slow, so closeBus first flushes to it for as long as
+// ctx allows.
 func (r *registrar) closeBus(ctx context.Context) error {
 	if r.broker != nil && r.bus.Flush(ctx) == nil {
 		_ = r.bus.Close() // It fails only if it cannot flush, and nothing is left to flush.
@@ -117,11 +124,13 @@ func stop(parts []part, grace time.Duration, abort <-chan struct{}) error {
 		case err := <-ended:
 			errs = append(errs, err)
 		case <-abort:
+			// A closed channel would be selected again and again.
 			abort = nil
 			cancel()
 			late.Reset(forceTimeout)
 		case <-late.C:
-			<-ctx.Done() // Its timer is due, but a busy machine may run that later.
+			// The error needs the cause of ctx. Its deadline is over, but a busy machine may fire that timer late.
+			<-ctx.Done()
 			return errors.Join(append(errs, fmt.Errorf("%s did not end: %w", names(parts[len(errs):]), context.Cause(ctx)))...)
 		}
 	}

@@ -5,7 +5,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/lease"
 )
 
-// startVoter lets the registrar vote on the names of singletons and entities.
+// startVoter lets the registrar vote on leases. A singleton or an entity holds its name by a lease from a majority of
+// registrars, so that only one instance runs. The callback supplies the current members and the expected size of the
+// cluster, both of which can change.
 func (r *registrar) startVoter() (err error) {
 	r.voter, err = lease.Serve(lease.ServerConfig{
 		Bus: r.bus, Realm: r.cfg.Realm, Name: r.cfg.Name, MaxLease: r.cfg.MaxLease, Fresh: r.cfg.Fresh,
@@ -19,7 +21,8 @@ func (r *registrar) startVoter() (err error) {
 	return err
 }
 
-// voters returns how many registrars the cluster should have, or zero if nobody has said.
+// voters returns how many registrars the cluster should have, or zero if that is not configured. The optional
+// MoreVoters can raise the number at run time.
 func (r *registrar) voters() int {
 	if r.cfg.MoreVoters == nil {
 		return r.cfg.Voters
