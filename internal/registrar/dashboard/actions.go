@@ -65,6 +65,7 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 			found[i], errs[i] = d.resolve(u).Run(ids[i])
 		}
 	})
+	// A failed lookup left a zero run. Its error is added to the result below.
 	found = slices.DeleteFunc(found, func(run journal.Run) bool { return run.ID == identity.UUID{} })
 	d.cfg.Logger.Info("dashboard cancels", slog.Int("runs", len(found)), slog.String("by", c.By), slog.String("reason", c.Reason))
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) error {
@@ -82,6 +83,7 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 // stopRuns cancels the given runs concurrently, waits up to endTimeout for each, and counts the outcomes. All share one
 // cancel id, the wave, so that explanations show them as a single cancel.
 func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []journal.Run) canceledRuns {
+	// Act under the user's name, so that the runs name the user as their canceller.
 	ctx = n.As(ctx, c.By, identity.New())
 	wave := identity.New()
 	result := canceledRuns{Failed: []uncanceled{}}
@@ -103,8 +105,10 @@ func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []jour
 			case err != nil:
 				result.Failed = append(result.Failed, uncanceled{one.ID, err.Error()})
 			case stopped.HadEnded:
+				// The run was over before the cancel.
 				result.Ended++
 			case stopped.IsEnding:
+				// The run got the cancel, and is still cleaning up.
 				result.Ending++
 			default:
 				result.Canceled++
@@ -141,6 +145,7 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 	if err != nil {
 		return result, err
 	}
+	// The extra endTimeout is for that check.
 	ctx, done := d.act(maxAction + endTimeout)
 	defer done()
 	selected, err := d.resolve(u).Batch(ctx, r.PathValue("id"))
@@ -150,6 +155,7 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 	d.cfg.Logger.Info("dashboard cancels", slog.String("id", selected.ID.String()), slog.String("by", c.By), slog.String("reason", c.Reason))
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
 		begun := time.Now()
+		// n.As makes the user the canceller.
 		limited, stop := context.WithTimeout(n.As(ctx, c.By, identity.New()), maxAction)
 		defer stop()
 		result.Canceled, err = batches.ClientOf(n).Cancel(limited, selected, c.Reason, c.Kill)
@@ -171,6 +177,7 @@ func (d *Dashboard) confirmCancel(ctx context.Context, n *cluster.Node, c *looku
 	q := s.Query()
 	q.Active, q.Limit = true, maxAtOnce
 	open := d.cfg.History.Page(q)
+	// Doubt, if set, says why the list may be incomplete.
 	if open.More || open.Doubt != "" {
 		return result, fmt.Errorf("not all runs of %s are known to have ended", s.Name())
 	}
@@ -178,7 +185,8 @@ func (d *Dashboard) confirmCancel(ctx context.Context, n *cluster.Node, c *looku
 	if len(rest.Failed) > 0 {
 		return result, fmt.Errorf("%d runs of %s may go on: %s", len(rest.Failed), s.Name(), rest.Failed[0].Why)
 	}
-	// The answers that are missing had the numbers of the runs that have ended, too.
+	// Runs that are still cleaning up count as canceled. The number of those that already ended was in the answers that
+	// timed out, so it is taken from the history.
 	result = canceledBatch{rest.Ending, rest.Ending > 0}
 	q = s.Query()
 	q.States, q.Limit = journal.RunCanceled, math.MaxInt32
@@ -210,7 +218,8 @@ func (d *Dashboard) setPaused(r *http.Request, u user, isPaused bool) (none batc
 	return batches.Client{Finder: d.finder()}.Change(ctx, selected, batches.Change{Paused: &isPaused})
 }
 
-// retryBatch queues the failed runs of the batch in the path again. It continues if the browser disconnects.
+// retryBatch queues the failed runs of the batch in the path again. It continues if the browser disconnects. In the
+// body, also names further states to retry, and no_input allows repeating runs without their input.
 func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried, err error) {
 	var in struct {
 		Also    []string `json:"also"`
@@ -226,6 +235,7 @@ func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried,
 		return result, err
 	}
 	d.logChange(r, selected)
+	// The new runs call other actors on the authority of the user's token.
 	ctx = withOrigin(ctx, r)
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
 		result, err = batches.ClientOf(n).Retry(ctx, selected, job.Owner(web.Caller(r.Context())), batches.Retry{Also: in.Also, NoInput: in.NoInput})
@@ -240,6 +250,7 @@ func (d *Dashboard) retryRun(r *http.Request, u user) (again journal.Run, err er
 	if err != nil {
 		return again, err
 	}
+	// The history also lists failed direct calls, which are not runs.
 	if run.Call {
 		return again, invalid("%s is a call, which only its caller can repeat", journal.Short(run.ID))
 	}
@@ -248,6 +259,7 @@ func (d *Dashboard) retryRun(r *http.Request, u user) (again journal.Run, err er
 	// Log: The user in `by` queues the job of the run `id` again.
 	d.cfg.Logger.Info("dashboard repeats a run", slog.String("id", run.ID.String()), slog.String("by", web.Caller(r.Context())))
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
+		// The new run calls other actors on the authority of the user's token.
 		again, _, err = batches.ClientOf(n).RetryRun(withOrigin(ctx, r), run, batches.Retry{})
 		return err
 	})
@@ -258,6 +270,7 @@ func (d *Dashboard) retryRun(r *http.Request, u user) (again journal.Run, err er
 // while that token is valid.
 func withOrigin(ctx context.Context, r *http.Request) context.Context {
 	if token, ok := web.TokenOf(r.Context()); ok {
+		// IsListed says that the registrars know the token, so it counts as revoked once their list lacks it.
 		return grant.Origin{Ref: token, IsListed: true}.Attach(ctx)
 	}
 	return ctx

@@ -35,11 +35,13 @@ type batchStats struct {
 // read adds the newest n runs that match q and one of the states. Runs that were retried are skipped, so each page is
 // enlarged by their number.
 func (s *batchStats) read(q journal.RunQuery, n int, states ...string) {
+	// Private includes the summaries of arguments. add hides them from users who may not read them.
 	q.States, q.Private = strings.Join(states, ","), true
 	for more := true; more && n > 0; {
 		q.Limit = min(n+len(s.isRepeated), scanPage)
 		page := s.history.Scan(q)
 		for _, run := range page.Runs {
+			// The next page continues after this run.
 			q.Before = run.ID
 			if n > 0 && !s.isRepeated[run.ID] {
 				s.add(&run)
@@ -52,10 +54,12 @@ func (s *batchStats) read(q journal.RunQuery, n int, states ...string) {
 
 // add notes how long run has worked, and its failure if it has not succeeded.
 func (s *batchStats) add(run *journal.Run) {
-	if run.State != journal.RunCanceled && !run.Begun.IsZero() && !run.Ended.IsZero() { // A cancel says nothing about the rate.
+	// The spans serve to estimate the batch's remaining time. Canceled runs were cut short, and would distort that.
+	if run.State != journal.RunCanceled && !run.Begun.IsZero() && !run.Ended.IsZero() {
 		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
 	}
 	if run.State != journal.RunOK {
+		// Show removes the fields that the user may not see.
 		s.failures.add(new(viewer.Show(s.user.Viewer, *run)), func(pattern string) cause { return s.causeOf(run, pattern) })
 	}
 }
@@ -93,14 +97,17 @@ func timeLeft(done []span, open int, now time.Time) time.Duration {
 		return 0
 	}
 	slices.SortFunc(done, func(a, b span) int { return cmp.Compare(b.ended, a.ended) })
-	// The window begins with the end before the recent ones, or else with the work.
+	// The rate is measured over a window with the last recentEnds runs. It opens when the run before them ended or,
+	// without such a run, when the first run started.
 	from := slices.MinFunc(done, func(a, b span) int { return cmp.Compare(a.begun, b.begun) }).begun
 	if len(done) > recentEnds {
 		done, from = done[:recentEnds], done[recentEnds].ended
 	}
-	// It ends with the last run, unless the batch has been still for longer than the rest of the window.
+	// The window closes with the last end. If the batch has since been idle for longer than the window, the excess is
+	// added, so that the estimate grows during a stall. All times are in milliseconds.
 	to := done[0].ended
 	to = max(to, now.UnixMilli()-(to-from))
 	seconds := float64(to-from) / 1000 / float64(len(done)) * float64(open)
+	// The lower bound avoids zero, which means unknown, and the upper bound avoids an overflow.
 	return time.Duration(min(max(seconds, 1), 1e9) * float64(time.Second))
 }

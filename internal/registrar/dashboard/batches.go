@@ -19,10 +19,11 @@ const (
 	maxGrouped = 20_000
 )
 
-// finder returns a finder that reads the history of this registrar.
+// finder returns a finder of batches that reads this registrar's history directly, without a request over NATS.
 func (d *Dashboard) finder() batches.Finder {
 	h := d.cfg.History
 	list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) {
+		// Include the summaries of arguments. Responses are filtered for their user before they are sent.
 		q.Private = true
 		return h.Page(q), nil
 	}
@@ -39,6 +40,7 @@ func (d *Dashboard) listBatches(r *http.Request, u user) (list batches.BatchList
 	me := web.Owner(r.Context())
 	q := questionOf(r, user{Only: u.Only}, strconv.Itoa(limit)+" "+me)
 	return recall(r.Context(), d.lists, q, func(ctx context.Context) (batches.BatchList, error) {
+		// The empty label matches all batches. u.Only, if set, is the one owner whose batches u may list.
 		return d.finder().Recent(ctx, "", u.Only, me, limit)
 	})
 }
@@ -63,15 +65,19 @@ func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 		}
 		s := &batchStats{history: d.cfg.History, user: u, types: make(map[string]string), isRepeated: make(map[identity.UUID]bool)}
 		f := d.finder()
+		// While counting, Describe reports the failed runs that were retried. They no longer count as failures.
 		f.Local.Repeated = func(run identity.UUID) { s.isRepeated[run] = true }
 		if details.Batch, err = f.Describe(ctx, selected); err != nil {
 			return details, err
 		}
 		failed := details.Counts.Failed()
+		// Successful runs serve only the estimate, which uses the last recentEnds to finish. The history is ordered by
+		// request, not by end, so more are read.
 		s.read(selected.Query(), min(details.Counts.OK, 5*recentEnds), journal.RunOK)
 		s.read(selected.Query(), min(failed, maxGrouped), journal.RunFailed, journal.RunCanceled, journal.RunDeadline, journal.RunLost)
 		details.Failures, details.MoreFailures = s.failures.largest()
 		details.Ungrouped = max(failed-maxGrouped, 0)
+		// Paused batches and runs on hold wait for a person, so their time cannot be estimated.
 		if !details.Paused {
 			details.LeftSeconds = math.Ceil(timeLeft(s.spans, details.Counts.Open()-details.Held, time.Now()).Seconds())
 		}

@@ -50,6 +50,7 @@ func (f *cancelForm) parse(r *http.Request, u user) (lookup.Cancel, error) {
 	if c.Reason == "" || len(c.Reason) > maxReason {
 		return c, invalid("a reason of 1 to %d bytes is needed; everyone who is affected gets it", maxReason)
 	}
+	// The canceller is the token's owner, followed by the unverified name from the form, if any.
 	c.By = web.Caller(web.For(r.Context(), strings.TrimSpace(f.By)))
 	if err := identity.CheckName(c.By); err != nil {
 		return c, invalid("your name: %v", err)
@@ -86,17 +87,17 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	}
 	ctx, done := d.act(maxAction)
 	defer done()
-	goOn := 0
+	survivors := 0
 	if err = d.setTarget(ctx, &c, r.PathValue("id"), u); err == nil {
-		goOn, err = d.cfg.Cancel(ctx, c)
+		survivors, err = d.cfg.Cancel(ctx, c)
 	}
 	switch {
-	case goOn > 0:
+	case survivors > 0:
 		w.Header().Set("Content-Type", web.JSON)
 		if errors.Is(err, lookup.ErrEnding) {
 			w.WriteHeader(http.StatusAccepted)
 		}
-		_ = json.NewEncoder(w).Encode(map[string]int{"go_on": goOn}) // The browser is gone if it fails.
+		_ = json.NewEncoder(w).Encode(map[string]int{"go_on": survivors}) // The browser is gone if it fails.
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
 	case errors.Is(err, lookup.ErrEnding):
@@ -104,6 +105,7 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	case errors.Is(err, fault.ErrNotFound):
 		return lookup.DashboardCancel.Problem(lookup.ErrNotRunning) // The text of err may describe the work.
 	case errors.Is(err, fault.ErrUnreachable):
+		// The cancel may or may not have arrived.
 		return mayGoOn(err)
 	default:
 		return lookup.DashboardCancel.Problem(err)
@@ -120,6 +122,7 @@ func mayGoOn(err error) *web.Problem {
 // target an actor. For a user who sees only one owner's work, the last digits of an id are expanded within that work,
 // so that others' ids can neither match nor appear in an error.
 func (d *Dashboard) setTarget(ctx context.Context, c *lookup.Cancel, id string, u user) error {
+	// An empty Only means that u may cancel everyone's work.
 	if u.Only == "" {
 		for _, a := range d.cfg.Look().Actors {
 			if a.Actor.UUID.String() == id {
@@ -132,6 +135,7 @@ func (d *Dashboard) setTarget(ctx context.Context, c *lookup.Cancel, id string, 
 		return notFound("%.40q is not an id", id)
 	}
 	c.ID = id
+	// No expansion is needed if u sees all owners (Sees is empty), or if the id is complete.
 	if u.Sees == "" || lookup.ParseID(id, new(identity.UUID)) {
 		return nil
 	}

@@ -66,7 +66,8 @@ func errorLine(output []journal.RunFrame) string {
 		}
 	}
 	line, last := searchLines(stderr.String())
-	if last == "" { // The two may have been merged.
+	// Standard error is empty. It may have been redirected to standard output, so search that.
+	if last == "" {
 		line, _ = searchLines(stdout.String())
 	} else if line == "" {
 		line = last
@@ -96,7 +97,8 @@ func searchLines(text string) (found, last string) {
 // different files falls into one group. arguments is the run's stored JSON request.
 func withoutFiles(line string, arguments []byte) string {
 	var program struct{ Args []string }
-	_ = json.Unmarshal(arguments, &program) // They may not be kept.
+	// If the arguments were not stored, decoding fails and nothing is masked.
+	_ = json.Unmarshal(arguments, &program)
 	for _, arg := range program.Args {
 		if len(path.Ext(arg)) > 1 {
 			line = strings.ReplaceAll(line, arg, "<path>")

@@ -110,7 +110,8 @@ const (
 	maxDownloads = 8
 )
 
-// New returns a dashboard. The caller must close it.
+// New returns a dashboard. The caller must close it. A missing History acts as an empty one, and without WithNode,
+// requests that need a node fail.
 func New(cfg Config) *Dashboard {
 	if cfg.History == nil {
 		cfg.History = noHistory{}
@@ -121,6 +122,7 @@ func New(cfg Config) *Dashboard {
 		}
 	}
 	d := &Dashboard{cfg: cfg, downloads: make(chan struct{}, maxDownloads)}
+	// Actions and shared lookups outlive their requests, so they run in a context that only Close ends.
 	d.life, d.end = context.WithCancel(context.Background())
 	d.lists, d.logs = newMemo(d.life, maxLists, listTimeout), newMemo(d.life, maxLogs, readTimeout)
 	return d

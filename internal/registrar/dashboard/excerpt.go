@@ -61,14 +61,16 @@ func (e *excerpt) add(f runs.Frame) error {
 	text := f.Text()
 	if e.isTail {
 		e.lines += bytes.Count(text, []byte("\n"))
+		// e.After is the position after the last frame added, so its number is 0 for the excerpt's first frame.
 		beginsLate := e.After.seq == 0 && f.Seq > e.before+1
 		e.Skipped = e.Skipped || beginsLate || e.lines >= tailLines
 	}
 	if f.Kind == runs.Stdout || f.Kind == runs.Stderr {
-		begun := &e.After.begun[f.Kind-runs.Stdout]
-		text = slices.Concat([]byte(*begun), text)
+		// Index 0 is standard output, and 1 is standard error.
+		partial := &e.After.begun[f.Kind-runs.Stdout]
+		text = slices.Concat([]byte(*partial), text)
 		whole := wholeCharacters(text)
-		text, *begun = text[:whole], string(text[whole:])
+		text, *partial = text[:whole], string(text[whole:])
 	}
 	if len(text) > maxExcerpt {
 		whole := wholeCharacters(text[:maxExcerpt])
@@ -82,18 +84,21 @@ func (e *excerpt) add(f runs.Frame) error {
 }
 
 // addGap notes that the frames up to the number to are no longer kept, or returns errFull. A gap adds nothing to the
-// size, because a frame with the same number may follow, and must be in the same excerpt.
+// size, because a frame with the same number may follow, and must be in the same excerpt. An excerpt of the log's tail
+// is never full, because it drops its oldest pieces instead.
 func (e *excerpt) addGap(_, to uint64) error {
 	if e.size >= maxExcerpt && !e.isTail {
 		return errFull
 	}
+	// Continue after the gap, and tell the page that output is missing.
 	e.After, e.Gone = position{seq: to}, true
 	e.Pieces = append(e.Pieces, piece{Seq: to, Kind: kindGap})
 	return nil
 }
 
 // put appends p. An excerpt of the log's tail then drops its oldest pieces until it fits, but always keeps the newest.
-// Gaps do not count toward the size.
+// Gaps do not count toward the size. pieceCost is the overhead of a piece besides its text, and Skipped tells the page
+// that earlier output is left out.
 func (e *excerpt) put(p piece) {
 	e.Pieces, e.size = append(e.Pieces, p), e.size+pieceCost+len(p.Text)
 	for e.isTail && e.size > maxExcerpt && len(e.Pieces) > 1 {
@@ -135,7 +140,8 @@ type position struct {
 	begun [2]string // The first bytes of a character of standard output and error, which a later frame completes.
 }
 
-// MarshalJSON returns the number of the frame. Within a character, it returns a string like "17.e282.".
+// MarshalJSON encodes p as the number of its frame. If that frame ended inside a UTF-8 character, the result is a
+// string like "17.e282.", which adds the pending bytes of standard output and standard error in hex.
 func (p position) MarshalJSON() ([]byte, error) {
 	if p.begun == [2]string{} {
 		return strconv.AppendUint(nil, p.seq, 10), nil
@@ -152,8 +158,8 @@ func parsePosition(text string) (p position, err error) {
 	parts := strings.SplitN(text, ".", 1+len(p.begun))
 	p.seq, err = strconv.ParseUint(parts[0], 10, 64)
 	for i, part := range parts[1:] {
-		begun, failure := hex.DecodeString(part)
-		p.begun[i], err = string(begun), errors.Join(err, failure)
+		partial, failure := hex.DecodeString(part)
+		p.begun[i], err = string(partial), errors.Join(err, failure)
 	}
 	if err != nil || max(len(p.begun[0]), len(p.begun[1])) >= utf8.UTFMax {
 		return p, fmt.Errorf("want 0 or the value of the last answer, not %.40q", text)

@@ -11,7 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// explain explains the id in the path. A failed call, or a context that it has opened, leads to the page of that call.
+// explain returns how the work with the id in the path ended, and who stopped it. If the id is that of a failed call,
+// or of a context which that call opened, the result is a stub that sends the browser to the call's own page.
 func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, error) {
 	q := questionOf(r, u, "")
 	if !journal.IsID(q.id) {
@@ -25,7 +26,8 @@ func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, erro
 		if err != nil {
 			return nil, lookup.RegistrarExplain.Problem(err)
 		}
-		if x.Of == "context" && !x.Opener.IsZero() { // A job has the id of the opener of its contexts.
+		// A call opens contexts under its own id, so the opener's uuid identifies the call.
+		if x.Of == "context" && !x.Opener.IsZero() {
 			if call, ok := d.explainCall(x.Opener.UUID.String(), u); ok {
 				return call, nil
 			}
@@ -37,6 +39,8 @@ func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, erro
 // explainCall reports whether id names exactly one failed call that u may see. Calls are shown on the page for runs, so
 // the result is a stub that names the call as a run.
 func (d *Dashboard) explainCall(id string, u user) (_ *journal.Explanation, ok bool) {
+	// id may be only the last digits, and a limit of 2 reveals whether they are ambiguous. Calls adds failed calls to
+	// the runs that are searched.
 	found := d.cfg.History.Scan(journal.RunQuery{ID: id, By: u.Sees, Limit: 2, Calls: true}).Runs
 	if len(found) != 1 || !found[0].Call {
 		return nil, false
@@ -47,11 +51,13 @@ func (d *Dashboard) explainCall(id string, u user) (_ *journal.Explanation, ok b
 // explainRun explains who canceled run. If no events explain it, the run's own record does. A user who sees only one
 // owner's work gets only the steps that involve run, because the same cancel may have reached other owners.
 func (d *Dashboard) explainRun(ctx context.Context, run *journal.Run, u user) *journal.Explanation {
+	// The zero Rights reach all work. The result is narrowed for u below.
 	x, err := d.cfg.Explainer.Explain(ctx, run.ID.String(), lookup.Rights{})
 	switch {
 	case err != nil || x.Of != runs.KindRun:
 		return run.Explain()
 	case u.Sees == "":
+		// The user may see the work of all owners.
 		return x
 	}
 	own := run.Explain()
@@ -67,10 +73,14 @@ func stepsOf(run *journal.Run, path []journal.Step) (own []journal.Step) {
 			continue
 		}
 		step.Depth, step.Tasks = 0, 0
-		step.For, step.ByRun = identity.ActorID{}, false // Only the run says which canceller its owner may know.
+		// For names on whose behalf the step canceled, which may reveal another owner.
+		step.For, step.ByRun = identity.ActorID{}, false
+		// A step goes one level below the step that reached its canceller (By).
 		if i := slices.IndexFunc(own, func(above journal.Step) bool { return above.Actor.UUID == step.By.UUID }); i >= 0 {
 			step.Depth = own[i].Depth + 1
 		} else if step.By.UUID == run.ID {
+			// The run itself passed the cancel on, on behalf of the canceller that its owner already sees in its
+			// record.
 			step.For, step.ByRun = run.Canceller, true
 		}
 		own = append(own, step)

@@ -55,6 +55,7 @@ func (f *failures) add(run *journal.Run, causeOf func(pattern string) cause) {
 		c := causeOf(key.pattern)
 		key.kind = c.Type
 		if c.Line != "" {
+			// A program has no error type, so its message, such as the exit status, takes that place.
 			key.kind = message
 			key.pattern = generalize(c.pattern)
 			message = c.Line
@@ -90,7 +91,8 @@ func (f *failures) largest() (listed []*failureGroup, others int) {
 	return listed, others
 }
 
-// title joins the type of an error and its message.
+// title joins the type of an error and its message. It omits an empty part, and a type with which the message already
+// starts.
 func title(kind, message string) string {
 	if kind == "" || message == "" || strings.HasPrefix(message, kind+":") {
 		return cmp.Or(message, kind)
@@ -105,6 +107,7 @@ func messageOf(run *journal.Run) string {
 	if source, rest, ok := strings.Cut(message, ": "); ok && run.State == journal.RunFailed && strings.HasPrefix(source, run.Actor.Name+"@") {
 		message = rest
 	}
+	// InText rewrites encoded actor names to the form that users know.
 	return clipMessage(actorname.InText(message))
 }
 
@@ -129,6 +132,7 @@ func generalize(message string) string {
 		if end < 0 {
 			end = len(message)
 		}
+		// Dots and colons belong to a word, as in a path, except as punctuation at its end.
 		if word := strings.TrimRight(message[:end], ".:"); word != "" {
 			isCode := len(word) <= 3 && slices.ContainsFunc(codeWords, func(w string) bool { return strings.EqualFold(w, previous) })
 			if isCode {
@@ -139,7 +143,8 @@ func generalize(message string) string {
 			previous, message = word, message[len(word):]
 			continue
 		}
-		b.WriteByte(message[0]) // Separators are ASCII.
+		// No word starts here, so copy one separator or punctuation mark. All of these are single bytes.
+		b.WriteByte(message[0])
 		message = message[1:]
 	}
 	return b.String()
@@ -164,7 +169,8 @@ func generalizeWord(word string) string {
 		return word
 	case strings.Trim(word, "0123456789.-+:") == "":
 		return "<n>"
-	case len(word) >= 8 && strings.Trim(strings.TrimPrefix(strings.ToLower(word), "0x"), "0123456789abcdef-.") == "": // An id may have only digits, too.
+	case len(word) >= 8 && strings.Trim(strings.TrimPrefix(strings.ToLower(word), "0x"), "0123456789abcdef-.") == "":
+		// A hex id gets the same mask as a number, because some ids happen to have only decimal digits.
 		return "<n>"
 	}
 	var b strings.Builder

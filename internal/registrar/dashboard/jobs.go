@@ -30,7 +30,9 @@ type jobInfo struct {
 	Node     string        `json:"node,omitempty"`
 }
 
-// listJobs returns the running and waiting jobs that are not runs. Users who see the same work share a cached answer.
+// listJobs returns the running and waiting jobs that are not runs, such as direct calls. u.Only, if set, limits the
+// list to one owner. Nothing else about u matters, so users with the same limit share a cached answer. Doubt says why
+// the list may be incomplete.
 func (d *Dashboard) listJobs(r *http.Request, u user) (jobList, error) {
 	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (jobList, error) {
 		found, err := d.findJobs(ctx, u.Only, maxJobs)
@@ -42,7 +44,8 @@ func (d *Dashboard) listJobs(r *http.Request, u user) (jobList, error) {
 	})
 }
 
-// findJobs returns the jobs of owner, or those of all if that is empty.
+// findJobs asks the cluster for up to limit running and waiting jobs of owner, or of everyone if owner is empty. It
+// leaves out runs, which the dashboard reads from the history.
 func (d *Dashboard) findJobs(ctx context.Context, owner string, limit int) (found listing.List, err error) {
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) error {
 		found, err = listing.Jobs(ctx, n, listing.Query{By: owner, Limit: limit, NoRuns: true})

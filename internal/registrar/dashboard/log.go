@@ -17,6 +17,7 @@ import (
 // showLog returns the part of a run's log that follows the position in the parameter after. Without that parameter, it
 // returns the tail of the log.
 func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
+	// The position is part of the cache key, as q.detail.
 	q := questionOf(r, u, r.URL.Query().Get("after"))
 	at, err := parsePosition(q.detail)
 	if err != nil {
@@ -40,13 +41,14 @@ func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (ex
 	if run.IsSilent() || run.State == journal.RunQueued {
 		return e, nil
 	}
+	// Frames are numbered across attempts. The excerpt needs this offset to tell whether it starts at the beginning.
 	e.before = runs.FramesBefore(&run)
 	v := runs.View{After: e.After.seq}
 	if e.isTail {
 		v.Tail = new(uint64(tailLines))
 	}
-	shown := d.valuesOf(run)
-	add := func(f runs.Frame) error { return e.add(f.Shown(shown)) }
+	format := d.valuesOf(run)
+	add := func(f runs.Frame) error { return e.add(f.Shown(format)) }
 	var end runs.End
 	err := d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
 		end, err = runs.Attacher{Node: n}.Peek(ctx, run, v, runs.Reader{Frame: add, Gap: e.addGap})
@@ -54,10 +56,12 @@ func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (ex
 	})
 	switch {
 	case errors.Is(err, errFull):
+		// The excerpt reached its size limit, and the page must ask for the rest.
 		e.More = true
 	case err != nil:
 		return e, fmt.Errorf("read the log of run %s: %w", journal.Short(run.ID), err)
 	case end.Run.IsOver():
+		// The log is complete, unless the run was lost together with its last output.
 		e.finish(lacksEnd(&end))
 	}
 	return e, nil
@@ -83,46 +87,50 @@ func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) erro
 		return err
 	}
 	defer release()
+	// Read only the output that exists now, including what a function printed.
 	v := runs.View{NoFollow: true, Logs: true}
 	if text := r.URL.Query().Get("attempt"); text != "" {
+		// A run without retries has Attempt 0, and its only attempt counts as 1.
 		if v.Attempt, err = strconv.Atoi(text); err != nil || v.Attempt < 1 || v.Attempt > max(1, run.Attempt) {
 			return notFound("run %s has no attempt %.40q", journal.Short(run.ID), text)
 		}
 	}
-	hasBegun, isInLine := false, false
+	hasHeaders, isMidLine := false, false
 	write := func(text []byte) error {
-		if !hasBegun {
-			hasBegun = true
+		if !hasHeaders {
+			hasHeaders = true
 			setAttachment(w, &run, "text/plain; charset=utf-8", "log.txt")
 		}
 		if len(text) > 0 {
-			isInLine = !bytes.HasSuffix(text, []byte("\n"))
+			isMidLine = !bytes.HasSuffix(text, []byte("\n"))
 		}
 		_, err := w.Write(text)
 		return err
 	}
 	note := func(line string) error {
-		if isInLine {
+		if isMidLine {
 			_, _ = io.WriteString(w, "\n") // If it fails, so does the next write.
 		}
 		return write([]byte(line))
 	}
-	// A browser that leaves fails the next write. The end of its request would count as a cancel.
+	// The request's context is not used, because its end would count as a cancel in the cluster. If the browser
+	// disconnects, the next write fails and ends the read.
 	ctx, stop := context.WithTimeout(d.life, longAction)
 	defer stop()
-	shown := d.valuesOf(run)
+	format := d.valuesOf(run)
 	end, err := d.attach(ctx, run, v, runs.Reader{
-		Frame: func(f runs.Frame) error { return write(f.Shown(shown).Text()) },
+		Frame: func(f runs.Frame) error { return write(f.Shown(format).Text()) },
 		Gap:   func(_, _ uint64) error { return note(lineGone) },
 	})
 	switch {
-	case err != nil && !hasBegun:
+	case err != nil && !hasHeaders:
 		return fmt.Errorf("read the log of run %s: %w", journal.Short(run.ID), err)
 	case err != nil:
 		_ = note(fmt.Sprintf("[the rest could not be read: %v]\n", err)) // The browser is gone if these fail.
 	case lacksEnd(&end):
 		_ = note(lineLost)
 	default:
+		// Set the headers even if the log is empty.
 		_ = write(nil)
 	}
 	return nil

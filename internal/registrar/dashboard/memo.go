@@ -50,6 +50,7 @@ func newMemo(life context.Context, size int, timeout time.Duration) *memo {
 //
 // key must include everything that the answer depends on, also the user. The caller must not modify the result.
 func recall[T any](ctx context.Context, m *memo, key any, find func(context.Context) (T, error)) (none T, err error) {
+	// last is the cached answer, if any. next is the running call of find, or nil if last is fresh.
 	last, next, err := m.begin(key, func(ctx context.Context) (any, error) { return find(ctx) })
 	if err != nil {
 		return none, err
@@ -109,7 +110,7 @@ func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error))
 	defer stop()
 	begun := time.Now()
 	s.value, s.err = find(ctx)
-	// Waiting for a silent node takes long, too, so the time of reuse has a bound.
+	// A search may be slow only because a node did not answer, so maxStale caps the time of reuse.
 	s.fresh = time.Now().Add(min(max(minFresh, freshFactor*time.Since(begun)), maxStale))
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -123,6 +124,7 @@ func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error))
 // makeRoom evicts expired answers, and then the oldest answer if the cache is still full. Entries with a running search
 // are kept. It reports whether there is room for a new entry. m.mu must be held.
 func (m *memo) makeRoom() bool {
+	// In an entry, next is the running search and last is the cached answer. Either may be nil.
 	maps.DeleteFunc(m.entries, func(_ any, e *entry) bool {
 		return e.next == nil && (e.last == nil || time.Since(e.last.fresh) > maxStale)
 	})

@@ -91,7 +91,8 @@ func Patterns() (all []string) {
 	return all
 }
 
-// Mount adds all routes to mux, which must be behind a [web.Guard] with the [Rules].
+// Mount adds all routes to mux, which must be behind a [web.Guard] with the [Rules]. Each handler first checks the
+// user's access to its route, and sends any error as a problem document.
 func (d *Dashboard) Mount(mux *http.ServeMux) {
 	for pattern, to := range routes {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {

@@ -56,6 +56,7 @@ func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 	details, err := recall(r.Context(), d.logs, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
 	if err == nil && !u.Viewer.Reads(details.Run.By) {
 		details.Unreadable = "only its owner and admins may read its arguments, its result and its log"
+		// The guard is the HTTP middleware that checks scopes. An empty owner means that the request has no token.
 		if refusal := web.Require(r.Context(), keys.Admin); refusal != nil && web.Owner(r.Context()) == "" {
 			details.Unreadable = refusal.Detail
 		}
@@ -77,6 +78,7 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	if !u.Viewer.Reads(run.By) {
 		return details, nil
 	}
+	// The argument true also fetches the result, from the run's node if necessary.
 	c := d.contentsOf(ctx, run, true)
 	details.Arguments, details.ArgumentsCut = startOf(tagged.ShowArguments(c.args))
 	details.Result, details.ResultCut = startOf(d.valuesOf(run)(c.end.Result))
@@ -85,8 +87,9 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	return details, nil
 }
 
-// valuesOf returns a function that formats the result and the messages of run for people. The run's record tells
-// whether they may use the encoding of package tagged.
+// valuesOf returns a function that formats the result and the messages of run for people. Values may use the encoding
+// of package tagged for types that JSON lacks. Only the run's record tells whether they do, so the callback reads it on
+// demand. A failed read counts as a missing record.
 func (d *Dashboard) valuesOf(run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
 		record, _ := d.cfg.History.ReadRecord(queue.RecordID(&run))
@@ -110,6 +113,7 @@ func (d *Dashboard) ErrorOf(run journal.Run) (_ *runs.Failure, incomplete error)
 	}
 	ctx, stop := context.WithTimeout(d.life, readTimeout)
 	defer stop()
+	// The argument false skips fetching the result.
 	c := d.contentsOf(ctx, run, false)
 	return errorOf(&c.end), c.incomplete
 }
@@ -141,6 +145,7 @@ type contents struct {
 func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult bool) contents {
 	record, incomplete := d.cfg.History.ReadRecord(queue.RecordID(&run))
 	if record == nil {
+		// Partial means that the node's report is missing, so that the record has neither result nor output.
 		record = &journal.RunRecord{Partial: true}
 	}
 	c := contents{args: record.Args, end: runs.RecordedEnd(run, record), incomplete: incomplete}
@@ -150,9 +155,11 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 	c.end.Result = record.Result
 	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
 	c.end.NoResult = record.NoResult || !hasEnd && run.State == journal.RunOK
-	// A record has a long reason only in part. If it lacks the arguments, its pool may keep the error out of it, too.
+	// The record may have only the start of a long reason. It is still cut if the recorded end has no longer version.
 	isCut := len(run.Reason) > runs.MaxReason && c.end.Run.Reason == run.Reason
+	// A pool that keeps arguments out of the history (NoArgs) may keep the error out, too.
 	hasWholeError := hasEnd && !record.NoArgs && !isCut
+	// Kept says that the node still has the run.
 	needsError := run.State != journal.RunOK && run.Kept && !hasWholeError
 	needsResult := wantsResult && c.end.NoResult
 	if !run.IsOver() || !needsError && !needsResult {
@@ -186,7 +193,7 @@ func (d *Dashboard) saveResult(w http.ResponseWriter, r *http.Request, u user) e
 	return d.saveValue(w, r, u, "result")
 }
 
-// saveValue answers with the arguments or the result of a run, as a file.
+// saveValue answers with the arguments or the result of a run, as a file. what is "arguments" or "result".
 func (d *Dashboard) saveValue(w http.ResponseWriter, r *http.Request, u user, what string) error {
 	run, release, err := d.beginDownload(r, u)
 	if err != nil {
@@ -206,12 +213,14 @@ func (d *Dashboard) saveValue(w http.ResponseWriter, r *http.Request, u user, wh
 		_, _ = w.Write(value) // The browser is gone if it fails.
 		return nil
 	case c.incomplete != nil:
+		// A read failed, so the value may still exist.
 		return web.Problemf(http.StatusBadGateway, "unreachable", "%v", c.incomplete)
 	}
 	return notFound("nothing is kept as the %s of run %s", what, journal.Short(run.ID))
 }
 
-// beginDownload returns the run that r names, and reserves a slot until release is called.
+// beginDownload returns the run that r names, and reserves one of the maxDownloads slots until release is called. If
+// none is free, it fails and asks the client to retry in a second.
 func (d *Dashboard) beginDownload(r *http.Request, u user) (run journal.Run, release func(), err error) {
 	if run, err = d.resolve(u).Run(r.PathValue("id")); err != nil {
 		return run, nil, err

@@ -43,9 +43,11 @@ type runFilter struct {
 // runs. An entity also matches the name of its pool.
 func (f *runFilter) hasNames(run *journal.Run) bool {
 	is := func(want, got string) bool { return want == "" || want == got }
+	// An entity is the actor for one key of a pool, and its name contains that of the pool.
 	if !is(f.pool, run.Actor.Name) && f.pool != poolOf(run.Actor.Name) {
 		return false
 	}
+	// The endpoint of a program has a suffix that users do not type.
 	if !is(f.function, strings.TrimSuffix(run.Endpoint, spread.ProgramSuffix)) {
 		return false
 	}
@@ -75,6 +77,7 @@ type runList struct {
 // id. A user who is limited to one owner gets that owner's runs, or an empty list when asking for somebody else's.
 func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	f, err := filterOf(r, u)
+	// ParseID stores a complete id directly. Anything shorter must be looked up.
 	if digits := r.URL.Query().Get("batch"); err == nil && digits != "" && !lookup.ParseID(digits, &f.query.Batch) {
 		var found batches.Selection
 		found, err = d.resolve(u).Batch(r.Context(), digits)
@@ -84,6 +87,7 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	case err != nil:
 		return runList{}, err
 	case by == "":
+		// Only is empty if u may list the runs of all owners.
 		f.query.By = u.Only
 	case !u.Allows(by):
 		return runList{Runs: []listedRun{}}, nil
@@ -91,14 +95,17 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	return recall(r.Context(), d.lists, f, func(context.Context) (runList, error) { return d.searchRuns(&f), nil })
 }
 
-// filterOf reads the parameters of r, except for the batch.
+// filterOf parses the query parameters of r into a filter of runs. The batch is left to the caller, because an
+// abbreviated id needs a lookup.
 func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	p := r.URL.Query()
+	// Private asks for the summaries of arguments, and Waits for the reasons why queued runs wait.
 	f = runFilter{
 		user: u, query: journal.RunQuery{By: p.Get("by"), Label: p.Get("label"), Private: true, Waits: true}, text: strings.ToLower(p.Get("text")),
 		pool: cmp.Or(p.Get("pool"), p.Get("actor")), function: p.Get("function"), node: p.Get("node"), schedule: p.Get("schedule"), group: p.Get("group"),
 	}
-	f.query.Calls = f.schedule == "" && f.group == "" // Calls have neither.
+	// Failed calls are listed with the runs, unless the filter needs a schedule or a group, which calls never have.
+	f.query.Calls = f.schedule == "" && f.group == ""
 	for key := range p {
 		if len(p.Get(key)) > maxFilter {
 			return f, badFilter("a filter may have %d bytes", maxFilter)
@@ -113,11 +120,13 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 		if text := p.Get(key); text != "" && to.UnmarshalText([]byte(text)) != nil {
 			return f, badFilter("%s: want a date like 2027-01-31 or a time like 2027-01-31T14:30, not %.40q", key, text)
 		}
-		*to = to.UTC() // So filters can be compared.
+		// The filter serves as a cache key, and == on times also compares their locations.
+		*to = to.UTC()
 	}
 	if f.query.States, err = runs.ParseStates(p.Get("state")); err != nil {
 		return f, badFilter("%v", err)
 	}
+	// The list is newest first, so the page after a run has the runs from before it.
 	if text := p.Get("after"); text != "" && !lookup.ParseID(text, &f.query.Before) {
 		return f, badFilter("after: want a whole id, not %.40q", text)
 	}
@@ -141,9 +150,11 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 	}
 	for searched, causesRead := 0, 0; ; {
 		page := read(q)
+		// Doubt says why the list may be incomplete, and Oldest how far back the history reaches.
 		list.Doubt, list.Oldest = cmp.Or(list.Doubt, page.Doubt), page.Oldest
 		for i, run := range page.Runs {
 			if f.hasNames(&run) {
+				// Listing such a failed run reads its record.
 				if hasCause(&run, f.user) {
 					causesRead++
 				}
@@ -168,6 +179,7 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 		}
 		q.Before = page.Runs[len(page.Runs)-1].ID
 		if isSearch {
+			// Unlike Page, Scan takes any limit, and does not ask nodes for the latest states.
 			q.Limit, read = scanPage, d.cfg.History.Scan
 		}
 	}
@@ -178,6 +190,7 @@ func (r *listedRun) hasWords(words []string) bool {
 	if len(words) == 0 {
 		return true
 	}
+	// The colon after the error type lets a pasted "Type: message" match.
 	texts := []string{
 		r.ID.String(), r.By, r.Actor.String(), actorname.Shown(r.Actor.Name) + "/" + r.Endpoint, r.Label, r.Unique, r.Schedule, r.Group, r.Type + ":", r.Line,
 		actorname.InText(r.Reason), r.Summary,
@@ -193,6 +206,7 @@ func (r *listedRun) hasWords(words []string) bool {
 	if r.Progress != nil {
 		texts = append(texts, r.Progress.Text)
 	}
+	// Earlier attempts of a retried run are searched, too.
 	for _, a := range r.Earlier() {
 		texts = append(texts, a.Node.Name, a.Reason)
 	}

@@ -17,7 +17,8 @@ type scheduleList struct {
 	Schedules []queue.ScheduleState `json:"schedules"`
 }
 
-// listSchedules returns the schedules that u may see. Users who see the same work share a cached answer.
+// listSchedules returns the schedules of the owner u.Only, or all schedules if that is empty. Nothing else about u
+// matters, so users with the same limit share a cached answer.
 func (d *Dashboard) listSchedules(r *http.Request, u user) (scheduleList, error) {
 	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (list scheduleList, err error) {
 		ctx, stop := context.WithTimeout(ctx, readTimeout)

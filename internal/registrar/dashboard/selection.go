@@ -25,7 +25,8 @@ type happened struct {
 
 // choose returns the message with the newest events that the page shows, as an observer may see them. Events of
 // cancels, which have a Wave, are limited separately from those of lost links and processes, so that neither can crowd
-// out the other.
+// out the other. A Wave is the id that all events of one cancel share. Left counts the events of cancels that did not
+// fit.
 func choose(entries []journal.Entry[journal.Event]) (msg happened) {
 	cancels, others := 0, 0
 	for i := range slices.Backward(entries) {
@@ -44,7 +45,8 @@ func choose(entries []journal.Entry[journal.Event]) (msg happened) {
 	return viewer.Show(viewer.Observer(), msg)
 }
 
-// changes returns the newest of the events that are about nodes.
+// changes returns the last maxChanges registry events that are about nodes. These are all events without an actor,
+// except for resets, which only mark a gap in the stream.
 func changes(events []journal.Entry[discovery.Event]) (selected []discovery.Event) {
 	for i := range events {
 		if e := events[i].Value; e.Actor == nil && e.Type != discovery.EventReset {

@@ -33,14 +33,17 @@ var version = sync.OnceValue(func() string {
 	return fmt.Sprintf("%.8x", sum.Sum(nil))
 })
 
-// page answers a browser with the frame of all pages. Its URLs are relative, because a proxy may serve it below a path.
+// page serves the HTML shell that all pages share. Clients that do not accept HTML get a 404. The shell's URLs are
+// relative, because a proxy may serve it below a path.
 func (*Dashboard) page(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Accept")
 	text, err := static.ReadFile("static/page.html")
 	if err != nil || !strings.Contains(r.Header.Get("Accept"), "text/html") {
+		// With an empty mux, the status is always 404 and never 405.
 		web.NotFound(http.NewServeMux())(w, r)
 		return
 	}
+	// Climb from the request's path to the dashboard's root, and fill in the shell's placeholders.
 	root := cmp.Or(strings.Repeat("../", strings.Count(r.URL.EscapedPath(), "/")-1), "./")
 	paths := strings.NewReplacer("ROOT/", root, "STATIC/", root+"dashboard/static/"+version()+"/")
 	serveFile(w, r, "page.html", []byte(paths.Replace(string(text))))
@@ -51,6 +54,7 @@ func (*Dashboard) file(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	text, err := static.ReadFile("static/" + name)
 	if err != nil {
+		// With an empty mux, the status is always 404 and never 405.
 		web.NotFound(http.NewServeMux())(w, r)
 		return
 	}
@@ -63,7 +67,8 @@ func serveFile(w http.ResponseWriter, r *http.Request, name string, text []byte)
 	w.Header().Set("Content-Security-Policy", policy)
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.Header().Set("Cache-Control", "no-cache")
-	if r.PathValue("version") == version() { // Another one is from a page of another registrar.
+	// A page from a registrar of another release asks for another version, under which this text must not be cached.
+	if r.PathValue("version") == version() {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
 	w.Header().Set("ETag", fmt.Sprintf(`"%.12x"`, sha256.Sum256(text)))

@@ -90,10 +90,12 @@ func (d *Dashboard) stream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
+	// The argument false selects server-sent events rather than JSON lines.
 	out := web.NewStream(w, false)
 	if r.Method == http.MethodHead {
 		return
 	}
+	// The cursor tracks what the client has. It starts at zero, so the first update has the whole state.
 	var at cursor
 	beat := time.NewTicker(maxPause)
 	defer beat.Stop()
@@ -114,7 +116,8 @@ func (d *Dashboard) stream(w http.ResponseWriter, r *http.Request) {
 		case <-awaitEvent(d.cfg.Journal, at.journal):
 		case <-awaitEvent(d.cfg.Registry, at.registry):
 		case <-beat.C:
-		case <-d.cfg.Stop: // The next round is the last.
+		case <-d.cfg.Stop:
+			// The next iteration sends a last update, and says goodbye.
 		case <-r.Context().Done():
 			return
 		}
@@ -131,15 +134,18 @@ func send(out *web.Stream, messages ...message) error {
 	return out.Flush()
 }
 
-// awaitEvent returns a channel that is closed once ring has an event after number at.
+// awaitEvent returns a channel that is closed once ring has an event after number at. If the ring is closed and has
+// nothing more to report, the result is nil, which blocks forever in a select.
 func awaitEvent[T any](ring *journal.Ring[T], at uint64) <-chan struct{} {
 	n := ring.Since(at, 1)
+	// Changed is set only if there is no such event yet.
 	if n.Changed != nil && !n.Closed {
 		return n.Changed
 	}
 	if n.Closed && len(n.Entries) == 0 && !n.Missed { // There will be no more.
 		return nil
 	}
+	// Events are waiting, or were already evicted (Missed). The caller must act on either at once.
 	return closedChan
 }
 
@@ -152,24 +158,25 @@ var closedChan = func() <-chan struct{} { c := make(chan struct{}); close(c); re
 func (d *Dashboard) advance(at *cursor) []message {
 	messages := []message{}
 	events, changed := d.cfg.Journal.Since(at.journal, maxBatch), d.cfg.Registry.Since(at.registry, maxBatch)
-	now := d.encoder.encode(d.cfg.Look())
+	view := d.encoder.encode(d.cfg.Look())
 	var msg happened
-	if at.source != now.source || events.Missed || changed.Missed {
-		*at = cursor{source: now.source}
+	if at.source != view.source || events.Missed || changed.Missed {
+		*at = cursor{source: view.source}
 		messages = d.begin(at)
 	} else {
 		msg = choose(events.Entries)
 		msg.Changes = changes(changed.Entries)
 		at.journal, at.registry = last(events.Entries, at.journal), last(changed.Entries, at.registry)
 	}
-	if at.health != now.healthHash {
-		messages = append(messages, message{eventHealth, now.health})
+	if at.health != view.healthHash {
+		messages = append(messages, message{eventHealth, view.health})
 	}
-	if at.actors != now.actorsHash {
-		messages = append(messages, message{eventActors, now.actors})
+	if at.actors != view.actorsHash {
+		messages = append(messages, message{eventActors, view.actors})
 	}
-	at.health = now.healthHash
-	at.actors = now.actorsHash
+	at.health = view.healthHash
+	at.actors = view.actorsHash
+	// Left counts the events that did not fit, which is news to the page as well.
 	if len(msg.Events)+len(msg.Changes)+msg.Left > 0 {
 		messages = append(messages, message{eventHappened, msg})
 	}
@@ -189,6 +196,8 @@ func (d *Dashboard) begin(at *cursor) []message {
 	}
 	msg := choose(past)
 	msg.Changes = changes(changed)
+	// The greeting tells the page whether actions are allowed. Cancels are sent separately, because other events may
+	// have pushed them out of the journal.
 	return []message{
 		{eventHello, greeting{d.cfg.Cancel != nil}},
 		{eventHappened, happened{Events: cancels}}, // The page ignores duplicates.

@@ -31,7 +31,8 @@ var orders = map[string]func(a, b *discovery.Record) int{
 	"heard":      func(a, b *discovery.Record) int { return a.NodeLastSeen.Compare(b.NodeLastSeen) },
 }
 
-// actors answers with the table that the page asks for.
+// actors answers with the table of the actors that match the parameter filter. The parameter sort names a column, with
+// a leading "-" for descending order.
 func (d *Dashboard) actors(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	t := tableOf(d.cfg.Look().Actors, q.Get("filter"), strings.TrimPrefix(q.Get("sort"), "-"), strings.HasPrefix(q.Get("sort"), "-"))

@@ -36,8 +36,9 @@ func (d *Dashboard) showTotals(r *http.Request, u user) (totals, error) {
 	})
 }
 
-// count counts the work of owner, or all if that is empty. Runs come from the history, and open calls from the nodes. If
-// too many runs wait to be read, the dispatcher has the number for all owners.
+// count counts the running, waiting and recently failed work of owner, or of everyone if that is empty. Runs come from
+// the history, and open calls from the nodes. Each read stops at maxCounted, and More then marks the figure as a lower
+// bound. Doubt keeps the first reason why a figure may be incomplete.
 func (d *Dashboard) count(ctx context.Context, owner string) (t totals) {
 	stored := func(q journal.RunQuery) figure {
 		q.By, q.Limit = owner, maxCounted
@@ -45,9 +46,12 @@ func (d *Dashboard) count(ctx context.Context, owner string) (t totals) {
 		t.Doubt = cmp.Or(t.Doubt, list.Doubt)
 		return figure{len(list.Runs), list.More}
 	}
+	// A run is unknown while its node does not answer, and may well be running.
 	t.Running = stored(journal.RunQuery{States: journal.RunRunning + "," + journal.RunUnknown})
 	t.Waiting = stored(journal.RunQuery{States: journal.RunQueued})
+	// CallStates are the states failed, deadline and lost.
 	t.Failed = stored(journal.RunQuery{States: runs.CallStates, Since: time.Now().Add(-failedSpan), Calls: true})
+	// The dispatcher knows the exact number of waiting runs, but only for all owners together.
 	if t.Waiting.More && owner == "" && d.cfg.Queue != nil {
 		if status, err := d.cfg.Queue.Glance(ctx); err == nil {
 			t.Waiting = figure{}
@@ -68,7 +72,9 @@ func (d *Dashboard) count(ctx context.Context, owner string) (t totals) {
 			t.Running.N++
 		}
 	}
-	if calls.More { // Those that run come first.
+	// The list was truncated. Running calls come first in it, so their count is complete if it ends with a waiting
+	// call.
+	if calls.More {
 		t.Waiting.More = true
 		t.Running.More = t.Running.More || len(calls.Jobs) == 0 || calls.Jobs[len(calls.Jobs)-1].State != listing.Waiting
 	}

@@ -44,11 +44,14 @@ func (d *Dashboard) showTree(r *http.Request, u user) (tree, error) {
 }
 
 // findTree returns the relatives of id that u may see. It searches separately for failed and for open descendants, so that
-// newer ones do not crowd them out.
+// newer ones do not crowd them out. Open in the result says that a descendant is unfinished, More that some are left
+// out, and Doubt why the history may be incomplete.
 func (d *Dashboard) findTree(id identity.UUID, u user) (t tree) {
 	found := make(map[identity.UUID]*journal.Run)
+	// Private includes the summaries of arguments, and Calls includes failed calls.
 	base := journal.RunQuery{Tree: id, By: u.Sees, Limit: maxBranches, Private: true, Calls: true}
 	failed, open := base, base
+	// CallStates are the states failed, deadline and lost.
 	failed.States, open.Active = runs.CallStates, true
 	for _, q := range []journal.RunQuery{base, failed, open} {
 		list := d.cfg.History.Scan(q)
@@ -66,7 +69,8 @@ func (d *Dashboard) findTree(id identity.UUID, u user) (t tree) {
 	t.Rows = arrange(found)
 	for i := range t.Rows {
 		row := &t.Rows[i]
-		if found[row.ID] == nil && i < 4*maxBranches { // An ancestor that no search has found. Each costs a read.
+		// Ancestors have rows, but the searches did not return them. Each costs a read, so only the first rows get one.
+		if found[row.ID] == nil && i < 4*maxBranches {
 			lookUp(row.ID)
 		}
 		if run := found[row.ID]; run != nil {
@@ -82,12 +86,14 @@ func arrange(all map[identity.UUID]*journal.Run) []branch {
 	parents := make(map[identity.UUID]identity.UUID) // Zero for a root.
 	for id, run := range all {
 		var parent identity.UUID
+		// Ancestors are listed from the root down. The first parent found for an id stays.
 		for _, next := range append(run.Ancestors.IDs(), id) {
 			parents[next] = cmp.Or(parents[next], parent)
 			parent = next
 		}
 	}
 	children := make(map[identity.UUID][]identity.UUID)
+	// Ids start with a timestamp, so this sorts by age.
 	for _, id := range slices.SortedFunc(maps.Keys(parents), func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) }) {
 		children[parents[id]] = append(children[parents[id]], id)
 	}
@@ -95,7 +101,8 @@ func arrange(all map[identity.UUID]*journal.Run) []branch {
 	var add func(parent identity.UUID, depth int)
 	add = func(parent identity.UUID, depth int) {
 		below := children[parent]
-		delete(children, parent) // Clients choose ids, so nothing proves that there is no cycle.
+		// Visit each parent only once. Clients choose ids, so the ancestry could have a cycle.
+		delete(children, parent)
 		for _, id := range below {
 			rows = append(rows, branch{ID: id, Depth: depth})
 			add(id, depth+1)

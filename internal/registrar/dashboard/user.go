@@ -24,6 +24,7 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 	}
 	ctx := r.Context()
 	if refusal := web.Require(ctx, a.all); refusal != nil {
+		// Only limits whose work the request applies to, and Sees whose work it may reveal. Empty means no limit.
 		u.Only = web.Owner(ctx)
 		if u.Only == "" || !a.own || web.Require(ctx, keys.Call) != nil {
 			return u, refusal
@@ -36,6 +37,7 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 		return u, web.Problemf(http.StatusForbidden, "read-only", "this dashboard is read-only").WithHint("start the registrar with --dashboard-actions")
 	}
 	u.Viewer = viewer.Of(ctx)
+	// If another owner uses the same id as the user, the request means the user's own work.
 	return d.withOwnIDs(r, a, u), nil
 }
 
@@ -61,6 +63,7 @@ type profile struct {
 
 // me tells the pages who the user is, whose work they may stop or repeat, and what is wrong with the registrar.
 func (d *Dashboard) me(r *http.Request, u user) (profile, error) {
+	// whose returns whose work the user may change on routes with the rule a, or "" for nobody's.
 	whose := func(a access) string {
 		switch u, err := d.admit(r, a); {
 		case err != nil:
@@ -71,6 +74,7 @@ func (d *Dashboard) me(r *http.Request, u user) (profile, error) {
 		return "all"
 	}
 	v, owner := d.cfg.Look(), web.Owner(r.Context())
+	// The owner is empty without a token, and u.Only is empty if the user may see the whole cluster.
 	return profile{
 		Registrar: v.Registrar, Now: time.Now().UTC(), Degraded: v.Degraded, Owner: owner, Login: owner != "", Cluster: u.Only == "",
 		Machines: u.Only == "" && d.cfg.HasMachines, Actions: d.cfg.Cancel != nil, MayStop: whose(stoppers), MayRepeat: whose(repeaters), Warnings: d.warningsFor(u),

@@ -83,6 +83,7 @@ func (e *encoder) encode(v View) *encodedView {
 	if e.last == nil || !e.last.taken.Equal(v.Taken) {
 		nodes, h := healthOf(v)
 		states, actors := encode(h), encode(groupActors(v.Actors, nodes))
+		// The seed is random, so source identifies this process. A page thereby notices a restart or another registrar.
 		source := maphash.String(e.seed, "source") | 1
 		e.last = &encodedView{v.Taken, states, actors, source, maphash.Bytes(e.seed, states), maphash.Bytes(e.seed, actors)}
 	}
@@ -110,8 +111,9 @@ func healthOf(v View) (shown map[identity.UUID]bool, h health) {
 		}
 	}
 	for _, n := range v.Nodes {
-		// A node that is silent or draining leaves the ring, too, so the page remembers what it was.
+		// A silent or draining node is outside the ring as well, so only a healthy one can be classified as a client.
 		isHealthy := n.State == discovery.StateUp && !n.Draining
+		// A node has a GuestAddr if it wanted to join the ring, but found no room.
 		mayHostWork := n.Actors != 0 || inRing[n.Node.UUID] || n.GuestAddr != ""
 		isClient := isHealthy && !mayHostWork
 		switch {
@@ -125,6 +127,7 @@ func healthOf(v View) (shown map[identity.UUID]bool, h health) {
 		}
 		h.Nodes = append(h.Nodes, nodeInfo{n.Node.UUID, n.Node.Name, n.State, n.Reason, n.Actors, n.LastSeen, n.Draining, isClient})
 	}
+	// More counts the nodes that are left out.
 	if h.More = len(h.Nodes) - maxNodes; h.More > 0 {
 		slices.SortStableFunc(h.Nodes, func(a, b nodeInfo) int { return cmp.Compare(urgency(b.State), urgency(a.State)) })
 		h.Nodes = h.Nodes[:maxNodes]
@@ -145,16 +148,17 @@ func urgency(s discovery.State) int {
 	return map[discovery.State]int{discovery.StateSuspect: 2, discovery.StateUp: 1}[s]
 }
 
-// groupActors returns the actors of nodes, in the order of their names. If there are more than
-// maxActors, similar names form a group, and each node has at most maxGroups.
+// groupActors returns the actors by the uuid of their node. Up to maxActors are listed individually. If there are more,
+// actors whose names differ only in numbers form a group, only the given nodes are covered, and each node keeps its
+// maxGroups largest groups.
 func groupActors(actors []discovery.Record, nodes map[identity.UUID]bool) groups {
-	c := make(groups)
+	byNode := make(groups)
 	if len(actors) <= maxActors {
 		for _, a := range actors {
 			node := a.Actor.Node.UUID.String()
-			c[node] = append(c[node], group{Name: a.Actor.Name, Count: 1, UUID: a.Actor.UUID})
+			byNode[node] = append(byNode[node], group{Name: a.Actor.Name, Count: 1, UUID: a.Actor.UUID})
 		}
-		return c
+		return byNode
 	}
 	type key struct {
 		node identity.UUID
@@ -168,6 +172,7 @@ func groupActors(actors []discovery.Record, nodes map[identity.UUID]bool) groups
 		}
 		k := key{a.Node.UUID, stem(a.Name)}
 		if g := found[k]; g != nil {
+			// With a second member, the group no longer stands for one actor, and shows the masked name.
 			g.Name, g.UUID = k.stem, identity.UUID{}
 			g.Count++
 			continue
@@ -176,12 +181,12 @@ func groupActors(actors []discovery.Record, nodes map[identity.UUID]bool) groups
 	}
 	for k, g := range found {
 		node := k.node.String()
-		c[node] = append(c[node], *g)
+		byNode[node] = append(byNode[node], *g)
 	}
-	for node, all := range c {
-		c[node] = largest(all)
+	for node, all := range byNode {
+		byNode[node] = largest(all)
 	}
-	return c
+	return byNode
 }
 
 // largest returns the largest groups. If some are left out, the last one stands for them.
@@ -199,22 +204,22 @@ func largest(groups []group) []group {
 	return append(groups[:maxGroups-1], rest)
 }
 
-// stem replaces the numbers in a name, so that similar names are equal: "feed-17" becomes "feed-#".
-// The page does the same.
+// stem replaces each number in a name by "#", so that similar names are equal: "feed-17" becomes "feed-#". The page's
+// script applies the same rule.
 func stem(name string) string {
 	if !strings.ContainsAny(name, "0123456789") {
 		return name
 	}
 	var b strings.Builder
-	in := false
+	isInNumber := false
 	for _, r := range name {
-		digit := r >= '0' && r <= '9'
-		if digit && !in {
+		isDigit := r >= '0' && r <= '9'
+		if isDigit && !isInNumber {
 			b.WriteByte('#')
-		} else if !digit {
+		} else if !isDigit {
 			b.WriteRune(r)
 		}
-		in = digit
+		isInNumber = isDigit
 	}
 	return b.String()
 }
