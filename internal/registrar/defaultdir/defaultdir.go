@@ -73,6 +73,7 @@ func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 		if d.label.Gossip == label.Gossip {
 			timeout = lockTimeout
 		}
+		// If another registrar holds this directory, try the next. Success and any other error are final.
 		if lock, err := take(d.path, label, timeout); !errors.Is(err, statedir.ErrInUse) {
 			return d.path, lock, err
 		}
@@ -87,7 +88,8 @@ func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 	return path, lock, nil
 }
 
-// list returns the directories below root that have a label, the most recently used first.
+// list returns the directories below root that have a label, the most recently used first. A directory was last used
+// when its label or its history file was last written.
 func list(root string) (all []dir, err error) {
 	entries, err := os.ReadDir(root)
 	for _, e := range entries {
@@ -113,6 +115,7 @@ func list(root string) (all []dir, err error) {
 func candidates(all []dir, label Label) []dir {
 	var same, others []dir
 	for _, d := range all {
+		// An earlier start may have picked a free NATS port, which this start names explicitly as its address.
 		isSameCluster := d.label.Address == label.Address || d.label.NATS == label.Address
 		if d.label.Owner != label.Owner || !isSameCluster {
 			continue
@@ -126,7 +129,8 @@ func candidates(all []dir, label Label) []dir {
 	return append(same, others...)
 }
 
-// take locks a directory and labels it.
+// take locks the directory at path, waiting up to timeout, and writes label into it. Closing the result unlocks the
+// directory.
 func take(path string, label Label, timeout time.Duration) (io.Closer, error) {
 	lock, err := lockDir(path, timeout)
 	if err != nil {
@@ -135,13 +139,16 @@ func take(path string, label Label, timeout time.Duration) (io.Closer, error) {
 	file := filepath.Join(path, labelFile)
 	text, _ := json.Marshal(label) // It has only strings.
 	if err := statedir.Replace(file, text, 0o600); err != nil {
-		if _, missing := os.Stat(file); missing != nil { // On a full disk, the earlier label will do.
+		// A failed write, as on a full disk, is tolerated if the directory still has its earlier label.
+		if _, missing := os.Stat(file); missing != nil {
 			return nil, errors.Join(err, lock.Close())
 		}
 	}
 	return lock, nil
 }
 
+// lockDir takes the lock that shows that a registrar uses the directory at path. It waits up to timeout for another
+// holder to release the lock.
 func lockDir(path string, timeout time.Duration) (io.Closer, error) {
 	d, err := statedir.Open(path)
 	if err != nil {
@@ -151,9 +158,11 @@ func lockDir(path string, timeout time.Duration) (io.Closer, error) {
 }
 
 // prune removes the unlocked directories that are old or have no waiting runs, except for the keepRecent latest. Those of
-// other hosts must be old, because a shared file system may lack locks.
+// other hosts must be old, because a shared file system may lack locks. all must be sorted with the most recently used
+// first.
 func prune(all []dir, host string) {
 	for _, d := range all[min(len(all), keepRecent):] {
+		// DefaultAge is how long a history keeps its runs by default.
 		isOld := time.Since(d.used) > store.DefaultAge
 		if !isOld && d.label.Host != host {
 			continue
