@@ -18,6 +18,7 @@ import (
 // The arguments stay private if the client, the matching pool or the latest declaration says so. If the run is not
 // queued, the uploaded parts of its request are deleted.
 func (s *queueState) add(a *queue.Add) queue.Answer {
+	// Queuing the run attaches its parts, and this then deletes nothing.
 	defer s.parts.releaseLoose(a.Waiting.Parts...)
 	r := &a.Record.Run
 	if answer, isRepeat := s.keys.findEarlier(a); isRepeat {
@@ -29,7 +30,9 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
+	// A run that ends with its calling job remembers that job's batch, whose cancel covers it.
 	r.CallerBatch = s.trees.callerBatch(a)
+	// An owner can have only one open run with a given unique text.
 	if e := s.holderOf(r); e != nil {
 		s.trees.share(r, e.ID())
 		return queue.Answer{Run: publicRun(e)}
@@ -37,9 +40,11 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	if refused := s.alarms.setTimes(r, &a.Waiting); refused.Refusal != 0 {
 		return refused
 	}
+	// Validate the run's dependency, and refuse a deadlock.
 	if refused := s.waits.check(r, &a.Waiting); refused.Refusal != 0 {
 		return refused
 	}
+	// The client passes on what a live actor of that name declares.
 	if a.Pool != nil {
 		s.pools.declare(*a.Pool)
 	}
@@ -49,7 +54,8 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	if refused := s.check(a, &pool, isDeclared); refused.Refusal != 0 {
 		return refused
 	}
-	// A client also sets Checked if no node answers. So that counts only for actors that declare nothing.
+	// Record whether the endpoint is known to exist, so that a typo can fail later. Checked says that the client
+	// verified it, but is also set if no node answered. So it counts only for actors without declarations (Variants).
 	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
 	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
 	return s.accept(a)
@@ -68,16 +74,21 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r.Node = identity.NodeID{}
 	r.To = identity.NodeID{}
 	r.LostAfter, r.KilledAfter = 0, 0
-	s.untrack(r.ID)      // Its id may have joined a tree for a start that never happened.
-	a.Record.HideStdin() // Clients of earlier releases leave it in.
+	// The id may still be tracked from an attempt to start the run without the queue.
+	s.untrack(r.ID)
+	// Standard input must not enter the history, but clients of earlier releases leave it in the record.
+	a.Record.HideStdin()
 	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
 	if a.Waiting.Private {
 		a.Record.Args = nil
 		a.Record.NoArgs = true
 		r.Summary = ""
 	}
+	// A plan has options such as delays and retries. The suffix hides the run from old dispatchers, which would ignore
+	// them.
 	if p := a.Waiting.Plan; p != nil {
 		a.Waiting.Endpoint += planSuffix // Hides the run from dispatchers that would ignore its plan.
+		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}
 	if s.round.now.Sub(identity.Born(r.ID)) > oldID {
@@ -90,6 +101,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	s.keys.hold(&a.Record)
 	s.round.write(e)
 	s.enqueue(e)
+	// A cancel of the run's batch or owner that is still under way takes this run, too.
 	s.bulk.joinCancel(e)
 	if _, lasts := s.cfg.Room(); !lasts && !s.warned {
 		s.warned = true
@@ -108,8 +120,10 @@ func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (ref
 	case r.ID == identity.UUID{} || r.Actor.Name == "":
 		return refusal(queue.Invalid, "a queued run needs an id, and the name of an actor")
 	case !s.parts.areLoose(a.Waiting.Parts):
+		// A large request is uploaded in parts before its run is added, and some of these already expired.
 		return refusal(queue.Full, "the request of the run has taken more than %v to arrive; start it again", keepLoose)
 	case !s.keys.hasRoomFor(&a.Record):
+		// The owner has too many idempotency keys.
 		return s.keys.refuseKey()
 	case !a.Checked && !isDeclared:
 		refused = s.pools.checkName(subqueueOf(r), a.Waiting.Endpoint)

@@ -63,6 +63,7 @@ func hasLostPlan(w *queue.Waiting) bool {
 // expiryOf returns the deadline for starting r, or zero if there is none. The deadline applies only to the first
 // attempt, so a retry never expires.
 func expiryOf(r *journal.Run) time.Time {
+	// Attempts lists the earlier attempts, so only a retry has it.
 	if r.Attempts != nil {
 		return time.Time{}
 	}
@@ -74,11 +75,13 @@ func expiryOf(r *journal.Run) time.Time {
 // start, and otherwise returns the zero Answer.
 func (at *alarmTable) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
 	p := w.Plan
+	// The plan holds these options, and a run without any has none.
 	if p == nil {
 		return refused
 	}
 	r.NotBefore, r.Expires = p.At.UTC(), p.ExpiresAt.UTC()
 	if p.Delay > 0 {
+		// Pause keeps the relative delay, which bounds the wait if the clock is set back.
 		r.NotBefore, w.Pause = at.round.timeAfter(p.Delay), p.Delay
 	}
 	if p.ExpiresIn > 0 {
@@ -119,6 +122,7 @@ func (at *alarmTable) set(e *store.Entry) {
 func (at *alarmTable) endOfDelay(e *store.Entry) time.Time {
 	r, pause := &e.Record.Run, e.Waiting.Pause
 	left := r.NotBefore.Sub(at.round.now)
+	// pause is zero if the client named an absolute time. Differences below clockStep are tolerated.
 	if pause > 0 && left > pause+clockStep && at.latest[r.ID].IsZero() {
 		at.latest[r.ID] = at.round.now.Add(pause)
 	}
@@ -128,8 +132,8 @@ func (at *alarmTable) endOfDelay(e *store.Entry) time.Time {
 	return at.round.now.Add(left)
 }
 
-// remove removes the alarm of the run e, which no longer waits. Runs without a plan are skipped, because they set no
-// times.
+// remove removes the alarm of the run e, which no longer waits. Delays, expiries and retries all come with a Plan, so
+// runs without one are skipped.
 func (at *alarmTable) remove(e *store.Entry) {
 	if e.Waiting.Plan != nil {
 		at.pending.Remove(e.ID())
@@ -142,6 +146,7 @@ func (at *alarmTable) remove(e *store.Entry) {
 func (at *alarmTable) checkClock() {
 	last := at.lastRead
 	at.lastRead = at.round.now
+	// Round(0) strips the monotonic reading, so the second difference is that of the wall clock.
 	if at.round.now.Sub(last)-at.round.now.Round(0).Sub(last) >= clockStep {
 		at.pending.MoveAll(at.round.now)
 	}

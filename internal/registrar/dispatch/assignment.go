@@ -48,6 +48,7 @@ func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFi
 	if isFirst || c.Kill {
 		a.cancel = cancelFor(a.run.ID, c)
 	}
+	// Lift any delay that an earlier cancel set.
 	a.sendAt = time.Time{}
 	at.sendCancel(a)
 	return isFirst
@@ -80,8 +81,9 @@ func (at *assignmentTable) unbegunOn(node identity.NodeID) (runs []queue.Return)
 	return runs
 }
 
-// cancelLater records the first cancel of an assigned run, but does not send it yet. The canceller asks the node itself, and
-// could not count the run if the dispatcher had already stopped it.
+// cancelLater records the first cancel of an assigned run, to be sent only after AnswerTimeout. The canceling client
+// also contacts the node directly, and reports how many runs it stopped there. It would miss this run if the
+// dispatcher's cancel arrived first.
 func (at *assignmentTable) cancelLater(run identity.UUID, c *journal.KeptCancel) {
 	if a := at.byRun[run]; a != nil && a.cancel == nil {
 		a.cancel, a.sendAt = c, at.round.now.Add(queue.AnswerTimeout)
@@ -98,6 +100,7 @@ func (at *assignmentTable) add(e *store.Entry) {
 	if e.Waiting != nil {
 		a.parts = e.Waiting.Parts
 		a.cancel = e.Waiting.Cancel
+		// Moves is the version of a run.
 		a.version = r.Moves
 	}
 	if a.cancel != nil {
@@ -107,7 +110,7 @@ func (at *assignmentTable) add(e *store.Entry) {
 }
 
 // sendCancel adds the cancel of a to the next notice for its node, if there is one and it is due. If the notice is full,
-// maintenance tries again.
+// maintenance tries again. A notice is the message that a node gets after the round is committed.
 func (at *assignmentTable) sendCancel(a *assignment) {
 	if a.cancel == nil || at.round.now.Before(a.sendAt) {
 		return

@@ -29,7 +29,8 @@ func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 		record.Run.Kept = false
 		record.Run.Attached = 0
 		e := &store.Entry{Record: record, Source: store.FromReport}
-		if record.Partial { // The node reports the rest in its own time.
+		// The record lacks result and output. The lower-ranking source lets the node's full report replace it later.
+		if record.Partial {
 			e.Source = store.FromList
 		}
 		if s.endAttempt(e) {
@@ -58,27 +59,32 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
 		return true
 	}
-	if a == nil || a.run.Node != r.Node { // The store decides.
+	// Merge keeps whichever state is the later one.
+	if a == nil || a.run.Node != r.Node {
 		s.round.write(store.Merge(s.round.entries[r.ID], end))
 		return false
 	}
-	t := s.retries.of(r.ID)
-	if t != nil && r.Attempt <= t.Run.Attempt { // After a restore, it may be of an earlier attempt.
-		r.Inherit(&t.Run)
+	template := s.retries.of(r.ID)
+	// The template is the run as it was assigned, and supplies the fields that only the queue knows. After a restore
+	// from a backup, it may be older than the reported attempt, and is then not used.
+	if template != nil && r.Attempt <= template.Run.Attempt {
+		r.Inherit(&template.Run)
 	}
 	isCanceled := a.cancel != nil || s.markers.cancelOf(r) != nil
 	r.Drained = r.Drained && !isCanceled
-	merged := store.Merge(stored, end) // The answers of this round must agree with the store.
+	// Merge as the store will, so that the answers of this round agree with it.
+	merged := store.Merge(stored, end)
 	wasOpen := stored != nil && stored.IsOpen()
-	if isCanceled || !wasOpen || !t.wantsRetry(end.Record) {
+	if isCanceled || !wasOpen || !template.wantsRetry(end.Record) {
 		s.round.write(merged)
 		s.finish(a, end.Record)
 		return false
 	}
 	s.noteHealth(a, end.Record)
 	s.retries.keepAttempt(merged.Record)
-	next := s.retries.nextAttempt(t, merged.Record)
-	next.Restored = stored.Restored // That attempt, or a cancel, may have come since the backup (Q7).
+	next := s.retries.nextAttempt(template, merged.Record)
+	// The retry of a run from a backup is on hold, because it may have run or been canceled since the backup (Q7).
+	next.Restored = stored.Restored
 	s.requeue(next)
 	return true
 }
@@ -105,10 +111,12 @@ func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 // up.
 func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
+	// Delete the stored pieces of the run's request, including those kept for a retry.
 	s.parts.release(slices.Concat(a.parts, s.retries.remove(r.ID)))
 	a.parts = nil
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
+	// Free the run's unique text, and wake whatever waits for the run.
 	s.closed(&a.run)
 	if a.run.Stored && r.State == journal.RunLost && a.run.Group != "" {
 		if a.freeAt.IsZero() {
@@ -119,6 +127,7 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 		}
 	}
 	s.assigned.remove(r.ID)
+	// Free the run's place in its group and in the limit of its batch.
 	s.order.End(r.ID)
 }
 
@@ -129,6 +138,7 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 func (s *queueState) noteHealth(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
 	hasFailed := isFailure(r.State) && !end.NoRetry && end.RetryIn == 0
+	// Stored says that the run came through the queue.
 	if !a.run.Stored || !hasFailed && r.State != journal.RunOK {
 		return
 	}
@@ -145,17 +155,20 @@ func isFailure(state string) bool { return state == journal.RunFailed || state =
 // counts only if the stored version is that of its assignment, or has only gained a cancel since.
 func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	e := s.round.runAt(r.Run)
-	if e == nil || !e.IsOpen() || e.Waiting == nil { // It is over, or has begun.
+	// Only a run that is neither over nor started can return. Starting clears Waiting.
+	if e == nil || !e.IsOpen() || e.Waiting == nil {
 		return
 	}
 	if e.Record.Run.Node != node {
 		return
 	}
-	since := e.Record.Run.Moves - r.Version
-	if since < 0 || since > queue.CancelVersionStep { // It is about an earlier assignment.
+	// Moves is the stored version.
+	gained := e.Record.Run.Moves - r.Version
+	if gained < 0 || gained > queue.CancelVersionStep { // It is about an earlier assignment.
 		return
 	}
-	s.requeue(revise(e, queue.ReturnVersionStep-since))
+	// The new version is always ReturnVersionStep above that of the assignment, with or without a cancel in between.
+	s.requeue(revise(e, queue.ReturnVersionStep-gained))
 }
 
 // requeue takes the run e from its node and puts it back into the queue, after a return or for a retry. It modifies e.
@@ -164,6 +177,7 @@ func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 // ends the run at once. If a matching bulk cancel is still under way, that cancel ends and counts the run instead.
 func (s *queueState) requeue(e *store.Entry) {
 	run := &e.Record.Run
+	// Clear what the assignment set: the node, the actor instance, and the limits that this node enforced.
 	run.Node = identity.NodeID{}
 	run.To = identity.NodeID{}
 	run.Actor = identity.ActorID{Name: run.Actor.Name}
@@ -171,7 +185,8 @@ func (s *queueState) requeue(e *store.Entry) {
 	s.untrack(run.ID)
 	s.retries.remove(run.ID)
 	s.round.write(e)
-	s.enqueue(e) // First, so that its batch keeps its limit.
+	// Enqueue the run before ending its attempt. Otherwise its batch could be empty for a moment, and lose its limit.
+	s.enqueue(e)
 	s.order.End(run.ID)
 	c := e.Waiting.Cancel
 	if c == nil && !s.bulk.joinCancel(e) {
@@ -195,7 +210,8 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 		switch {
 		case e == nil && !a.run.Stored && s.round.now.Sub(a.since) < joinWithin:
 			continue
-		case e == nil || e.Record == nil: // Only runs that are over are removed.
+		case e == nil || e.Record == nil:
+			// The store removes only finished runs, so this one is over, with an unknown outcome.
 			s.finish(a, &journal.RunRecord{Run: journal.Run{ID: ids[i], State: journal.RunLost}})
 			continue
 		case !e.IsOpen():
@@ -208,6 +224,7 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 				n.Unbegun = append(n.Unbegun, queue.Return{Run: ids[i], Version: a.version})
 			}
 		}
+		// The store has the last word on which node has the run.
 		a.run.Node = e.Record.Run.Node
 		s.losses.watch(&e.Record.Run)
 		if m := s.markers.ofTreeWith(&a.run); m != nil && a.cancel == nil {

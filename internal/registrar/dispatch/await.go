@@ -55,7 +55,9 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 		return
 	}
 	until := rt.round.now.Add(queue.Park)
-	if d := e.Waiting.Unattended; d > 0 && r.Attached { // A reader may leave without a word, so it must ask often.
+	// Unattended is how long the run may wait without a client, and zero means forever. A client can vanish silently,
+	// so its polls are kept short to prove that it is still there.
+	if d := e.Waiting.Unattended; d > 0 && r.Attached {
 		until = rt.round.now.Add(min(d/2, maintainEvery))
 		rt.attend(e, r, until)
 	}
@@ -66,8 +68,8 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 	}
 }
 
-// wake answers the readers of the runs that no longer wait. During maintenance, it also answers those that have waited
-// long enough. Their answer has no run, so they ask again.
+// wake answers the long polls for the runs that stopped waiting in this round. During maintenance, it also answers the
+// polls that timed out. Their answer has no run, so their clients ask again.
 func (rt *readerTable) wake(isMaintenanceDue bool) {
 	for id, e := range rt.round.writes {
 		if len(rt.parked[id]) > 0 && !e.IsWaiting() {
@@ -82,7 +84,8 @@ func (rt *readerTable) wake(isMaintenanceDue bool) {
 	}
 }
 
-// answer answers the readers of a run for which isReady returns true.
+// answer replies with run to those parked long polls for id that isReady selects, and removes them. A nil run tells the
+// client to poll again.
 func (rt *readerTable) answer(id identity.UUID, run *journal.Run, isReady func(reader) bool) {
 	rt.parked[id] = slices.DeleteFunc(rt.parked[id], func(r reader) bool {
 		if !isReady(r) {

@@ -43,7 +43,8 @@ type batchData struct {
 	Paused bool          `cbor:"4,keyasint,omitempty"`
 }
 
-// adopt applies the stored pause and limit of a batch to the order. It ignores a damaged note.
+// adopt puts the pause and the concurrency limit of a batch into effect, as stored in the note n. It keeps the note for
+// later changes, and starts the time after which an unused setting expires. A damaged note is ignored.
 func (bt *batchTable) adopt(n *store.Note) {
 	var b batchData
 	if queue.Unmarshal(n.Data, &b) != nil {
@@ -75,10 +76,12 @@ func (bt *batchTable) change(c *queue.BatchChange) queue.Answer {
 	for _, b := range found {
 		bt.save(&b, c)
 	}
+	// found is a copy from before the change, so look again.
 	return describeBatch(find())
 }
 
-// describeBatch sums up the parts of a batch. It has one for each owner who has added runs to it.
+// describeBatch answers with the totals of a batch. found has one element for each owner with runs in it. The batch
+// counts as paused if any owner's share is, and reports the highest of their concurrency limits.
 func describeBatch(found []order.Batch) queue.Answer {
 	var sum queue.Batch
 	for _, b := range found {
@@ -118,6 +121,7 @@ func (bt *batchTable) expire() {
 		if bt.order.HasBatch(key.ID) {
 			n.used = bt.round.now
 		} else if bt.round.now.Sub(n.used) > keepSetting {
+			// Delete the stored setting. The zero Setting lifts the pause and the limit in memory.
 			bt.round.releaseNote(n.note)
 			bt.order.Set(key, order.Setting{})
 			delete(bt.settings, key)

@@ -65,6 +65,7 @@ func (bt *bulkTable) hasWork() bool {
 func (bt *bulkTable) joinCancel(e *store.Entry) bool {
 	for _, change := range bt.active {
 		if change.cancel != nil && change.key != nil && change.cancel.Selects(&e.Record.Run) {
+			// Take the run out of the dispatch order, so that it cannot start before its turn to be canceled.
 			bt.order.Remove(orderOf(e))
 			change.ids = append(change.ids, e.ID())
 			return true
@@ -98,6 +99,7 @@ func (bt *bulkTable) applyNext() {
 	room := roundRuns
 	for _, change := range bt.active {
 		for len(change.ids) > 0 && room > 0 && !bt.round.isFull() {
+			// apply reports whether the run counts as changed.
 			if e := bt.round.runAt(change.ids[0]); e != nil && change.apply(e) {
 				change.count++
 				if change.key != nil && len(change.changed) < maxChanged {
@@ -108,12 +110,15 @@ func (bt *bulkTable) applyNext() {
 			room--
 		}
 		if len(change.ids) == 0 && change.done != nil {
-			change.done() // No run is taken before the next round, so these ends are committed by then.
+			// done may unblock other runs. That is safe before the commit, because none is assigned until the next
+			// round.
+			change.done()
 		}
 	}
 }
 
-// ofRequest returns the change that request has started, or nil.
+// ofRequest returns the bulk change that request, or an earlier copy of it, started, or nil. A cancel is identified by
+// its id, and the release of held runs by its selection. A Tree request without a cancel is only a query.
 func (bt *bulkTable) ofRequest(request queue.Request) *bulkChange {
 	switch r := request.(type) {
 	case queue.CancelRuns:
@@ -137,11 +142,13 @@ func (bt *bulkTable) reportProgress(calls []*call) {
 			continue
 		}
 		c.answer.Count = change.count
+		// A cancel is also unfinished while another change still holds runs that it selects.
 		c.answer.More = len(change.ids) > 0 || bt.awaitsOthers(change)
 		change.count = 0
 		c.answer.Ended, change.changed = change.changed, nil
 		change.touched = bt.round.now
 		if !c.answer.More {
+			// This is the last answer. A nil key says that no client waits for the change anymore.
 			change.key = nil
 		}
 	}

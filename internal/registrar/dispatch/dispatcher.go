@@ -88,6 +88,7 @@ func callsOf[R queue.Request](calls []*call) iter.Seq2[*call, R] {
 // Start starts a dispatcher. The caller must close it.
 func Start(cfg Config) (_ *Dispatcher, err error) {
 	d := &Dispatcher{cfg: cfg}
+	// There is no queue group: every registrar gets each request, and only the leader answers.
 	if d.unsubscribe, err = cfg.Bus.Subscribe(queue.Subject(cfg.Realm), "", d.receive); err != nil {
 		return nil, err
 	}
@@ -109,6 +110,7 @@ func (d *Dispatcher) Close() {
 func (d *Dispatcher) run(ctx context.Context) {
 	for {
 		term, err := d.cfg.Store.Lead(ctx)
+		// Lead fails only when ctx is done.
 		if err != nil {
 			return
 		}
@@ -147,6 +149,7 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 		return
 	}
 	request, sent, err := queue.DecodeRequest(data)
+	// A message that combines several requests is readable, so its sender is told why it is refused.
 	if errors.Is(err, queue.ErrSeveralRequests) {
 		d.cfg.answer(reply, refusal(queue.Invalid, "%v", err))
 	}
@@ -168,6 +171,7 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 }
 
 // namesTooManyRuns reports whether r asks about so many runs that it would hold up the other requests of its round.
+// Forecast and Waiters are lists of run ids, and Renew lists the runs whose leases a node extends.
 func namesTooManyRuns(r queue.Request) bool {
 	switch r := r.(type) {
 	case queue.Forecast:

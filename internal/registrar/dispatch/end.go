@@ -25,6 +25,7 @@ func canceledBy(c *journal.KeptCancel) ending {
 func (s *queueState) end(e *store.Entry, how ending) {
 	s.dequeue(e)
 	s.parts.release(e.Waiting.Parts)
+	// Change a copy with the next version, which supersedes the stored entry.
 	e = revise(e, 1)
 	r := &e.Record.Run
 	r.State = how.state
@@ -33,6 +34,7 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	r.Replaced = how.isReplaced
 	r.Ended = s.round.now.UTC()
 	e.Waiting = nil
+	// A run from a backup is on hold only while it is open.
 	e.Restored = false
 	s.round.write(e)
 	s.closed(r)
@@ -48,6 +50,7 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 		if isQueued(e) {
 			s.end(e, how)
 		}
+		// The result only feeds the count of changed runs, which no client reads for this change.
 		return true
 	}})
 }
@@ -63,8 +66,10 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	case e == nil:
 		return refusal(queue.Unknown, "the queue has no run %v", c.Run)
 	case s.cancelOne(e, c):
+		// The run was waiting, and the call ended it. Read the entry again, because e has the old state.
 		return queue.Answer{Run: publicRun(s.round.runAt(c.Run)), Count: 1}
 	default:
+		// The run is on a node or already over, so it does not count as canceled here.
 		return queue.Answer{Run: publicRun(s.round.runAt(c.Run))}
 	}
 }
@@ -85,8 +90,11 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 			ids = append(ids, id)
 		}
 	}
+	// The argument false says that this is not the cancel of a tree.
 	s.markers.add(c, false, onNodes)
+	// So far, ids has the runs that are assigned but not started. Their nodes may not have received them yet.
 	onTheirWay := len(ids)
+	// Take the waiting runs out of the dispatch order, so that none starts before its turn to be canceled.
 	ids = append(ids, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) })...)
 	s.bulk.start(&bulkChange{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
 	return queue.Answer{OnTheirWay: onTheirWay}
@@ -98,7 +106,8 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 	s.retries.forbid(e.ID(), c)
 	switch {
-	case !e.IsOpen() || e.Waiting == nil: // It is over, or has begun.
+	case !e.IsOpen() || e.Waiting == nil:
+		// The run is over, or started, which clears Waiting.
 		return false
 	case e.IsWaiting():
 		s.end(e, canceledBy(c))
@@ -107,6 +116,7 @@ func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 		e = revise(e, queue.CancelVersionStep)
 		e.Waiting.Cancel = cancelFor(e.ID(), c)
 		s.round.write(e)
+		// The client contacts the node itself, so the dispatcher's own cancel follows only as a fallback.
 		s.assigned.cancelLater(e.ID(), e.Waiting.Cancel)
 	}
 	return false
@@ -131,10 +141,12 @@ func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 // group stays blocked until that is done. For a running run, the node gets a cancel, unless one is already pending.
 func (s *queueState) replace() {
 	for _, r := range s.order.Replacements() {
+		// The canceller is the newer run, under its owner's name. The shared Wave makes these cancels appear as one.
 		c := journal.KeptCancel{
 			By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run),
 			Wave: identity.New(), Replaces: true,
 		}
+		// The change is nil if no waiting run is superseded.
 		if change := s.endAll(r.Waiting, canceledBy(&c)); change != nil {
 			change.done = func() { s.order.Replaced(r) }
 		}

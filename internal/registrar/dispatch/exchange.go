@@ -26,12 +26,15 @@ type pick struct {
 func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 	taken := make(map[identity.UUID]pick)
 	for c, x := range callsOf[*queue.Exchange](calls) {
-		room := max(1, s.cfg.Bus.MaxPayload()/(2*queue.MaxInline)) // So many fit into the answer.
+		// Each assignment carries a request of up to MaxInline bytes. As much again is allowed for the rest of it.
+		roomInAnswer := max(1, s.cfg.Bus.MaxPayload()/(2*queue.MaxInline))
+		// A want asks for runs from one subqueue, which has the runs of one owner for one actor name.
 		for i, w := range x.Wants {
 			subqueue := order.Subqueue(w.Subqueue)
+			// Include the runs with special requirements, such as a lease, that this actor meets.
 			s.addNeeds(&w)
 			n, isFree := s.health.Allow(s.round.now, subqueue, w.Actor.Node, w.Workers)
-			for ; n > 0 && room > 0 && len(taken) < roundAssigned; n, room = n-1, room-1 {
+			for ; n > 0 && roomInAnswer > 0 && len(taken) < roundAssigned; n, roomInAnswer = n-1, roomInAnswer-1 {
 				id, ok := s.takeFor(&w, isFree)
 				if !ok {
 					break
@@ -45,6 +48,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 				}
 			}
 			c.answer.Left = append(c.answer.Left, left)
+			// An actor that emptied the subqueue stops asking, and needs a new offer when more runs arrive.
 			s.offers.noteWant(&w, isFree && left == 0)
 		}
 	}
@@ -57,6 +61,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 func (s *queueState) addNeeds(w *queue.Want) {
 	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
 		endpoint, needs := order.Split(name)
+		// These runs have no further requirements.
 		if endpoint == name {
 			continue
 		}
@@ -72,6 +77,7 @@ func (s *queueState) addNeeds(w *queue.Want) {
 			w.Lacks = append(w.Lacks, name)
 			w.Why = cmp.Or(w.Why, "only pools of this release on Linux enforce lost-after")
 		case needs.Avoid == "" || needs.Avoid != w.Actor.Node.Name || w.Run != identity.UUID{}:
+			// w.Run is set if the node asks for one particular run, because a job there waits for it.
 			w.Endpoints = append(w.Endpoints, name)
 		}
 	}
@@ -99,38 +105,45 @@ func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok b
 // and a run whose entry is unusable is forgotten. An expired run ends instead of being assigned.
 func (s *queueState) assign(taken map[identity.UUID]pick) {
 	ids := make([]identity.UUID, len(taken))
-	for id, t := range taken {
-		ids[t.rank] = id
+	for id, picked := range taken {
+		ids[picked.rank] = id
 	}
 	for _, id := range ids {
-		e, t := s.round.runAt(id), taken[id]
-		if e == nil || !isQueued(e) { // Its entry is damaged, or a node had it before a restore.
+		e, picked := s.round.runAt(id), taken[id]
+		// The entry is damaged, or the queue was restored from a backup and a node reported the run since.
+		if e == nil || !isQueued(e) {
+			// Picking the run took a place in its batch and group. Give that back.
 			s.order.End(id)
 			if e != nil && !e.IsWaiting() {
 				s.adopt(e)
 			} else {
-				s.closed(&journal.Run{ID: id, By: t.exchange.Wants[t.want].Subqueue.Owner})
+				s.closed(&journal.Run{ID: id, By: picked.exchange.Wants[picked.want].Subqueue.Owner})
 			}
 			continue
 		}
-		if s.round.hasCome(expiryOf(&e.Record.Run)) { // Its alarm has not had its turn.
+		// The run may have expired so recently that its alarm was not handled yet.
+		if s.round.hasCome(expiryOf(&e.Record.Run)) {
 			s.order.End(id)
 			s.end(e, expired)
 			continue
 		}
+		// The node's copy of the request includes any extra time that the client has to reconnect, and names the
+		// endpoint without its internal suffix.
 		waiting := s.readers.withReaderTime(e)
 		waiting.Endpoint = endpointOf(&waiting)
 		s.dequeue(e)
+		// An actor takes the run, which proves that the endpoint exists.
 		s.pools.noteEndpoint(e.Record.Run.Actor.Name, waiting.Endpoint, true)
-		x := t.exchange
+		x := picked.exchange
+		// Change a copy with the next version, which supersedes the stored entry.
 		e = revise(e, 1)
 		run := &e.Record.Run
 		run.Node = x.Node
 		run.To = x.Node
-		run.Actor = x.Wants[t.want].Actor
-		s.retries.prepareAttempt(e, &x.Wants[t.want], &waiting)
+		run.Actor = x.Wants[picked.want].Actor
+		s.retries.prepareAttempt(e, &x.Wants[picked.want], &waiting)
 		s.round.write(e)
 		s.track(e)
-		t.call.answer.Assigned = append(t.call.answer.Assigned, queue.Assignment{Want: t.want, Run: *publicRun(e), Waiting: waiting})
+		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{Want: picked.want, Run: *publicRun(e), Waiting: waiting})
 	}
 }

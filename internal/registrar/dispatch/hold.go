@@ -19,6 +19,7 @@ func (s *queueState) release(of queue.Selection) queue.Answer {
 		if s.bulk.find(of) == nil {
 			s.bulk.start(&bulkChange{ids: s.order.List(selects), key: of, apply: s.releaseOne})
 		}
+		// The round adds the progress of the bulk change to this answer later.
 		return queue.Answer{}
 	}
 	e := s.round.runAt(of.Run)
@@ -46,11 +47,13 @@ func matches(of queue.Selection, k *order.Kind) bool {
 // not on hold, or was taken out of the dispatch order by a cancel. A released run is exempt from the limit on waiting
 // time.
 func (s *queueState) releaseOne(e *store.Entry) bool {
+	// If a node reported the run since the backup, it must be tracked rather than queued again.
 	s.dropHeld(e)
 	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) {
 		return false
 	}
 	s.dequeue(e)
+	// Change a copy with the next version, which supersedes the stored entry.
 	e = revise(e, 1)
 	e.Restored = false
 	e.Waiting.Released = true
@@ -70,6 +73,7 @@ func (s *queueState) checkHeld(ctx context.Context) error {
 	if len(ids) == 0 {
 		return nil
 	}
+	// Only the states matter, so the argument false omits the bodies of the records.
 	entries, err := s.round.term.Get(ctx, ids, false)
 	for _, e := range entries {
 		s.dropHeld(e)
@@ -81,7 +85,9 @@ func (s *queueState) checkHeld(ctx context.Context) error {
 // it since the backup. e may be nil.
 func (s *queueState) dropHeld(e *store.Entry) {
 	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
+		// Track the run in its reported state.
 		s.adopt(e)
+		// The entry no longer shows how much room the run took while waiting, so the queue's usage must be recounted.
 		s.maintenance.mustRecount = true
 	}
 }

@@ -43,8 +43,9 @@ func (c *call) key() (_ journal.Hash, owner string) {
 	return journal.Hash{}, ""
 }
 
-// read loads the claims and runs that hold the keys of calls, and whether the owners have room for more. It forgets
-// those of the previous round, because nodes release keys without the dispatcher.
+// read loads, for the idempotency keys in calls, the claims that hold them and the runs of these claims. It also finds
+// out whether each owner has room for another key. The previous round's results are discarded, because nodes release
+// keys without telling the dispatcher.
 func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 	clear(kt.holders)
 	clear(kt.admitsKey)
@@ -90,6 +91,7 @@ func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 // different request, or if its id names something else, such as a batch.
 func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	if a.Abandoned != (identity.UUID{}) {
+		// A node claimed the key and went silent. It may have started the run, so the run is recorded as running there.
 		kt.listAbandoned(a)
 		return queue.Answer{}, true
 	}
@@ -119,11 +121,13 @@ func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 // begun the run, so it must not be queued.
 func (kt *keyTable) listAbandoned(a *queue.Add) {
 	r, holder := &a.Record.Run, kt.holders[a.Record.Key]
+	// a.Abandoned is the id of that node's claim, which a claim has in Attempt.
 	if holder == nil || holder.Attempt != a.Abandoned || kt.round.entries[r.ID] != nil {
 		return // The node has released the key meanwhile, or has reported the run.
 	}
 	r.State, r.Node = journal.RunRunning, holder.Node
-	kt.round.write(&store.Entry{Record: &a.Record, Source: store.FromEvent}) // Any report of that node replaces it.
+	// FromEvent is the lowest-ranking source, so any report from the node replaces this entry.
+	kt.round.write(&store.Entry{Record: &a.Record, Source: store.FromEvent})
 }
 
 // isReservedFor reports whether c holds its key for run, and has not yet allowed any node to begin that run.
@@ -190,9 +194,10 @@ func (kt *keyTable) refuseKey() queue.Answer {
 	return refusal(queue.NoRoomForKey, "registrar %s: %v", kt.cfg.Name, store.ErrNoRoomForKey)
 }
 
-// isTaken reports whether a new run of the caller by cannot have id. It would hide a batch with that id, the tree of a
-// job, or the failed call of another owner.
+// isTaken reports whether id is unavailable for a new run of the caller by. Clients choose ids, and the run must not
+// hide a stored entry, an open batch, a job with open descendants, or another owner's failed call with the same id.
 func (kt *keyTable) isTaken(id identity.UUID, by string) bool {
+	// A failed call is stored under an id derived from its own. IsCall is false for a nil entry.
 	if e := kt.round.entries[queue.CallID(id)]; e.IsCall() && spread.OwnerOf(e.Call().By) != spread.OwnerOf(by) {
 		return true
 	}

@@ -24,9 +24,9 @@ func (l link) bucket() identity.UUID    { return store.LinksID(l.root, l.owner, 
 // run, so that a wait for the ancestor's tree includes the run. No link is needed from the run itself, or from one of
 // its own ancestors.
 func (tt *treeTable) share(asked *journal.Run, found identity.UUID) {
-	has := tt.ancestorsOf(found, asked.By)
+	ancestorsOfFound := tt.ancestorsOf(found, asked.By)
 	for _, root := range asked.Ancestors.IDs() {
-		if root != found && !slices.Contains(has, root) {
+		if root != found && !slices.Contains(ancestorsOfFound, root) {
 			tt.links = append(tt.links, link{root, found, spread.OwnerOf(asked.By)})
 		}
 	}
@@ -44,6 +44,7 @@ func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
 func (tt *treeTable) storeLinks(ctx context.Context) error {
 	var pages []identity.UUID
 	for _, l := range tt.links {
+		// A link goes on its tree's first page or, if that is full, into an overflow bucket, so both are read.
 		pages = append(pages, l.firstPage(), l.bucket())
 	}
 	if err := tt.round.read(ctx, pages); err != nil {
@@ -73,5 +74,6 @@ func (tt *treeTable) storeLink(l link) {
 	for _, id := range append(runs, l.run) {
 		data = append(data, id[:]...)
 	}
+	// A page is the concatenated ids, in a note that the store expires by itself.
 	tt.round.writeAging(page, l.owner, data)
 }

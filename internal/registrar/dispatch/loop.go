@@ -16,8 +16,8 @@ var errTermOver = errors.New("its term is over: it has lost the other registrars
 // arrive, maintenance or the alarm of a run is due, or an earlier round left work. A round for leftover work also takes
 // the waiting requests. A node report changes only memory, and needs no round.
 func (s *queueState) run(ctx context.Context, in *inbox) error {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	maintenanceTimer := time.NewTimer(0)
+	defer maintenanceTimer.Stop()
 	alarm := time.NewTimer(maintainEvery)
 	defer alarm.Stop()
 	for {
@@ -29,9 +29,10 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		case v := <-in.reports:
 			s.applyNodeReport(v)
 			continue
-		case <-timer.C:
+		case <-maintenanceTimer.C:
 			isMaintenanceDue = true
 		case <-alarm.C:
+			// The round below handles the due alarms, even without calls.
 		case <-s.needsRound():
 			if len(in.calls) > 0 {
 				calls = in.gather(<-in.calls)
@@ -44,8 +45,9 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		if err := s.step(ctx, calls, isMaintenanceDue); err != nil {
 			return err
 		}
+		// Rearm the timer only if it fired or must fire earlier. Resetting it in every round would starve maintenance.
 		if next, isSooner := s.nextMaintenance(); isMaintenanceDue || isSooner {
-			timer.Reset(next)
+			maintenanceTimer.Reset(next)
 		}
 		if at, ok := s.alarms.next(); ok {
 			alarm.Reset(time.Until(at))
@@ -81,7 +83,9 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	needsProof := false
 	for _, c := range calls {
 		named = s.appendIDs(named, c.request)
-		if !queue.IsSample(c.request) { // This registrar asks for samples, too, so their time may not be that of another clock.
+		// senderTime serves to cross-check the local clock. Samples may come from this registrar, so they do not set
+		// it.
+		if !queue.IsSample(c.request) {
 			s.round.senderTime, needsProof = c.sent, true
 		}
 	}
@@ -103,6 +107,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	if err := s.losses.renew(ctx, calls); err != nil {
 		return err
 	}
+	// Cancel superseded runs before picking runs for nodes, so that none of them starts.
 	s.replace()
 	taken := s.take(calls)
 	if err := s.round.readTaken(ctx, s.order, taken, s.bulk.nextRuns()); err != nil {
@@ -111,6 +116,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	s.assign(taken)
 	s.bulk.applyNext()
 	s.bulk.reportProgress(calls)
+	// Trees are described last, so that their counts include this round's changes.
 	for c, t := range callsOf[*queue.Tree](calls) {
 		c.answer.Tree = s.describeTree(t, c.roots, c.shared)
 	}
@@ -150,10 +156,12 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 	case queue.Fetch:
 		return append(ids, r.Part)
 	case queue.Forecast:
+		// Runs that are tracked as assigned can be answered from memory.
 		return append(ids, s.assigned.missing(r)...)
 	case *queue.Add:
 		return append(append(ids, r.Record.Run.ID, queue.CallID(r.Record.Run.ID)), namedAncestors(&r.Record.Run)...)
 	case queue.ClaimKey:
+		// The claim is stored under Attempt. The other two entries show whether the run's id is free.
 		return append(ids, r.Claim.Attempt, r.Claim.Run, queue.CallID(r.Claim.Run))
 	case *queue.Size:
 		return append(ids, queue.SizeID(r.Batch, r.Owner))
@@ -184,8 +192,9 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 	return ids
 }
 
-// handle carries out the request of c, unless the preparation has refused it. Schedules, renewals and the wants of nodes
-// need further reads, so the round handles them afterwards.
+// handle dispatches the request of c by its type, and sets c.answer. It skips a call that was already refused while the
+// round read its data. Schedules, lease renewals and the requests of nodes for more runs need further reads, so the
+// round handles them afterwards.
 func (s *queueState) handle(c *call) {
 	if c.answer.Refusal != 0 {
 		return
@@ -194,6 +203,7 @@ func (s *queueState) handle(c *call) {
 	case *queue.Tree:
 		c.answer = s.cancelTree(r, c.roots)
 	case queue.Join:
+		// A run that bypasses the queue joins the tree of its parent.
 		c.answer = s.join(r.Run)
 	case *queue.Loss:
 		c.answer = s.lose(r)
@@ -202,6 +212,7 @@ func (s *queueState) handle(c *call) {
 	case queue.ClaimKey:
 		c.answer = s.keys.claim(r.Claim)
 	case *queue.Part:
+		// A piece of a large request must fit into the bytes that the queue has left.
 		room, _ := s.cfg.Room()
 		c.answer = s.parts.upload(r, room-s.bytes())
 	case queue.Fetch:
@@ -213,6 +224,7 @@ func (s *queueState) handle(c *call) {
 	case queue.Release:
 		c.answer = s.release(queue.Selection(r))
 	case *queue.Await:
+		// A long poll may be answered in a later round, so await takes the whole call.
 		s.readers.await(c, r)
 	case *queue.BatchChange:
 		c.answer = s.batches.change(r)
@@ -231,17 +243,21 @@ func (s *queueState) handle(c *call) {
 	}
 }
 
-// sendResults sends the answers and the notices of a round that is committed.
+// sendResults sends what a round held back until its commit: the answers to calls and to long polls, and the notices
+// for nodes.
 func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
 	for _, c := range calls {
+		// A call that was parked as a long poll has no reply address here.
 		if c.reply != "" {
 			s.cfg.answer(c.reply, c.answer)
 		}
 	}
 	s.readers.wake(isMaintenanceDue)
+	// This adds offers of ready runs to the notices, so it must precede their sending.
 	s.offers.announce(isMaintenanceDue)
 	for node, n := range s.round.notices {
-		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n)) // A notice is repeated while it holds.
+		// A lost notice does no harm, because maintenance repeats whatever still applies.
+		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n))
 	}
 }
 

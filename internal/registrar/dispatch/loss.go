@@ -44,11 +44,13 @@ func newLossMonitor(rd *round, o *order.Machine, d *detector.Machine, assigned *
 // watch gives the failure detector the lease and the timeout of the open run r, as just read from the store. If r is
 // not known to have started, its node may still start it within BeginWithin, so the timeout counts from then.
 func (lm *lossMonitor) watch(r *journal.Run) {
+	// Attempt counts from 1, but is 0 for a run without retries. Retry counts from 0.
 	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
 		run.BeginsWithin = queue.BeginWithin
 	}
-	lm.detector.Advance(time.Now()) // The time of the round may be from before the store had r.
+	// The round may have begun before r was stored. Counting from then would end the lease too early.
+	lm.detector.Advance(time.Now())
 	lm.detector.Watch(run)
 }
 
@@ -61,7 +63,9 @@ func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
 		named = append(named, x.Renew...)
 	}
 	entries := make(map[identity.UUID]*store.Entry)
-	for ids := range slices.Chunk(named, queue.MaxRenewed) { // A read for each node would take too long in a database.
+	// Read for all nodes together, because one query per node would be too slow in a database. The argument false omits
+	// the bodies of the records.
+	for ids := range slices.Chunk(named, queue.MaxRenewed) {
 		stored, err := lm.round.term.Get(ctx, ids, false)
 		if err != nil {
 			return err
@@ -82,8 +86,8 @@ func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
 	return nil
 }
 
-// isOverAt reports whether the run e is over, or the attempt that node has of it. A backup cannot tell which node
-// has the latest attempt. e may be nil.
+// isOverAt reports whether node must stop working on the run e, because the run is over or a retry took it from that
+// node. An unknown run (e is nil) may go on.
 func isOverAt(node identity.NodeID, e *store.Entry) bool {
 	if e == nil {
 		return false
@@ -91,7 +95,9 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 	if !e.IsOpen() {
 		return true
 	}
+	// Attempts lists the earlier attempts, so only a retried run has it.
 	isRetriedElsewhere := e.Record.Run.Attempts != nil && e.Record.Run.Node != node
+	// An entry restored from a backup may be outdated, and node may well have the latest attempt.
 	return isRetriedElsewhere && !e.Restored
 }
 
@@ -108,6 +114,7 @@ func (s *queueState) loseOverdue(ctx context.Context) error {
 		if s.round.isFull() {
 			break
 		}
+		// read modifies its argument, so it gets a copy.
 		if err := s.round.read(ctx, slices.Clone(ids)); err != nil {
 			return err
 		}
@@ -128,6 +135,7 @@ func (s *queueState) loseOverdue(ctx context.Context) error {
 // loseIfDue ends the attempt e as lost, and reports whether it has. It asks the failure detector again first, because
 // the entry may have changed since the detector last saw it. e may be nil.
 func (s *queueState) loseIfDue(e *store.Entry) bool {
+	// Only an unfinished run on a node can be lost.
 	if e == nil || !e.IsOpen() || e.IsWaiting() {
 		return false
 	}
@@ -138,7 +146,9 @@ func (s *queueState) loseIfDue(e *store.Entry) bool {
 		return false
 	}
 	lost := e.LoseByTime(s.round.now, lossReason(r, cause))
-	lost.Record.NoRetry = cause == detector.Silence // Nothing has killed its work.
+	// An expired lease or timeout kills the work. After mere silence it may still be running, so a retry could overlap
+	// it.
+	lost.Record.NoRetry = cause == detector.Silence
 	s.endAttempt(lost)
 	return true
 }
@@ -151,6 +161,7 @@ func lossReason(r *journal.Run, cause detector.Cause) string {
 	case detector.Timeout:
 		return "does not answer, and the run's timeout has passed"
 	default:
+		// The cause is detector.Silence, whose limit is detector.MaxSilence.
 		return "has been silent for 7 days"
 	}
 }
@@ -161,6 +172,7 @@ func (lm *lossMonitor) adopt(n *store.Note) { lm.checkpoints = append(lm.checkpo
 // loadCheckpoint tells the failure detector how long runs had worked, and nodes had been silent, under earlier leaders.
 // Without a readable checkpoint, these times start at zero, which only delays a loss.
 func (lm *lossMonitor) loadCheckpoint() {
+	// Merged stores can have several checkpoints. Use the newest.
 	slices.SortFunc(lm.checkpoints, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
 	var p detector.Checkpoint
 	if len(lm.checkpoints) > 0 && queue.Unmarshal(lm.checkpoints[0].Data, &p) == nil {
@@ -172,16 +184,17 @@ func (lm *lossMonitor) loadCheckpoint() {
 // would restart these times, and a long timeout might never pass. It overwrites one earlier note and deletes the
 // others. If there is nothing to record, it deletes them all.
 func (lm *lossMonitor) saveCheckpoint() {
-	spent := lm.checkpoints
+	obsolete := lm.checkpoints
 	lm.checkpoints = nil
-	if p := lm.detector.Checkpoint(expireEvery, maxCheckpointed); len(p.Worked)+len(p.Silent) > 0 {
+	// The checkpoint omits times below expireEvery, the interval at which it is saved.
+	if checkpoint := lm.detector.Checkpoint(expireEvery, maxCheckpointed); len(checkpoint.Worked)+len(checkpoint.Silent) > 0 {
 		var old *store.Note
-		if len(spent) > 0 {
-			old, spent = spent[0], spent[1:]
+		if len(obsolete) > 0 {
+			old, obsolete = obsolete[0], obsolete[1:]
 		}
-		lm.adopt(lm.round.writeNote(old, store.NoteCheckpoint, queue.Marshal(p)))
+		lm.adopt(lm.round.writeNote(old, store.NoteCheckpoint, queue.Marshal(checkpoint)))
 	}
-	for _, n := range spent {
+	for _, n := range obsolete {
 		lm.round.releaseNote(n)
 	}
 }

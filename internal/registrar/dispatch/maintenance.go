@@ -52,6 +52,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 		s.maintenance.resumeGroups()
 	}
 	for ids := range slices.Chunk(s.assigned.ids(), 4*roundRuns) {
+		// Only the states matter, so the argument false omits the bodies of the records.
 		entries, err := s.round.term.Get(ctx, ids, false)
 		if err != nil {
 			return err
@@ -64,13 +65,17 @@ func (s *queueState) maintain(ctx context.Context) error {
 	if err := s.checkHeld(ctx); err != nil {
 		return err
 	}
-	s.offers.repeatAll()                         // A notice may have been lost.
-	if s.order.Size() == 0 && s.bulk.isEmpty() { // A run whose entry was damaged has not been subtracted.
+	// Offers are not acknowledged, and may have been lost.
+	s.offers.repeatAll()
+	// Nothing waits, so the usage must be zero. It can drift, because a run with a damaged entry is never subtracted.
+	if s.order.Size() == 0 && s.bulk.isEmpty() {
 		s.usage = newUsage()
 	}
+	// Recheck the dependencies of waiting runs.
 	s.waits.poll()
 	s.offers.checkRefusals(s.endAll)
 	s.cancelUnattended()
+	// Drop the failure statistics of nodes that no longer host the actor.
 	s.health.Retain(func(actor string, node identity.NodeID) bool {
 		return slices.ContainsFunc(s.pools.actorsOf(actor), func(a identity.ActorID) bool { return a.Node == node })
 	})
@@ -81,7 +86,8 @@ func (s *queueState) maintain(ctx context.Context) error {
 		s.pools.expire()
 		s.markers.expire()
 		if hasLeftParts := s.retries.expire(); hasLeftParts {
-			s.maintenance.mustRecount = true // That finds the parts which no run names.
+			// Dropped retries left pieces of their requests in the store. A recount finds these, so that they expire.
+			s.maintenance.mustRecount = true
 		}
 		s.expireRuns()
 		s.losses.saveCheckpoint()

@@ -73,7 +73,8 @@ func (m *cancelMarker) keys() (keys []markerKey) {
 	return keys
 }
 
-// find returns the newest marker with that key which applies to the work of the caller by, or nil.
+// find returns the newest cancel marker with that key which applies to the work of the caller by, or nil. A cancel that
+// names no owner applies to everyone.
 func (mt *markerTable) find(key markerKey, by string) (found *cancelMarker) {
 	for _, m := range mt.byKey[key] {
 		if m.Cancel.Owner != "" && !journal.IsOwnedBy(by, m.Cancel.Owner) {
@@ -86,7 +87,8 @@ func (mt *markerTable) find(key markerKey, by string) (found *cancelMarker) {
 	return found
 }
 
-// findTree returns the marker of a tree with one of the roots, or nil.
+// findTree returns the marker of a cancel that covers the tree below any of roots and applies to the work of the caller
+// by, or nil.
 func (mt *markerTable) findTree(by string, roots ...identity.UUID) *cancelMarker {
 	for _, id := range roots {
 		if m := mt.find(markerKey{ofTree, id}, by); m != nil {
@@ -101,16 +103,19 @@ func (mt *markerTable) findTree(by string, roots ...identity.UUID) *cancelMarker
 // If the table is full, the marker that has been idle longest is evicted.
 func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
 	if old := mt.byCancel[c.ID]; old != nil {
-		mt.remove(old) // A new term may have assigned further runs.
+		// ids may differ from the first time, because a new leader may have assigned further runs since.
+		mt.remove(old)
 	}
 	if len(mt.byCancel) >= maxMarkers {
 		mt.remove(mt.leastNeeded())
 	}
-	// One clock that is ahead must not make later work look canceled.
+	// Jobs from before At count as canceled. It is a time that two clocks have reached, so that one fast clock cannot
+	// make later jobs look canceled.
 	m := cancelMarker{Cancel: *c, IsTree: isTree, At: mt.round.confirmedTime()}
 	for _, id := range ids {
 		m.IDs = append(m.IDs, id[:]...)
 	}
+	// Store the marker as a new note, and index it.
 	mt.adopt(mt.round.writeNote(nil, store.NoteCancelMarker, queue.Marshal(m)))
 }
 
@@ -145,7 +150,8 @@ func (mt *markerTable) hasOpenRun(m *cancelMarker) bool {
 	})
 }
 
-// leastNeeded returns the marker that has been without an open run for longest. If all have some, it returns any.
+// leastNeeded returns the marker that has been without an open run for longest. If all have some, it returns any. The
+// caller evicts that marker from a full table.
 func (mt *markerTable) leastNeeded() *cancelMarker {
 	var oldest, last *cancelMarker
 	for _, m := range mt.byCancel {
@@ -169,7 +175,7 @@ func (mt *markerTable) expire() {
 	}
 }
 
-// ofTreeWith returns the marker of a tree that has the open run r, or nil.
+// ofTreeWith returns the marker of a canceled tree whose root is the open run r or one of its ancestors, or nil.
 func (mt *markerTable) ofTreeWith(r *journal.Run) *cancelMarker {
 	if m := mt.findTree(r.By, r.ID); m != nil {
 		return m
@@ -179,6 +185,7 @@ func (mt *markerTable) ofTreeWith(r *journal.Run) *cancelMarker {
 
 // cancelOf returns the stored cancel of a batch, an owner or a tree that covers the open run r, or nil.
 func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
+	// The marker of a batch or an owner is indexed under each selected run that was on a node.
 	m := mt.find(markerKey{ofRun, r.ID}, r.By)
 	if m == nil {
 		m = mt.ofTreeWith(r)
@@ -200,14 +207,17 @@ func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID
 	if m := mt.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m
 	}
-	parent := &journal.Run{ID: callers[0], By: r.By, Since: identity.Born(callers[0])} // The first call, or the nearest run.
+	// The job to check is the nearest caller that is a run. If all are plain calls, which have no records, the
+	// outermost stands in, with the start time from its id.
+	parent := &journal.Run{ID: callers[0], By: r.By, Since: identity.Born(callers[0])}
 	for _, id := range callers {
 		parent = cmp.Or(mt.round.ownRun(id, r.By), parent)
 	}
 	if m := mt.find(markerKey{ofRun, parent.ID}, parent.By); m != nil {
 		return m
 	}
-	// A marker names only the stored runs that it has selected. For others, their time tells whether the cancel has met them.
+	// Markers reliably list only runs that came through the queue (Stored). Any other job is covered if it was
+	// requested before the cancel.
 	var batches []identity.UUID
 	if !parent.Stored {
 		batches = []identity.UUID{parent.Batch, {}}
@@ -222,7 +232,8 @@ func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID
 	return nil
 }
 
-// refuse returns the answer to a start that m forbids.
+// refuse returns the refusal for a job that tries to start a run after the cancel m. A cancel of neither a tree nor a
+// batch is that of an owner.
 func (m *cancelMarker) refuse() queue.Answer {
 	what := "all work of its owner"
 	if m.IsTree {
@@ -230,6 +241,7 @@ func (m *cancelMarker) refuse() queue.Answer {
 	} else if m.Cancel.Batch != (identity.UUID{}) {
 		what = "its batch"
 	}
+	// This run exists only to format who canceled, and why, in the usual words.
 	end := journal.Run{State: journal.RunCanceled, Canceller: m.Cancel.By, Reason: m.Cancel.Reason}
 	return refusal(queue.Stopped, "this job can start no further run, because %s was %s", what, end.Verdict())
 }

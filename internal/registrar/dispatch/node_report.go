@@ -38,7 +38,8 @@ func (s *queueState) applyNodeReport(v NodeReport) {
 	s.detector.Advance(time.Now())
 	s.detector.SetSilent(v.Silent)
 	for _, e := range v.Open {
-		if !e.Record.Run.MayRetry() { // Otherwise it may wait again by now.
+		// A run with retries left may be back in the queue by now, and must not be tracked as being on a node.
+		if !e.Record.Run.MayRetry() {
 			s.discover(e)
 		}
 	}

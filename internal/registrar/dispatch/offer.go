@@ -71,6 +71,7 @@ type refusals struct {
 // changed, and tells a random few actors, so that one run does not wake a whole fleet. Maintenance covers all subqueues
 // and actors.
 func (ot *offerTable) announce(isMaintenanceDue bool) {
+	// Forget the backlogs that are cleared, and outdated reports that a node is full.
 	if isMaintenanceDue {
 		maps.DeleteFunc(ot.since, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
 		maps.DeleteFunc(ot.full, func(_ recipient, said time.Time) bool { return ot.round.now.Sub(said) > fullTimeout })
@@ -81,9 +82,11 @@ func (ot *offerTable) announce(isMaintenanceDue bool) {
 		if len(actors) == 0 {
 			continue
 		}
-		ready, most := ot.order.Ready(subqueue), math.MaxInt
-		if !isMaintenanceDue { // Those that were told before will learn of the new runs when they ask.
-			most = max(firstOffers, ot.offerFor(identity.ActorID{}, subqueue, ready).Runs)
+		ready, maxTold := ot.order.Ready(subqueue), math.MaxInt
+		// Tell one actor per ready run, but at least firstOffers. The offer for the zero actor counts all ready runs.
+		// Actors that were told earlier count toward the limit, because they find the new runs when they ask.
+		if !isMaintenanceDue {
+			maxTold = max(firstOffers, ot.offerFor(identity.ActorID{}, subqueue, ready).Runs)
 			rand.Shuffle(len(actors), func(i, j int) { actors[i], actors[j] = actors[j], actors[i] })
 		}
 		if told == nil {
@@ -91,10 +94,11 @@ func (ot *offerTable) announce(isMaintenanceDue bool) {
 			ot.told[subqueue] = told
 		}
 		for _, a := range actors {
-			if len(told) >= most {
+			if len(told) >= maxTold {
 				break
 			}
 			if o := ot.offerFor(a, subqueue, ready); o.Runs > 0 {
+				// If the offer cannot be sent, the actor remains untold, and a later round tries again.
 				told[a.UUID] = ot.send(o)
 			}
 		}
@@ -113,11 +117,12 @@ func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, read
 		if needs.Avoid != "" && needs.Avoid == a.Node.Name {
 			continue
 		}
-		if l := ot.refused[need{subqueue, name}]; l == nil || ot.round.now.Sub(l.actors[a.UUID]) >= refusalTimeout {
+		if refused := ot.refused[need{subqueue, name}]; refused == nil || ot.round.now.Sub(refused.actors[a.UUID]) >= refusalTimeout {
 			o.Endpoints = append(o.Endpoints, endpoint)
 			o.Runs += n
 		}
 	}
+	// An endpoint appears once for each set of requirements, so remove duplicates.
 	slices.Sort(o.Endpoints)
 	o.Endpoints = slices.Compact(o.Endpoints)
 	return o
@@ -156,6 +161,7 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 	if w.IsFull {
 		ot.full[recipient{subqueue, w.Actor.UUID}] = ot.round.now
 	} else if w.Workers > 0 {
+		// The node has free workers again.
 		delete(ot.full, recipient{subqueue, w.Actor.UUID})
 	}
 	for _, endpoint := range w.Lacks {
@@ -174,22 +180,22 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 // Refusals expire unless actors repeat them. The timeout restarts while there is no actor, while some actor did not
 // refuse, or while a pool is loading and may yet bring the endpoint.
 func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkChange) {
-	for n, l := range ot.refused {
-		maps.DeleteFunc(l.actors, func(_ identity.UUID, said time.Time) bool { return ot.round.now.Sub(said) > 2*refusalTimeout })
+	for n, refused := range ot.refused {
+		maps.DeleteFunc(refused.actors, func(_ identity.UUID, said time.Time) bool { return ot.round.now.Sub(said) > 2*refusalTimeout })
 		actors := ot.pools.actorsOf(n.Actor)
 		switch {
-		case len(l.actors) == 0:
+		case len(refused.actors) == 0:
 			delete(ot.refused, n)
-		case len(actors) == 0 || slices.ContainsFunc(actors, func(a identity.ActorID) bool { return l.actors[a.UUID].IsZero() }):
-			l.since = time.Time{}
-		case l.since.IsZero() || ot.pools.isLoading(n.Actor):
-			l.since = ot.round.now
-		case ot.round.now.Sub(l.since) >= refusalTimeout && ot.pools.mayBeTypo(n.Actor, n.endpoint):
+		case len(actors) == 0 || slices.ContainsFunc(actors, func(a identity.ActorID) bool { return refused.actors[a.UUID].IsZero() }):
+			refused.since = time.Time{}
+		case refused.since.IsZero() || ot.pools.isLoading(n.Actor):
+			refused.since = ot.round.now
+		case ot.round.now.Sub(refused.since) >= refusalTimeout && ot.pools.mayBeTypo(n.Actor, n.endpoint):
 			ids := ot.order.Extract(func(k *order.Kind) bool {
 				hasNeed := k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner
 				return hasNeed && !k.Held && !k.Later
 			})
-			endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + l.why})
+			endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + refused.why})
 			delete(ot.refused, n)
 		}
 	}
@@ -199,9 +205,10 @@ func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkCh
 // no duplicates, and is cut to maxUnserved reasons.
 func (ot *offerTable) unserved() map[string][]string {
 	reasons := make(map[string][]string)
-	for n, l := range ot.refused {
-		if !l.since.IsZero() && ot.order.Ready(n.Subqueue)[n.endpoint] > 0 && !slices.Contains(reasons[n.Actor], l.why) {
-			all := append(reasons[n.Actor], l.why)
+	for n, refused := range ot.refused {
+		// since is set only while all live actors refuse the endpoint.
+		if !refused.since.IsZero() && ot.order.Ready(n.Subqueue)[n.endpoint] > 0 && !slices.Contains(reasons[n.Actor], refused.why) {
+			all := append(reasons[n.Actor], refused.why)
 			slices.Sort(all)
 			reasons[n.Actor] = all[:min(len(all), maxUnserved)]
 		}

@@ -46,7 +46,8 @@ func (pt *partTable) areLoose(ids []identity.UUID) bool {
 // expiry of the request's earlier parts, so that a slow transfer can finish.
 func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
 	switch {
-	case pt.round.entries[p.ID] != nil: // It is a repeat.
+	case pt.round.entries[p.ID] != nil:
+		// The part is already stored, so the client repeated its upload.
 		return queue.Answer{}
 	case p.ID == identity.UUID{} || len(p.Data) > queue.MaxPart:
 		return refusal(queue.Invalid, "a part needs an id, and may have %d bytes", queue.MaxPart)
@@ -79,7 +80,8 @@ func (pt *partTable) release(ids []identity.UUID) {
 	}
 }
 
-// releaseLoose removes those of the parts that no run names.
+// releaseLoose deletes those of the uploaded request parts ids that are still loose, which means that no run refers to
+// them.
 func (pt *partTable) releaseLoose(ids ...identity.UUID) {
 	for _, id := range ids {
 		if _, isLoose := pt.loose[id]; isLoose {
@@ -89,7 +91,7 @@ func (pt *partTable) releaseLoose(ids ...identity.UUID) {
 	}
 }
 
-// expire removes the parts whose run has not come in time.
+// expire deletes the uploaded parts of large requests that no run claimed within keepLoose.
 func (pt *partTable) expire() {
 	for id, since := range pt.loose {
 		if pt.round.now.Sub(since) > keepLoose {

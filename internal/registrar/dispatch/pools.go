@@ -97,8 +97,10 @@ func (d nameData) with(p queue.Pool) nameData {
 	return d
 }
 
-// poolFor returns a pool that takes the runs of owner for an endpoint. If none does, it returns the last one and false.
+// poolFor returns the newest declaration that allows owner and has endpoint. Pools with one name may differ, so it
+// tries the latest declaration, d.Pool, and then the variants. If none fits, it returns d.Pool and false.
 func (d nameData) poolFor(owner, endpoint string) (queue.Pool, bool) {
+	// Clip keeps append from writing into the array that copies of d share.
 	for _, v := range slices.Backward(append(slices.Clip(d.Variants), variant{Pool: d.Pool})) {
 		if v.Allows(owner) && slices.Contains(v.Endpoints, endpoint) {
 			return v.Pool, true
@@ -131,6 +133,7 @@ func (pt *poolTable) save(d nameData) {
 	if d.Name == "" || !hasRoom || reflect.DeepEqual(d, old.nameData) {
 		return
 	}
+	// Write the next revision of the name's note, and load it into pt.names.
 	pt.adopt(pt.round.writeNote(old.note, store.NotePool, queue.Marshal(d)))
 	if !isKnown {
 		pt.invalidateActors()
@@ -197,13 +200,16 @@ func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 	switch last := pt.names[subqueue.Actor].Pool; {
 	case !pt.isKnown(subqueue.Actor):
 		return refusal(queue.Unknown, "the cluster has had no actor %q", subqueue.Actor)
-	case len(pt.actorsOf(subqueue.Actor)) > 0: // The declarations may be out of date.
+	case len(pt.actorsOf(subqueue.Actor)) > 0:
+		// The stored declarations may be out of date, and the live actor knows better.
 		return refusal(queue.AskNode, "a node must check this run")
 	case !last.Allows(subqueue.Owner):
 		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
 	case last.Endpoints != nil:
+		// The endpoints are known and the owner is allowed, so the endpoint must be what did not match.
 		return refusal(queue.NoEndpoint, "actor %q has last declared %q, but not %q", subqueue.Actor, last.Endpoints, endpoint)
 	case last.NoPrograms && strings.HasSuffix(endpoint, spread.ProgramSuffix):
+		// The pool is still loading, but is known to have only functions, and the run asks for a program.
 		return refusal(queue.NoEndpoint, "actor %q is no pool of programs", subqueue.Actor)
 	}
 	return queue.Answer{}
@@ -246,6 +252,7 @@ func (pt *poolTable) expireVariants(d nameData) {
 		case v.Gone.IsZero():
 			v.Gone = pt.round.now
 		case pt.round.now.Sub(v.Gone) > keep:
+			// Drop the variant.
 			continue
 		}
 		d.Variants = append(d.Variants, v)
@@ -258,6 +265,7 @@ func (pt *poolTable) expireVariants(d nameData) {
 func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	subqueue := subqueueOf(&a.Record.Run)
 	pool, isDeclared := pt.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)
+	// A pool declared this endpoint, and allows the owner.
 	if isDeclared {
 		return refused
 	}

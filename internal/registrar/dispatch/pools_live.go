@@ -46,6 +46,7 @@ func (pt *poolTable) isAnswering(node identity.NodeID) bool {
 // takerFor returns the node that takes the runs for the actors of node, or zero if there is none. A program that only
 // hosts actors takes no runs itself, so another node takes them and calls these actors.
 func (pt *poolTable) takerFor(node identity.NodeID) identity.NodeID {
+	// A node that did not say yet whether it takes runs is assumed to do so.
 	if takes, isKnown := pt.takers[node]; isKnown && !takes {
 		return pt.proxy
 	}

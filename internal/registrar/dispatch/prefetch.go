@@ -45,31 +45,31 @@ func (a *prefetchCache) has(id identity.UUID) bool { return a.entries[id] != nil
 // no more runs than that subqueue recently handed out, so slow subqueues cost nothing extra. A run is cached only if no
 // node can change it, and this round did not.
 func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[identity.UUID]pick, others []identity.UUID) error {
-	a := &rd.ahead
-	var next []identity.UUID
-	for id, t := range taken {
-		w := &t.exchange.Wants[t.want]
+	cache := &rd.ahead
+	var toPrefetch []identity.UUID
+	for id, picked := range taken {
+		w := &picked.exchange.Wants[picked.want]
 		subqueue := order.Subqueue(w.Subqueue)
 		if _, isRead := rd.entries[id]; isRead {
 			continue
 		}
 		switch {
-		case a.has(id):
-			rd.entries[id] = a.entries[id]
-		case len(next) == 0 && a.bytes < aheadBytes:
-			next = slices.DeleteFunc(o.Next(subqueue, w.Endpoints, min(a.taken[subqueue], aheadRuns)), a.has)
+		case cache.has(id):
+			rd.entries[id] = cache.entries[id]
+		case len(toPrefetch) == 0 && cache.bytes < aheadBytes:
+			toPrefetch = slices.DeleteFunc(o.Next(subqueue, w.Endpoints, min(cache.taken[subqueue], aheadRuns)), cache.has)
 		}
 	}
-	for _, t := range taken {
-		a.taken[order.Subqueue(t.exchange.Wants[t.want].Subqueue)]++
+	for _, picked := range taken {
+		cache.taken[order.Subqueue(picked.exchange.Wants[picked.want].Subqueue)]++
 	}
-	if err := rd.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), others, next)); err != nil {
+	if err := rd.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), others, toPrefetch)); err != nil {
 		return err
 	}
-	for _, id := range next {
+	for _, id := range toPrefetch {
 		if e := rd.runAt(id); e != nil && isCacheable(e) && rd.writes[id] == nil {
-			a.entries[id] = e
-			a.bytes += e.Size()
+			cache.entries[id] = e
+			cache.bytes += e.Size()
 		}
 	}
 	return nil
