@@ -17,7 +17,7 @@ func FuzzPorts_changeOnlyInAnUnspecifiedHost(f *testing.F) {
 			return
 		}
 		for _, addr := range []string{p.NATS, p.Route, p.Ring} {
-			got := reachableFrom("a.example:7946", addr)
+			got := withMemberHost("a.example:7946", addr)
 			if at, err := netip.ParseAddrPort(got); err == nil && at.Addr().IsUnspecified() {
 				t.Errorf("%q still names no host", got)
 			}

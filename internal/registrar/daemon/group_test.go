@@ -30,7 +30,7 @@ func TestGroupOf_countsARestartedRegistrarOnce(t *testing.T) {
 		"another one with this name": {3, members{b, member(1, "a", "10.0.0.1:2", "")}, nil, `3 voters, 2 others, apart "a"`},
 	} {
 		s := discovery.Status{ID: self.ID, Known: test.known, Members: append(test.members, self), Missing: test.missing}
-		g, name := groupOf(s), apart(s, &fakeBroker{linked: map[string]bool{"2": true, "3": true}})
+		g, name := groupOf(s), firstUnlinked(s, &fakeBroker{linked: map[string]bool{"2": true, "3": true}})
 		if got := fmt.Sprintf("%d voters, %d others, apart %q", g.Size, len(g.Others), name); got != test.want {
 			t.Errorf("%s: %s, want %s", what, got, test.want)
 		}

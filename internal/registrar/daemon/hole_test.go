@@ -81,7 +81,7 @@ func TestRegistrar_answersOverABlackHole(t *testing.T) {
 	}
 	r := &registrar{cfg: cfg}
 	defer func() {
-		_ = stop(r.parts(), time.Minute, nil) // It may say what was not sent.
+		_ = stopParts(r.parts(), time.Minute, nil) // It may say what was not sent.
 		r.wg.Wait()
 	}()
 	if err := r.start(t.Context()); err != nil {

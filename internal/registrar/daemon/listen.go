@@ -13,7 +13,7 @@ import (
 // startBroker starts the embedded NATS server. It tries the ports first, to give a clear error if one is taken. A
 // server on the loopback interface does not advertise an outside host, at which nobody could reach it.
 func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
-	host, port, err := split(r.cfg.NATSListen)
+	host, port, err := splitHostPort(r.cfg.NATSListen)
 	if err == nil {
 		err = checkFree(r.cfg.NATSListen, "tcp")
 	}
@@ -55,14 +55,14 @@ func (r *registrar) route() string {
 // advertised replaces a wildcard host in addr, such as 0.0.0.0, by Config.Advertise, if that is set.
 func (r *registrar) advertised(addr string) string {
 	// withLoopbackHost changes only wildcard addresses, so it serves as the test for one.
-	if _, port, err := net.SplitHostPort(addr); err == nil && reachable(addr) != addr && r.cfg.Advertise != "" {
+	if _, port, err := net.SplitHostPort(addr); err == nil && withLoopbackHost(addr) != addr && r.cfg.Advertise != "" {
 		addr = net.JoinHostPort(r.cfg.Advertise, port)
 	}
 	return addr
 }
 
-// split returns the parts of a host:port. No host means all interfaces.
-func split(addr string) (host string, port int, err error) {
+// splitHostPort returns the parts of a host:port. No host means all interfaces.
+func splitHostPort(addr string) (host string, port int, err error) {
 	host, service, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", 0, err
@@ -95,9 +95,9 @@ func checkFree(addr string, networks ...string) error {
 	return nil
 }
 
-// reachable replaces a wildcard host in addr, such as 0.0.0.0, by the loopback address, so that local clients can dial
-// it. addr may have a scheme, which is kept.
-func reachable(addr string) string {
+// withLoopbackHost replaces a wildcard host in addr, such as 0.0.0.0, by the loopback address, so that local clients
+// can dial it. addr may have a scheme, which is kept.
+func withLoopbackHost(addr string) string {
 	scheme, rest, ok := strings.Cut(addr, "://")
 	if !ok {
 		scheme, rest = "", addr

@@ -18,7 +18,7 @@ func TestReachable_namesThisHost(t *testing.T) {
 		"nats://10.0.0.1:4222": "nats://10.0.0.1:4222",
 		"nats://example:4222":  "nats://example:4222",
 	} {
-		if got := reachable(addr); got != want {
+		if got := withLoopbackHost(addr); got != want {
 			t.Errorf("reachable(%q) = %q, want %q", addr, got, want)
 		}
 	}
@@ -26,12 +26,12 @@ func TestReachable_namesThisHost(t *testing.T) {
 
 func TestSplit_noHostIsEveryOne(t *testing.T) {
 	t.Parallel()
-	host, port, err := split(":4222")
+	host, port, err := splitHostPort(":4222")
 	if host != "0.0.0.0" || port != 4222 || err != nil {
 		t.Errorf("got %s, %d, %v", host, port, err)
 	}
 	for _, bad := range []string{"4222", "a:b:c", "a:http-no-such"} {
-		if _, _, err := split(bad); err == nil {
+		if _, _, err := splitHostPort(bad); err == nil {
 			t.Errorf("split(%q) is accepted", bad)
 		}
 	}

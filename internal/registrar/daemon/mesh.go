@@ -29,12 +29,12 @@ type linker interface {
 // A mesh links the NATS of this registrar to those of all other registrars. Their routes come by
 // gossip, as host:port, a space, and the ID of the server.
 type mesh struct {
-	broker linker
-	log    *slog.Logger
-	routes map[string]string    // by server ID
-	failed string               // The error that was logged last; empty after a success.
-	apart  map[string]time.Time // by server ID: since when a member's server has been unlinked
-	split  atomic.Pointer[partition]
+	broker        linker
+	log           *slog.Logger
+	routes        map[string]string    // by server ID
+	loggedError   string               // The error that was logged last; empty after a success.
+	unlinkedSince map[string]time.Time // by server ID: since when a member's server has been unlinked
+	split         atomic.Pointer[partition]
 }
 
 // A partition means that other registrars are alive, but their NATS servers are not linked to this one. Nodes on
@@ -48,10 +48,10 @@ type partition struct {
 // and a dead registrar's NATS disappears a few seconds before gossip reports the death.
 const splitAfter = 10 * time.Second
 
-// watch detects a partition: live members whose NATS servers are not linked. A registrar on the smaller side
+// detectPartition detects a partition: live members whose NATS servers are not linked. A registrar on the smaller side
 // reports that it is not ready, so that new nodes all join the larger side. Of two equal sides, the one with the
 // lowest ID is ready.
-func (m *mesh) watch(now time.Time, s discovery.Status) {
+func (m *mesh) detectPartition(now time.Time, s discovery.Status) {
 	unlinkedSince := make(map[string]time.Time)
 	var found partition
 	var namesThere []string
@@ -59,13 +59,13 @@ func (m *mesh) watch(now time.Time, s discovery.Status) {
 	sizeHere := 1
 	lowestHere := s.ID.String()
 	lowestThere := ""
-	for member, server := range others(s) {
+	for member, server := range otherBrokers(s) {
 		id := member.ID.String()
 		if m.broker.IsLinked(server) {
 			sizeHere, lowestHere = sizeHere+1, min(lowestHere, id)
 			continue
 		}
-		since, known := m.apart[server]
+		since, known := m.unlinkedSince[server]
 		if !known {
 			since = now
 		}
@@ -76,13 +76,13 @@ func (m *mesh) watch(now time.Time, s discovery.Status) {
 		}
 		// A gossiped route is an address, a space and a server ID.
 		addr, _, _ := strings.Cut(member.Route, " ")
-		namesThere = append(namesThere, fmt.Sprintf("%s at %s", member.Name, reachableFrom(member.Addr, addr)))
+		namesThere = append(namesThere, fmt.Sprintf("%s at %s", member.Name, withMemberHost(member.Addr, addr)))
 		if lowestThere == "" || id < lowestThere {
 			lowestThere = id
 		}
 	}
 	found.isMinority = sizeHere < len(namesThere) || sizeHere == len(namesThere) && lowestThere < lowestHere
-	m.apart = unlinkedSince
+	m.unlinkedSince = unlinkedSince
 	// Log only changes of the state. Nil means no partition.
 	before := m.split.Load()
 	if len(namesThere) == 0 {
@@ -103,8 +103,8 @@ func (m *mesh) watch(now time.Time, s discovery.Status) {
 	}
 }
 
-// why returns why the cluster is split, or "".
-func (m *mesh) why() string {
+// splitReason returns why the cluster is split, or "".
+func (m *mesh) splitReason() string {
 	if s := m.split.Load(); s != nil {
 		return s.text
 	}
@@ -121,7 +121,7 @@ func (m *mesh) run(ctx context.Context, status func() discovery.Status) {
 	for {
 		s := status()
 		m.update(s)
-		m.watch(time.Now(), s)
+		m.detectPartition(time.Now(), s)
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
@@ -134,10 +134,10 @@ func (m *mesh) run(ctx context.Context, status func() discovery.Status) {
 // members, unless their links are up: the network may have cut off gossip and not NATS.
 func (m *mesh) update(s discovery.Status) {
 	routes := make(map[string]string)
-	for member, server := range others(s) {
+	for member, server := range otherBrokers(s) {
 		// A gossiped route is an address, a space and a server ID.
 		addr, _, _ := strings.Cut(member.Route, " ")
-		routes[server] = "nats://" + reachableFrom(member.Addr, addr)
+		routes[server] = "nats://" + withMemberHost(member.Addr, addr)
 	}
 	for server, route := range m.routes {
 		if routes[server] == "" && m.broker.IsLinked(server) {
@@ -146,28 +146,28 @@ func (m *mesh) update(s discovery.Status) {
 	}
 	if maps.Equal(routes, m.routes) {
 		// The routes are unchanged, but a link may be down because its password was rotated.
-		m.renew()
+		m.renewPasswords()
 		return
 	}
 	// A restarted registrar has a new server ID but the same route, so remove duplicates.
 	all := slices.Compact(slices.Sorted(maps.Values(routes)))
 	if err := m.broker.Link(all); err != nil {
 		// Log each error once, not on every attempt.
-		if m.failed != err.Error() {
-			m.failed = err.Error()
+		if m.loggedError != err.Error() {
+			m.loggedError = err.Error()
 			// Log: The NATS server refused the list of other servers, and the registrar tries again. If `tandem
 			// check` fails, restart the registrar.
 			m.log.Warn("not linked to the NATS of other registrars", slog.Any("routes", all), slog.Any("error", err))
 		}
 		return // The next update tries again.
 	}
-	m.routes, m.failed = routes, ""
+	m.routes, m.loggedError = routes, ""
 	// Log: The list of NATS servers to link to has changed.
 	m.log.Info("linked to the NATS of other registrars", slog.Any("routes", all))
 }
 
-// renew updates the passwords of missing links, since keys may have been replaced.
-func (m *mesh) renew() {
+// renewPasswords updates the passwords of missing links, since keys may have been replaced.
+func (m *mesh) renewPasswords() {
 	for server, route := range m.routes {
 		if !m.broker.IsLinked(server) {
 			if err := m.broker.Renew(route); err != nil {
@@ -179,8 +179,8 @@ func (m *mesh) renew() {
 	}
 }
 
-// others yields the other members with a built-in NATS, and the ID of each server.
-func others(s discovery.Status) iter.Seq2[discovery.Member, string] {
+// otherBrokers yields the other members with a built-in NATS, and the ID of each server.
+func otherBrokers(s discovery.Status) iter.Seq2[discovery.Member, string] {
 	return func(yield func(discovery.Member, string) bool) {
 		for _, member := range s.Members {
 			// A gossiped route is an address, a space and a server ID.
@@ -195,10 +195,10 @@ func others(s discovery.Status) iter.Seq2[discovery.Member, string] {
 	}
 }
 
-// apart returns the name of a member whose NATS is not linked yet, or "". It skips a dead member whose address already
-// belongs to a successor, because that link will never come up.
-func apart(s discovery.Status, broker linker) string {
-	for member, server := range others(s) {
+// firstUnlinked returns the name of a member whose NATS is not linked yet, or "". It skips a dead member whose address
+// already belongs to a successor, because that link will never come up.
+func firstUnlinked(s discovery.Status, broker linker) string {
+	for member, server := range otherBrokers(s) {
 		if !broker.IsLinked(server) && !isReplaced(s, member) {
 			return member.Name
 		}
@@ -206,9 +206,9 @@ func apart(s discovery.Status, broker linker) string {
 	return ""
 }
 
-// reachableFrom makes an address that another registrar listens on dialable. If addr has a wildcard host such as
+// withMemberHost makes an address that another registrar listens on dialable. If addr has a wildcard host such as
 // 0.0.0.0, it gets the host of member, that registrar's gossip address. Otherwise addr is returned unchanged.
-func reachableFrom(member, addr string) string {
+func withMemberHost(member, addr string) string {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil || !at.Addr().IsUnspecified() {
 		return addr

@@ -94,7 +94,7 @@ func TestMesh_namesWhoIsApart(t *testing.T) {
 		{map[string]bool{"B": true}, "c"},
 		{map[string]bool{"B": true, "C": true}, ""},
 	} {
-		if got := apart(s, &fakeBroker{linked: test.linked}); got != test.want {
+		if got := firstUnlinked(s, &fakeBroker{linked: test.linked}); got != test.want {
 			t.Errorf("linked to %v: %q is apart, want %q", test.linked, got, test.want)
 		}
 	}
@@ -117,18 +117,18 @@ func TestMesh_saysThatTheClusterIsSplit(t *testing.T) {
 		b := &fakeBroker{}
 		m := &mesh{broker: b, log: slog.New(slog.DiscardHandler)}
 		s, now := discovery.Status{ID: test.self, Members: members}, time.Now()
-		m.watch(now, s)
-		m.watch(now.Add(splitAfter-1), s)
-		if why := m.why(); why != "" {
+		m.detectPartition(now, s)
+		m.detectPartition(now.Add(splitAfter-1), s)
+		if why := m.splitReason(); why != "" {
 			t.Errorf("too early: %s", why)
 		}
-		m.watch(now.Add(splitAfter), s)
+		m.detectPartition(now.Add(splitAfter), s)
 		if got := m.split.Load(); got == nil || !strings.Contains(got.text, test.want) || got.isMinority != test.isMinority {
 			t.Errorf("split: %+v, want %+v", got, test)
 		}
 		b.linked = map[string]bool{"H": true, "L": true}
-		m.watch(now.Add(splitAfter), s)
-		if why := m.why(); why != "" {
+		m.detectPartition(now.Add(splitAfter), s)
+		if why := m.splitReason(); why != "" {
 			t.Errorf("linked again: %s", why)
 		}
 	}
@@ -150,8 +150,8 @@ func TestMesh_theSmallerPartIsNotReady(t *testing.T) {
 				}
 				m := &mesh{broker: b, log: slog.New(slog.DiscardHandler)}
 				s, now := discovery.Status{ID: identity.UUID{byte(self)}, Members: members}, time.Now()
-				m.watch(now, s)
-				m.watch(now.Add(splitAfter), s)
+				m.detectPartition(now, s)
+				m.detectPartition(now.Add(splitAfter), s)
 				if got := m.split.Load(); got == nil || got.isMinority != (i == 0) {
 					t.Errorf("%s of %v: %+v, want it ready: %v", string(self), parts, got, i == 1)
 				}
@@ -209,9 +209,9 @@ func TestRegistrar_isNotReadyWhileItsNATSIsApart(t *testing.T) {
 	})
 	m := &mesh{broker: r.broker, log: slog.New(slog.DiscardHandler)} // Of its own, so that time is its own.
 	now, s := time.Now(), r.discovery.Status()
-	m.watch(now, s)
-	m.watch(now.Add(splitAfter), s)
-	if why := m.why(); !strings.Contains(why, "other at 127.0.0.1:1") {
+	m.detectPartition(now, s)
+	m.detectPartition(now.Add(splitAfter), s)
+	if why := m.splitReason(); !strings.Contains(why, "other at 127.0.0.1:1") {
 		t.Errorf("later it says %q", why)
 	}
 }

@@ -56,12 +56,12 @@ type sharedNode struct {
 	start func(context.Context) (*cluster.Node, error)
 	log   *slog.Logger
 
-	mu       sync.Mutex    // Guards the fields below. It is held while the node starts or closes.
-	node     *cluster.Node // Nil while there is none.
-	users    int
-	until    time.Time   // The node stays until then, even without users.
-	timer    *time.Timer // Fires at until. It may be nil.
-	isClosed bool
+	mu          sync.Mutex    // Guards the fields below. It is held while the node starts or closes.
+	node        *cluster.Node // Nil while there is none.
+	users       int
+	lingerUntil time.Time   // The node stays until then, even without users.
+	timer       *time.Timer // Fires at lingerUntil. It may be nil.
+	isClosed    bool
 }
 
 // use calls f with the shared node, which it starts if necessary. Afterwards the node stays up for at least linger, so
@@ -74,8 +74,8 @@ func (s *sharedNode) use(ctx context.Context, linger time.Duration, f func(*clus
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if until := time.Now().Add(linger); until.After(s.until) {
-			s.until = until
+		if until := time.Now().Add(linger); until.After(s.lingerUntil) {
+			s.lingerUntil = until
 		}
 		s.users--
 		s.closeIfIdle()
@@ -105,8 +105,8 @@ func (s *sharedNode) acquire(ctx context.Context) (_ *cluster.Node, err error) {
 	return s.node, nil
 }
 
-// closeIfIdle closes the node if it has no users and its linger time, which ends at s.until, is over. If time is left,
-// a timer checks again then. s.mu must be held.
+// closeIfIdle closes the node if it has no users and its linger time, which ends at s.lingerUntil, is over. If time is
+// left, a timer checks again then. s.mu must be held.
 func (s *sharedNode) closeIfIdle() {
 	if s.timer != nil {
 		s.timer.Stop()
@@ -114,7 +114,7 @@ func (s *sharedNode) closeIfIdle() {
 	if s.users > 0 || s.node == nil {
 		return
 	}
-	left := time.Until(s.until)
+	left := time.Until(s.lingerUntil)
 	if left <= 0 {
 		s.closeNode()
 		return

@@ -21,8 +21,8 @@ import (
 // its work finish. Nodes before 0.3 cannot be drained, and are only named.
 
 const (
-	// maxAsked is how many nodes are asked or drained at a time.
-	maxAsked = 32
+	// maxNodesAtOnce is how many nodes are asked or drained at a time.
+	maxNodesAtOnce = 32
 	// namedFor is how long a refused node is still named after its end. A service manager may start it again and again.
 	namedFor = time.Minute
 	// oldGrace is how long the work of a refused node may go on. SIGTERM shortens that as usual.
@@ -46,7 +46,7 @@ func (r *registrar) refuseOldNodes(ctx context.Context) {
 
 // forEachNode calls f for all nodes, with a deadline, and waits for the calls.
 func forEachNode(ctx context.Context, nodes []identity.NodeID, f func(context.Context, identity.NodeID)) {
-	for some := range slices.Chunk(nodes, maxAsked) {
+	for some := range slices.Chunk(nodes, maxNodesAtOnce) {
 		limited, stop := context.WithTimeout(ctx, joinNodeTimeout)
 		var wg sync.WaitGroup
 		for _, node := range some {

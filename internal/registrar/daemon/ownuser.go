@@ -8,9 +8,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// admitting returns the listener for the HTTP API. With Config.OwnUserOnly, it wraps l to refuse connections from other
-// OS users.
-func (r *registrar) admitting(l net.Listener) net.Listener {
+// restrictListener returns the listener for the HTTP API. With Config.OwnUserOnly, it wraps l to refuse connections
+// from other OS users.
+func (r *registrar) restrictListener(l net.Listener) net.Listener {
 	if r.cfg.OwnUserOnly {
 		return web.OwnUserOnly(l)
 	}

@@ -154,7 +154,7 @@ func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Mem
 			continue // It is not meant for other machines.
 		}
 		f.Go(func() {
-			if addr := reachableFrom(m.Addr, port.addr); !port.answers(addr) {
+			if addr := withMemberHost(m.Addr, port.addr); !port.answers(addr) {
 				f.addf("registrar %s does not answer at %s (%s): open that port on both machines", m.Name, addr, port.what)
 			}
 		})

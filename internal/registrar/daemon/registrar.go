@@ -47,7 +47,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	// This runs last, because the history must be closed before it is uploaded for a successor.
 	defer r.handOver(ctx)
 	defer func() {
-		if e := stop(r.parts(), cfg.StopGrace, cfg.Abort); e != nil {
+		if e := stopParts(r.parts(), cfg.StopGrace, cfg.Abort); e != nil {
 			err = errors.Join(err, fmt.Errorf("stop registrar: %w", e))
 			return
 		}
@@ -57,7 +57,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	if err := r.start(ctx); err != nil {
 		return err
 	}
-	if err := cfg.Ready(r.ready()); err != nil {
+	if err := cfg.Ready(r.addresses()); err != nil {
 		return fmt.Errorf("announce registrar: %w", err)
 	}
 	background, stopBackground := context.WithCancel(ctx)
@@ -156,7 +156,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		if r.broker, err = r.startBroker(ctx); err != nil {
 			return err
 		}
-		url = reachable(r.broker.URL())
+		url = withLoopbackHost(r.broker.URL())
 	}
 	if r.bus, err = r.dial(ctx, url, "registrar "+r.cfg.Name, maxQueued); err != nil {
 		return err
@@ -199,7 +199,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.served = make(chan error, 1)
-	listener := r.admitting(r.listener)
+	listener := r.restrictListener(r.listener)
 	// Serve HTTPS if there is a certificate. Brought is an additional one that the operator supplied.
 	if c := r.keys.tlsFiles().Web(r.cfg.Brought); c != nil {
 		listener = tls.NewListener(listener, c)
@@ -292,7 +292,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		Gossip: &discovery.GossipConfig{
 			Bind: r.cfg.Gossip, Advertise: advertise, Seeds: r.cfg.Join, Route: r.route(), Keys: r.gossipKeys(),
 		},
-		Oracle: r.bus, Disconnects: r.bus.Disconnects, Split: r.mesh.why,
+		Oracle: r.bus, Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
 	})
 	if err != nil {
 		return err
@@ -341,25 +341,25 @@ func (r *registrar) startRing(advertise string) (err error) {
 	return nil
 }
 
-// ready returns the addresses that the started registrar announces. An embedded NATS server (r.broker) supplies its own
-// addresses, and the URL of an external one is stripped of credentials.
-func (r *registrar) ready() Ready {
+// addresses returns the addresses that the started registrar announces. An embedded NATS server (r.broker) supplies its
+// own addresses, and the URL of an external one is stripped of credentials.
+func (r *registrar) addresses() Ready {
 	ready := Ready{
 		Name:       r.cfg.Name,
 		PID:        os.Getpid(),
-		HTTPURL:    "http://" + reachable(r.listener.Addr().String()),
+		HTTPURL:    "http://" + withLoopbackHost(r.listener.Addr().String()),
 		NATSURL:    address.Strip(r.cfg.NATS),
 		GossipAddr: r.discovery.GossipAddr(),
 		RingAddr:   r.ring.Addr(),
 	}
 	// A TLS configuration exists only if the registrar has a certificate.
 	if r.keys.tlsFiles().Server() != nil {
-		ready.HTTPURL = "https://" + reachable(r.listener.Addr().String())
+		ready.HTTPURL = "https://" + withLoopbackHost(r.listener.Addr().String())
 	}
 	if r.broker != nil {
-		ready.NATSURL = reachable(r.broker.URL())
+		ready.NATSURL = withLoopbackHost(r.broker.URL())
 		if addr := r.broker.ClusterAddr(); addr != "" {
-			ready.NATSRoute = "nats://" + reachable(addr)
+			ready.NATSRoute = "nats://" + withLoopbackHost(addr)
 		}
 	}
 	return ready
@@ -392,7 +392,7 @@ func (r *registrar) isReady() error {
 	if r.broker == nil {
 		return nil
 	}
-	if name := apart(s, r.broker); name != "" {
+	if name := firstUnlinked(s, r.broker); name != "" {
 		return fmt.Errorf("its NATS is not linked to that of registrar %s yet", name)
 	}
 	return nil

@@ -174,7 +174,7 @@ func startParts(t *testing.T, cfg Config) *registrar {
 	}
 	r := &registrar{cfg: cfg}
 	t.Cleanup(func() {
-		if err := stop(r.parts(), time.Minute, nil); err != nil {
+		if err := stopParts(r.parts(), time.Minute, nil); err != nil {
 			t.Error(err)
 		}
 		r.wg.Wait()

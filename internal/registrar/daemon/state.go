@@ -58,7 +58,7 @@ func (r *registrar) claimDefaultDir() {
 	var failures error
 	// Use the first root that works.
 	for _, root := range r.cfg.StateRoots {
-		path, lock, err := defaultdir.Claim(root.Path, r.cfg.label(r.ready()))
+		path, lock, err := defaultdir.Claim(root.Path, r.cfg.label(r.addresses()))
 		if err != nil {
 			failures = errors.Join(failures, err)
 			continue

@@ -104,10 +104,10 @@ func (r *registrar) closeBus(ctx context.Context) error {
 	return r.bus.Close()
 }
 
-// stop ends parts, one after the other. When the grace is over, or abort is closed, they have to
+// stopParts ends parts, one after the other. When the grace is over, or abort is closed, they have to
 // end at once. Parts that do not are abandoned, since the process is about to end; the error
 // names them.
-func stop(parts []part, grace time.Duration, abort <-chan struct{}) error {
+func stopParts(parts []part, grace time.Duration, abort <-chan struct{}) error {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), grace, fmt.Errorf("the grace of %v is over", grace))
 	defer cancel()
 	late := time.NewTimer(grace + forceTimeout)
@@ -131,7 +131,7 @@ func stop(parts []part, grace time.Duration, abort <-chan struct{}) error {
 		case <-late.C:
 			// The error needs the cause of ctx. Its deadline is over, but a busy machine may fire that timer late.
 			<-ctx.Done()
-			return errors.Join(append(errs, fmt.Errorf("%s did not end: %w", names(parts[len(errs):]), context.Cause(ctx)))...)
+			return errors.Join(append(errs, fmt.Errorf("%s did not end: %w", partNames(parts[len(errs):]), context.Cause(ctx)))...)
 		}
 	}
 	return errors.Join(errs...)
@@ -148,7 +148,7 @@ func (p part) end(ctx context.Context) error {
 	return p.close(ctx)
 }
 
-func names(parts []part) string {
+func partNames(parts []part) string {
 	var names []string
 	for _, p := range parts {
 		names = append(names, p.name)

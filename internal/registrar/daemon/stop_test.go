@@ -30,7 +30,7 @@ func TestStop_namesWhatDoesNotEnd(t *testing.T) {
 				hang, broken := make(chan struct{}), errors.New("broken")
 				defer close(hang)
 				begun := time.Now()
-				err := stop([]part{
+				err := stopParts([]part{
 					{"first", func(context.Context) error { return broken }},
 					{"second", func(context.Context) error { <-hang; return nil }},
 					{"third", func(context.Context) error { return nil }},
@@ -58,7 +58,7 @@ func TestStop_slowPartLeavesTimeForTheRest(t *testing.T) {
 				return errors.New("it had no time")
 			}
 		}
-		err := stop([]part{{"slow", slow}, {"polite", polite}}, 5*time.Second, nil)
+		err := stopParts([]part{{"slow", slow}, {"polite", polite}}, 5*time.Second, nil)
 		if err == nil || err.Error() != "it did not end within 2.5s" {
 			t.Errorf("stop: %v", err)
 		}

@@ -56,13 +56,13 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 	if len(in.IDs) == 0 || len(in.IDs) > maxRuns {
 		return result, invalid("select 1 to %d runs, not %d", maxRuns, len(in.IDs))
 	}
-	ctx, done := d.act(maxAction)
+	ctx, done := d.beginAction(maxAction)
 	defer done()
 	ids := slices.Compact(slices.Sorted(slices.Values(in.IDs)))
 	found, errs := make([]journal.Run, len(ids)), make([]error, len(ids))
 	inParallel(len(ids), func(i int) {
 		if errs[i] = ctx.Err(); errs[i] == nil {
-			found[i], errs[i] = d.resolve(u).Run(ids[i])
+			found[i], errs[i] = d.resolverFor(u).Run(ids[i])
 		}
 	})
 	// A failed lookup left a zero run. Its error is added to the result below.
@@ -146,9 +146,9 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 		return result, err
 	}
 	// The extra endTimeout is for that check.
-	ctx, done := d.act(maxAction + endTimeout)
+	ctx, done := d.beginAction(maxAction + endTimeout)
 	defer done()
-	selected, err := d.resolve(u).Batch(ctx, r.PathValue("id"))
+	selected, err := d.resolverFor(u).Batch(ctx, r.PathValue("id"))
 	if err != nil {
 		return result, err
 	}
@@ -165,7 +165,7 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 		return err
 	})
 	if err != nil {
-		return result, mayGoOn(err)
+		return result, uncertainCancel(err)
 	}
 	return result, nil
 }
@@ -208,9 +208,9 @@ func (d *Dashboard) resumeBatch(r *http.Request, u user) (batches.Batch, error) 
 
 // setPaused pauses or resumes the queued runs of the batch in the path, and returns the batch's new state.
 func (d *Dashboard) setPaused(r *http.Request, u user, isPaused bool) (none batches.Batch, err error) {
-	ctx, done := d.act(maxAction)
+	ctx, done := d.beginAction(maxAction)
 	defer done()
-	selected, err := d.resolve(u).Batch(ctx, r.PathValue("id"))
+	selected, err := d.resolverFor(u).Batch(ctx, r.PathValue("id"))
 	if err != nil {
 		return none, err
 	}
@@ -228,9 +228,9 @@ func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried,
 	if err := readBody(r, &in); err != nil {
 		return result, err
 	}
-	ctx, done := d.act(longAction)
+	ctx, done := d.beginAction(longAction)
 	defer done()
-	selected, err := d.resolve(u).Batch(ctx, r.PathValue("id"))
+	selected, err := d.resolverFor(u).Batch(ctx, r.PathValue("id"))
 	if err != nil {
 		return result, err
 	}
@@ -246,7 +246,7 @@ func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried,
 
 // retryRun queues the job of an ended run again, and returns the new run.
 func (d *Dashboard) retryRun(r *http.Request, u user) (again journal.Run, err error) {
-	run, err := d.resolve(u).Run(r.PathValue("id"))
+	run, err := d.resolverFor(u).Run(r.PathValue("id"))
 	if err != nil {
 		return again, err
 	}
@@ -254,7 +254,7 @@ func (d *Dashboard) retryRun(r *http.Request, u user) (again journal.Run, err er
 	if run.Call {
 		return again, invalid("%s is a call, which only its caller can repeat", journal.Short(run.ID))
 	}
-	ctx, done := d.act(maxAction)
+	ctx, done := d.beginAction(maxAction)
 	defer done()
 	// Log: The user in `by` queues the job of the run `id` again.
 	d.cfg.Logger.Info("dashboard repeats a run", slog.String("id", run.ID.String()), slog.String("by", web.Caller(r.Context())))

@@ -29,7 +29,7 @@ type batchStats struct {
 	types      map[string]string // The last type of error for each generalized message.
 	causesRead int               // How many records have been read.
 
-	isRepeated map[identity.UUID]bool
+	wasRetried map[identity.UUID]bool
 }
 
 // read adds the newest n runs that match q and one of the states. Runs that were retried are skipped, so each page is
@@ -38,12 +38,12 @@ func (s *batchStats) read(q journal.RunQuery, n int, states ...string) {
 	// Private includes the summaries of arguments. add hides them from users who may not read them.
 	q.States, q.Private = strings.Join(states, ","), true
 	for more := true; more && n > 0; {
-		q.Limit = min(n+len(s.isRepeated), scanPage)
+		q.Limit = min(n+len(s.wasRetried), scanPage)
 		page := s.history.Scan(q)
 		for _, run := range page.Runs {
 			// The next page continues after this run.
 			q.Before = run.ID
-			if n > 0 && !s.isRepeated[run.ID] {
+			if n > 0 && !s.wasRetried[run.ID] {
 				s.add(&run)
 				n--
 			}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	usualBatches = 20
+	defaultBatches = 20
 	// maxGrouped is how many of the newest failed runs of a batch are grouped by their errors.
 	maxGrouped = 20_000
 )
@@ -33,13 +33,13 @@ func (d *Dashboard) finder() batches.Finder {
 // listBatches returns the latest batches that u may see. The cache key includes the user's owner, because a batch that
 // the user shares with others counts only the user's runs.
 func (d *Dashboard) listBatches(r *http.Request, u user) (list batches.BatchList, err error) {
-	limit, err := limitOf(r, usualBatches, batches.MaxList)
+	limit, err := limitOf(r, defaultBatches, batches.MaxList)
 	if err != nil {
 		return list, err
 	}
 	me := web.Owner(r.Context())
-	q := questionOf(r, user{Only: u.Only}, strconv.Itoa(limit)+" "+me)
-	return recall(r.Context(), d.lists, q, func(ctx context.Context) (batches.BatchList, error) {
+	q := cacheKeyOf(r, user{Only: u.Only}, strconv.Itoa(limit)+" "+me)
+	return loadCached(r.Context(), d.listCache, q, func(ctx context.Context) (batches.BatchList, error) {
 		// The empty label matches all batches. u.Only, if set, is the one owner whose batches u may list.
 		return d.finder().Recent(ctx, "", u.Only, me, limit)
 	})
@@ -57,16 +57,16 @@ type batchDetails struct {
 // showBatch returns the counts of a batch. It reads the newest ended runs to group the failures, and to estimate the time
 // that is left.
 func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
-	q := questionOf(r, u, "")
-	return recall(r.Context(), d.lists, q, func(ctx context.Context) (details batchDetails, err error) {
-		selected, err := d.resolve(u).Batch(ctx, q.id)
+	q := cacheKeyOf(r, u, "")
+	return loadCached(r.Context(), d.listCache, q, func(ctx context.Context) (details batchDetails, err error) {
+		selected, err := d.resolverFor(u).Batch(ctx, q.id)
 		if err != nil {
 			return details, err
 		}
-		s := &batchStats{history: d.cfg.History, user: u, types: make(map[string]string), isRepeated: make(map[identity.UUID]bool)}
+		s := &batchStats{history: d.cfg.History, user: u, types: make(map[string]string), wasRetried: make(map[identity.UUID]bool)}
 		f := d.finder()
 		// While counting, Describe reports the failed runs that were retried. They no longer count as failures.
-		f.Local.Repeated = func(run identity.UUID) { s.isRepeated[run] = true }
+		f.Local.Repeated = func(run identity.UUID) { s.wasRetried[run] = true }
 		if details.Batch, err = f.Describe(ctx, selected); err != nil {
 			return details, err
 		}

@@ -67,14 +67,14 @@ func readCancel(r *http.Request, u user) (lookup.Cancel, error) {
 	return form.parse(r, u)
 }
 
-// act returns the context for a request that changes something. The context does not end when the browser disconnects.
-// done releases it and clears the cached answers, so that pages show the change at once.
-func (d *Dashboard) act(timeout time.Duration) (ctx context.Context, done func()) {
-	ctx, stop := context.WithTimeout(d.life, timeout)
+// beginAction returns the context for a request that changes something. The context does not end when the browser
+// disconnects. done releases it and clears the cached answers, so that pages show the change at once.
+func (d *Dashboard) beginAction(timeout time.Duration) (ctx context.Context, done func()) {
+	ctx, stop := context.WithTimeout(d.lifetime, timeout)
 	return ctx, func() {
 		stop()
-		d.lists.forget()
-		d.logs.forget()
+		d.listCache.invalidate()
+		d.logCache.invalidate()
 	}
 }
 
@@ -85,7 +85,7 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	if err != nil {
 		return err
 	}
-	ctx, done := d.act(maxAction)
+	ctx, done := d.beginAction(maxAction)
 	defer done()
 	survivors := 0
 	if err = d.setTarget(ctx, &c, r.PathValue("id"), u); err == nil {
@@ -106,15 +106,15 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 		return lookup.DashboardCancel.Problem(lookup.ErrNotRunning) // The text of err may describe the work.
 	case errors.Is(err, fault.ErrUnreachable):
 		// The cancel may or may not have arrived.
-		return mayGoOn(err)
+		return uncertainCancel(err)
 	default:
 		return lookup.DashboardCancel.Problem(err)
 	}
 	return nil
 }
 
-// mayGoOn returns the problem for a cancel whose outcome is unknown, whatever err matches.
-func mayGoOn(err error) *web.Problem {
+// uncertainCancel returns the problem for a cancel whose outcome is unknown, whatever err matches.
+func uncertainCancel(err error) *web.Problem {
 	return lookup.DashboardCancel.Problem(uncertain.Because("it may not have been canceled: " + err.Error()))
 }
 
@@ -139,7 +139,7 @@ func (d *Dashboard) setTarget(ctx context.Context, c *lookup.Cancel, id string, 
 	if u.Sees == "" || lookup.ParseID(id, new(identity.UUID)) {
 		return nil
 	}
-	whole, err := d.resolve(u).WholeID(ctx, id, func() (listing.List, error) { return d.findJobs(ctx, u.Sees, maxRuns) })
+	whole, err := d.resolverFor(u).WholeID(ctx, id, func() (listing.List, error) { return d.findJobs(ctx, u.Sees, maxRuns) })
 	c.ID = whole.String()
 	return err
 }

@@ -94,13 +94,13 @@ type View struct {
 
 // A Dashboard answers the requests of the pages.
 type Dashboard struct {
-	cfg       Config
-	encoder   encoder
-	life      context.Context // Of the work that goes on when its browser leaves. Close ends it.
-	end       context.CancelFunc
-	lists     *memo         // For lists and batches.
-	logs      *memo         // For the contents of runs and parts of their logs, which are larger.
-	downloads chan struct{} // Semaphore for files that are being saved. Further ones are refused.
+	cfg           Config
+	encoder       encoder
+	lifetime      context.Context // Of the work that goes on when its browser leaves. Close ends it.
+	end           context.CancelFunc
+	listCache     *memo         // For lists and batches.
+	logCache      *memo         // For the contents of runs and parts of their logs, which are larger.
+	downloadSlots chan struct{} // Semaphore for files that are being saved. Further ones are refused.
 }
 
 // Limits of the memory that the pages can take.
@@ -121,16 +121,16 @@ func New(cfg Config) *Dashboard {
 			return errors.New("this registrar cannot join the cluster")
 		}
 	}
-	d := &Dashboard{cfg: cfg, downloads: make(chan struct{}, maxDownloads)}
+	d := &Dashboard{cfg: cfg, downloadSlots: make(chan struct{}, maxDownloads)}
 	// Actions and shared lookups outlive their requests, so they run in a context that only Close ends.
-	d.life, d.end = context.WithCancel(context.Background())
-	d.lists, d.logs = newMemo(d.life, maxLists, listTimeout), newMemo(d.life, maxLogs, readTimeout)
+	d.lifetime, d.end = context.WithCancel(context.Background())
+	d.listCache, d.logCache = newMemo(d.lifetime, maxLists, listTimeout), newMemo(d.lifetime, maxLogs, readTimeout)
 	return d
 }
 
 // Close interrupts the actions that still run, and waits for the goroutines of d. It may be called twice.
 func (d *Dashboard) Close() {
 	d.end()
-	d.lists.wait()
-	d.logs.wait()
+	d.listCache.wait()
+	d.logCache.wait()
 }

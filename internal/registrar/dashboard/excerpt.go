@@ -33,9 +33,9 @@ type excerpt struct {
 	Skipped bool     `json:"skipped,omitempty"`
 	Doubt   string   `json:"doubt,omitempty"` // Why the log cannot be read now.
 
-	isTail      bool   // When it is full, it drops its first pieces, and does not refuse further ones.
-	before      uint64 // The frames of the attempt have higher numbers.
-	size, lines int
+	isTail       bool   // When it is full, it drops its first pieces, and does not refuse further ones.
+	framesBefore uint64 // The frames of the attempt have higher numbers.
+	size, lines  int
 }
 
 // A piece is a frame as text, or a gap.
@@ -62,12 +62,12 @@ func (e *excerpt) add(f runs.Frame) error {
 	if e.isTail {
 		e.lines += bytes.Count(text, []byte("\n"))
 		// e.After is the position after the last frame added, so its number is 0 for the excerpt's first frame.
-		beginsLate := e.After.seq == 0 && f.Seq > e.before+1
+		beginsLate := e.After.seq == 0 && f.Seq > e.framesBefore+1
 		e.Skipped = e.Skipped || beginsLate || e.lines >= tailLines
 	}
 	if f.Kind == runs.Stdout || f.Kind == runs.Stderr {
 		// Index 0 is standard output, and 1 is standard error.
-		partial := &e.After.begun[f.Kind-runs.Stdout]
+		partial := &e.After.partialRunes[f.Kind-runs.Stdout]
 		text = slices.Concat([]byte(*partial), text)
 		whole := wholeCharacters(text)
 		text, *partial = text[:whole], string(text[whole:])
@@ -113,7 +113,7 @@ func (e *excerpt) put(p piece) {
 // finish marks the end of the log. A UTF-8 character that is still incomplete becomes a replacement character. If
 // lacksEnd is set, later output may be lost, which a final gap shows.
 func (e *excerpt) finish(lacksEnd bool) {
-	for i, begun := range e.After.begun {
+	for i, begun := range e.After.partialRunes {
 		if begun != "" {
 			e.put(piece{e.After.seq, kindNames[runs.Stdout+runs.Kind(i)], "\uFFFD"})
 		}
@@ -136,17 +136,17 @@ func wholeCharacters(text []byte) int {
 
 // A position is where an excerpt ends, and the next one begins.
 type position struct {
-	seq   uint64    // The number of the last frame.
-	begun [2]string // The first bytes of a character of standard output and error, which a later frame completes.
+	seq          uint64    // The number of the last frame.
+	partialRunes [2]string // The first bytes of a character of standard output and error, which a later frame completes.
 }
 
 // MarshalJSON encodes p as the number of its frame. If that frame ended inside a UTF-8 character, the result is a
 // string like "17.e282.", which adds the pending bytes of standard output and standard error in hex.
 func (p position) MarshalJSON() ([]byte, error) {
-	if p.begun == [2]string{} {
+	if p.partialRunes == [2]string{} {
 		return strconv.AppendUint(nil, p.seq, 10), nil
 	}
-	return fmt.Appendf(nil, `"%d.%x.%x"`, p.seq, p.begun[0], p.begun[1]), nil
+	return fmt.Appendf(nil, `"%d.%x.%x"`, p.seq, p.partialRunes[0], p.partialRunes[1]), nil
 }
 
 // parsePosition parses a position in a log: a frame number, optionally followed by the hex bytes of an incomplete UTF-8
@@ -155,13 +155,13 @@ func parsePosition(text string) (p position, err error) {
 	if text == "" {
 		return p, nil
 	}
-	parts := strings.SplitN(text, ".", 1+len(p.begun))
+	parts := strings.SplitN(text, ".", 1+len(p.partialRunes))
 	p.seq, err = strconv.ParseUint(parts[0], 10, 64)
 	for i, part := range parts[1:] {
 		partial, failure := hex.DecodeString(part)
-		p.begun[i], err = string(partial), errors.Join(err, failure)
+		p.partialRunes[i], err = string(partial), errors.Join(err, failure)
 	}
-	if err != nil || max(len(p.begun[0]), len(p.begun[1])) >= utf8.UTFMax {
+	if err != nil || max(len(p.partialRunes[0]), len(p.partialRunes[1])) >= utf8.UTFMax {
 		return p, fmt.Errorf("want 0 or the value of the last answer, not %.40q", text)
 	}
 	return p, nil

@@ -55,7 +55,7 @@ func TestExcerpt_saysWhereItCutsAFrame(t *testing.T) {
 func TestExcerpt_skipsNothingAtTheStartOfAnAttempt(t *testing.T) {
 	t.Parallel()
 	for seq, want := range map[uint64]bool{101: false, 102: true} {
-		e := excerpt{isTail: true, before: 100}
+		e := excerpt{isTail: true, framesBefore: 100}
 		if err := e.add(runs.Frame{Seq: seq, Kind: runs.Stdout, Data: []byte("a\n")}); err != nil || e.Skipped != want {
 			t.Errorf("from frame %d, skipped is %t, %v", seq, e.Skipped, err)
 		}

@@ -14,11 +14,11 @@ import (
 // explain returns how the work with the id in the path ended, and who stopped it. If the id is that of a failed call,
 // or of a context which that call opened, the result is a stub that sends the browser to the call's own page.
 func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, error) {
-	q := questionOf(r, u, "")
+	q := cacheKeyOf(r, u, "")
 	if !journal.IsID(q.id) {
 		return nil, notFound("%.40q is not an id", q.id)
 	}
-	return recall(r.Context(), d.lists, q, func(ctx context.Context) (*journal.Explanation, error) {
+	return loadCached(r.Context(), d.listCache, q, func(ctx context.Context) (*journal.Explanation, error) {
 		if call, ok := d.explainCall(q.id, u); ok {
 			return call, nil
 		}

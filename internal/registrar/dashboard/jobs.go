@@ -34,7 +34,7 @@ type jobInfo struct {
 // list to one owner. Nothing else about u matters, so users with the same limit share a cached answer. Doubt says why
 // the list may be incomplete.
 func (d *Dashboard) listJobs(r *http.Request, u user) (jobList, error) {
-	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (jobList, error) {
+	return loadCached(r.Context(), d.listCache, cacheKeyOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (jobList, error) {
 		found, err := d.findJobs(ctx, u.Only, maxJobs)
 		list := jobList{Jobs: []jobInfo{}, More: found.More, Doubt: found.Doubt}
 		for _, j := range found.Jobs {

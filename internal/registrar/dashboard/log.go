@@ -18,13 +18,13 @@ import (
 // returns the tail of the log.
 func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
 	// The position is part of the cache key, as q.detail.
-	q := questionOf(r, u, r.URL.Query().Get("after"))
+	q := cacheKeyOf(r, u, r.URL.Query().Get("after"))
 	at, err := parsePosition(q.detail)
 	if err != nil {
 		return excerpt{}, badFilter("after: %v", err)
 	}
-	return recall(r.Context(), d.logs, q, func(ctx context.Context) (excerpt, error) {
-		run, err := d.resolve(u).Run(q.id)
+	return loadCached(r.Context(), d.logCache, q, func(ctx context.Context) (excerpt, error) {
+		run, err := d.resolverFor(u).Run(q.id)
 		if err != nil {
 			return excerpt{}, err
 		}
@@ -42,12 +42,12 @@ func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (ex
 		return e, nil
 	}
 	// Frames are numbered across attempts. The excerpt needs this offset to tell whether it starts at the beginning.
-	e.before = runs.FramesBefore(&run)
+	e.framesBefore = runs.FramesBefore(&run)
 	v := runs.View{After: e.After.seq}
 	if e.isTail {
 		v.Tail = new(uint64(tailLines))
 	}
-	format := d.valuesOf(run)
+	format := d.formatterFor(run)
 	add := func(f runs.Frame) error { return e.add(f.Shown(format)) }
 	var end runs.End
 	err := d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
@@ -115,9 +115,9 @@ func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) erro
 	}
 	// The request's context is not used, because its end would count as a cancel in the cluster. If the browser
 	// disconnects, the next write fails and ends the read.
-	ctx, stop := context.WithTimeout(d.life, longAction)
+	ctx, stop := context.WithTimeout(d.lifetime, longAction)
 	defer stop()
-	format := d.valuesOf(run)
+	format := d.formatterFor(run)
 	end, err := d.attach(ctx, run, v, runs.Reader{
 		Frame: func(f runs.Frame) error { return write(f.Shown(format).Text()) },
 		Gap:   func(_, _ uint64) error { return note(lineGone) },

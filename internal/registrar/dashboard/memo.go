@@ -21,10 +21,10 @@ const (
 
 // A memo lets requests share their answers, so that many pages cost no more than one.
 type memo struct {
-	life    context.Context // Searches do not end with the request that has begun them.
-	size    int
-	timeout time.Duration // For one search.
-	running sync.WaitGroup
+	lifetime context.Context // Searches do not end with the request that has begun them.
+	size     int
+	timeout  time.Duration // For one search.
+	running  sync.WaitGroup
 
 	mu      sync.Mutex     // Guards the fields below, and those of all entries.
 	entries map[any]*entry // At most size. If they are all being searched, further requests are refused.
@@ -35,21 +35,21 @@ type entry struct{ last, next *search }
 
 // A search finds one answer. Its other fields are set when done is closed.
 type search struct {
-	done  chan struct{}
-	value any
-	err   error
-	fresh time.Time // Until when it needs no successor.
+	done       chan struct{}
+	value      any
+	err        error
+	freshUntil time.Time // Until when it needs no successor.
 }
 
 func newMemo(life context.Context, size int, timeout time.Duration) *memo {
-	return &memo{life: life, size: size, timeout: timeout, entries: make(map[any]*entry)}
+	return &memo{lifetime: life, size: size, timeout: timeout, entries: make(map[any]*entry)}
 }
 
-// recall returns the cached answer for key, and calls find if there is no fresh one. Concurrent requests share that
-// call. If the call is slow and a stale answer exists, recall returns the stale answer.
+// loadCached returns the cached answer for key, and calls find if there is no fresh one. Concurrent requests share that
+// call. If the call is slow and a stale answer exists, loadCached returns the stale answer.
 //
 // key must include everything that the answer depends on, also the user. The caller must not modify the result.
-func recall[T any](ctx context.Context, m *memo, key any, find func(context.Context) (T, error)) (none T, err error) {
+func loadCached[T any](ctx context.Context, m *memo, key any, find func(context.Context) (T, error)) (none T, err error) {
 	// last is the cached answer, if any. next is the running call of find, or nil if last is fresh.
 	last, next, err := m.begin(key, func(ctx context.Context) (any, error) { return find(ctx) })
 	if err != nil {
@@ -80,20 +80,20 @@ func (m *memo) begin(key any, find func(context.Context) (any, error)) (last, ne
 	defer m.mu.Unlock()
 	e := m.entries[key]
 	if e == nil {
-		if m.life.Err() != nil || !m.makeRoom() {
+		if m.lifetime.Err() != nil || !m.makeRoom() {
 			return nil, nil, web.Problemf(http.StatusServiceUnavailable, "busy", "the registrar cannot take more requests of pages now").WithRetry(1)
 		}
 		e = new(entry)
 		m.entries[key] = e
 	}
-	if e.last != nil && time.Now().Before(e.last.fresh) {
+	if e.last != nil && time.Now().Before(e.last.freshUntil) {
 		return e.last, nil, nil
 	}
-	if e.last != nil && time.Since(e.last.fresh) > maxStale {
+	if e.last != nil && time.Since(e.last.freshUntil) > maxStale {
 		e.last = nil
 	}
 	if e.next == nil {
-		if err := m.life.Err(); err != nil {
+		if err := m.lifetime.Err(); err != nil {
 			return nil, nil, err
 		}
 		s := &search{done: make(chan struct{})}
@@ -106,12 +106,12 @@ func (m *memo) begin(key any, find func(context.Context) (any, error)) (last, ne
 // run performs the search s, caches its answer in e, and wakes the waiting requests. The longer the search took, the
 // longer its answer stays fresh, which bounds the load from expensive pages. Errors are not cached.
 func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error)) {
-	ctx, stop := context.WithTimeout(m.life, m.timeout)
+	ctx, stop := context.WithTimeout(m.lifetime, m.timeout)
 	defer stop()
 	begun := time.Now()
 	s.value, s.err = find(ctx)
 	// A search may be slow only because a node did not answer, so maxStale caps the time of reuse.
-	s.fresh = time.Now().Add(min(max(minFresh, freshFactor*time.Since(begun)), maxStale))
+	s.freshUntil = time.Now().Add(min(max(minFresh, freshFactor*time.Since(begun)), maxStale))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e.last, e.next = s, nil
@@ -126,14 +126,14 @@ func (m *memo) run(e *entry, s *search, find func(context.Context) (any, error))
 func (m *memo) makeRoom() bool {
 	// In an entry, next is the running search and last is the cached answer. Either may be nil.
 	maps.DeleteFunc(m.entries, func(_ any, e *entry) bool {
-		return e.next == nil && (e.last == nil || time.Since(e.last.fresh) > maxStale)
+		return e.next == nil && (e.last == nil || time.Since(e.last.freshUntil) > maxStale)
 	})
 	if len(m.entries) < m.size {
 		return true
 	}
 	var oldest any
 	for key, e := range m.entries {
-		if e.next == nil && (oldest == nil || e.last.fresh.Before(m.entries[oldest].last.fresh)) {
+		if e.next == nil && (oldest == nil || e.last.freshUntil.Before(m.entries[oldest].last.freshUntil)) {
 			oldest = key
 		}
 	}
@@ -141,15 +141,15 @@ func (m *memo) makeRoom() bool {
 	return oldest != nil
 }
 
-// forget makes later requests search anew, so that they see the result of an action.
-func (m *memo) forget() {
+// invalidate makes later requests search anew, so that they see the result of an action.
+func (m *memo) invalidate() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clear(m.entries)
 }
 
-// wait waits for all searches. m.life must be done.
+// wait waits for all searches. m.lifetime must be done.
 func (m *memo) wait() {
-	m.forget() // This waits for a call of begin that has seen m alive.
+	m.invalidate() // This waits for a call of begin that has seen m alive.
 	m.running.Wait()
 }

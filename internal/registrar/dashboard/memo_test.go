@@ -18,7 +18,7 @@ func TestMemo_sharesAnswersAndDoesNotWaitLong(t *testing.T) {
 		defer end()
 		var searches atomic.Int64
 		ask := func(key string) (int64, error) {
-			return recall(t.Context(), m, key, func(context.Context) (int64, error) {
+			return loadCached(t.Context(), m, key, func(context.Context) (int64, error) {
 				time.Sleep(time.Second)
 				return searches.Add(1), nil
 			})
@@ -42,7 +42,7 @@ func TestMemo_sharesAnswersAndDoesNotWaitLong(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		expect("after it", 2)
-		m.forget()
+		m.invalidate()
 		expect("after an action", 3)
 		time.Sleep(time.Minute)
 		expect("after a pause", 4)

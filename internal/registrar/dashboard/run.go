@@ -37,23 +37,23 @@ type runDetails struct {
 	Explanation   *journal.Explanation `json:"explanation,omitempty"`
 }
 
-// A question is the key of an answer in a [memo].
-type question struct {
+// A cacheKey is the key of an answer in a [memo].
+type cacheKey struct {
 	user
 	pattern, id, detail string
 }
 
-// questionOf returns the cache key for r: its user, its route, the id in its path, and any further detail that the
+// cacheKeyOf returns the cache key for r: its user, its route, the id in its path, and any further detail that the
 // answer depends on.
-func questionOf(r *http.Request, u user, detail string) question {
-	return question{u, r.Pattern, r.PathValue("id"), detail}
+func cacheKeyOf(r *http.Request, u user, detail string) cacheKey {
+	return cacheKey{u, r.Pattern, r.PathValue("id"), detail}
 }
 
 // showRun returns the data for the page of a run. If u may not read the run's contents, the answer says why. Without a
 // token there is no owner, so the guard's own reason is shown instead.
 func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
-	q := questionOf(r, u, "")
-	details, err := recall(r.Context(), d.logs, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
+	q := cacheKeyOf(r, u, "")
+	details, err := loadCached(r.Context(), d.logCache, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
 	if err == nil && !u.Viewer.Reads(details.Run.By) {
 		details.Unreadable = "only its owner and admins may read its arguments, its result and its log"
 		// The guard is the HTTP middleware that checks scopes. An empty owner means that the request has no token.
@@ -67,7 +67,7 @@ func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 // describeRun returns the run with that id, and who canceled it. It adds the arguments, the result and the error only
 // if u may read them. A missing result is reported as gone only if all reads succeeded.
 func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDetails, error) {
-	run, err := d.resolve(u).Run(id)
+	run, err := d.resolverFor(u).Run(id)
 	if err != nil {
 		return runDetails{}, err
 	}
@@ -80,25 +80,25 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	}
 	// The argument true also fetches the result, from the run's node if necessary.
 	c := d.contentsOf(ctx, run, true)
-	details.Arguments, details.ArgumentsCut = startOf(tagged.ShowArguments(c.args))
-	details.Result, details.ResultCut = startOf(d.valuesOf(run)(c.end.Result))
+	details.Arguments, details.ArgumentsCut = clipValue(tagged.ShowArguments(c.args))
+	details.Result, details.ResultCut = clipValue(d.formatterFor(run)(c.end.Result))
 	details.ArgumentsGone, details.ResultGone = c.noArgs, c.end.NoResult && c.incomplete == nil
 	details.Error, details.Doubt = errorOf(&c.end), uncertain.Reason(c.incomplete)
 	return details, nil
 }
 
-// valuesOf returns a function that formats the result and the messages of run for people. Values may use the encoding
-// of package tagged for types that JSON lacks. Only the run's record tells whether they do, so the callback reads it on
-// demand. A failed read counts as a missing record.
-func (d *Dashboard) valuesOf(run journal.Run) tagged.View {
+// formatterFor returns a function that formats the result and the messages of run for people. Values may use the
+// encoding of package tagged for types that JSON lacks. Only the run's record tells whether they do, so the callback
+// reads it on demand. A failed read counts as a missing record.
+func (d *Dashboard) formatterFor(run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
 		record, _ := d.cfg.History.ReadRecord(queue.RecordID(&run))
 		return runs.MayBeTagged(record)
 	})
 }
 
-// startOf returns value, or its start if it is too large for a page.
-func startOf(value []byte) (_ string, isCut bool) {
+// clipValue returns value, or its start if it is too large for a page.
+func clipValue(value []byte) (_ string, isCut bool) {
 	if len(value) <= maxValue {
 		return string(value), false
 	}
@@ -111,7 +111,7 @@ func (d *Dashboard) ErrorOf(run journal.Run) (_ *runs.Failure, incomplete error)
 	if !run.IsOver() || run.State == journal.RunOK {
 		return nil, nil
 	}
-	ctx, stop := context.WithTimeout(d.life, readTimeout)
+	ctx, stop := context.WithTimeout(d.lifetime, readTimeout)
 	defer stop()
 	// The argument false skips fetching the result.
 	c := d.contentsOf(ctx, run, false)
@@ -200,7 +200,7 @@ func (d *Dashboard) saveValue(w http.ResponseWriter, r *http.Request, u user, wh
 		return err
 	}
 	defer release()
-	ctx, stop := context.WithTimeout(d.life, readTimeout)
+	ctx, stop := context.WithTimeout(d.lifetime, readTimeout)
 	defer stop()
 	c := d.contentsOf(ctx, run, what == "result")
 	value := c.args
@@ -222,12 +222,12 @@ func (d *Dashboard) saveValue(w http.ResponseWriter, r *http.Request, u user, wh
 // beginDownload returns the run that r names, and reserves one of the maxDownloads slots until release is called. If
 // none is free, it fails and asks the client to retry in a second.
 func (d *Dashboard) beginDownload(r *http.Request, u user) (run journal.Run, release func(), err error) {
-	if run, err = d.resolve(u).Run(r.PathValue("id")); err != nil {
+	if run, err = d.resolverFor(u).Run(r.PathValue("id")); err != nil {
 		return run, nil, err
 	}
 	select {
-	case d.downloads <- struct{}{}:
-		return run, func() { <-d.downloads }, nil
+	case d.downloadSlots <- struct{}{}:
+		return run, func() { <-d.downloadSlots }, nil
 	default:
 		return run, nil, web.Problemf(http.StatusServiceUnavailable, "busy", "%d files are being saved already", maxDownloads).WithRetry(1)
 	}

@@ -20,7 +20,7 @@ import (
 
 // Limits of a list of runs.
 const (
-	usualRuns = 100
+	defaultRuns = 100
 	// Limit (history): Runs that the dashboard lists or cancels at once: {}. Cancel their batch or their owner instead.
 	maxRuns     = 1000
 	scanPage    = 2048   // How many runs are read at once.
@@ -80,7 +80,7 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	// ParseID stores a complete id directly. Anything shorter must be looked up.
 	if digits := r.URL.Query().Get("batch"); err == nil && digits != "" && !lookup.ParseID(digits, &f.query.Batch) {
 		var found batches.Selection
-		found, err = d.resolve(u).Batch(r.Context(), digits)
+		found, err = d.resolverFor(u).Batch(r.Context(), digits)
 		f.query.Batch = found.ID
 	}
 	switch by := f.query.By; {
@@ -92,7 +92,7 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	case !u.Allows(by):
 		return runList{Runs: []listedRun{}}, nil
 	}
-	return recall(r.Context(), d.lists, f, func(context.Context) (runList, error) { return d.searchRuns(&f), nil })
+	return loadCached(r.Context(), d.listCache, f, func(context.Context) (runList, error) { return d.searchRuns(&f), nil })
 }
 
 // filterOf parses the query parameters of r into a filter of runs. The batch is left to the caller, because an
@@ -133,7 +133,7 @@ func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	if text := p.Get("tree"); text != "" && !lookup.ParseID(text, &f.query.Tree) {
 		return f, badFilter("tree: want a whole id, not %.40q", text)
 	}
-	f.query.Limit, err = limitOf(r, usualRuns, maxRuns)
+	f.query.Limit, err = limitOf(r, defaultRuns, maxRuns)
 	return f, err
 }
 

@@ -20,7 +20,7 @@ type scheduleList struct {
 // listSchedules returns the schedules of the owner u.Only, or all schedules if that is empty. Nothing else about u
 // matters, so users with the same limit share a cached answer.
 func (d *Dashboard) listSchedules(r *http.Request, u user) (scheduleList, error) {
-	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (list scheduleList, err error) {
+	return loadCached(r.Context(), d.listCache, cacheKeyOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (list scheduleList, err error) {
 		ctx, stop := context.WithTimeout(ctx, readTimeout)
 		defer stop()
 		err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
@@ -42,7 +42,7 @@ func (d *Dashboard) changeSchedule(r *http.Request, u user) (state queue.Schedul
 	case !u.Allows(key.Owner):
 		return state, &lookup.NotOwnError{Owner: u.Only}
 	}
-	ctx, done := d.act(maxAction)
+	ctx, done := d.beginAction(maxAction)
 	defer done()
 	action, by := path.Base(r.Pattern), web.Caller(r.Context())
 	// Log: The user in `by` pauses, resumes or runs the schedule `name`, as `action` says.

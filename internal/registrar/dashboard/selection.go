@@ -23,11 +23,11 @@ type happened struct {
 	Left    int               `json:"left,omitempty"` // How many events of cancels were left out.
 }
 
-// choose returns the message with the newest events that the page shows, as an observer may see them. Events of
+// selectEvents returns the message with the newest events that the page shows, as an observer may see them. Events of
 // cancels, which have a Wave, are limited separately from those of lost links and processes, so that neither can crowd
 // out the other. A Wave is the id that all events of one cancel share. Left counts the events of cancels that did not
 // fit.
-func choose(entries []journal.Entry[journal.Event]) (msg happened) {
+func selectEvents(entries []journal.Entry[journal.Event]) (msg happened) {
 	cancels, others := 0, 0
 	for i := range slices.Backward(entries) {
 		switch e := &entries[i].Value; {
@@ -45,9 +45,9 @@ func choose(entries []journal.Entry[journal.Event]) (msg happened) {
 	return viewer.Show(viewer.Observer(), msg)
 }
 
-// changes returns the last maxChanges registry events that are about nodes. These are all events without an actor,
+// nodeChanges returns the last maxChanges registry events that are about nodes. These are all events without an actor,
 // except for resets, which only mark a gap in the stream.
-func changes(events []journal.Entry[discovery.Event]) (selected []discovery.Event) {
+func nodeChanges(events []journal.Entry[discovery.Event]) (selected []discovery.Event) {
 	for i := range events {
 		if e := events[i].Value; e.Actor == nil && e.Type != discovery.EventReset {
 			selected = append(selected, e)

@@ -162,11 +162,11 @@ func (d *Dashboard) advance(at *cursor) []message {
 	var msg happened
 	if at.source != view.source || events.Missed || changed.Missed {
 		*at = cursor{source: view.source}
-		messages = d.begin(at)
+		messages = d.firstMessages(at)
 	} else {
-		msg = choose(events.Entries)
-		msg.Changes = changes(changed.Entries)
-		at.journal, at.registry = last(events.Entries, at.journal), last(changed.Entries, at.registry)
+		msg = selectEvents(events.Entries)
+		msg.Changes = nodeChanges(changed.Entries)
+		at.journal, at.registry = lastNumber(events.Entries, at.journal), lastNumber(changed.Entries, at.registry)
 	}
 	if at.health != view.healthHash {
 		messages = append(messages, message{eventHealth, view.health})
@@ -183,19 +183,19 @@ func (d *Dashboard) advance(at *cursor) []message {
 	return messages
 }
 
-// begin returns the first messages for a new page: a greeting, recent cancels and other past events. It moves the
-// cursor at past these events.
-func (d *Dashboard) begin(at *cursor) []message {
+// firstMessages returns the first messages for a new page: a greeting, recent cancels and other past events. It moves
+// the cursor at past these events.
+func (d *Dashboard) firstMessages(at *cursor) []message {
 	// If a ring is empty, its number must be from before it was read, or an event in between would be skipped.
 	at.journal, at.registry = d.cfg.Journal.Last(), d.cfg.Registry.Last()
 	past, changed := d.cfg.Journal.All(), d.cfg.Registry.All()
-	at.journal, at.registry = last(past, at.journal), last(changed, at.registry)
+	at.journal, at.registry = lastNumber(past, at.journal), lastNumber(changed, at.registry)
 	var cancels []journal.Event
 	if d.cfg.Cancels != nil {
 		cancels = d.cfg.Cancels()
 	}
-	msg := choose(past)
-	msg.Changes = changes(changed)
+	msg := selectEvents(past)
+	msg.Changes = nodeChanges(changed)
 	// The greeting tells the page whether actions are allowed. Cancels are sent separately, because other events may
 	// have pushed them out of the journal.
 	return []message{
@@ -205,8 +205,8 @@ func (d *Dashboard) begin(at *cursor) []message {
 	}
 }
 
-// last returns the number of the last entry, or otherwise if there is none.
-func last[T any](entries []journal.Entry[T], otherwise uint64) uint64 {
+// lastNumber returns the number of the last entry, or otherwise if there is none.
+func lastNumber[T any](entries []journal.Entry[T], otherwise uint64) uint64 {
 	if len(entries) == 0 {
 		return otherwise
 	}

@@ -78,7 +78,7 @@ func matches(r *discovery.Record, words []string) bool {
 	text := strings.ToLower(strings.Join(append([]string{r.Actor.Name, actorname.Shown(r.Actor.Name), r.Actor.Node.Name, string(r.State)}, r.Endpoints...), "\n"))
 	for _, word := range words {
 		isID := len(word) >= minID && strings.Contains(r.Actor.UUID.String(), word)
-		if !isID && !strings.Contains(text, word) && !strings.Contains(stem(text), word) {
+		if !isID && !strings.Contains(text, word) && !strings.Contains(maskNumbers(text), word) {
 			return false
 		}
 	}

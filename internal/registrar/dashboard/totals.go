@@ -31,7 +31,7 @@ type figure struct {
 }
 
 func (d *Dashboard) showTotals(r *http.Request, u user) (totals, error) {
-	return recall(r.Context(), d.lists, questionOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (totals, error) {
+	return loadCached(r.Context(), d.listCache, cacheKeyOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (totals, error) {
 		return d.count(ctx, u.Only), nil
 	})
 }

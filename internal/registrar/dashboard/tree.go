@@ -35,12 +35,12 @@ type branch struct {
 
 // showTree returns the ancestors and descendants of the run or job whose whole id is in the path.
 func (d *Dashboard) showTree(r *http.Request, u user) (tree, error) {
-	q := questionOf(r, u, "")
+	q := cacheKeyOf(r, u, "")
 	var id identity.UUID
 	if !lookup.ParseID(q.id, &id) {
 		return tree{}, notFound("%.40q is not a whole id", q.id)
 	}
-	return recall(r.Context(), d.lists, q, func(context.Context) (tree, error) { return d.findTree(id, u), nil })
+	return loadCached(r.Context(), d.listCache, q, func(context.Context) (tree, error) { return d.findTree(id, u), nil })
 }
 
 // findTree returns the relatives of id that u may see. It searches separately for failed and for open descendants, so that

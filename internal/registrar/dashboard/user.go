@@ -41,8 +41,8 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 	return d.withOwnIDs(r, a, u), nil
 }
 
-// resolve returns the resolver for the ids in a request of u.
-func (d *Dashboard) resolve(u user) lookup.Resolver {
+// resolverFor returns the resolver for the ids in a request of u.
+func (d *Dashboard) resolverFor(u user) lookup.Resolver {
 	return lookup.Resolver{History: d.cfg.History, Rights: u}
 }
 

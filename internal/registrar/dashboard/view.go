@@ -170,7 +170,7 @@ func groupActors(actors []discovery.Record, nodes map[identity.UUID]bool) groups
 		if !nodes[a.Node.UUID] {
 			continue
 		}
-		k := key{a.Node.UUID, stem(a.Name)}
+		k := key{a.Node.UUID, maskNumbers(a.Name)}
 		if g := found[k]; g != nil {
 			// With a second member, the group no longer stands for one actor, and shows the masked name.
 			g.Name, g.UUID = k.stem, identity.UUID{}
@@ -204,9 +204,9 @@ func largest(groups []group) []group {
 	return append(groups[:maxGroups-1], rest)
 }
 
-// stem replaces each number in a name by "#", so that similar names are equal: "feed-17" becomes "feed-#". The page's
-// script applies the same rule.
-func stem(name string) string {
+// maskNumbers replaces each number in a name by "#", so that similar names are equal: "feed-17" becomes "feed-#". The
+// page's script applies the same rule.
+func maskNumbers(name string) string {
 	if !strings.ContainsAny(name, "0123456789") {
 		return name
 	}

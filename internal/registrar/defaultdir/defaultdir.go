@@ -51,9 +51,9 @@ type Label struct {
 
 // A dir is a directory below the root.
 type dir struct {
-	path  string
-	label Label
-	used  time.Time
+	path     string
+	label    Label
+	lastUsed time.Time
 }
 
 // Claim returns the directory that the registrar with label has used before, or a new one. No other registrar gets the
@@ -74,7 +74,7 @@ func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 			timeout = lockTimeout
 		}
 		// If another registrar holds this directory, try the next. Success and any other error are final.
-		if lock, err := take(d.path, label, timeout); !errors.Is(err, statedir.ErrInUse) {
+		if lock, err := lockAndLabel(d.path, label, timeout); !errors.Is(err, statedir.ErrInUse) {
 			return d.path, lock, err
 		}
 	}
@@ -82,7 +82,7 @@ func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 	if path, err = os.MkdirTemp(root, ""); err != nil {
 		return "", nil, err
 	}
-	if lock, err = take(path, label, 0); err != nil {
+	if lock, err = lockAndLabel(path, label, 0); err != nil {
 		return "", nil, errors.Join(err, os.RemoveAll(path))
 	}
 	return path, lock, nil
@@ -99,13 +99,13 @@ func list(root string) (all []dir, err error) {
 			continue
 		}
 		for _, name := range []string{labelFile, store.FileName} {
-			if info, err := os.Stat(filepath.Join(d.path, name)); err == nil && info.ModTime().After(d.used) {
-				d.used = info.ModTime()
+			if info, err := os.Stat(filepath.Join(d.path, name)); err == nil && info.ModTime().After(d.lastUsed) {
+				d.lastUsed = info.ModTime()
 			}
 		}
 		all = append(all, d)
 	}
-	slices.SortFunc(all, func(a, b dir) int { return b.used.Compare(a.used) })
+	slices.SortFunc(all, func(a, b dir) int { return b.lastUsed.Compare(a.lastUsed) })
 	return all, err
 }
 
@@ -129,9 +129,9 @@ func candidates(all []dir, label Label) []dir {
 	return append(same, others...)
 }
 
-// take locks the directory at path, waiting up to timeout, and writes label into it. Closing the result unlocks the
-// directory.
-func take(path string, label Label, timeout time.Duration) (io.Closer, error) {
+// lockAndLabel locks the directory at path, waiting up to timeout, and writes label into it. Closing the result unlocks
+// the directory.
+func lockAndLabel(path string, label Label, timeout time.Duration) (io.Closer, error) {
 	lock, err := lockDir(path, timeout)
 	if err != nil {
 		return nil, err
@@ -163,7 +163,7 @@ func lockDir(path string, timeout time.Duration) (io.Closer, error) {
 func prune(all []dir, host string) {
 	for _, d := range all[min(len(all), keepRecent):] {
 		// DefaultAge is how long a history keeps its runs by default.
-		isOld := time.Since(d.used) > store.DefaultAge
+		isOld := time.Since(d.lastUsed) > store.DefaultAge
 		if !isOld && d.label.Host != host {
 			continue
 		}
@@ -182,6 +182,6 @@ func prune(all []dir, host string) {
 // that this look does not count as a use.
 func (d dir) hasWaitingRuns() bool {
 	has := store.DirHasUnbegun(d.path)
-	_ = os.Chtimes(filepath.Join(d.path, store.FileName), d.used, d.used) // If this fails, d only stays longer.
+	_ = os.Chtimes(filepath.Join(d.path, store.FileName), d.lastUsed, d.lastUsed) // If this fails, d only stays longer.
 	return has
 }

@@ -91,14 +91,14 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}
-	if s.round.now.Sub(identity.Born(r.ID)) > oldID {
+	if s.round.now.Sub(identity.Born(r.ID)) > maxIDAge {
 		a.Waiting.Due = s.round.now.Truncate(time.Second)
 	}
 	if r.Group != "" {
 		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.round.now.UnixMicro())
 	}
 	s.parts.attach(a.Waiting.Parts)
-	s.keys.hold(&a.Record)
+	s.keys.markKeyTaken(&a.Record)
 	s.round.write(e)
 	s.enqueue(e)
 	// A cancel of the run's batch or owner that is still under way takes this run, too.

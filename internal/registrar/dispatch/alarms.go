@@ -19,8 +19,8 @@ const planSuffix = " (needs newer registrars)"
 const (
 	// Limit (runs): Time for which a retry waits for another machine: {}. Then the same machine may take it.
 	avoidFor = 10 * time.Second
-	// oldID is the age from which an id does not tell when its run was queued.
-	oldID = time.Minute
+	// maxIDAge is the age from which an id does not tell when its run was queued.
+	maxIDAge = time.Minute
 	// clockStep is how far the clock must go back before the delays are checked.
 	clockStep = 2 * time.Second
 )
@@ -36,13 +36,13 @@ type alarmTable struct {
 	round *round
 
 	pending order.Alarms
-	// latest has the monotonic ends of the pauses that the clock would prolong, because it has gone back.
-	latest   map[identity.UUID]time.Time
-	lastRead time.Time // The last reading of the clock.
+	// monotonicDue has the monotonic ends of the pauses that the clock would prolong, because it has gone back.
+	monotonicDue map[identity.UUID]time.Time
+	lastRead     time.Time // The last reading of the clock.
 }
 
 func newAlarmTable(rd *round) *alarmTable {
-	return &alarmTable{round: rd, latest: make(map[identity.UUID]time.Time), lastRead: rd.now}
+	return &alarmTable{round: rd, monotonicDue: make(map[identity.UUID]time.Time), lastRead: rd.now}
 }
 
 // endpointOf returns the endpoint that the actor must declare.
@@ -123,10 +123,10 @@ func (at *alarmTable) endOfDelay(e *store.Entry) time.Time {
 	r, pause := &e.Record.Run, e.Waiting.Pause
 	left := r.NotBefore.Sub(at.round.now)
 	// pause is zero if the client named an absolute time. Differences below clockStep are tolerated.
-	if pause > 0 && left > pause+clockStep && at.latest[r.ID].IsZero() {
-		at.latest[r.ID] = at.round.now.Add(pause)
+	if pause > 0 && left > pause+clockStep && at.monotonicDue[r.ID].IsZero() {
+		at.monotonicDue[r.ID] = at.round.now.Add(pause)
 	}
-	if latest, ok := at.latest[r.ID]; ok {
+	if latest, ok := at.monotonicDue[r.ID]; ok {
 		left = min(left, latest.Sub(at.round.now))
 	}
 	return at.round.now.Add(left)
@@ -137,7 +137,7 @@ func (at *alarmTable) endOfDelay(e *store.Entry) time.Time {
 func (at *alarmTable) remove(e *store.Entry) {
 	if e.Waiting.Plan != nil {
 		at.pending.Remove(e.ID())
-		delete(at.latest, e.ID())
+		delete(at.monotonicDue, e.ID())
 	}
 }
 

@@ -14,20 +14,20 @@ import (
 
 // An assignment is a run that a node has.
 type assignment struct {
-	run     journal.Run // Only what selects it, and its node.
-	since   time.Time
-	version int                 // Of the run when it was assigned.
-	parts   []identity.UUID     // Of its request, until it has begun.
-	cancel  *journal.KeptCancel // The node gets it until the run is over.
-	sendAt  time.Time           // Until then, the canceller may reach the node itself, and count the run.
-	freeAt  time.Time           // When the group of a lost run goes on.
+	run          journal.Run // Only what selects it, and its node.
+	since        time.Time
+	version      int                 // Of the run when it was assigned.
+	parts        []identity.UUID     // Of its request, until it has begun.
+	cancel       *journal.KeptCancel // The node gets it until the run is over.
+	sendCancelAt time.Time           // Until then, the canceller may reach the node itself, and count the run.
+	freeGroupAt  time.Time           // When the group of a lost run goes on.
 }
 
 // isUnbegun reports whether the run came from the queue, and its node is not known to have begun it.
 func (a *assignment) isUnbegun() bool { return a.run.Stored && a.run.State == journal.RunQueued }
 
 // isLost reports whether the run is over, and a only remains to hold up its group until the processes are surely gone.
-func (a *assignment) isLost() bool { return !a.freeAt.IsZero() }
+func (a *assignment) isLost() bool { return !a.freeGroupAt.IsZero() }
 
 // An assignmentTable has the open runs that nodes have, and passes cancels on to these nodes. It also has runs that
 // started without the queue, as far as the dispatcher has heard of them. The order does not know those.
@@ -49,7 +49,7 @@ func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFi
 		a.cancel = cancelFor(a.run.ID, c)
 	}
 	// Lift any delay that an earlier cancel set.
-	a.sendAt = time.Time{}
+	a.sendCancelAt = time.Time{}
 	at.sendCancel(a)
 	return isFirst
 }
@@ -86,7 +86,7 @@ func (at *assignmentTable) unbegunOn(node identity.NodeID) (runs []queue.Return)
 // dispatcher's cancel arrived first.
 func (at *assignmentTable) cancelLater(run identity.UUID, c *journal.KeptCancel) {
 	if a := at.byRun[run]; a != nil && a.cancel == nil {
-		a.cancel, a.sendAt = c, at.round.now.Add(queue.AnswerTimeout)
+		a.cancel, a.sendCancelAt = c, at.round.now.Add(queue.AnswerTimeout)
 	}
 }
 
@@ -112,7 +112,7 @@ func (at *assignmentTable) add(e *store.Entry) {
 // sendCancel adds the cancel of a to the next notice for its node, if there is one and it is due. If the notice is full,
 // maintenance tries again. A notice is the message that a node gets after the round is committed.
 func (at *assignmentTable) sendCancel(a *assignment) {
-	if a.cancel == nil || at.round.now.Before(a.sendAt) {
+	if a.cancel == nil || at.round.now.Before(a.sendCancelAt) {
 		return
 	}
 	if n := at.round.noticeFor(a.run.Node); len(n.Cancels) < journal.MaxCancels {

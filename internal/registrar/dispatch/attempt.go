@@ -119,10 +119,10 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	// Free the run's unique text, and wake whatever waits for the run.
 	s.closed(&a.run)
 	if a.run.Stored && r.State == journal.RunLost && a.run.Group != "" {
-		if a.freeAt.IsZero() {
-			a.freeAt = s.round.now.Add(lostPause)
+		if a.freeGroupAt.IsZero() {
+			a.freeGroupAt = s.round.now.Add(lostPause)
 		}
-		if s.round.now.Before(a.freeAt) {
+		if s.round.now.Before(a.freeGroupAt) {
 			return
 		}
 	}

@@ -31,8 +31,8 @@ func newBatchTable(rd *round, o *order.Machine) *batchTable {
 }
 
 type batchNote struct {
-	note *store.Note
-	used time.Time // When its batch last had runs.
+	note       *store.Note
+	lastActive time.Time // When its batch last had runs.
 }
 
 // A batchData is the data of a note of a batch.
@@ -119,8 +119,8 @@ func (bt *batchTable) setSize(size *queue.Size) {
 func (bt *batchTable) expire() {
 	for key, n := range bt.settings {
 		if bt.order.HasBatch(key.ID) {
-			n.used = bt.round.now
-		} else if bt.round.now.Sub(n.used) > keepSetting {
+			n.lastActive = bt.round.now
+		} else if bt.round.now.Sub(n.lastActive) > keepSetting {
 			// Delete the stored setting. The zero Setting lifts the pause and the limit in memory.
 			bt.round.releaseNote(n.note)
 			bt.order.Set(key, order.Setting{})

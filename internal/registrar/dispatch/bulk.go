@@ -27,11 +27,11 @@ type bulkChange struct {
 	isInOrder bool // The order still has its runs, and they are not due.
 
 	// Only the bulk change of a request has the following fields.
-	key     any                 // The same for a repeat of the request.
-	cancel  *journal.KeptCancel // It also takes the runs that are added and that this selects. It may be nil.
-	count   int                 // How many runs it has changed since the last answer.
-	changed []identity.UUID     // Some of them.
-	touched time.Time           // When it was last answered.
+	key        any                 // The same for a repeat of the request.
+	cancel     *journal.KeptCancel // It also takes the runs that are added and that this selects. It may be nil.
+	count      int                 // How many runs it has changed since the last answer.
+	changed    []identity.UUID     // Some of them.
+	answeredAt time.Time           // When it was last answered.
 }
 
 // A bulkTable has the bulk changes that are under way, and gives them a share of each round.
@@ -146,14 +146,14 @@ func (bt *bulkTable) reportProgress(calls []*call) {
 		c.answer.More = len(change.ids) > 0 || bt.awaitsOthers(change)
 		change.count = 0
 		c.answer.Ended, change.changed = change.changed, nil
-		change.touched = bt.round.now
+		change.answeredAt = bt.round.now
 		if !c.answer.More {
 			// This is the last answer. A nil key says that no client waits for the change anymore.
 			change.key = nil
 		}
 	}
 	bt.active = slices.DeleteFunc(bt.active, func(change *bulkChange) bool {
-		return len(change.ids) == 0 && (change.key == nil || bt.round.now.Sub(change.touched) > keepBulkChange)
+		return len(change.ids) == 0 && (change.key == nil || bt.round.now.Sub(change.answeredAt) > keepBulkChange)
 	})
 }
 

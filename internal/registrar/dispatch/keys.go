@@ -178,8 +178,8 @@ func (kt *keyTable) claim(c *journal.Claim) queue.Answer {
 	return queue.Answer{}
 }
 
-// hold records that the new run has taken its key, if it has one. So a repeat in the same round finds it.
-func (kt *keyTable) hold(r *journal.RunRecord) {
+// markKeyTaken records that the new run has taken its key, if it has one. So a repeat in the same round finds it.
+func (kt *keyTable) markKeyTaken(r *journal.RunRecord) {
 	if r.Key != (journal.Hash{}) {
 		kt.holders[r.Key] = &journal.Claim{Key: r.Key, Request: r.Request, Run: r.Run.ID, Started: true}
 	}

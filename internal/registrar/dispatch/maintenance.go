@@ -20,12 +20,12 @@ const (
 
 // A maintenance is the state of the periodic work.
 type maintenance struct {
-	done, expired time.Time
-	isQuick       bool            // The timer fires after offerEvery.
-	held          []identity.UUID // The runs on hold that checkHeld reads next.
-	mustRecount   bool            // A run has stopped waiting, and what it has taken in the store is not known.
-	resumeGroups  func()          // Ends the pause with which the term has begun.
-	resumeAt      time.Time
+	lastRun, lastExpiry time.Time
+	isQuick             bool            // The timer fires after offerEvery.
+	held                []identity.UUID // The runs on hold that checkHeld reads next.
+	mustRecount         bool            // A run has stopped waiting, and what it has taken in the store is not known.
+	resumeGroups        func()          // Ends the pause with which the term has begun.
+	resumeAt            time.Time
 }
 
 // nextMaintenance returns the time until the maintenance timer should fire. The interval is shorter while runs are
@@ -34,7 +34,7 @@ type maintenance struct {
 func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
 	wasQuick := s.maintenance.isQuick
 	if s.maintenance.isQuick = s.order.IsReady(); s.maintenance.isQuick {
-		return offerEvery, !wasQuick && s.round.now.Sub(s.maintenance.done) < maintainEvery-offerEvery
+		return offerEvery, !wasQuick && s.round.now.Sub(s.maintenance.lastRun) < maintainEvery-offerEvery
 	}
 	return maintainEvery, false
 }
@@ -44,10 +44,10 @@ func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
 // that no actor accepts or no client attends. Once a minute, it also removes expired data and saves the failure
 // detector's checkpoint.
 func (s *queueState) maintain(ctx context.Context) error {
-	if s.round.now.Sub(s.maintenance.done) < maintainEvery {
+	if s.round.now.Sub(s.maintenance.lastRun) < maintainEvery {
 		return nil
 	}
-	s.maintenance.done = s.round.now
+	s.maintenance.lastRun = s.round.now
 	if !s.round.now.Before(s.maintenance.resumeAt) {
 		s.maintenance.resumeGroups()
 	}
@@ -79,8 +79,8 @@ func (s *queueState) maintain(ctx context.Context) error {
 	s.health.Retain(func(actor string, node identity.NodeID) bool {
 		return slices.ContainsFunc(s.pools.actorsOf(actor), func(a identity.ActorID) bool { return a.Node == node })
 	})
-	if s.round.now.Sub(s.maintenance.expired) >= expireEvery {
-		s.maintenance.expired = s.round.now
+	if s.round.now.Sub(s.maintenance.lastExpiry) >= expireEvery {
+		s.maintenance.lastExpiry = s.round.now
 		s.parts.expire()
 		s.batches.expire()
 		s.pools.expire()

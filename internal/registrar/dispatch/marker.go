@@ -28,8 +28,8 @@ type cancelMarker struct {
 	IDs []byte    `cbor:"3,keyasint,omitempty"`
 	At  time.Time `cbor:"4,keyasint"`
 
-	note *store.Note
-	used time.Time // When it last had an open run.
+	note       *store.Note
+	lastActive time.Time // When it last had an open run.
 }
 
 // A markerTable remembers the cancels of trees, batches and owners. A job that has not yet heard of its cancel could
@@ -121,7 +121,7 @@ func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UU
 
 // adopt indexes a stored marker. It ignores a damaged note, and a second one for the same cancel.
 func (mt *markerTable) adopt(n *store.Note) {
-	m := &cancelMarker{note: n, used: mt.round.now}
+	m := &cancelMarker{note: n, lastActive: mt.round.now}
 	if queue.Unmarshal(n.Data, m) != nil || mt.byCancel[m.Cancel.ID] != nil {
 		return
 	}
@@ -156,7 +156,7 @@ func (mt *markerTable) leastNeeded() *cancelMarker {
 	var oldest, last *cancelMarker
 	for _, m := range mt.byCancel {
 		last = m
-		if (oldest == nil || m.used.Before(oldest.used)) && !mt.hasOpenRun(m) {
+		if (oldest == nil || m.lastActive.Before(oldest.lastActive)) && !mt.hasOpenRun(m) {
 			oldest = m
 		}
 	}
@@ -168,8 +168,8 @@ func (mt *markerTable) leastNeeded() *cancelMarker {
 func (mt *markerTable) expire() {
 	for _, m := range mt.byCancel {
 		if mt.hasOpenRun(m) {
-			m.used = mt.round.now
-		} else if mt.round.now.Sub(m.used) > keepMarker && !mt.round.isFull() {
+			m.lastActive = mt.round.now
+		} else if mt.round.now.Sub(m.lastActive) > keepMarker && !mt.round.isFull() {
 			mt.remove(m)
 		}
 	}

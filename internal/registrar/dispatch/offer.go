@@ -32,19 +32,19 @@ type offerTable struct {
 	health *order.Health
 	pools  *poolTable
 
-	told    map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
-	refused map[need]*refusals
-	since   map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
-	full    map[recipient]time.Time      // When each node has last said that it is at its limit.
+	told           map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
+	refused        map[need]*refusals
+	backlogSince   map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
+	reportedFullAt map[recipient]time.Time      // When each node has last said that it is at its limit.
 }
 
 func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poolTable) *offerTable {
 	return &offerTable{
 		round: rd, order: o, health: health, pools: pools,
-		told:    make(map[order.Subqueue]map[identity.UUID]bool),
-		refused: make(map[need]*refusals),
-		since:   make(map[order.Subqueue]time.Time),
-		full:    make(map[recipient]time.Time),
+		told:           make(map[order.Subqueue]map[identity.UUID]bool),
+		refused:        make(map[need]*refusals),
+		backlogSince:   make(map[order.Subqueue]time.Time),
+		reportedFullAt: make(map[recipient]time.Time),
 	}
 }
 
@@ -73,8 +73,8 @@ type refusals struct {
 func (ot *offerTable) announce(isMaintenanceDue bool) {
 	// Forget the backlogs that are cleared, and outdated reports that a node is full.
 	if isMaintenanceDue {
-		maps.DeleteFunc(ot.since, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
-		maps.DeleteFunc(ot.full, func(_ recipient, said time.Time) bool { return ot.round.now.Sub(said) > fullTimeout })
+		maps.DeleteFunc(ot.backlogSince, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
+		maps.DeleteFunc(ot.reportedFullAt, func(_ recipient, said time.Time) bool { return ot.round.now.Sub(said) > fullTimeout })
 	}
 	for _, subqueue := range ot.order.Subqueues(!isMaintenanceDue) {
 		told, actors := ot.told[subqueue], ot.pools.actorsOf(subqueue.Actor)
@@ -141,8 +141,8 @@ func (ot *offerTable) send(o queue.Offer) bool {
 		return false
 	}
 	n.Offers = append(n.Offers, o)
-	if subqueue := order.Subqueue(o.Subqueue); ot.since[subqueue].IsZero() {
-		ot.since[subqueue] = ot.round.now
+	if subqueue := order.Subqueue(o.Subqueue); ot.backlogSince[subqueue].IsZero() {
+		ot.backlogSince[subqueue] = ot.round.now
 	}
 	return true
 }
@@ -156,13 +156,13 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 		delete(ot.told[subqueue], w.Actor.UUID)
 	}
 	if !ot.order.HasReady(subqueue) {
-		delete(ot.since, subqueue)
+		delete(ot.backlogSince, subqueue)
 	}
 	if w.IsFull {
-		ot.full[recipient{subqueue, w.Actor.UUID}] = ot.round.now
+		ot.reportedFullAt[recipient{subqueue, w.Actor.UUID}] = ot.round.now
 	} else if w.Workers > 0 {
 		// The node has free workers again.
-		delete(ot.full, recipient{subqueue, w.Actor.UUID})
+		delete(ot.reportedFullAt, recipient{subqueue, w.Actor.UUID})
 	}
 	for _, endpoint := range w.Lacks {
 		n := need{subqueue, endpoint}

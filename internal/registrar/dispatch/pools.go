@@ -17,10 +17,10 @@ import (
 // Limits of what is known about names.
 const (
 	// maxNames is for how many names the queue accepts runs without a live actor. Further names need one.
-	maxNames  = 4096
-	keepName  = 30 * 24 * time.Hour // How long a name is known after its last actor.
-	renewName = 24 * time.Hour      // How often that is written down while it has one.
-	maxLoad   = time.Hour           // How long a pool is taken to load at most.
+	maxNames         = 4096
+	keepName         = 30 * 24 * time.Hour // How long a name is known after its last actor.
+	rewriteNameAfter = 24 * time.Hour      // How often that is written down while it has one.
+	maxLoad          = time.Hour           // How long a pool is taken to load at most.
 
 	maxVariants = 8 // For each name. The oldest one is dropped.
 	// keepVariant is how long a variant outlasts its node while other pools have the name. The newest one has not been
@@ -221,7 +221,7 @@ func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 func (pt *poolTable) expire() {
 	for name, n := range pt.names {
 		switch age := pt.round.now.Sub(n.note.Changed); {
-		case age < renewName:
+		case age < rewriteNameAfter:
 			pt.expireVariants(n.nameData)
 		case pt.order.Waiting(name) > 0 || len(pt.actorsOf(name)) > 0:
 			pt.adopt(pt.round.writeNote(n.note, store.NotePool, n.note.Data))

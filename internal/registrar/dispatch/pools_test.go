@@ -191,8 +191,8 @@ func TestName_Q10KeepsItsOnlyDeclarationWhileNoOtherPoolLoads(t *testing.T) {
 		w.leave(w.join("a", "job"))
 		w.join("broken")
 		w.declare(queue.Pool{Node: "broken"})
-		for range 4 * queue.MaxWait / renewName {
-			w.pass(renewName / 2)
+		for range 4 * queue.MaxWait / rewriteNameAfter {
+			w.pass(rewriteNameAfter / 2)
 		}
 		w.add()
 	})

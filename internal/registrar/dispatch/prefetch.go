@@ -15,9 +15,9 @@ import (
 
 // Limits of reading ahead.
 const (
-	aheadRuns  = 32                     // In one read.
-	aheadBytes = 2 << 20                // Of all that was read within aheadLasts. Beyond that, runs are read in their turn.
-	aheadLasts = 250 * time.Millisecond // After this, the next round drops the entries.
+	maxPrefetchRuns  = 32                     // In one read.
+	maxPrefetchBytes = 2 << 20                // Of all that was read within prefetchLifetime. Beyond that, runs are read in their turn.
+	prefetchLifetime = 250 * time.Millisecond // After this, the next round drops the entries.
 )
 
 // A prefetchCache has the entries of waiting runs that were read before their turn. No node has ever had these runs, so only this
@@ -31,7 +31,7 @@ type prefetchCache struct {
 
 // expire drops all that a has, if that is old.
 func (a *prefetchCache) expire(now time.Time) {
-	if now.Sub(a.since) >= aheadLasts {
+	if now.Sub(a.since) >= prefetchLifetime {
 		*a = prefetchCache{since: now, entries: make(map[identity.UUID]*store.Entry), taken: make(map[order.Subqueue]int)}
 	}
 }
@@ -56,8 +56,8 @@ func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[iden
 		switch {
 		case cache.has(id):
 			rd.entries[id] = cache.entries[id]
-		case len(toPrefetch) == 0 && cache.bytes < aheadBytes:
-			toPrefetch = slices.DeleteFunc(o.Next(subqueue, w.Endpoints, min(cache.taken[subqueue], aheadRuns)), cache.has)
+		case len(toPrefetch) == 0 && cache.bytes < maxPrefetchBytes:
+			toPrefetch = slices.DeleteFunc(o.Next(subqueue, w.Endpoints, min(cache.taken[subqueue], maxPrefetchRuns)), cache.has)
 		}
 	}
 	for _, picked := range taken {

@@ -50,7 +50,7 @@ func TestAhead_hasNothingForSlowRuns(t *testing.T) {
 			if n := len(w.queueState.round.ahead.entries); n > 0 {
 				t.Fatalf("%d runs were read ahead", n)
 			}
-			w.pass(aheadLasts)
+			w.pass(prefetchLifetime)
 		}
 	})
 }

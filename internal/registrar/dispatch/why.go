@@ -138,7 +138,7 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 // supplyOf counts the actors that could do the runs of n, by what keeps them from it. mayLackActors says that some may be
 // missing.
 func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
-	since, refused := ot.since[n.Subqueue], ot.refused[n]
+	since, refused := ot.backlogSince[n.Subqueue], ot.refused[n]
 	result := supply{mayLackActors: mayLackActors, isBacklogged: !since.IsZero() && ot.round.now.Sub(since) >= busyAfter}
 	_, needs := order.Split(n.endpoint)
 	for _, a := range ot.pools.actorsOf(n.Actor) {
@@ -150,7 +150,7 @@ func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
 			result.refusal = refused.why
 		case needs.Avoid != "" && needs.Avoid == a.Node.Name, ot.health.IsSuspect(n.Subqueue, a.Node):
 			result.avoided++
-		case !ot.full[recipient{n.Subqueue, a.UUID}].IsZero():
+		case !ot.reportedFullAt[recipient{n.Subqueue, a.UUID}].IsZero():
 			result.full++
 		default:
 			result.willing++

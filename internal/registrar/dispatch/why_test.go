@@ -185,7 +185,7 @@ func BenchmarkWhy(b *testing.B) {
 		page = append(page, queue.Waiter{Run: r.ID, Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Wanted: "job"})
 	}
 	s.order.Loaded()
-	s.offers.since[order.Subqueue(page[0].Subqueue)] = s.round.now.Add(-time.Second)
+	s.offers.backlogSince[order.Subqueue(page[0].Subqueue)] = s.round.now.Add(-time.Second)
 	for b.Loop() {
 		s.explainWaits(page[len(page)-journal.MaxPage:])
 	}
