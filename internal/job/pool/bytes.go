@@ -28,6 +28,7 @@ func (e *Entrance) execs() (all []cluster.Endpoint) {
 		if slices.Contains(e.serves, worker.Declared{Name: string(task), Streams: true}) || identity.CheckName(string(task)) != nil {
 			continue
 		}
+		// A caller that sends faster than the program reads must wait.
 		all = append(all, task.Serve(served{e, string(task)}.acceptProgram).WithBuffer(cluster.Buffer{Overrun: cluster.OverrunBlocks}))
 	}
 	return all
@@ -37,6 +38,7 @@ func (e *Entrance) execs() (all []cluster.Endpoint) {
 // free, and returns how it exited. A nonzero status is a result for the caller, so it is reported as a failure but not
 // returned as an error.
 func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.ExecArgs) (none jobs.Exit, err error) {
+	// Count the job, so that a drain of the actor waits for it.
 	if err := s.enterJob(ctx); err != nil {
 		return none, err
 	}
@@ -51,6 +53,7 @@ func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.
 	if err := checkArgs(args); err != nil {
 		return none, badArgument(s.name, err)
 	}
+	// The settings say which variables, directories and files a caller may pass.
 	if err := s.pool.config().accepts(&arg); err != nil {
 		return none, err
 	}
@@ -63,7 +66,7 @@ func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.
 	return c.exit, err
 }
 
-// byteOpener is the pool's end of a context with the opener of an [jobs.Exec].
+// byteOpener is the pool's end of a context with the caller of an [jobs.Exec].
 type byteOpener = cluster.Child[cluster.None, []byte, jobs.Output]
 
 // A byteClient is the [client] of an [jobs.Exec].
@@ -111,7 +114,8 @@ func (c *byteClient) stderr(ctx context.Context, errs io.Reader) error {
 	return c.pass(ctx, errs, func(data []byte) jobs.Output { return jobs.Output{Stderr: data} })
 }
 
-// pass sends what it reads from from to the opener, each chunk wrapped by as, until from ends.
+// pass reads the output stream from until it ends, and sends each chunk to the caller. as wraps a chunk in the message
+// for standard output or standard error.
 func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []byte) jobs.Output) error {
 	data := chunks.Get().(*[maxChunk]byte)
 	defer chunks.Put(data)
@@ -122,7 +126,8 @@ func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []by
 				return err
 			}
 		}
-		if err != nil { // The program has ended, or the wait for its surviving processes has timed out.
+		// A read error only ends the output: the program exited, or the wait for its surviving processes timed out.
+		if err != nil {
 			return nil
 		}
 	}
@@ -130,16 +135,19 @@ func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []by
 
 // ended records the program's exit for the caller. It returns nil, because any exit status is a regular result of an
 // exec.
+// A nonzero status is also kept as a failure, for telemetry only.
 func (c *byteClient) ended(exit process.Exit, _ string) error {
 	c.exit = exitOf(exit)
 	c.exit.Leftovers = exit.Leftovers
 	if exit.Code != 0 {
+		// The error quotes no standard error, because the caller already received all of it.
 		c.failure = newExitError(exit, "")
 	}
 	return nil
 }
 
-// exitOf converts exit to the form that shells use.
+// exitOf converts exit to the form that shells use: the exit status, or 128 plus the number of the signal that ended
+// the program.
 func exitOf(exit process.Exit) jobs.Exit {
 	if exit.Signal == 0 {
 		return jobs.Exit{Status: uint8(exit.Code)} // Systems keep only these bits.

@@ -12,7 +12,8 @@ import (
 
 // This file lets jobs call the actors that the setting calls names; see package grant.
 
-// checkCalls reports the mistakes in Calls.
+// checkCalls calls wrong for each mistake in Calls, the actors that jobs may call, and in FurtherWorkers, the extra
+// workers that start for calls back into the same pool.
 func (c Config) checkCalls(wrong func(format string, args ...any)) {
 	for _, name := range c.Calls {
 		if err := identity.CheckName(name); err != nil {
@@ -27,8 +28,9 @@ func (c Config) checkCalls(wrong func(format string, args ...any)) {
 	}
 }
 
-// withheld returns the variables of the node that the pool's processes do not inherit. Clients prefer them to the token of
-// their job, and would act with the rights of the node's operator.
+// withheld returns the variables of the node that the pool's processes do not inherit. Those that select a saved login
+// are always withheld. If jobs may call other actors (Calls), so are the node's gateway and token: clients would prefer
+// them to the job's own token, and act with the rights of the node's operator.
 func (c Config) withheld() []string {
 	logins := []string{envUse, grant.EnvNoLogin, grant.EnvNoUse}
 	if len(c.Calls) == 0 {
@@ -37,9 +39,10 @@ func (c Config) withheld() []string {
 	return append(logins, "TANDEM_GATEWAY", "GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE")
 }
 
-// holdGateway keeps the gateway for jobs at url until release is called. Without Calls, url is empty.
+// holdGateway takes a reference to the local HTTP gateway through which jobs call other actors, and returns its URL.
+// The gateway runs at least until release is called. If jobs may call nobody (no Calls), url is empty.
 //
-// Settings hold the gateway while they apply or are on trial. Each process holds it too, because it may outlast them.
+// The pool holds one reference for its settings, and one for each process, which may outlast a reload.
 func (c *Config) holdGateway() (url string, release func(), err error) {
 	switch {
 	case len(c.Calls) == 0:
@@ -53,7 +56,8 @@ func (c *Config) holdGateway() (url string, release func(), err error) {
 	return url, release, nil
 }
 
-// issueToken returns the token with which j may call others until its grant is revoked, or "" without Calls.
+// issueToken returns a token with which j may call the actors in Calls until it ends, or "" if there are none. These
+// calls carry the ancestors (lineage) and the origin of j, so that their work is attributed to j.
 func (s *settings) issueToken(j *job) string {
 	if len(s.Calls) == 0 {
 		return ""

@@ -42,8 +42,8 @@ func (p *Pool) cancel(j *job) {
 	}
 }
 
-// abandon passes the event Canceled or Killed for j to the scheduler, unless the job's answer is already being passed
-// on, so that the cancel comes too late.
+// abandon tells the scheduler that j was canceled or killed, as event says. It does nothing if the job's answer is
+// already being passed on, because the cancel then comes too late.
 func (p *Pool) abandon(j *job, event scheduler.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,11 +57,14 @@ func (p *Pool) giveUp(j *job) { p.abandon(j, scheduler.Canceled) }
 
 // sendCancel sends the cancel frame to w. It waits for the call frame first, so that the two arrive in order.
 func (p *Pool) sendCancel(w *proc, j *job) error {
-	<-j.callSent // The wait is short: callWorker writes the call frame first, or stops fetching its argument.
+	// The wait is short: the job's goroutine is writing the call frame, or is giving up on fetching the argument.
+	<-j.callSent
+	// GraceMS tells the worker how long it may take to answer before it gets SIGINT.
 	f := &worker.Frame{Kind: worker.KindCancel, ID: j.id, GraceMS: w.cfg.Ladder.Ask.Milliseconds()}
 	f.Canceller, f.Reason = j.canceller()
-	// The signal must interrupt no system call of the job's cleanup, so it comes first. The lock keeps it from the
-	// worker's next job.
+	// A worker that is slow to read frames while it computes can ask for SIGURG before each cancel. The signal comes
+	// first, so that it interrupts no system call of the job's cleanup. It is sent under the lock, and only for an
+	// unanswered job, so that it cannot hit the worker's next job.
 	p.mu.Lock()
 	if j.answer == nil && w.has(worker.FeatureSignal) {
 		w.tree.Alert()
@@ -91,33 +94,38 @@ func (j *job) canceller() (who, why string) {
 // isKeepable also records in w.checksProcesses whether to look for leftover processes.
 func (w *proc) isKeepable() bool {
 	cfg := w.cfg
+	// A nil Keep is the default. A negative Ladder.Ask skips the request to cancel.
 	if cfg.Keep != nil && !*cfg.Keep || cfg.Ladder.Ask < 0 {
 		return false
 	}
-	if cfg.Protocol == HTTP && cfg.Concurrency > 1 { // A server does not say which processes belong to other jobs.
+	// An HTTP server does not say which process belongs to which of its jobs, so it is kept unchecked.
+	if cfg.Protocol == HTTP && cfg.Concurrency > 1 {
 		return true
 	}
 	isWanted := cfg.Keep != nil
+	// FeatureClean means that the worker reports leftover threads. With keep: true, processes are also checked for
+	// other workers, except for a minimal one that announces no features.
 	if w.has(worker.FeatureClean) || isWanted && len(w.features) > 0 {
-		// Some systems do not list processes. A worker then stays only if the settings ask for it.
+		// This trial call shows whether the system lists processes.
 		_, err := w.tree.StartedSince(w.tree.Mark(), nil)
 		w.checksProcesses = err == nil
 	}
 	return isWanted || w.checksProcesses
 }
 
-// awaitClean reports whether the canceled job j, which w has answered, has left nothing running. If something is
-// left, the machine learns that and drains w. awaitClean goes on looking until w is stopped, because the threads
-// and processes may still end, or the processes may turn out to be those of another job.
-//
-// The worker itself reports on threads. Processes are polled: quickly for leftoverWait, after which they are reported
-// once, and then slowly.
+// awaitClean reports whether the canceled job j, which w answered, left nothing running. If something is left, the
+// scheduler is told, and gives w no new jobs. awaitClean keeps looking until w is stopped, because leftovers may still
+// end, or turn out to belong to another job.
 func (p *Pool) awaitClean(w *proc, j *job) bool {
-	if w.cfg.Protocol == HTTP && j.guard != nil && errors.Is(j.guard.Err(), ErrLeaseEnded) { // The server may still work on it (D6).
+	// An HTTP server never confirms that it stopped a request. After the end of a run's lease, other work may start in
+	// place of the run, so the server must be replaced (D6).
+	if w.cfg.Protocol == HTTP && j.guard != nil && errors.Is(j.guard.Err(), ErrLeaseEnded) {
 		p.reportLeftover(w, j, "a request without a lease", false)
 		return false
 	}
 	a := j.answer
+	// The worker itself reports leftover threads. a.cleaned delivers its later report that they ended, and is nil if no
+	// such report will come.
 	if w.has(worker.FeatureClean) && !a.clean {
 		p.reportLeftover(w, j, cmp.Or(a.left, "a thread or task"), a.cleaned != nil)
 		if a.cleaned == nil {
@@ -132,6 +140,8 @@ func (p *Pool) awaitClean(w *proc, j *job) bool {
 	if !w.checksProcesses {
 		return true
 	}
+	// Poll for processes quickly until leftoverWait is over, then report them once, and poll slowly. The first pause
+	// also lets the job's last standard error arrive, and ends early if the worker marks the end of that.
 	isComplete := w.stderr.Complete()
 	for pause, deadline := leftoverPoll, time.Now().Add(leftoverWait); ; isComplete = nil {
 		select {
@@ -151,7 +161,8 @@ func (p *Pool) awaitClean(w *proc, j *job) bool {
 	}
 }
 
-// reportLeftover tells the machine that the canceled job j has left something running. what names it for the log.
+// reportLeftover tells the scheduler that the canceled job j left something running, so that w is not reused yet. what
+// names the leftover for the log. isSettling says that the worker will report when it is gone.
 func (p *Pool) reportLeftover(w *proc, j *job, what string, isSettling bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -162,6 +173,7 @@ func (p *Pool) reportLeftover(w *proc, j *job, what string, isSettling bool) {
 // leftover names a process that j has started and that may still run, or returns "". a is the worker's latest
 // report about j.
 func (w *proc) leftover(j *job, a *answer) string {
+	// a.others has the processes that the worker attributes to other jobs, or to none.
 	pids, err := w.tree.StartedSince(j.mark, a.others)
 	if len(pids) > 0 && w.cfg.Concurrency > 1 {
 		// Other jobs may have started processes after the answer, which could not list them. So ignore processes
@@ -172,7 +184,8 @@ func (w *proc) leftover(j *job, a *answer) string {
 	}
 	switch {
 	case len(pids) > 0:
-		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pids[0])) // Only Linux lists processes. It may have ended.
+		// Only Linux lists processes, so /proc exists. The name stays empty if the process just ended.
+		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pids[0]))
 		return fmt.Sprintf("the process %d (%s)", pids[0], bytes.TrimSpace(name))
 	case err != nil:
 		return "processes that cannot be listed"
@@ -187,13 +200,14 @@ func (j *job) isTimedOut() bool {
 	return ok && time.Until(deadline) < deadlineSlack
 }
 
-// whyNotKept says why w, which was stopped for the cancel of its job w.last, could not stay.
+// whyNotKept returns, for the log, why the cancel of a job made the pool stop w instead of reusing it.
 func (w *proc) whyNotKept() string {
 	switch {
 	case w.left != "":
 		return fmt.Sprintf("a canceled job left %.*s running", output.MaxTail, w.left)
 	case w.killCtx.Err() != nil:
 		return "a job was killed"
+	// The worker got time to answer the cancel, and could have stayed.
 	case w.asked > 0:
 		return "a canceled job " + w.culprit.fault()
 	case w.cfg.Keep != nil && !*w.cfg.Keep:
@@ -204,9 +218,12 @@ func (w *proc) whyNotKept() string {
 	return "a job was canceled, and the pool cannot tell whether it has left something running; see the setting keep"
 }
 
-// askToEnd asks the worker to end by itself. If it is stopped because of a cancel or its damage, or because the pool closes,
-// each of its jobs gets a cancel frame, and Ladder.Ask in all to answer. Then askToEnd closes the worker's descriptor 3.
-// It returns early if the worker cannot be asked or has had its time, so that the ladder goes on to SIGINT.
+// askToEnd is the first, gentle step of stopping w; if it returns while the process runs, SIGINT follows. ctx is done
+// when the process exits or the time for this step is over.
+//
+// If the cause of the stop lets jobs clean up, each unanswered job gets a cancel frame, unless it already got one.
+// askToEnd waits for the answers until Ladder.Ask after the latest cancel, and then tells the worker to exit. It
+// returns early if a write fails or the answers are late.
 func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 	var jobs, unasked []*job
 	var latest time.Time // When the last of the jobs was asked.
@@ -223,6 +240,7 @@ func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 		}
 	}
 	p.mu.Unlock()
+	// A worker that does not read must not block the writes.
 	deadline, _ := ctx.Deadline()
 	_ = w.in.SetWriteDeadline(deadline)
 	for _, j := range unasked {
@@ -242,8 +260,10 @@ func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 			return
 		}
 	}
+	// The end of its input pipe tells a worker to exit.
 	_ = w.in.Close()
-	if w.cfg.Protocol != HTTP { // A server does not have the descriptor, so only a signal ends it.
+	// An HTTP server does not have that pipe, so only a signal ends it. Other workers get time to exit.
+	if w.cfg.Protocol != HTTP {
 		<-ctx.Done()
 	}
 }

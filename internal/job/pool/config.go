@@ -256,9 +256,11 @@ func (c Config) Check() error {
 	c.checkVariables(wrong)
 	switch c.Protocol {
 	case "", Worker, HTTP, MCP:
+		// For HTTP, checkHTTP gives a better message.
 		if len(c.Endpoints) > 0 && c.Protocol != HTTP {
 			wrong("endpoints: workers declare their endpoints themselves; leave this out, or set protocol: %s", Lines)
 		}
+		// With PerKey, workers start only on demand.
 		if c.Workers > maxWorkers && !c.PerKey {
 			wrong("workers: %d are too many, because they all start at once; give at most %d", c.Workers, maxWorkers)
 		}
@@ -306,7 +308,8 @@ func (c Config) Check() error {
 	return errors.Join(mistakes...)
 }
 
-// checkVariables reports the mistakes in Env and Slots.
+// checkVariables calls wrong for each mistake in the environment variables: Env, which all workers get, and Slots,
+// which has one set for each worker.
 func (c Config) checkVariables(wrong func(format string, args ...any)) {
 	check := func(setting string, variables map[string]string) {
 		for _, name := range slices.Sorted(maps.Keys(variables)) {
@@ -358,7 +361,8 @@ func (c Config) checkLifetime(wrong func(format string, args ...any)) {
 	}
 }
 
-// program returns the path of the program, relative to the directory of this process.
+// program returns the path by which this process finds the program. A relative path is resolved against Dir, where the
+// program runs. A bare name stays as it is, because it is looked up in $PATH.
 func (c Config) program() string {
 	path := c.Command[0]
 	if c.Dir != "" && !filepath.IsAbs(path) && strings.ContainsRune(path, filepath.Separator) {
@@ -374,13 +378,17 @@ func (c Config) program() string {
 func (c Config) withDefaults() Config {
 	c.Protocol = cmp.Or(c.Protocol, Worker)
 	c.Concurrency = max(1, c.Concurrency)
+	// With PerKey, Workers is the number of keys that a node may run.
 	if c.PerKey {
 		c.Workers, c.IdleTimeout = cmp.Or(c.Workers, c.defaultWorkers(defaultKeys)), cmp.Or(c.IdleTimeout, defaultKeyIdle)
 	}
-	if c.Protocol == HTTP { // A server often holds a model, and uses all cores.
+	// One HTTP server is the default, because it often holds a model and uses all cores.
+	if c.Protocol == HTTP {
 		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), cmp.Or(c.Keep, new(true))
 	}
-	if c.Protocol == MCP { // A server may keep state between calls.
+	// One MCP server is the default, because it may keep state between calls. It never confirms a cancel, so it is not
+	// kept after one.
+	if c.Protocol == MCP {
 		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), new(false)
 	}
 	// Limit (pools): Jobs that wait for a pool: {}, or with `concurrency` as many as can run. Further ones get
@@ -392,6 +400,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Workers = cmp.Or(c.Workers, len(c.Slots), c.defaultWorkers(runtime.GOMAXPROCS(0)))
 	c.Queue = max(0, cmp.Or(c.Queue, queue))
+	// With Lines, a process ends with its job, so it is never drained or pinged.
 	if c.Protocol != Lines {
 		c.DrainTimeout = max(0, cmp.Or(c.DrainTimeout, 30*time.Second))
 		c.Ping.Interval = max(0, cmp.Or(c.Ping.Interval, 5*time.Second))
@@ -432,12 +441,14 @@ func (c Config) defaultWorkers(cores int) int {
 		n = min(n, c.NodeMemory/int64(max(workerMemory, c.Limits.Memory)))
 	}
 	if user, _ := c.user(); user.IsRange() {
+		// Each worker needs two user ids, because its replacement starts while it still ends.
 		n = min(n, int64(user.Count()/2))
 	}
 	return int(max(1, n))
 }
 
-// rules returns the settings of the pool's machine. c has its defaults.
+// rules translates c, whose defaults must be filled in, into the settings of the scheduler. A plain program (Lines)
+// starts once for each job, and the worker of a key is never replaced.
 func (c Config) rules() scheduler.Rules {
 	r := scheduler.Rules{
 		Workers: c.Workers, Concurrency: c.Concurrency, Queue: c.Queue, PerJob: c.Protocol == Lines, Once: c.PerKey,
@@ -446,16 +457,19 @@ func (c Config) rules() scheduler.Rules {
 		CancelTimeout: c.Ladder.Ask, DrainTimeout: c.DrainTimeout, IdleTimeout: c.IdleTimeout,
 		PingInterval: c.Ping.Interval, PingTimeout: c.Ping.Timeout, PingBusy: c.Ping.Busy,
 	}
+	// The scheduler only compares the variables of slots, so one string for each is enough.
 	for _, variables := range c.Slots {
 		r.Variables = append(r.Variables, fmt.Sprintf("%q", environ(variables)))
 	}
 	return r
 }
 
-// cancelGrace returns how long a job may take to end after its cancel. c has its defaults.
+// cancelGrace returns how long a job may take to end after its cancel: all steps from the request to SIGKILL (the
+// ladder), plus the time for its caller to read the last output. The defaults of c must be filled in.
 func (c Config) cancelGrace() time.Duration {
 	grace := process.Ladder(c.Ladder).Longest() + outputWait
-	if c.Concurrency > 1 { // The worker drains first, and then its other jobs get their time to answer.
+	// A shared worker is stopped only after the job's time to answer, and the time for its other jobs to finish.
+	if c.Concurrency > 1 {
 		grace += c.Ladder.Ask + c.DrainTimeout
 	}
 	return grace

@@ -54,15 +54,16 @@ func (e *Entrance) fits(s *settings) bool {
 	return hasSameEndpoints && s.cancelGrace() <= e.grace && e.isMCP == (s.Protocol == MCP)
 }
 
-// currentEntrance returns the entrance for the current settings.
+// currentEntrance returns the set of endpoints that matches the current settings.
 func (p *Pool) currentEntrance() *Entrance {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.entrance
 }
 
-// Endpoints returns the endpoints of the pool, and those at which callers wait, for [cluster.Node.Spawn]. After
-// Close they fail with [cluster.ErrClosed].
+// Endpoints returns the endpoints of the pool's actor, for [cluster.Node.Spawn]: those that run jobs, the list of tools
+// of an MCP server, and the two at which callers with many jobs or with one wait for a worker. After Close they fail
+// with [cluster.ErrClosed].
 func (p *Pool) Endpoints() []cluster.Endpoint {
 	e := p.currentEntrance()
 	all := e.jobEndpoints()
@@ -72,7 +73,8 @@ func (p *Pool) Endpoints() []cluster.Endpoint {
 	return append(all, backlogTask.Serve(e.serveBacklog), queueTask.Serve(e.serveQueue))
 }
 
-// jobEndpoints returns the endpoints that run jobs.
+// jobEndpoints returns the endpoints that run jobs. A plain program (Lines) also gets the variants for tandem exec,
+// which stream raw bytes. Each endpoint allows a canceled job the time that stopping its processes may take.
 func (e *Entrance) jobEndpoints() (all []cluster.Endpoint) {
 	for _, d := range e.serves {
 		all = append(all, e.endpoint(d))
@@ -123,7 +125,9 @@ func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecod
 			return null, err
 		}
 	}
-	if s.pool.key != nil && opener != nil { // A drain waits for a stream as for any other job.
+	// If the pool serves one entity, count the stream as a running call, so that the entity is not idle and a drain
+	// waits for it.
+	if s.pool.key != nil && opener != nil {
 		defer cluster.KeepAlive(ctx)()
 	}
 	return s.pool.runJob(ctx, s.name, arg, opener)
@@ -136,6 +140,7 @@ func (p *Pool) Drain(ctx context.Context) error { return p.currentEntrance().Dra
 // run or wait have ended, or ctx is done.
 func (e *Entrance) Drain(ctx context.Context) error {
 	e.mu.Lock()
+	// If nothing is active, the first Drain closes empty. Otherwise the last job or waiting caller to leave does.
 	if !e.draining && e.jobs+e.callers == 0 {
 		close(e.empty)
 	}
@@ -149,8 +154,9 @@ func (e *Entrance) Drain(ctx context.Context) error {
 	}
 }
 
-// enter adds one to count, which is e.jobs or e.callers, unless e refuses the newcomer. While it drains, e still
-// takes jobs as long as callers wait, because those send their jobs when they are invited.
+// enter adds one to count, which points to e.jobs or to e.callers, the callers that wait for a worker before they send
+// a job. A draining e refuses new callers. It still takes jobs while earlier callers wait, because these have yet to
+// send theirs.
 func (e *Entrance) enter(count *int) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -170,7 +176,8 @@ func (e *Entrance) enterJob(ctx context.Context) error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.jobs == 0 { // The drain is over.
+	// Without a job, the drain is complete, and must not be reopened.
+	if e.jobs == 0 {
 		return refusal
 	}
 	e.jobs++

@@ -29,7 +29,7 @@ func newExitError(exit process.Exit, stderr string) *ExitError {
 	return &ExitError{Exit: exit.String(), Status: exit.Code, Stderr: stderr, Leftovers: exit.Leftovers}
 }
 
-// Error says how the program ended, and quotes the end of its standard error.
+// Error says how the program ended, warns if it left processes behind, and quotes the end of its standard error.
 func (e *ExitError) Error() string {
 	text := e.Exit
 	if e.Leftovers > 0 {
@@ -50,7 +50,7 @@ type JobError struct {
 	BadRequest           bool // The handler blames the caller. See [IsBadRequest].
 }
 
-// Error returns the worker's message.
+// Error returns the worker's message, or the type of the error if there is no message.
 func (e *JobError) Error() string {
 	if e.Message == "" {
 		return e.Type
@@ -86,7 +86,7 @@ type ReplacedError struct {
 	Damaged           bool   // The other job has ended, but its cancel has broken the worker. The other fields are not set.
 }
 
-// Error says whose cancel it was.
+// Error says why the worker was replaced: another job's cancel broke it (Damaged), or that job did not end cleanly.
 func (e *ReplacedError) Error() string {
 	if e.Damaged {
 		return "the worker was replaced, and this job ended with it, because the cancel of another job seems to have broken the worker"
@@ -94,7 +94,7 @@ func (e *ReplacedError) Error() string {
 	return fmt.Sprintf("the worker was replaced, and this job ended with it, because another job %s after it was canceled by %s: %s", e.fault(), e.Canceller, e.Reason)
 }
 
-// fault says what the canceled job has done.
+// fault says what the canceled job did wrong. If it answered its cancel, its leftovers were the problem.
 func (e *ReplacedError) fault() string {
 	if e.Answered {
 		return "left threads or processes running"
@@ -108,7 +108,7 @@ func (*ReplacedError) ErrorType() string { return "worker_replaced" }
 // maxTrace is how many bytes of a stack trace are logged.
 const maxTrace = 16 << 10
 
-// logFailure logs err with its stack trace, if it has one.
+// logFailure logs the error of j if its handler raised it with a stack trace. Long messages and traces are cut.
 func (p *Pool) logFailure(j *job, err error) {
 	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" {
 		// Log: The handler raised an error. The caller gets it, too.
@@ -117,7 +117,8 @@ func (p *Pool) logFailure(j *job, err error) {
 	}
 }
 
-// errFull returns the error for a job of that owner which may not wait. why is Refused or OverShare.
+// errFull returns the error for a job that may not wait. why is OverShare if too many jobs of that owner wait, and
+// otherwise the whole queue is full. A negative limit per owner allows none, and is shown as 0.
 func (p *Pool) errFull(owner string, why scheduler.Reason) error {
 	cfg := p.config()
 	if why == scheduler.OverShare {
@@ -140,15 +141,18 @@ func (p *Pool) outcome(j *job) error {
 	}
 	cfg := p.config()
 	switch j.reason {
-	case scheduler.JobCanceled: // The pool has canceled it, because of j.err.
+	// The caller did not cancel, so the pool did, because of j.err.
+	case scheduler.JobCanceled:
 		return j.err
 	case scheduler.Refused, scheduler.OverShare:
 		return p.errFull(j.owner, j.reason)
+	// The caller took the job back while it waited.
 	case scheduler.Returned:
 		return fmt.Errorf("%w: no worker of the pool of %s has become free", cluster.ErrBusy, cfg.name())
 	case scheduler.NoWorker:
 		p.mu.Lock()
 		defer p.mu.Unlock()
+		// The job's own program failed to start, maybe under the settings from before a reload.
 		if j.worker != nil {
 			cfg = j.worker.cfg
 		}
@@ -159,13 +163,16 @@ func (p *Pool) outcome(j *job) error {
 	default:
 	}
 	switch w := j.worker; {
-	case j.complete && w.exit.Exceeded == 0: // The worker had answered before it ended.
+	// The job's answer stands, unless the worker exceeded a resource limit.
+	case j.complete && w.exit.Exceeded == 0:
 		return j.err
 	case j.guard.explain(w) != nil:
 		return j.guard.Err()
+	// The worker was stopped because of another job's cancel.
 	case j.reason == scheduler.Collateral:
 		return w.culprit
-	case w.cfg.Concurrency > 1 && errors.As(w.failure, new(*worker.BadFrame)): // It may quote another job's output.
+	// The bad frame of a shared worker may contain another job's output, so it is not quoted.
+	case w.cfg.Concurrency > 1 && errors.As(w.failure, new(*worker.BadFrame)):
 		return errors.New("worker died: it sent a bad frame; the node's log has the details")
 	default:
 		return fmt.Errorf("worker died: %w", w.failure)

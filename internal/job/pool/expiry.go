@@ -85,7 +85,8 @@ func (e *expiry) extend(now, lease process.Instant) {
 	}
 }
 
-// begin records that the job begins, or returns why it must not.
+// begin records that the job starts. If its timeout or the end of its lease is already due, begin returns that error
+// instead. A job with neither always starts.
 func (e *expiry) begin(now process.Instant) error {
 	if at, why := e.cancelAt(); why != nil && at <= now {
 		return why
@@ -100,6 +101,7 @@ func (e *expiry) begin(now process.Instant) error {
 // meanwhile, so the cancel is put off once, to let the result arrive.
 func (e *expiry) step(now process.Instant) error {
 	at, why := e.cancelAt()
+	// A nil why means that the job has no deadline. A zero waitsUntil means that no cancel is being put off.
 	if e.isCanceled || why == nil || now < at {
 		e.waitsUntil = 0
 		return nil
@@ -128,9 +130,11 @@ func (e *expiry) resultTimeout(now process.Instant) time.Duration {
 	}
 }
 
-// pause returns the time until the next step.
+// pause returns the time until the deadlines must be checked again: when the cancel is due, or when a postponed cancel
+// stops waiting for the result. It is at most clockPoll, because Go's timers stop while the system is suspended.
 func (e *expiry) pause(now process.Instant) time.Duration {
 	at, why := e.cancelAt()
+	// No cancel is pending: it already happened, or the job has no deadline.
 	if e.isCanceled || why == nil {
 		return clockPoll
 	}

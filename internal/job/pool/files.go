@@ -27,6 +27,8 @@ const maxNotes = 100
 // whatever the exit status, if the program ran and was not canceled. A directory with very many files is removed in the
 // background, because that can take longer than the transfers.
 func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient) (err error) {
+	// use counts the job's bytes on the disk. A failure that is marked as early (true) comes before the caller sent
+	// anything, so the job can go to another pool.
 	use := p.storage.use()
 	if j.program.scratch, err = p.group.NewScratch(ctx, w.cfg.rights); err != nil {
 		defer use.end()
@@ -39,7 +41,8 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 	defer func() {
 		remove := func() error { defer use.end(); return scratch.Close() }
 		endedNormally := err == nil && j.err == nil && j.active.Err() == nil
-		// With a user, the next job must not find these files. After a cancel, the caller relies on their absence.
+		// If jobs run as a separate user, the next job must not find these files. After a cancel, the caller relies on
+		// their absence.
 		mayLinger := len(c.received) > manyFiles && w.cfg.rights.User == nil && endedNormally
 		if !mayLinger || !p.removeLater(w, remove) {
 			w.exit.TmpError = remove()
@@ -60,14 +63,17 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 			j.fail(w.transferError("the files were not received", err))
 			return nil
 		}
+		// Tell the scheduler that the disk has room, and the caller, by an empty message, that its files are stored.
 		p.step(scheduler.Input{Event: scheduler.Stored})
 		_ = c.opener.Send(j.active, jobs.Output{}) // It fails only if the job is canceled.
 	}
-	if err := p.execProgram(ctx, w, j); err != nil && c.hasStarted { // No other pool can have the input.
+	// Once the caller has sent its files here, the job cannot go to another pool, so it fails.
+	if err := p.execProgram(ctx, w, j); err != nil && c.hasStarted {
 		j.fail(err)
 	} else if err != nil {
 		return err
 	}
+	// w.tree is nil if the program never started.
 	if len(c.arg.Fetch) > 0 && w.tree != nil && j.active.Err() == nil {
 		if err := scratch.Use(func(root *os.Root) error { return c.sendResults(j.active, root, maxSize) }); err != nil {
 			j.fail(w.transferError(fmt.Sprintf("the program has ended (%v), but not all results were fetched", w.exit), err))
@@ -84,7 +90,8 @@ const (
 	maxRemovals = 2
 )
 
-// removeLater calls remove in another goroutine, unless too many do so. It reports whether it has.
+// removeLater calls remove, which deletes the directory of the job in w, in the background. It returns false without
+// doing so if maxRemovals are already in progress.
 func (p *Pool) removeLater(w *proc, remove func() error) bool {
 	if p.storage.removals.Add(1) > maxRemovals {
 		p.storage.removals.Add(-1)
@@ -108,13 +115,15 @@ func (w *proc) transferError(what string, err error) error {
 		size, _ := w.cfg.Accept.maxSize().MarshalText()
 		return fmt.Errorf("%s: %w", what, &LimitError{Setting: "accept.max_size", Limit: string(size)})
 	}
+	// w.tree is nil until the program starts.
 	if _, isBad := errors.AsType[*archive.BadError](err); isBad && w.tree == nil {
 		return badRequest("%s: %v", what, err)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// sendResults sends the archive of the files that the opener fetches. Standard error names those that it cannot have.
+// sendResults sends the caller an archive of at most maxSize with the files in root that match its Fetch patterns. The
+// first maxNotes files that must be skipped get a warning on standard error.
 func (c *byteClient) sendResults(ctx context.Context, root *os.Root, maxSize int64) error {
 	patterns, err := archive.ParsePatterns(c.arg.Fetch)
 	if err != nil {
@@ -123,10 +132,12 @@ func (c *byteClient) sendResults(ctx context.Context, root *os.Root, maxSize int
 	out := bufio.NewWriterSize(fileSender{ctx, c.opener}, maxChunk)
 	files, notes := archive.NewWriter(out), 0
 	files.MaxSize, files.Skipped = maxSize, func(name, why string) {
-		if notes++; notes <= maxNotes { // If this fails, so does the archive.
+		// A failed Send is ignored here, because sending the archive then fails too.
+		if notes++; notes <= maxNotes {
 			_ = c.opener.Send(ctx, jobs.Output{Stderr: fmt.Appendf(nil, "warning: %q is not fetched: %s\n", name, why)})
 		}
 	}
+	// c.received lists what the caller sent, so that links to those files can stay links.
 	if err = files.AddMatches(ctx, root, patterns, c.received); err == nil {
 		err = files.Close()
 	}
@@ -143,10 +154,12 @@ func (s fileSender) Write(p []byte) (int, error) {
 	return len(p), s.opener.Send(s.ctx, jobs.Output{Files: p})
 }
 
-// input returns the opener's input as a stream. What is not read from it stays for the program.
+// input returns a reader of the bytes that the caller streams. The rest of a partly read message stays in c.unread, for
+// the program's standard input.
 func (c *byteClient) input(ctx context.Context) io.Reader {
 	return readerFunc(func(p []byte) (int, error) {
 		for len(c.unread) == 0 {
+			// Take one message. If the stream has ended, the loop assigns nothing, and err stays io.EOF.
 			err := io.EOF
 			for c.unread, err = range c.opener.All(ctx) {
 				break
@@ -171,7 +184,8 @@ func (p *program) enter(c *process.Command) (err error) {
 	if p.scratch == nil && p.dir == "" {
 		return nil
 	}
-	if strings.ContainsRune(c.Path, filepath.Separator) { // The caller's files must not choose the program.
+	// Make the program's path absolute first. Otherwise it could name a file that the caller sent.
+	if strings.ContainsRune(c.Path, filepath.Separator) {
 		if c.Path, err = filepath.Abs(Config{Command: []string{c.Path}, Dir: c.Dir}.program()); err != nil {
 			return err
 		}

@@ -30,7 +30,8 @@ var ErrFork = errors.New("fork")
 var errCannotFork = fmt.Errorf("%w: the program cannot fork workers; that takes Python, with the package tandem or the worker.py of this release; "+
 	"update it, or leave fork out", ErrFork)
 
-// checkFork reports the settings that contradict Fork.
+// checkFork calls wrong for each setting that contradicts Fork, with which workers are forked from a preloaded Python
+// process.
 func (c Config) checkFork(wrong func(format string, args ...any)) {
 	if !c.Fork {
 		return
@@ -91,6 +92,7 @@ func (f *forker) dial(ctx context.Context, slot int, c process.Command) (tree *p
 		if p, err = f.parent(ctx, slot); err != nil {
 			return nil, nil, nil, err
 		}
+		// A parent gets as long to fork as a worker gets to answer a ping.
 		c.Parent, c.ForkTimeout = p.process, f.cfg.Ping.Timeout
 		tree, in, out, err = Dial(ctx, f.group, c)
 		if !errors.Is(err, process.ErrNotForked) || errors.Is(ctx.Err(), context.Canceled) {
@@ -101,14 +103,17 @@ func (f *forker) dial(ctx context.Context, slot int, c process.Command) (tree *p
 			break
 		}
 	}
+	// ErrFork suggests turning forking off, which would not help after a cancel or a timeout.
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("%w: %w", ErrFork, err)
 	}
 	return tree, in, out, err
 }
 
-// parent returns the parent for a slot when it is ready. It starts one if the slot has none that is usable.
+// parent returns the preloaded process from which the workers of a slot are forked, once it is ready. It starts one if
+// the slot has none that is usable.
 func (f *forker) parent(ctx context.Context, slot int) (*parentProc, error) {
+	// Without variables for each slot, all workers share one parent.
 	if len(f.cfg.Slots) == 0 {
 		slot = 0
 	}
@@ -129,7 +134,8 @@ func (f *forker) parent(ctx context.Context, slot int) (*parentProc, error) {
 	}
 }
 
-// isUsable reports whether p can fork, or may yet become ready. It ends a parent that is outdated.
+// isUsable reports whether the parent process p can fork workers, or is still starting. It ends a parent that is
+// outdated, which means that its forks would see other files than a newly started program.
 func (p *parentProc) isUsable() bool {
 	select {
 	case <-p.ready:
@@ -141,11 +147,13 @@ func (p *parentProc) isUsable() bool {
 	return p.life.Err() == nil
 }
 
-// run starts the process of p, and closes p.ready when that can fork or has failed. It ends the process with p.life, and
-// returns when it is gone. A parent that has not failed first waits for its workers.
+// run supervises p, the preloaded process from which a slot's workers are forked. It closes p.ready when the process
+// can fork or failed to start, and returns when the process is gone: by itself, or because p.life ended.
 func (f *forker) run(p *parentProc, slot int) {
-	_, release, _ := f.cfg.holdGateway() // It cannot fail, because a worker or the settings hold it already.
+	// Keep the gateway for jobs running. That cannot fail, because a worker or the settings already hold it.
+	_, release, _ := f.cfg.holdGateway()
 	defer release()
+	// w is no worker. It collects the parent's output and exit, for error messages.
 	w := &proc{slot: slot, cfg: f.cfg, isImporting: true}
 	w.failure = f.start(p, w)
 	isReady := w.failure == nil
@@ -156,10 +164,13 @@ func (f *forker) run(p *parentProc, slot int) {
 		case <-p.life.Done():
 			w.failure = context.Cause(p.life)
 		case <-w.tree.Exited():
-			w.failure = os.ErrClosed // explain puts the exit status in its place.
+			// describeFailure replaces this error with the exit status.
+			w.failure = os.ErrClosed
 		}
 	}
+	// Mark p as unusable, so that the next worker starts a new parent.
 	p.end(nil)
+	// A plain cancel means that the parent is healthy but no longer needed, so it may wait for its workers to exit.
 	if isReady && errors.Is(w.failure, context.Canceled) {
 		p.process.Retire()
 	}
@@ -176,15 +187,17 @@ func (f *forker) run(p *parentProc, slot int) {
 	}
 }
 
-// start starts the process of p, and waits until it can fork. It refuses a program that is no parent, or whose import has
-// left something that forks would lack or share. w gets its output.
+// start starts p, the process that preloads the program, and waits until it can fork workers. It refuses a program that
+// does not support forking, or whose import left files or processes behind. w collects its output.
 func (f *forker) start(p *parentProc, w *proc) error {
 	ctx, cancel := context.WithTimeoutCause(p.life, f.cfg.StartTimeout, fmt.Errorf("%w within %v", errNotReady, f.cfg.StartTimeout))
 	defer cancel()
 	c := f.cfg.workerCommand(w.slot)
-	if len(f.cfg.Slots) == 0 { // The parent is that of all slots.
+	// Without variables for each slot, one parent serves all slots, so it gets no slot number.
+	if len(f.cfg.Slots) == 0 {
 		c.Env = slices.DeleteFunc(c.Env, func(variable string) bool { return strings.HasPrefix(variable, worker.EnvSlot+"=") })
 	}
+	// Announce the node's protocol version and features, and tell the program to act as a parent.
 	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+string(worker.FeatureBackground), envFork+"=1")
 	c.Stdout, c.Stderr = w.echo(f.log, "stdout"), w.echo(f.log, "stderr")
 	out, answers, err := os.Pipe()
@@ -198,7 +211,8 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	w.link = link{tree: p.process.Tree, out: out, conn: worker.NewConn(out, nil)}
 	hello, err := w.firstFrame(ctx)
 	switch {
-	case errors.Is(err, io.EOF): // It is about to exit, and a kill would hide why.
+	// The program is about to exit. Give it a moment, because a kill would hide its exit status.
+	case errors.Is(err, io.EOF):
 		select {
 		case <-w.tree.Exited():
 		case <-time.After(f.cfg.Ladder.Ask):
@@ -213,17 +227,20 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	case p.process.HasFiles():
 		return fmt.Errorf("%w: the program has left files in its temporary directory, which its workers would not have; create them in setup, or leave fork out", ErrFork)
 	}
+	// Release allows the parent to fork, unless the import left another process running.
 	if err = p.process.Release(ctx); errors.Is(err, process.ErrNotAlone) {
 		return fmt.Errorf("%w: %w, which its workers would share; start that in setup, or leave fork out", ErrFork, err)
 	}
 	return err
 }
 
-// Preload returns when the parent of a pool with [Config].Fork is ready, so that no key waits for it.
+// Preload starts the process from which the workers of keys are forked, and waits until it is ready, so that the first
+// key need not wait. Without [Config].Fork, it does nothing.
 func (k *Keyed) Preload(ctx context.Context) error {
 	if k.cfg.forker == nil {
 		return nil
 	}
+	// A pool with keys has no slots, so its only parent is that of slot 0.
 	if _, err := k.cfg.forker.parent(ctx, 0); err != nil {
 		return fmt.Errorf("pool: start %s: %w", k.cfg.name(), err)
 	}

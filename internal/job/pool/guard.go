@@ -27,7 +27,8 @@ type Guard struct {
 	sent     process.Instant
 }
 
-// Guard applies d to the job that the caller with that id sends next. The guard must be closed.
+// Guard applies the timeout and lease in d to the next job from the caller with that id. The guard's timer cancels the
+// job when one of them is due. The guard must be closed.
 func (p *Pool) Guard(caller identity.UUID, d Deadlines) *Guard {
 	g := &Guard{pool: p, caller: caller, expiry: expiry{Deadlines: d}}
 	p.guards.Store(caller, g)
@@ -37,11 +38,13 @@ func (p *Pool) Guard(caller identity.UUID, d Deadlines) *Guard {
 	return g
 }
 
-// Extend moves the end of the lease to a later moment, unless it has passed. It does not wait.
+// Extend moves the end of the job's lease, at which the job is killed, to a later moment. An expired lease stays
+// expired. Extend does not wait.
 func (g *Guard) Extend(lease process.Instant) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.expiry.extend(process.Now(), lease)
+	// Fire the timer now. Its function passes the new deadline to the process that enforces it.
 	g.timer.Reset(0)
 }
 
@@ -50,6 +53,7 @@ func (g *Guard) Expire() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.expiry.isRevoked = true
+	// Fire the timer now. Its function cancels the job.
 	g.timer.Reset(0)
 }
 
@@ -60,7 +64,8 @@ func (g *Guard) Err() error {
 	return g.err
 }
 
-// Close releases g. A job that has not ended keeps the deadline that its shim has.
+// Close unregisters g, unless a newer guard of the same caller replaced it, and stops its timer. A job that still runs
+// keeps its kill deadline, which the worker's supervising process enforces.
 func (g *Guard) Close() {
 	g.pool.guards.CompareAndDelete(g.caller, g)
 	g.mu.Lock()
@@ -83,6 +88,7 @@ func (g *Guard) check() {
 	g.err = cmp.Or(g.err, why)
 	g.timer.Reset(g.expiry.pause(now))
 	kill, _ := g.expiry.killAt()
+	// g.tree is nil while no shim has the deadline: before the job starts, and after it ends.
 	isExtended := g.tree != nil && kill > g.sent
 	tree, id := g.tree, g.id
 	g.sent = kill
@@ -114,11 +120,13 @@ func (g *Guard) begin(id uint64, start func(kill process.Instant) (*process.Tree
 	tree, err := start(kill)
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	// The deadline passed before the shim could register it.
 	if errors.Is(err, process.ErrExpired) {
 		g.err = cmp.Or(g.err, whyKilled)
 		return g.err
 	}
-	if g.sent > kill { // The lease was extended meanwhile.
+	// The lease was extended during start. Fire the timer, which passes the new deadline on.
+	if g.sent > kill {
 		g.timer.Reset(0)
 	}
 	g.tree, g.id = tree, id
@@ -134,6 +142,7 @@ func (g *Guard) removeDeadline() {
 	}
 	g.mu.Lock()
 	tree, id := g.tree, g.id
+	// A nil tree means that no deadline is registered.
 	g.tree = nil
 	g.mu.Unlock()
 	if tree != nil {
@@ -141,18 +150,20 @@ func (g *Guard) removeDeadline() {
 	}
 }
 
-// explain returns the job's timeout or lease error if w was killed at a deadline or lost its supervising shim, and the
-// deadline of this very job has passed. A worker may also be killed for another of its jobs, which adds no error here.
-// g may be nil.
+// deadlineError returns the job's timeout or lease error if its deadline explains the death of w, or else nil. The
+// shim, the process that supervises w, kills it at a deadline; a shim that is frozen past one dies together with w. A
+// kill for another job's deadline adds no error here. g is nil for a job without deadlines.
 func (g *Guard) explain(w *proc) error {
 	if g == nil || !w.exit.Expired && !w.exit.ShimDied {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	// kill is zero if the job has no kill deadline.
 	if kill, why := g.expiry.killAt(); kill != 0 && kill <= process.Now() {
 		g.err = cmp.Or(g.err, why)
 	} else if w.tree.HasExpired(g.id) { // An extension has reached the shim too late.
+		// The lease was extended here, but the extension reached the shim too late.
 		g.err = cmp.Or(g.err, ErrLeaseEnded)
 	}
 	return g.err
@@ -166,6 +177,7 @@ func (j *job) armWorker(w *proc) error {
 		switch {
 		case w.cfg.Concurrency <= 1:
 			return w.tree, w.tree.AddLoneDeadline(j.id, kill)
+		// The job has no deadline, so there is nothing to register.
 		case kill == 0:
 			return nil, nil
 		}
@@ -177,6 +189,7 @@ func (j *job) armWorker(w *proc) error {
 // worker in Go may notice the timeout before this process does, and that must not count as an ordinary failure.
 func (j *job) noteTimeout() {
 	g := j.guard
+	// Only the job of a run has a guard.
 	if g == nil {
 		return
 	}
@@ -188,7 +201,8 @@ func (j *job) noteTimeout() {
 	}
 }
 
-// deadline returns until when the caller of j waits, as [context.Context] does.
+// deadline returns when j times out, and whether it has a deadline. The timeout of a run is kept by its guard, on
+// another clock, and is converted here. Any other job has the deadline of its context.
 func (j *job) deadline() (_ time.Time, ok bool) {
 	if j.guard == nil || j.guard.expiry.Timeout == 0 {
 		return j.ctx.Deadline()

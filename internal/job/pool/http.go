@@ -66,13 +66,15 @@ func (p *Pool) launchServer(ctx context.Context, w *proc, c process.Command) err
 		if !errors.Is(err, httpworker.ErrPortTaken) || try == portTries {
 			return err
 		}
-		if exit := w.tree.Stop(w.killCtx, nil); exit.Survivors > 0 { // They may still hold the device of the slot.
+		// Do not retry if processes survived the kill, because they may still hold the slot's device, such as a GPU.
+		if exit := w.tree.Stop(w.killCtx, nil); exit.Survivors > 0 {
 			return err
 		}
 	}
 }
 
-// withPort returns c with the port of server in its arguments and its environment.
+// withPort returns c with $PORT replaced by the port of server in its arguments and variables, and with the variable
+// PORT set.
 func withPort(c process.Command, server *httpworker.Server) process.Command {
 	expand := func(texts ...string) (all []string) {
 		for _, text := range texts {
@@ -90,7 +92,8 @@ type adapter interface {
 	Close()
 }
 
-// connect runs server at the other end of the pipes of w, where other workers have their process.
+// connectAdapter connects w by two pipes to server, which translates the worker protocol to HTTP or MCP, and runs
+// server in a goroutine. The rest of the pool can then treat w like any other worker.
 func (p *Pool) connect(w *proc, server adapter) error {
 	jobs, in, err := os.Pipe()
 	if err != nil {

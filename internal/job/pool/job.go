@@ -25,7 +25,7 @@ import (
 	"github.com/tandem-actors/tandem/worker"
 )
 
-// child is the pool's end of a context with the opener of a job.
+// child is the pool's end of a context with the caller of a job.
 type child = cluster.Child[payload, value.Undecoded, payload]
 
 // A job is one call of an endpoint. A caller that waits in the queue (see package spread) is a job too, with
@@ -49,12 +49,12 @@ type job struct {
 	isReservation bool                     // The caller waits for a [Reservation].
 	cpu           atomic.Pointer[cpuStart] // nil until its processor time counts.
 
-	// active is the ctx for messages from the opener. It is done when the job is canceled.
+	// active is the ctx for messages from the caller. It is done when the job is canceled.
 	active    context.Context
 	endActive context.CancelFunc
 
-	// output is the ctx for messages to the opener, who also gets those after a cancel. It ends soon after a
-	// canceled job, so that an opener that does not read cannot hold up the pool.
+	// output is the ctx for messages to the caller, who also gets those after a cancel. It ends soon after a
+	// canceled job, so that a caller that does not read cannot hold up the pool.
 	output    context.Context
 	endOutput context.CancelFunc
 
@@ -73,7 +73,7 @@ type job struct {
 	delivery *delivery // Set if its result is large.
 	askedAt  time.Time // When the pool decided to send the worker a cancel, or zero.
 	complete bool      // The answer came before the pool asked the worker to end the job.
-	settled  bool      // The answer is being passed to the machine, so a cancel comes too late.
+	settled  bool      // The answer is being passed to the scheduler, so a cancel comes too late.
 	left     string    // What the canceled job has left running, or "".
 	reason   scheduler.Reason
 
@@ -90,12 +90,13 @@ type job struct {
 	stderr     *string // The end of its standard error, if its worker has stayed for other jobs. Otherwise nil.
 }
 
-// outputWait is how long the opener of a canceled job may take to read the rest of its output, after the job's
+// outputWait is how long the caller of a canceled job may take to read the rest of its output, after the job's
 // processes have ended.
 const outputWait = time.Second
 
-// limitOutput ends j.output d after the cancel of the job, or d from now if the job is canceled already. That
-// bounds how long the opener may take to read the rest of the output.
+// limitOutput bounds how long the caller of a canceled job may take to read the remaining output. Sending is aborted d
+// after the cancel, or d from now if the job is already canceled. stop withdraws the limit, unless the cancel came
+// first.
 func (j *job) limitOutput(d time.Duration) (stop func() bool) {
 	return context.AfterFunc(j.active, func() {
 		select {
@@ -106,7 +107,8 @@ func (j *job) limitOutput(d time.Duration) (stop func() bool) {
 	})
 }
 
-// badArgument returns the error for an argument that cannot be given to a worker.
+// badArgument returns the error for an argument that cannot be given to a worker. A size error keeps its type, so that
+// callers can recognize it. Anything else counts as a malformed message.
 func badArgument(endpoint string, why error) error {
 	if _, tooLarge := errors.AsType[*cluster.TooLarge](why); tooLarge {
 		return fmt.Errorf("argument of %q: %w", endpoint, why)
@@ -147,7 +149,8 @@ func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, opener 
 // worth a retry.
 func (p *Pool) schedule(j *job) error {
 	ctx := j.ctx
-	if ctx.Err() != nil { // It was canceled before.
+	// A job that is already canceled is not queued.
+	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	j.assigned = make(chan struct{})
@@ -158,7 +161,10 @@ func (p *Pool) schedule(j *job) error {
 	j.endActive = func() {}
 	j.output = ctx
 	j.endOutput = func() {}
-	if j.stream != nil || j.program != nil || j.arg.IsKept { // A plain call has no messages, and is faster without these contexts.
+	// A job with messages, or with a large argument still to fetch (IsKept), gets two contexts. The pool can cancel the
+	// first by itself. The second outlasts a cancel, so that the last output is delivered. A plain call is faster
+	// without them.
+	if j.stream != nil || j.program != nil || j.arg.IsKept {
 		j.active, j.endActive = context.WithCancel(ctx)
 		defer j.endActive()
 		j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
@@ -168,6 +174,8 @@ func (p *Pool) schedule(j *job) error {
 	j.owner = ownerOf(state.Peer)
 	p.findRun(j, state.Peer.UUID)
 	j.info = worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name, CallerID: state.Peer.UUID.String()}
+	// The grant identifies the job when it calls other actors. Its Waiter lets work that the job waits for get a
+	// worker.
 	j.grant = grant.Grant{Job: state.Context, Pool: state.Me, Caller: state.Peer.Name}
 	j.grant.Waiter = lend.Waiter{Table: p.config().Waits, Pool: p, Job: lend.Job{
 		ID: state.Context, Caller: state.Peer.UUID, Actor: state.Me, Endpoint: j.endpoint, Owner: j.owner,
@@ -202,6 +210,7 @@ func (p *Pool) schedule(j *job) error {
 	}
 	failure = j.failure(err)
 	p.meter.tally.add(j, failure)
+	// The pool of an entity adds to the error if the entity's state is lost.
 	if p.key != nil {
 		return p.key.explain(j, err)
 	}
@@ -230,6 +239,7 @@ func (j *job) failure(err error) error {
 	case err == nil && j.program != nil && j.worker.exit.Code != 0:
 		return errors.New(j.worker.exit.String())
 	}
+	// Name the type of the handler's error. Without a message, the text is already the type.
 	if e, ok := errors.AsType[*JobError](err); ok && e.Type != "" && e.Message != "" {
 		return fmt.Errorf("%s: %w", e.Type, err)
 	}
@@ -253,7 +263,8 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		err = j.armWorker(w)
 	}
 	defer j.guard.removeDeadline()
-	if errors.Is(err, os.ErrProcessDone) { // The job fails with its worker.
+	// The worker is already dead, so the job fails with it.
+	if errors.Is(err, os.ErrProcessDone) {
 		close(j.callSent)
 		p.broken(w, os.ErrClosed)
 		<-j.ended
@@ -262,6 +273,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	if err != nil {
 		close(j.callSent)
 		j.fail(err)
+		// The job never ran, so its error must quote none of the worker's standard error.
 		j.stderr = new("")
 		p.step(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id})
 		<-j.ended
@@ -280,10 +292,12 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	}
 	select {
 	case <-j.answered:
-		if j.complete { // A canceled job keeps its deadline until nothing is left of it.
+		// A canceled job keeps its kill deadline until nothing is left of it. Any other job is done with it now.
+		if j.complete {
 			j.guard.removeDeadline()
 		}
-		j.revokeToken() // The opener may still take long to read the job's messages.
+		// Revoke the token first, because conclude may wait long for the caller to read the job's messages.
+		j.revokeToken()
 		p.conclude(w, j)
 		<-j.ended
 	case <-j.ended:
@@ -316,6 +330,7 @@ func (j *job) fail(err error) {
 
 // callFrame returns the frame that starts j on w, or an error if w cannot run j.
 func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
+	// A reload may have removed the endpoint while j waited. j.opener is set only for a stream.
 	if d := (worker.Declared{Name: j.endpoint, Streams: j.opener != nil}); !slices.Contains(w.endpoints, d) {
 		return nil, fmt.Errorf("%w %q: the pool was reloaded", cluster.ErrNoEndpoint, j.endpoint)
 	}
@@ -324,16 +339,20 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	f.Node = j.info.Node
 	f.Caller = j.info.Caller
 	f.CallerID = j.info.CallerID
+	// Plain keeps the worker from unpacking a value that only looks like packed Python arguments.
 	f.Plain = j.arg.IsPlain
 	j.tracker.describe(f)
 	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
 		return nil, badArgument(j.endpoint, err)
 	}
+	// The worker writes Mark to its standard error where the lines of this job begin.
 	f.MaxBytes, f.Mark = w.maxBytes(), j.stderrMark
+	// With flow control, each side may send this many bytes before it needs credit from the other.
 	if j.stream != nil && w.has(worker.FeatureFlow) {
 		f.Window = window
 	}
-	// A request to a server ends by the cancel. Its own timeout would come first, and count as a failure.
+	// HTTP and MCP requests get no deadline: their own timeout would precede the cancel, and count as a failure. The
+	// time is at least 1 ms, because zero means none.
 	if deadline, ok := j.deadline(); ok && w.cfg.Protocol == Worker {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}
@@ -349,19 +368,22 @@ func traceparent(ctx context.Context) string {
 	return fmt.Sprintf("00-%s-%s-%s", sc.TraceID(), sc.SpanID(), sc.TraceFlags())
 }
 
-// assign gives j to w. The pool's mu is held.
+// assign gives j to w, and wakes the job's goroutine. The pool's mu is held.
 //
-// From now on, j fails if w dies, with an error that quotes standard error. So the lines of other jobs must be
-// forgotten here, and not only when the goroutine of j gets to run.
+// From now on, j fails if w dies, with an error that quotes standard error. So the saved lines of other jobs are
+// dropped here, and not only when the goroutine of j gets to run.
 func (w *proc) assign(j *job) {
 	if len(w.jobs) > 0 {
+		// The lines of concurrent jobs cannot be told apart, so none are saved.
 		w.stderr.Share()
 		j.isShared = true
-		for _, other := range w.jobs { // If there are several, they are all marked already.
+		// Marking one is enough: if there are several other jobs, they are all marked already.
+		for _, other := range w.jobs {
 			other.isShared = true
 			break
 		}
 	} else {
+		// The worker will print this marker where the lines of j begin.
 		j.stderrMark = w.stderr.Begin(j.label())
 	}
 	w.jobs[j.id] = j
@@ -384,8 +406,9 @@ func (w *proc) begin(j *job) {
 	}
 }
 
-// release undoes begin for a job that has left nothing running. After the last job, it clears the temporary
-// directory: before that, it cannot tell whose files are there.
+// releaseJob stops counting j, which left nothing running, as a job of w, and saves the end of its standard error.
+// After the last running job, it drops the worker's saved lines and clears the temporary directory; before that, it
+// cannot tell whose files are there.
 func (w *proc) release(j *job) error {
 	w.endOutput(j)
 	w.jobsMu.Lock()
@@ -395,13 +418,14 @@ func (w *proc) release(j *job) error {
 		return nil
 	}
 	w.stderr.End()
-	if w.cfg.PerKey { // The files are a part of the key's state.
+	// The worker of a key keeps its files, which are part of the key's state.
+	if w.cfg.PerKey {
 		return nil
 	}
 	return w.tree.ClearTmp()
 }
 
-// conclude passes the answer of w to the machine, when the opener has read the job's messages and the job is
+// conclude passes the answer of w to the scheduler, when the caller has read the job's messages and the job is
 // cleaned up. It does nothing if w is being stopped, because j then ends with w.
 //
 // A canceled job must first be shown to have left nothing running. The worker is retired if its pipe is unusable, it
@@ -409,7 +433,8 @@ func (w *proc) release(j *job) error {
 func (p *Pool) conclude(w *proc, j *job) {
 	// isFit says whether w can take another job. If not, it is retired.
 	isFit := j.stream == nil || j.closeStream(w)
-	if j.ctx.Err() != nil { // The machine may not know yet, and the job must not escape the search for leftovers.
+	// The scheduler may not know of the cancel yet, and the job must not escape the search for leftovers.
+	if j.ctx.Err() != nil {
 		p.abandon(j, scheduler.Canceled)
 	}
 	p.mu.Lock()
@@ -419,10 +444,13 @@ func (p *Pool) conclude(w *proc, j *job) {
 	if isLeaving || isCanceled && !p.awaitClean(w, j) {
 		return
 	}
-	j.guard.removeDeadline() // It must not hit the next job, while the opener of this one still reads.
+	// The kill deadline must not hit the worker's next job while the caller of this one still reads.
+	j.guard.removeDeadline()
 	in := scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: j.answer.outcome(), Endpoint: j.endpoint}
+	// These tell the scheduler whether a cancel may have damaged the worker.
 	in.Interrupted, in.TimedOut = j.answer.interrupted, isCanceled && j.isTimedOut()
-	if r := w.tree.Exceeded(); r != 0 { // The job may have caught the kernel's refusal.
+	// A job that hit a resource limit fails even if it caught the error. That says nothing about the slot's health.
+	if r := w.tree.Exceeded(); r != 0 {
 		j.err = w.exceeded(r)
 		in.Outcome = scheduler.Neutral
 		isFit = false
@@ -430,6 +458,7 @@ func (p *Pool) conclude(w *proc, j *job) {
 	if w.release(j) != nil || !isFit {
 		p.step(scheduler.Input{Event: scheduler.Retired, Worker: w.id})
 	}
+	// The scheduler replaces a worker whose memory exceeds this limit.
 	if limit := int64(w.cfg.Recycle.Memory); limit > 0 {
 		in.Memory, _ = w.tree.Memory(limit)
 	}

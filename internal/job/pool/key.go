@@ -49,6 +49,7 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 	}
 	defer remove()
 	p.killCtx, p.abort = context.WithCancel(k.killCtx)
+	// The hour is a placeholder: the timer is reset to each deadline of the scheduler.
 	p.timer = time.AfterFunc(time.Hour, p.tick)
 	defer func() {
 		w.close(ctx, k.life)
@@ -56,6 +57,7 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 			err = w.endFailure()
 		}
 	}()
+	// Closing the whole pool cancels the entity.
 	defer context.AfterFunc(k.life, func() { own.Cancel(context.Cause(k.life)) })()
 	err = w.start(ctx)
 	if ctx.Err() != nil {
@@ -80,13 +82,16 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 	if !k.cfg.SharedKeys {
 		rest, hasKind := strings.CutPrefix(w.actor.Name, "entity:"+escapeKey(k.cfg.Name)+":")
 		var hasOwner bool
-		if owner, _, hasOwner = strings.Cut(strings.Split(rest, "%%")[0], "%2F"); !hasKind || !hasOwner { // A long name ends in a hash.
+		// The rest is OWNER/KEY with an escaped slash. A long name is cut, and ends in "%%" and a hash, so the owner
+		// may be incomplete.
+		if owner, _, hasOwner = strings.Cut(strings.Split(rest, "%%")[0], "%2F"); !hasKind || !hasOwner {
 			return nil, badRequest("the names of the pool and of the caller's owner are too long together; use a shorter one")
 		}
 	}
 	fence, _ := cluster.Fence(ctx)
 	s := &settings{Config: k.cfg.Config, rights: k.cfg.rights, forker: k.cfg.forker, decided: make(chan error, 1), dropped: make(chan struct{}), release: func() {}}
 	s.Workers = 1
+	// Jobs wait in the entity's mailbox. Only the one behind a running stream waits in the pool.
 	s.Queue = min(s.Queue, 1)
 	s.IdleTimeout = 0
 	s.Env = map[string]string{worker.EnvKey: escapeKey(cluster.Key(ctx)), worker.EnvKeyOwner: owner, worker.EnvFence: strconv.FormatUint(fence, 10)}
@@ -106,9 +111,11 @@ func (w *keyWorker) start(ctx context.Context) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// The worker of a key is never replaced, so the scheduler closes when it ends.
 	if p.machine.IsClosed() {
 		return fmt.Errorf("%s has ended or retired before its first job: %w", p.config().name(), errStillFailing)
 	}
+	// The entity ends only after its running calls have returned, so that their callers get the answers.
 	w.workerLeaves = sync.OnceFunc(func() { cluster.EndAfterTurn(ctx) })
 	return nil
 }
@@ -116,11 +123,13 @@ func (w *keyWorker) start(ctx context.Context) error {
 // escapeKey encodes s as in the name of an entity.
 func escapeKey(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
-// endpoints returns the endpoints of the entity. Its worker is ready.
+// endpoints returns the endpoints of the entity, whose worker must be ready: those for jobs, and the list of tools of
+// an MCP server.
 func (w *keyWorker) endpoints() []cluster.Endpoint {
 	e := w.pool.currentEntrance()
 	all := e.jobEndpoints()
-	if w.pool.config().Queue > 0 { // Otherwise no job waits, so there is no order to keep.
+	// If jobs may wait, they do so in a mailbox, which keeps their order.
+	if w.pool.config().Queue > 0 {
 		all = w.mailbox.Serve(all...)
 	}
 	if e.isMCP {
@@ -129,9 +138,9 @@ func (w *keyWorker) endpoints() []cluster.Endpoint {
 	return all
 }
 
-// close ends the worker by the ladder. If the node no longer holds the name of the entity in which ctx runs, close kills
-// it at once, because another node may soon start the key. It then waits for processes that the kernel has not ended yet,
-// until life is done.
+// close stops the worker gracefully. If the node loses its lease on the name of the entity in which ctx runs, close
+// kills the worker at once, because another node may soon start the same key. It then waits, until life is done, for
+// processes that survived the kill.
 func (w *keyWorker) close(ctx, life context.Context) {
 	p := w.pool
 	var watcher sync.WaitGroup
@@ -142,8 +151,10 @@ func (w *keyWorker) close(ctx, life context.Context) {
 		p.abort()
 	})
 	p.endWorkers()
+	// Nothing is left to kill, so this only ends the watcher.
 	p.abort()
 	watcher.Wait()
+	// exitedWorker is nil if no worker was ever started.
 	for w.gone != nil && w.gone.exit.Survivors > 0 && w.gone.tree.HasSurvivors() {
 		if sleep.For(life, survivorPoll) != nil {
 			return
@@ -151,17 +162,22 @@ func (w *keyWorker) close(ctx, life context.Context) {
 	}
 }
 
-// endFailure follows close. It returns an error if the worker was asked to exit and has not done so cleanly, because it may
-// save its state on the way out. The error does not quote the worker's output, which belongs to the key's owner.
+// endFailure is called after the worker is gone. It returns an error if the worker was asked to exit and did not do so
+// cleanly, because it may save its state on the way out. The error does not quote the worker's output, which belongs to
+// the key's owner.
 func (w *keyWorker) endFailure() error {
 	gone := w.gone
-	// Other workers are ended by signals as a rule, so their exit says nothing.
+	// gone is nil if no worker was started. HTTP and MCP servers usually end by a signal, and so do workers that are
+	// never asked to exit (a negative Ladder.Ask), so their exit status says nothing.
 	if gone == nil || gone.cfg.Protocol != Worker || gone.cfg.Ladder.Ask < 0 {
 		return nil
 	}
-	if gone.cause != scheduler.Closing && gone.retired == "" { // The pool has logged the crash or the cancel.
+	// The exit is orderly only if the entity closed, or the worker itself asked to retire. Anything else is a crash or
+	// a cancel, which is already logged.
+	if gone.cause != scheduler.Closing && gone.retired == "" {
 		return nil
 	}
+	// Rung is the last step that was needed to stop the process. Those after Asked are signals.
 	if gone.exit.Rung > process.Asked {
 		return fmt.Errorf("its worker was %v before it had finished; it has %v to exit, which ladder.ask sets", gone.exit.Rung, gone.cfg.Ladder.Ask)
 	}
@@ -177,6 +193,7 @@ func (w *keyWorker) endFailure() error {
 func (w *keyWorker) explain(j *job, err error) error {
 	p := w.pool
 	p.mu.Lock()
+	// The worker of an entity is never replaced, so the scheduler closes when it ends.
 	isOver := p.machine.IsClosed()
 	p.mu.Unlock()
 	if err == nil || !isOver {
@@ -188,12 +205,14 @@ func (w *keyWorker) explain(j *job, err error) error {
 		return fmt.Errorf("%w: the worker of %s has ended", cluster.ErrDraining, w.actor.Name)
 	case j.worker == nil:
 		return err
-	case j.reason != scheduler.Done && j.ctx.Err() != nil: // Of a canceled job, only the stack reaches the caller.
+	// Of a canceled job's error, only the stack trace reaches the caller, so the note goes there.
+	case j.reason != scheduler.Done && j.ctx.Err() != nil:
 		if c, ok := errors.AsType[canceledError](err); ok {
 			return canceledError{c.error, c.stack + "\n" + note}
 		}
 		return canceledError{err, note}
-	case j.answer != nil && j.answer.isExpected: // The message is an answer, which a program may read.
+	// The handler declared this error as a regular answer. A program may parse its text, so it stays unchanged.
+	case j.answer != nil && j.answer.isExpected:
 		return err
 	}
 	return fmt.Errorf("%s: %w", note, err)

@@ -63,7 +63,8 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	if k.meter, err = newMeter(s.MeterProvider, s.Name, k.Stats); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
-	if s.Fork { // The parent needs the gateway before any key does.
+	// The process from which workers are forked needs the URL of the gateway for jobs before any key starts.
+	if s.Fork {
 		if s.gateway, s.release, err = s.holdGateway(); err != nil {
 			k.meter.close()
 			return nil, err
@@ -76,7 +77,8 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	return k, nil
 }
 
-// Kind returns the kind of the pool's entities, which has the name of the pool.
+// Kind describes the pool's entities to the cluster: each key is an entity with its own worker. Any node may ask to
+// start one (Allow), but each start and call is checked against the owners that the pool allows (Admit).
 func (k *Keyed) Kind() cluster.Kind {
 	return cluster.Kind{
 		Name: k.cfg.Name, Idle: k.cfg.IdleTimeout, Max: k.cfg.Workers, PerOwner: !k.cfg.SharedKeys,
@@ -95,33 +97,39 @@ func (k *Keyed) Kind() cluster.Kind {
 // at once. Close may be called twice; both calls wait.
 func (k *Keyed) Close(ctx context.Context, why error) error {
 	defer context.AfterFunc(ctx, k.abort)()
+	// Under the lock, no new key can join k.wg after the cancel.
 	k.mu.Lock()
 	k.end(why)
-	forget := k.forget
+	removeFromJournal := k.forget
 	k.mu.Unlock()
 	k.wg.Wait()
+	// This ends the processes from which workers are forked, and releases the gateway for jobs.
 	k.cfg.release()
 	k.parents.Wait()
-	forget()
+	removeFromJournal()
 	k.meter.close()
 	defer k.abort()
 	return k.group.Close(ctx)
 }
 
-// ReportAs adds the state of the pool to the journal of n until Close. actor is the host of the kind on n.
+// ReportAs adds the state of the pool to the journal of n until Close. actor is the actor on n that starts the pool's
+// entities.
 func (k *Keyed) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	k.host.Store(&actor)
+	// Registrars take all counts of a new actor for new jobs, so the counts start at zero.
 	k.meter.tally.reset()
-	forget := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
+	// The concurrency is 1, because a key runs one job at a time.
+	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.forget = forget
+	k.forget = removeFromJournal
 }
 
 // Stats returns the numbers of all keys together.
 func (k *Keyed) Stats() Stats {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	// k.count has the counters of the keys that already ended.
 	sum := k.count
 	for w := range k.keys {
 		s := w.pool.Stats()
@@ -134,12 +142,15 @@ func (k *Keyed) Stats() Stats {
 	}
 	sum.Workers = k.cfg.Workers
 	sum.Capacity = k.cfg.Workers
+	// Share splits a waiting job among the pools that could run it. The job of a key waits only here.
 	sum.Share = float64(sum.Queued)
+	// The pool is down if several starts in a row failed, and no worker is ready.
 	sum.Down = k.unstarted >= downAfter && sum.Idle+sum.Busy == 0
 	return sum
 }
 
-// add counts w until remove is called. It fails if the pool is closed.
+// add registers the worker of a key, so that Close waits for it and its actor's id leads to its pool. It fails if k is
+// closed. remove unregisters the worker, and keeps its counters in the totals.
 func (k *Keyed) add(w *keyWorker) (remove func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -159,7 +170,7 @@ func (k *Keyed) add(w *keyWorker) (remove func(), err error) {
 	}, nil
 }
 
-// noteStart records how the start of a worker has ended.
+// noteStart counts the starts of workers that failed in a row. A success, with a nil err, resets the count.
 func (k *Keyed) noteStart(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -19,7 +19,8 @@ import (
 // sharedWait replaces [large.MaxWait] for a worker with several jobs, whose other frames wait behind a result.
 const sharedWait = 100 * time.Millisecond
 
-// FetchLimit returns the size of the largest argument that a caller should keep for p to fetch, or 0. p may be nil.
+// FetchLimit returns the size of the largest argument that a caller may hold back until its job has a worker, to which
+// p then streams it. It returns 0 if p is nil or cannot do that.
 func (p *Pool) FetchLimit() int {
 	if p == nil {
 		return 0
@@ -27,8 +28,10 @@ func (p *Pool) FetchLimit() int {
 	return int(p.fetchLimit.Load())
 }
 
-// setFetchLimit sets FetchLimit for w, which has become ready. An upload that breaks off cancels its job, so only workers
-// that outlast a cancel get one.
+// setFetchLimit sets how large an argument the pool may stream to a worker, judging by w, which just became ready. Zero
+// turns streaming off. Streaming needs a node that carries large values, and a worker that takes arguments in parts. An
+// upload that breaks off cancels its job, so the worker must also be reusable after a cancel, which checksProcesses
+// implies.
 func (p *Pool) setFetchLimit(w *proc) {
 	limit := 0
 	if w.cfg.Values != nil && w.has(worker.FeatureParts) && w.checksProcesses {
@@ -60,6 +63,7 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 	defer slow.stop()
 	part := worker.Frame{Kind: worker.KindPart, ID: j.id, Endpoint: j.endpoint, Plain: j.arg.IsPlain}
 	write := func(data []byte) error {
+		// The time that the worker takes to read is not held against the sender.
 		defer slow.receive(len(data))()
 		part.Bytes = data
 		err := w.conn.Write(&part)
@@ -69,7 +73,8 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 		return err
 	}
 	err := w.cfg.Values.Fetch(fetching, w.cfg.MaxMessage, func(ctx context.Context, v *large.Value) (err error) {
-		if !w.has(worker.FeatureParts) || v.Size() > w.maxBytes() { // A reload has brought other workers.
+		// After a reload, the worker may be unable to take this argument in parts, so it is read whole.
+		if !w.has(worker.FeatureParts) || v.Size() > w.maxBytes() {
 			j.arg.Bytes, err = v.Whole(ctx)
 			return err
 		}
@@ -78,6 +83,7 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 		return v.Copy(ctx, write)
 	})
 	if err != nil {
+		// ArgSize is set only if the argument went in parts. An empty part with End discards them.
 		if part.ArgSize > 0 {
 			part.End = true
 			_ = write(nil) // If it fails, w is broken.
@@ -87,7 +93,8 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 		}
 		return nil, fmt.Errorf("%w: the argument of %q has not reached a worker, so send it again: %s", cluster.ErrBusy, j.endpoint, err.Error())
 	}
-	call, err := j.callFrame(w) // Its deadline is nearer now.
+	// Build the frame only now, because it has the time that remains until the deadline.
+	call, err := j.callFrame(w)
 	if err == nil && part.ArgSize > 0 {
 		call.Arg, call.ArgSize = nil, part.ArgSize
 	}
@@ -101,15 +108,20 @@ func (p *Pool) endUnsent(w *proc, j *job, err error) {
 		err = cause
 	}
 	j.fail(err)
+	// The job never ran, so its error must quote none of the worker's standard error.
 	j.stderr = new("")
 	p.mu.Lock()
-	j.answer = &answer{err: err} // So a late cancel sends no signal to the next job.
-	j.complete = true            // The death of w is not the failure of j.
+	// With an answer, a late cancel sends no signal, which could hit the next job.
+	j.answer = &answer{err: err}
+	// If w dies now, j still ends with err.
+	j.complete = true
 	j.closeAnswered()
-	if w.cause == 0 { // Otherwise j ends with w.
+	// If w is being stopped, j ends with it instead.
+	if w.cause == 0 {
 		p.advance(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: scheduler.Neutral})
 	}
 	p.mu.Unlock()
+	// A pending cancel waits for callSent.
 	close(j.callSent)
 	<-j.ended
 }
@@ -151,7 +163,8 @@ func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) b
 	if w.cfg.Concurrency > 1 {
 		sender.Wait = sharedWait
 	}
-	_ = v.Fill(j.ctx, raw, sender) // Deliver gets its error, and so does the connection if it is the worker's.
+	// The error needs no handling here: Deliver gets it too, and the reader of w sees a failure of the pipe itself.
+	_ = v.Fill(j.ctx, raw, sender)
 	return true
 }
 
@@ -163,14 +176,16 @@ func (j *job) awaitDelivery(w *proc) {
 		return
 	}
 	<-d.done
-	if j.answer == nil { // The frame has broken off, and the job fails with its worker.
+	// Without an answer, the result frame broke off, and the job fails with its worker.
+	if j.answer == nil {
 		return
 	}
 	switch {
 	case d.err != nil && j.ctx.Err() != nil:
 		j.fail(context.Cause(j.ctx))
 	case d.err != nil:
-		j.fail(fmt.Errorf("the result of %q has not reached its caller: %s", j.endpoint, d.err.Error())) // It is no refusal.
+		// d.err is not wrapped: the job did run, so its error must not match a refusal, after which callers retry.
+		j.fail(fmt.Errorf("the result of %q has not reached its caller: %s", j.endpoint, d.err.Error()))
 	case d.whole != nil:
 		j.result = w.bytesOf(d.whole)
 	}

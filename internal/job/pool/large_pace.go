@@ -22,15 +22,18 @@ type paceWatch struct {
 	isPaused bool // The sender does not count as slow, because the worker reads, or because the watch has ended.
 }
 
-// watchPace returns a watch that calls giveUp when the sender is too slow and other jobs wait. The caller must stop it.
+// watchPace watches the upload of a large argument, which occupies a worker. It calls giveUp if the next bytes are
+// overdue while other jobs wait. If none wait, it keeps polling for some. The caller must stop the watch.
 func (p *Pool) watchPace(giveUp context.CancelCauseFunc) *paceWatch {
 	s := new(paceWatch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// Adding no bytes starts the clock, and returns the first deadline.
 	s.timer = time.AfterFunc(time.Until(s.pace.Add(time.Now(), 0, 0)), func() {
 		hasWaiters := p.Stats().Queued > 0
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		// The watch was stopped, or the worker is reading, which is not the sender's fault.
 		if s.isPaused {
 			return
 		}
@@ -43,7 +46,8 @@ func (p *Pool) watchPace(giveUp context.CancelCauseFunc) *paceWatch {
 	return s
 }
 
-// receive pauses the watch while the worker reads size bytes, until done is called.
+// receive pauses the watch for a slow sender while the worker reads size bytes. done resumes it, with a deadline that
+// is extended for these bytes and for the time that the worker took.
 func (s *paceWatch) receive(size int) (done func()) {
 	s.stop()
 	began := time.Now()
@@ -55,6 +59,7 @@ func (s *paceWatch) receive(size int) (done func()) {
 	}
 }
 
+// stop suspends the watch for a slow sender. isPaused also disarms a timer function that is already running.
 func (s *paceWatch) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 // errNotReady is matched by the failure of a worker that has not said hello within Config.StartTimeout.
 var errNotReady = errors.New("it was not ready for jobs")
 
-// prepare starts the process and waits until it is ready.
+// prepare starts the process of w, and waits up to StartTimeout for its hello, the frame that says that it is ready.
 func (p *Pool) prepare(ctx context.Context, w *proc) error {
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.StartTimeout)
 	defer cancel()
@@ -29,7 +29,9 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 		err = p.awaitHello(ctx, w)
 	}
 	if err == nil {
-		w.tree.Sync() // The output of its start belongs to no job.
+		// Flush the output of the start, so that it is not attributed to the first job.
+		w.tree.Sync()
+		// Files from the start must survive the clearing of the temporary directory after each job.
 		err = w.tree.KeepTmp()
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -43,6 +45,7 @@ func (p *Pool) prepare(ctx context.Context, w *proc) error {
 func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	c := w.cfg.workerCommand(w.slot)
 	c.Stdout, c.Stderr = p.echo(w, "stdout"), p.echo(w, "stderr")
+	// The router sees the output before the log, and passes it to the job that printed it.
 	c.Tap = w.router.Tap
 	if w.cfg.Protocol == HTTP {
 		return p.launchServer(ctx, w, c)
@@ -50,7 +53,9 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	if w.cfg.Protocol == MCP {
 		return p.launchMCP(ctx, w, c)
 	}
+	// With IsWorker, a kill deadline spares a worker whose answer already waits in the pipe.
 	c.IsWorker = true
+	// The variable that TapEnv names tells the worker which pipes lead to the router.
 	c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
 	if w.cfg.Fork {
 		w.tree, w.in, w.out, err = w.cfg.forker.dial(ctx, w.slot, c)
@@ -68,7 +73,8 @@ type link struct {
 	conn    *worker.Conn
 }
 
-// Dial starts a process that has the descriptors of a worker. in and out are our ends of its descriptors 3 and 4.
+// Dial starts c as a worker, with one pipe for calls on its descriptor 3, and one for answers on descriptor 4. in and
+// out are our ends of these pipes. Variables tell the process the node's protocol version and features.
 func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *process.Tree, in, out *os.File, err error) {
 	calls, in, err := os.Pipe()
 	if err != nil {
@@ -86,7 +92,8 @@ func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *p
 	return tree, in, out, nil
 }
 
-// awaitHello waits for the worker's first frame, until ctx is done.
+// awaitHello waits, until ctx is done, for the first frame of w, and checks and records the endpoints and features that
+// it declares.
 func (p *Pool) awaitHello(ctx context.Context, w *proc) error {
 	f, err := w.firstFrame(ctx)
 	if err != nil {
@@ -97,9 +104,10 @@ func (p *Pool) awaitHello(ctx context.Context, w *proc) error {
 
 // firstFrame reads the frame that should be a hello, until ctx is done.
 func (l link) firstFrame(ctx context.Context) (*worker.Frame, error) {
-	interrupted := context.AfterFunc(ctx, func() { _ = l.out.SetReadDeadline(time.Unix(1, 0)) })
+	// A deadline in the past interrupts the read. If stop returns false, that already happened.
+	stop := context.AfterFunc(ctx, func() { _ = l.out.SetReadDeadline(time.Unix(1, 0)) })
 	f, err := l.conn.Read()
-	if !interrupted() {
+	if !stop() {
 		return nil, context.Cause(ctx)
 	}
 	if err != nil {
@@ -130,13 +138,16 @@ func CheckHello(f *worker.Frame) error {
 	return cmp.Or(err, checkSchedules(f))
 }
 
-// accept checks the hello of w. The first worker with the same settings decides which endpoints the pool has.
+// acceptHello checks f, the first frame of w, against the pool's settings, and records the worker's endpoints and
+// features. The first worker under these settings decides the pool's endpoints, schedules and run policies. Later
+// workers must declare at least the same endpoints.
 func (p *Pool) accept(w *proc, f *worker.Frame) error {
 	if err := CheckHello(f); err != nil {
 		return err
 	}
 	w.endpoints, w.features = f.Endpoints, f.Features
 	w.conn.SetMaxBytes(w.maxBytes())
+	// Such a worker promises never to tag the output of one owner's work with another owner's job.
 	if w.has(worker.FeatureOwners) {
 		w.router.TrustTags()
 	}
@@ -167,8 +178,10 @@ func (w *proc) startHint(stderr string) string {
 		launcher = "a launcher must pass descriptors 3 and 4 on to the worker; sudo, ssh, docker run and Python's subprocess close them by default"
 	)
 	isEOF, text := errors.Is(w.failure, io.EOF), strings.ToLower(stderr)
-	isForked := w.cfg.Fork && !w.isImporting // Its parent shows whether the program is a worker.
+	// A forked worker certainly speaks the protocol, because its parent said hello.
+	isForked := w.cfg.Fork && !w.isImporting
 	switch {
+	// Servers send no hello, and a worker with endpoints did send one.
 	case w.cfg.Protocol != Worker || w.endpoints != nil:
 		return ""
 	case isForked && errors.Is(w.failure, errNotReady):
@@ -181,7 +194,8 @@ func (w *proc) startHint(stderr string) string {
 		return ""
 	case strings.Contains(text, "descriptor") || strings.Contains(text, "ebadf"):
 		return "it ended without saying hello; " + launcher
-	case w.exit.Rung > process.Asked: // It went on running.
+	// It took a signal to stop the program, so it kept running after it closed the pipe.
+	case w.exit.Rung > process.Asked:
 		return "it closed descriptor 4 without saying hello; " + launcher + "; " + ordinary
 	}
 	return "it ended without saying hello; " + ordinary + "; a launcher must pass on descriptors 3 and 4"

@@ -70,8 +70,8 @@ func (c *lineClient) stdin(_ context.Context, in io.Writer) error {
 	return nil
 }
 
-// stdout sends each line. A message is JSON, which cannot hold all bytes. The program goes on
-// even if some are replaced, but its job fails.
+// stdout sends each line of the program's output to the caller as a JSON string. Bytes that are not UTF-8 are replaced.
+// The program then continues, but c.damaged makes its job fail at the end.
 func (c *lineClient) stdout(ctx context.Context, out io.Reader) error {
 	r := output.LineReader{Reader: bufio.NewReaderSize(out, 64<<10)}
 	for number := 1; ; number++ {

@@ -28,13 +28,16 @@ func (c Config) furtherWorkers() int {
 	if c.PerKey || len(c.Slots) > 0 {
 		return 0
 	}
+	// The default shrinks to what memory and user ids allow. A negative setting means none.
 	n := cmp.Or(c.FurtherWorkers, c.defaultWorkers(max(defaultFurther, 4*c.Workers)))
 	return min(max(0, n), maxWorkers)
 }
 
-// Lend asks for a worker for the work of l, and calls held when one is held. It returns when the loan or ctx has ended,
-// and reports whether the work has begun here. It implements [lend.Pool].
+// Lend gets a worker for the work of l, which a running job of this pool waits for, so that the two cannot deadlock. It
+// calls held once a worker is reserved. It returns when the loan or ctx ends, and reports whether the work started
+// here. It implements [lend.Pool].
 func (p *Pool) Lend(ctx context.Context, l lend.Loan, held func(lend.Hold)) (hasBegun bool) {
+	// j is a placeholder in the scheduler. It is notified of the reservation, and ends as Done when the work arrives.
 	j := &job{ctx: ctx, borrower: l.Work.ID, notify: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
 	p.addLoan(j, l)
 	defer context.AfterFunc(ctx, func() { p.giveUp(j) })()
@@ -54,7 +57,8 @@ func (p *Pool) addLoan(j *job, l lend.Loan) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	loan, cfg := scheduler.Loan{IsUrgent: l.IsUrgent}, p.config()
-	// A program streams, too, but most end by themselves. Many at once would overload the machine.
+	// A stream soon gives the lender's place back, so that the lender's other calls can start. Plain programs stream
+	// too, but do not count: most end by themselves, and many at once would overload the host.
 	loan.IsStream = cfg.Protocol != Lines && slices.Contains(cfg.serves, worker.Declared{Name: l.Work.Endpoint, Streams: true})
 	for id, other := range p.jobs {
 		switch known := &other.grant.Waiter.Job; {
@@ -70,7 +74,8 @@ func (p *Pool) addLoan(j *job, l lend.Loan) {
 	p.advance(scheduler.Input{Event: scheduler.Borrowed, Job: j.id, Caller: spread.Caller{ID: l.Work.ID}, Loan: &loan})
 }
 
-// hasLoan reports whether a job lends its seat to the caller of the endpoint that runs in ctx.
+// hasLoan reports whether a running job of this pool waits for the call that is served in ctx, and has lent its place
+// in the pool to that caller.
 func (p *Pool) hasLoan(ctx context.Context) bool {
 	state, _ := cluster.Current(ctx)
 	p.mu.Lock()
@@ -88,9 +93,11 @@ func (p *Pool) hasLoan(ctx context.Context) bool {
 func (p *Pool) Room() lend.Room {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Bring the scheduler up to the present time.
 	p.advance(scheduler.Input{Event: scheduler.Tick})
 	isFull, obstacle := p.machine.Room()
 	r := lend.Room{Running: p.machine.Stats().Running, IsFull: isFull}
+	// For an entity, also report the actor that hosts its kind, if known yet, and how many keys that may run.
 	if p.key != nil {
 		if host := p.key.kind.host.Load(); host != nil {
 			r.Host, r.Keys = *host, p.key.kind.cfg.Workers

@@ -25,15 +25,17 @@ func (c Config) loginEnv(slot int, args []string, isSaved bool) (env []string) {
 	if c.variable(slot, envUse) != "" {
 		return env
 	}
-	// Clients of earlier releases know only this way to leave the current cluster alone. It also keeps them from the default
-	// ports, so it is used only where it is needed. A token replaces the login.
+	// Clients of earlier releases ignore EnvNoLogin, and skip the saved login only with TANDEM_USE=local. That also
+	// keeps them from the default ports, so it is set only where needed: not if the job has a token, through Calls or a
+	// variable, because a token replaces the login.
 	if isSaved && len(c.Calls) == 0 && cmp.Or(c.variable(slot, "TANDEM_TOKEN"), c.variable(slot, "TANDEM_TOKEN_FILE")) == "" {
 		env = append(env, envUse+"=local")
 	}
 	return append(env, grant.EnvNoLogin+"=1")
 }
 
-// hasSavedClusters reports whether this user has the file of package saved.
+// hasSavedClusters reports whether this user has a file of saved cluster logins. As the XDG specification says, an
+// unset or relative XDG_CONFIG_HOME stands for ~/.config.
 func hasSavedClusters() bool {
 	dir := os.Getenv("XDG_CONFIG_HOME")
 	if !filepath.IsAbs(dir) {
@@ -44,7 +46,8 @@ func hasSavedClusters() bool {
 	return err == nil
 }
 
-// variable returns the value that the settings give a variable in slot, or "".
+// variable returns the value that the settings give an environment variable of the worker in slot, or "". The slot's
+// own variables override Env, which all workers share.
 func (c Config) variable(slot int, name string) string {
 	if len(c.Slots) > 0 {
 		if value, ok := c.Slots[slot][name]; ok {

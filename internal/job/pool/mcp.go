@@ -61,6 +61,7 @@ func (p *Pool) launchMCP(ctx context.Context, w *proc, c process.Command) error 
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// The first server under these settings decides which tools the pool lists.
 	if w.cfg.tools == nil {
 		w.cfg.tools = server.Tools()
 	}

@@ -44,9 +44,11 @@ func newMeter(provider metric.MeterProvider, name string, read func() Stats) (*m
 	if err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
+	// Nobody collects metrics, so skip the other instruments.
 	if !m.kill.Enabled(context.Background()) {
 		return m, nil
 	}
+	// Prepare an attribute for each step (rung) by which a worker can be stopped, from a request to SIGKILL.
 	for rung := range m.rungs {
 		m.rungs[rung] = []metric.RecordOption{m.with(telemetry.KeyKillRung, process.Rung(rung).String())}
 	}
@@ -108,6 +110,7 @@ func oneIf(b bool) int64 {
 	return 0
 }
 
+// stats returns the pool's current numbers. After close, which sets read to nil, it returns the last ones.
 func (m *meter) stats() Stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -117,7 +120,8 @@ func (m *meter) stats() Stats {
 	return m.last
 }
 
-// close keeps the last Stats and forgets the pool.
+// close takes a last reading of the pool's numbers, which are reported from then on, and drops the reference to the
+// pool.
 func (m *meter) close() {
 	m.stats()
 	m.mu.Lock()
@@ -128,7 +132,8 @@ func (m *meter) close() {
 	m.last.NoStorage = ""
 }
 
-// ended records how long it took to end a worker, unless it ended by itself.
+// ended records how long it took to stop a worker, summed over all steps from the request to exit onward. exit.Rung is
+// the last step that was needed. It is Running if the worker ended by itself, which is not recorded.
 func (m *meter) ended(exit process.Exit) {
 	if exit.Rung == process.Running {
 		return

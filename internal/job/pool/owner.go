@@ -40,7 +40,8 @@ func (p *Pool) Allows(owner string) error { return p.config().allows(owner) }
 // Owners returns the owners that may use the pool, or none if all may. The caller must not change them.
 func (p *Pool) Owners() []string { return p.config().owners() }
 
-// owners returns Allow. If that restricts a pool with schedules, it adds their owner, so that their runs are not refused.
+// owners returns the owners that may use the pool; an empty list allows all. If Allow restricts a pool whose workers
+// declare schedules, the owner of these schedules is added, so that their runs are not refused.
 func (s *settings) owners() []string {
 	if len(s.Allow) == 0 || len(s.schedules) == 0 {
 		return s.Allow
@@ -48,6 +49,7 @@ func (s *settings) owners() []string {
 	return append(slices.Clip(s.Allow), spread.OwnerOf(queue.AppOwner(s.Name)))
 }
 
+// allows returns an error if owner may not use the pool. An empty Allow list admits everyone.
 func (s *settings) allows(owner string) error {
 	if len(s.Allow) > 0 && !slices.Contains(s.owners(), owner) {
 		return &notAllowedError{fmt.Sprintf("%q may not use this pool; the pool's operator can add that name to its setting allow", owner)}

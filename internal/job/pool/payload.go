@@ -75,9 +75,11 @@ func (w *proc) widenFor(size int) {
 // Bytes stay raw if the worker supports that, and otherwise become base64 in JSON, with the lower size limit of a
 // frame.
 func (w *proc) encode(v payload) (text json.RawMessage, raw []byte, err error) {
+	// JavaScript marks large numbers with the suffix E0. A worker that does not know this gets the digits alone.
 	if !w.has(worker.FeatureNumbers) {
 		v.JSON = v.JSON.Unmarked()
 	}
+	// The limit is 0 for a worker that takes only JSON.
 	limit := w.maxBytes()
 	switch {
 	case v.Bytes == nil || limit == 0:
@@ -92,7 +94,7 @@ func (w *proc) encode(v payload) (text json.RawMessage, raw []byte, err error) {
 	return nil, v.Bytes, nil
 }
 
-// messageFrame returns the frame that passes a message of the opener of a job to w.
+// messageFrame returns the frame that passes sent, a message from the caller of a streaming job, to w.
 func (w *proc) messageFrame(job uint64, sent value.Undecoded) (*worker.Frame, error) {
 	f := &worker.Frame{Kind: worker.KindMessage, ID: job}
 	v, err := decode(sent)
@@ -111,11 +113,12 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	if f.Bytes != nil {
 		return w.bytesOf(f.Bytes), nil
 	}
+	// A handler may return no result.
 	if len(f.Value) == 0 && f.Kind == worker.KindResult {
 		return null, nil
 	}
-	// Some handlers return their bytes as base64 text. Decoding it here lets them reach MaxMessage too, and saves
-	// copies of the text for a caller that has sent bytes.
+	// Some handlers return bytes as base64 text. Such text is decoded here if it is too large for a message, because
+	// the bytes may still fit. Large text is also decoded for a caller that sent bytes, which saves copies.
 	if size := len(f.Value); !w.fits(size) || size > worker.MaxFrame && j.hasBinaryArgument() {
 		if data, ok := value.JSON(f.Value).TakeBase64(); ok {
 			return payload{Bytes: data}, nil

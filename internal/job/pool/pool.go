@@ -41,7 +41,7 @@ type Pool struct {
 	workers  map[uint64]*proc
 	jobs     map[uint64]*job
 	lastJob  uint64
-	timer    *time.Timer // For the machine's next tick.
+	timer    *time.Timer // For the scheduler's next tick.
 	due      time.Time   // When timer fires; zero if it is stopped.
 	count    Stats       // The counters that only grow.
 	reporter reporter
@@ -62,6 +62,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 		return nil, errors.Join(fmt.Errorf("pool: %w", err), p.group.Close(ctx))
 	}
 	p.killCtx, p.abort = context.WithCancel(context.Background())
+	// The hour is a placeholder: the timer is reset to each deadline of the scheduler.
 	p.timer = time.AfterFunc(time.Hour, p.tick)
 	if _, err := p.apply(ctx, s); err != nil {
 		return nil, errors.Join(err, p.Close(ctx))
@@ -69,7 +70,8 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 	return p, nil
 }
 
-// newPool returns a pool that lacks its meter, its timer and killCtx. log may be nil.
+// newPool returns a pool without workers. The caller must still set its meter, timer and killCtx, which differ between
+// an ordinary pool and that of an entity. A nil log discards.
 func newPool(s *settings, group *process.Group, log *slog.Logger) *Pool {
 	p := &Pool{
 		log: cmp.Or(log, slog.New(slog.DiscardHandler)), group: group, closing: make(chan struct{}),
@@ -86,15 +88,15 @@ func (p *Pool) config() *settings { return p.cfg.Load() }
 // KeepsHistory reports [Config.KeepsHistory] of the current settings.
 func (p *Pool) KeepsHistory() bool { return p.config().KeepsHistory() }
 
-// Close fails all waiting jobs, cancels all running ones, ends all workers at the same
-// time, and returns when none of their processes is left. That takes as long as the
-// Ladder at most. When ctx is done, all processes are killed at once. Close may be called
-// twice; both calls wait.
+// Close fails all waiting jobs, cancels all running ones, stops all workers at the same time, and returns when none of
+// their processes is left. That takes at most the timeouts of the [Ladder] together. When ctx is done, all processes
+// are killed at once. Close may be called twice; both calls wait.
 func (p *Pool) Close(ctx context.Context) error {
 	defer context.AfterFunc(ctx, p.abort)()
 	p.endWorkers()
 	p.meter.close()
 	err := p.group.Close(ctx)
+	// Nothing is left to kill, so this only releases the context.
 	p.abort()
 	return err
 }
@@ -113,24 +115,26 @@ func (p *Pool) endWorkers() {
 	p.mu.Unlock()
 	p.wg.Wait()
 	p.mu.Lock()
-	forget := p.reporter.forget
+	removeFromJournal := p.reporter.forget
 	p.mu.Unlock()
-	if forget != nil {
-		forget()
+	if removeFromJournal != nil {
+		removeFromJournal()
 	}
+	// This ends the processes that fork workers, and releases the gateway for jobs.
 	p.config().release()
 	p.parents.Wait()
 	p.timer.Stop()
 }
 
-// step passes an event to the machine, and carries out its orders.
+// step passes an event to the scheduler, and carries out its orders.
 func (p *Pool) step(in scheduler.Input) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.advance(in)
 }
 
-// tick runs when the timer fires.
+// tick runs when the timer fires, and lets the scheduler act on its deadlines. It clears timerDue first, so that the
+// timer is set again for the next one.
 func (p *Pool) tick() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,20 +146,22 @@ func (p *Pool) tick() {
 // If the pool belongs to an entity and has closed, the entity ends too. mu is held.
 func (p *Pool) advance(in scheduler.Input) {
 	orders := p.machine.Step(time.Now(), in)
-	if p.key != nil && p.machine.IsClosed() { // Before any job returns, so that the next one goes to the next actor.
+	// End the entity before any job returns, so that the next call goes to its next instance.
+	if p.key != nil && p.machine.IsClosed() {
 		p.key.workerLeaves()
 	}
 	for _, o := range orders {
 		p.execute(o)
 	}
 	// Nearly every job postpones a deadline. An early tick is cheaper than moving the timer each time.
+	// A zero time means no deadline, or a stopped timer.
 	if due := p.machine.Wake(); !due.IsZero() && (p.due.IsZero() || due.Before(p.due)) {
 		p.due = due
 		p.timer.Reset(time.Until(due))
 	}
 }
 
-// execute carries out an order. It does not wait. mu is held.
+// execute carries out an order of the scheduler. mu is held, so anything that may block runs in a goroutine.
 func (p *Pool) execute(o scheduler.Order) {
 	j, w := p.jobs[o.Job], p.workers[o.Worker]
 	switch o.Action {
@@ -166,7 +172,8 @@ func (p *Pool) execute(o scheduler.Order) {
 		w.assign(j)
 		p.countCPUAfter(w, cpuDelay)
 	case scheduler.Ask:
-		// If the pool has canceled the job, a slow opener must not make it overdue.
+		// Ask the worker to cancel the job. Ending the job's context first gives its output more room, so that a caller
+		// that reads slowly cannot make the answer late.
 		j.endActive()
 		j.askedAt = time.Now()
 		p.wg.Go(func() { _ = p.sendCancel(w, j) }) // Ends when the worker has read the frame, or is stopped.
@@ -178,13 +185,16 @@ func (p *Pool) execute(o scheduler.Order) {
 	case scheduler.Kill:
 		w.kill()
 	case scheduler.Invite:
+		// j stands for a waiting caller, who may now send its job.
 		j.signal()
 	case scheduler.Tell:
+		// j stands for a caller with a backlog, who is due a status. A reason says why some of its jobs were refused.
 		j.reason = cmp.Or(o.Reason, j.reason)
 		j.signal()
 	case scheduler.End:
 		p.endJob(j, o.Reason)
 	case scheduler.Commit, scheduler.Rollback:
+		// The settings of a start or reload take effect, or are dropped.
 		p.decide(o.Action == scheduler.Commit)
 	case scheduler.Probation:
 		p.wg.Go(func() {
@@ -211,7 +221,9 @@ func (p *Pool) endJob(j *job, why scheduler.Reason) {
 	close(j.ended)
 }
 
-// Stats returns the current numbers.
+// Stats returns the pool's cumulative counters, with the scheduler's current numbers of workers and jobs. Workers and
+// Capacity include the extra (further) workers that run for nested calls. A pool that cannot store files counts as
+// down.
 func (p *Pool) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()

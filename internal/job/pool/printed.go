@@ -15,26 +15,29 @@ import (
 
 // This file gives each job what its worker prints for it; see [output.Router].
 
-// beginOutput lets j get the output of w, just before w gets its call frame.
+// beginOutput registers j with the router that passes the output of w to its jobs, just before w gets the call. IsApp
+// marks a job of the pool's own schedules, whose output users must not see.
 func (w *proc) beginOutput(j *job) {
 	j.printed = output.Job{ID: j.id, Owner: j.owner, IsApp: isApp(j.owner)}
+	// Only a run, or a caller that watches the output, has a tracker and gets the output live.
 	if j.tracker != nil {
 		j.printed.To = j.tracker.attempt.OnOutput
 	}
 	j.getsOutput = true
+	// Processes left by earlier scheduled jobs may have ended, so that untagged output need no longer be withheld.
 	w.checkAppLeftovers(nil)
 	w.router.Begin(&j.printed)
 }
 
-// endOutput undoes beginOutput, when j has got all that w has printed so far. It may be called twice.
-//
-// The output travels through other pipes than the answer. If it were left there, the next job would get it.
+// endOutput stops passing the output of w to j. It may be called twice.
 func (w *proc) endOutput(j *job) {
 	if j.getsOutput {
 		j.getsOutput = false
+		// A job of the pool's own schedules may have left processes, whose output users must not see.
 		if j.printed.IsApp {
 			w.checkAppLeftovers(new(j.mark))
 		}
+		// Output travels through other pipes than the answer. Flush them, or the next job would get the rest.
 		w.tree.Sync()
 		w.router.End(&j.printed)
 	}
@@ -46,6 +49,7 @@ func (w *proc) endOutput(j *job) {
 func (w *proc) checkAppLeftovers(began *process.Mark) {
 	w.appMu.Lock()
 	defer w.appMu.Unlock()
+	// appMark is the start of the earliest such job whose processes may still run, or nil if there is none.
 	if w.appMark = cmp.Or(w.appMark, began); w.appMark == nil {
 		return
 	}
@@ -54,7 +58,8 @@ func (w *proc) checkAppLeftovers(began *process.Mark) {
 	isSettled := err == nil || errors.Is(err, errors.ErrUnsupported)
 	if isSettled && len(left) == 0 {
 		w.appMark = nil
-		w.tree.Sync() // Their last words may still be in the pipes.
+		// Flush their last output while it is still withheld.
+		w.tree.Sync()
 	}
 	w.router.SetAppLeftovers(w.appMark != nil)
 }
@@ -62,8 +67,9 @@ func (w *proc) checkAppLeftovers(began *process.Mark) {
 // quote returns the end of the standard error of w, as far as the caller of its latest job may read it.
 func (w *proc) quote() string { return w.router.Quote(&w.stderr) }
 
-// ServeOutput sends c what the next job of its opener prints, until the opener ends its stream and has got the rest. It
-// serves [jobs.WatchOutput] for p, and ctx is that of the endpoint.
+// ServeOutput streams to c what the next job of the same caller prints. The caller closes its side of the stream when
+// the job is over, and then still gets the buffered rest. ServeOutput serves [jobs.WatchOutput], and ctx is that of the
+// endpoint.
 func (p *Pool) ServeOutput(ctx context.Context, c *jobs.Watcher) error {
 	state, _ := cluster.Current(ctx)
 	backlog := output.NewBacklog()
@@ -77,7 +83,8 @@ func (p *Pool) ServeOutput(ctx context.Context, c *jobs.Watcher) error {
 	defer ended()
 	wg.Go(func() {
 		defer ended()
-		for range c.All(running) { // The opener only ends its stream.
+		// The caller sends no messages, so this only waits for it to close its side.
+		for range c.All(running) {
 		}
 	})
 	for {

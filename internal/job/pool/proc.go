@@ -76,8 +76,11 @@ type proc struct {
 func newProc(cfg *settings, isWorker bool) *proc {
 	w := &proc{cfg: cfg, jobs: map[uint64]*job{}}
 	if isWorker {
+		// A worker serves many jobs, so it tags each job's output. The secret keeps printed data from passing for a
+		// tag.
 		w.router.Secret = rand.Text()
-		w.router.IsShared = cfg.Concurrency > 1 || cfg.Protocol == HTTP || cfg.Protocol == MCP // Servers also log after they have answered.
+		// The output of jobs may overlap with concurrency, and with servers, which also log after they have answered.
+		w.router.IsShared = cfg.Concurrency > 1 || cfg.Protocol == HTTP || cfg.Protocol == MCP
 		w.stderr.Secret = w.router.MarkPrefix()
 	}
 	return w
@@ -90,6 +93,7 @@ func (w *proc) has(f worker.Feature) bool { return slices.Contains(w.features, f
 func (p *Pool) start(o scheduler.Order, j *job) {
 	ctx, stop := context.WithCancel(context.Background())
 	cfg := p.config()
+	// A trial worker tests new settings before they take effect.
 	if o.Trial {
 		cfg = p.trial
 	}
@@ -102,10 +106,12 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 		w.jobs[j.id] = j
 		j.worker = w
 		j.began = time.Now()
+		// Label the program's log lines with the ids of its job.
 		w.stderr.Begin(j.label())
 	}
-	_, release, _ := w.cfg.holdGateway() // It cannot fail, because the settings hold it already.
-	p.wg.Go(func() {                     // Ends with the process, whose end the Ladder limits.
+	// Keep the gateway for jobs running as long as the process. That cannot fail, because the settings already hold it.
+	_, release, _ := w.cfg.holdGateway()
+	p.wg.Go(func() { // Ends with the process, whose end the Ladder limits.
 		defer release()
 		defer stop()
 		defer w.kill()
@@ -137,6 +143,7 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 		case <-w.tree.Exited():
 		}
 	}
+	// w.tree is nil if the process never started.
 	if w.tree != nil {
 		w.exit = p.end(w)
 		reader.Wait()
@@ -145,7 +152,8 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 	p.mu.Lock()
 	if w.failure != nil {
 		w.failure = w.explain()
-		if !w.used { // Otherwise the error may quote the output of another caller's job.
+		// The error of a worker that had a job may quote that job's output, which other callers must not see.
+		if !w.used {
 			w.cfg.failure = w.failure
 		}
 	}
@@ -164,6 +172,7 @@ func (w *proc) leave(cause scheduler.Cause, culprit *job) {
 	case scheduler.Failing:
 		w.failure = errors.New("its jobs kept failing, while those of other workers succeeded")
 	case scheduler.Damaged:
+		// An earlier cancel probably broke the worker. Its remaining jobs fail with this error.
 		w.culprit = &ReplacedError{Damaged: true}
 	case scheduler.Cancel:
 		w.culprit = &ReplacedError{Answered: culprit.answer != nil}
@@ -184,31 +193,37 @@ func (w *proc) leave(cause scheduler.Cause, culprit *job) {
 	w.stop()
 }
 
-// end ends the worker's process, and returns when it is gone. The reader can then finish without waiting.
+// stopProcess stops the processes of w, first by a request and then by signals, and returns how they ended. Afterwards
+// nothing blocks the goroutine that reads the worker's last frames.
 func (p *Pool) end(w *proc) process.Exit {
-	process.Widen(w.out) // A slow reader must not keep the worker from ending in time.
+	// Enlarge the pipe, so that a slow reader does not keep the worker from exiting in time.
+	process.Widen(w.out)
 	exit := w.tree.Stop(w.killCtx, func(ctx context.Context) { p.askToEnd(ctx, w) })
 	// A surviving process may hold the pipe open, and only Linux can tell that there is none.
 	if exit.Survivors > 0 || runtime.GOOS != "linux" {
 		_ = w.out.SetReadDeadline(time.Now().Add(orphanWait))
 	}
+	// For an HTTP or MCP server, wait for the goroutine that translates its protocol.
 	w.adapter.Wait()
 	_ = w.in.Close()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// What remains in the pipe is bounded, so streams may buffer it without waiting for their callers.
 	for _, j := range w.jobs {
 		if s := j.stream; s != nil {
 			s.update(func() { s.flushing = true })
 		}
 	}
+	// The time that a canceled job had to answer, before the order to stop, counts as part of the request.
 	exit.Spent[process.Asked] += w.asked
 	return exit
 }
 
-// remove counts and logs how w has ended, and passes in, which is Exited, Unstarted or Unstored, to the machine.
+// removeWorker counts and logs how w ended, and tells the scheduler by the event in, which is Exited, Unstarted or
+// Unstored. A worker that the pool stopped is counted by the last step (Rung) that this took.
 func (p *Pool) remove(w *proc, in scheduler.Input) {
-	// A process that the kernel cannot end yet may still hold the device of its slot. A pool without such slots
-	// goes on, because the process may never end.
+	// A process that survived SIGKILL may still hold the device of its slot, such as a GPU, so the slot stays taken
+	// until a second event below. A pool without slots does not wait, because the process may never end.
 	in.Worker, in.Survivors = w.id, w.exit.Survivors > 0 && len(w.cfg.Slots) > 0
 	p.mu.Lock()
 	p.meter.ended(w.exit)
@@ -227,6 +242,7 @@ func (p *Pool) remove(w *proc, in scheduler.Input) {
 	}
 	p.count.Survivors += uint64(w.exit.Survivors)
 	delete(p.workers, w.id)
+	// An entity inspects the exit of its worker when it closes.
 	if p.key != nil {
 		p.key.gone = w
 	}
@@ -258,6 +274,7 @@ func (p *Pool) report(w *proc) {
 		// Log: A worker crashed or did not start, and is replaced (with `per_key`, the entity `actor` ends); or a job's
 		// program did not start. If this repeats, check the command and its memory.
 		p.log.Warn("worker failed", program, id, slog.Int("slot", w.slot), w.failureAttr())
+	// A plain program (Lines) always ends with its canceled job, so that is routine.
 	case w.cause == scheduler.Cancel && w.cfg.Protocol != Lines:
 		// Log: A worker was idle for `idle_timeout`, has retired, could not stay after a cancel, or has failed after
 		// one. `reason` says which, and names the thread or process that a canceled job has left.
@@ -267,7 +284,8 @@ func (p *Pool) report(w *proc) {
 		p.log.Info("worker stopped", program, id, slog.String("reason", w.retired))
 	case w.cause == scheduler.Damaged:
 		p.log.Info("worker stopped", program, id, slog.String("reason", "a job failed after a cancel, which may have broken the worker"))
-	case w.cause == scheduler.Idle && w.slot < w.cfg.Workers: // For a further worker, that is routine.
+	// Higher slots are those of extra workers for nested calls, which are routinely stopped when idle.
+	case w.cause == scheduler.Idle && w.slot < w.cfg.Workers:
 		p.log.Info("worker stopped", program, id, slog.String("reason", "it was idle for "+w.cfg.IdleTimeout.String()))
 	}
 	if n := w.exit.Leftovers; n > 0 {
@@ -283,8 +301,9 @@ func (p *Pool) report(w *proc) {
 	}
 }
 
-// explain returns the failure of w for the callers of its jobs. If the worker only closed its pipe, the exit
-// status of its process says more, so explain returns that.
+// describeFailure returns the failure of w for the callers of its jobs. A kill for a resource limit or a deadline comes
+// first. If the pool only saw a closed pipe, the exit status says more, and replaces that error. Other errors get the
+// end of standard error, and a failed start gets a hint at the likely mistake.
 func (w *proc) explain() error {
 	exit, err := newExitError(w.exit, w.quote()), w.failure
 	if w.tree != nil { // Without a process, there is no exit status.

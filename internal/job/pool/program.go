@@ -48,13 +48,15 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	in := scheduler.Input{Event: scheduler.Exited}
 	var err error
 	switch c, isExec := j.program.client.(*byteClient); {
-	case isExec && w.cfg.accepts(c.arg) != nil: // The pool was reloaded while the job waited.
+	// Check the request again, because the settings may have been reloaded while the job waited.
+	case isExec && w.cfg.accepts(c.arg) != nil:
 		j.fail(w.cfg.accepts(c.arg))
 	case isExec && (c.arg.Files || len(c.arg.Fetch) > 0):
 		err = p.runInScratch(ctx, w, j, c)
 	default:
 		use := p.storage.use()
 		if err = p.execProgram(ctx, w, j); lacksDirectory(err) && w.cfg.hasTmp() {
+			// The disk refused the temporary directory. The failure is early (true), so the job can go to another pool.
 			err = use.failure(err, true)
 		}
 	}
@@ -65,7 +67,8 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	switch {
 	case err == nil:
 		in.Outcome = programOutcome(w, j)
-	case errors.Is(err, syscall.E2BIG): // No other pool could start it either.
+	// The arguments are too long, so no other pool could start the program either.
+	case errors.Is(err, syscall.E2BIG):
 		j.fail(&cluster.BadMessage{What: "argument", Endpoint: j.endpoint, Want: "arguments of a program", Why: err.Error() + "; use stdin"})
 	case ctx.Err() != nil || isFinalStartError(err):
 		j.fail(err)
@@ -98,6 +101,8 @@ func isFinalStartError(err error) bool {
 
 // execProgram runs the program of j to its end. It returns an error only if the program does not start.
 func (p *Pool) execProgram(ctx context.Context, w *proc, j *job) error {
+	// Invalidate the job's token at the end. Its open requests learn of a failure if the status is nonzero without a
+	// cancel.
 	defer func() { j.grant.Revoke(j.ctx.Err() == nil && w.exit.Code != 0) }()
 	s, err := p.startProgram(ctx, w, j)
 	if err == nil {
@@ -107,13 +112,15 @@ func (p *Pool) execProgram(ctx context.Context, w *proc, j *job) error {
 	return err
 }
 
-// startProgram starts the program of j. Unless it fails, the caller closes the streams.
+// startProgram starts the program of j in its working directory, with variables that describe the job, its token and
+// its trace. Unless it fails, the caller must close the returned streams.
 func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio, error) {
 	c := w.cfg.workerCommand(w.slot, j.program.args...)
 	c.Env = append(c.Env, j.program.env...)
 	if err := j.program.enter(&c); err != nil {
 		return process.Stdio{}, err
 	}
+	// Child processes may briefly outlive the program, to write the rest of their output.
 	c.Linger = true
 	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller, "TANDEM_JOB_CALLER_ID="+j.info.CallerID)
 	c.Env = append(c.Env, j.attemptEnv()...)
@@ -127,6 +134,7 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 		c.Env = append(c.Env, "BAGGAGE="+b)
 	}
 	var s process.Stdio
+	// The guard refuses a run whose time is up, and supplies its kill deadline, which is zero if there is none.
 	err := j.guard.begin(process.ProgramID, func(kill process.Instant) (_ *process.Tree, err error) {
 		c.Deadline = kill
 		if s, err = process.NewStdio(&c, j.program.merge); err == nil {
@@ -138,6 +146,7 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 		s.Close()
 		return s, err
 	}
+	// The processes serve only this job, so its processor time counts from zero.
 	j.cpu.Store(&cpuStart{tree: w.tree})
 	return s, nil
 }
@@ -162,8 +171,8 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 		check(to(j.output, from))
 		_, _ = io.Copy(io.Discard, from) // So that the program is not blocked and can end.
 	}
-	feeding, fed := context.WithCancel(j.active)
-	defer fed()
+	feeding, stopFeeding := context.WithCancel(j.active)
+	defer stopFeeding()
 	var wg sync.WaitGroup
 	var unlimit func() bool
 	wg.Go(func() { // Ends when the program ends or closes its input.
@@ -174,12 +183,16 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 		}
 	})
 	wg.Go(func() { // Ends with the program, whose end the Ladder limits.
+		// Leftovers are processes that outlived the program and were killed. With a full pipe, they probably had more
+		// to write.
 		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.Out) || process.IsFull(s.Errs)) {
 			failed <- errors.New("its output is incomplete: processes of the job still waited for a slow reader after the program had ended, and were killed; have the program wait for them")
 		}
+		// The program is gone. Bound how long the caller of a canceled job may read, and interrupt the input.
 		unlimit = j.limitOutput(outputWait)
-		fed()
+		stopFeeding()
 		_ = s.In.SetWriteDeadline(time.Unix(1, 0))
+		// A surviving process may hold the pipes open, and only Linux can tell that there is none.
 		if w.exit.Survivors > 0 || runtime.GOOS != "linux" {
 			_ = s.Out.SetReadDeadline(time.Now().Add(orphanWait))
 			_ = s.Errs.SetReadDeadline(time.Now().Add(orphanWait))
@@ -193,12 +206,14 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 	pass(stdout, to.stdout)
 	wg.Wait()
 	unlimit() // All output has been passed on.
+	// A kill for a deadline or a resource limit explains the end better than a failed stream or the exit status.
 	if err := j.guard.explain(w); err != nil {
 		return err
 	}
 	if w.exit.Exceeded != 0 {
 		err := w.exceeded(w.exit.Exceeded)
 		if j.program.sendsStderr {
+			// The caller already received all of standard error.
 			err.Stderr = ""
 		}
 		return err
@@ -226,7 +241,8 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process
 	select {
 	case <-w.tree.Done():
 		return w.tree.Exit()
-	default: // A slow reader must not keep the processes from ending in time.
+	// Enlarge the pipes, so that a slow reader does not keep the remaining processes from ending in time.
+	default:
 		process.Widen(s.Out)
 		process.Widen(s.Errs)
 	}
@@ -238,7 +254,8 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process
 	case <-w.tree.Done():
 	case <-ctx.Done():
 	case <-due:
-		if ctx.Err() == nil { // So the program has ended by itself.
+		// Without a cancel, the program itself has exited, so this kills only what it left behind.
+		if ctx.Err() == nil {
 			w.kill()
 		}
 	}

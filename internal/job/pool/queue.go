@@ -38,13 +38,15 @@ func (e *Entrance) keepCaller(ctx context.Context, serve func(j *job, wg *sync.W
 	err = serve(j, &wg)
 	p.giveUp(j) // The caller has left. This does nothing if j has ended.
 	<-j.ended
+	// JobCanceled means that the caller left, and Done that its job arrived. Neither is an error.
 	if j.reason != scheduler.JobCanceled && j.reason != scheduler.Done {
 		err = p.outcome(j)
 	}
 	return none, err
 }
 
-// join adds the waiting caller j to the machine. mu is held.
+// joinQueue gives an id to j, the placeholder for a caller that waits for a worker, and adds it to the scheduler's
+// queue. in describes what the caller asks for. mu is held.
 func (p *Pool) join(j *job, in scheduler.Input) {
 	p.lastJob++
 	j.id = p.lastJob
@@ -75,6 +77,7 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 		if isDone {
 			p.advance(scheduler.Input{Event: scheduler.Updated, Job: j.id, Demand: &spread.Demand{Replies: []spread.Reply{{Invitation: 1, Caller: d.Only}}, Last: true}})
 		} else if first.Invitations == 0 {
+			// A caller that must wait learns the endpoints, so that it can leave a pool that lacks the one it needs.
 			first.Endpoints = e.names
 		}
 		p.mu.Unlock()
@@ -89,7 +92,9 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 			if failure != nil {
 				break
 			}
-			if e.isDraining() { // It finishes the jobs that count here, and takes no more.
+			// A draining pool lets the demand only shrink. If the caller asks for more, it gets a status with the
+			// refusal, and at zero it leaves the queue.
+			if e.isDraining() {
 				if next.Jobs > jobs {
 					j.signal()
 				}
@@ -104,7 +109,8 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 	})
 }
 
-// revoke refuses the job of that owner whose context or caller has the id, unless it has a worker.
+// revoke takes a waiting job of that owner out of the queue, so that its caller can send it elsewhere. id is that of
+// the job's context or of its caller. The scheduler ignores this for a job that already has a worker.
 func (p *Pool) revoke(id, owner string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,8 +122,8 @@ func (p *Pool) revoke(id, owner string) {
 	}
 }
 
-// sendStatuses sends the status of the backlog j whenever that is due, until j ends. Changes that happen while one is
-// being sent are merged into the next.
+// sendStatuses sends a status to j, a caller with a backlog of jobs, each time the scheduler signals a change. It
+// returns when j leaves the queue or a send fails. Changes during a send are merged into the next status.
 func (e *Entrance) sendStatuses(j *job, send func(context.Context, spread.Status) error) {
 	for {
 		select {
@@ -143,6 +149,7 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	switch {
 	case ok && e.isDraining():
 		s.Full = true
+		// Credit is the number of jobs that the caller may send without an invitation.
 		s.Credit = 0
 		refusal = e.errDraining()
 	case s.Full:
@@ -155,8 +162,9 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	return s, ok
 }
 
-// serveQueue keeps a caller with one job in the queue until it leaves, or its job has arrived. It sends the
-// caller its position at once, and again when the machine invites it.
+// serveQueue serves a caller that waits for a worker before it sends its one job. It replies at once with the caller's
+// position, and again with an invitation when a worker is free, unless the first reply already had that. It returns
+// when the caller leaves or its job arrives.
 func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskReply, cluster.None, spread.AskReply], a spread.Ask) (cluster.None, error) {
 	p := e.pool
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {

@@ -27,7 +27,8 @@ type answer struct {
 	cleaned     chan *answer // Gets the worker's later report that the job has become clean. It is nil if none will come.
 }
 
-// outcome returns what the answer says about the health of the worker.
+// outcome returns what the answer says about the health of the worker. An error that the handler declared as a regular
+// answer, or blamed on the caller, says nothing.
 func (a *answer) outcome() scheduler.Outcome {
 	switch {
 	case a.err == nil:
@@ -38,11 +39,13 @@ func (a *answer) outcome() scheduler.Outcome {
 	return scheduler.Failure
 }
 
-// read passes the frames of w to its jobs and to the machine, until w closes its pipe or violates the protocol.
-// It goes on while w is being stopped, so that openers get the last messages of their jobs.
+// read passes the frames of w to its jobs and to the scheduler, until w closes its pipe or violates the protocol.
+// It goes on while w is being stopped, so that callers get the last messages of their jobs.
 func (p *Pool) read(w *proc) {
+	// The features of w decide whether callers may stream large arguments to the pool.
 	p.setFetchLimit(w)
 	f := new(worker.Frame)
+	// A large result goes straight from the pipe to its caller.
 	divert := func(raw io.Reader, size int) bool { return p.divertResult(w, f, raw, size) }
 	for {
 		size, err := w.conn.ReadDiverting(f, divert)
@@ -97,14 +100,18 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		}
 	case worker.KindError:
 		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
+		// An error that the handler declared, or gave a retry hint for, does not count against the worker's health.
 		a.isExpected = f.Code == worker.CodeExpected || f.NoRetry || f.RetryMS > 0
 		j.tracker.readError(f)
 		if f.Code == worker.CodeBadRequest { // The message is for the caller, to whom a traceback says nothing.
 			a.err = &JobError{Type: f.Type, Message: f.Message, BadRequest: true}
 		}
 	case worker.KindCanceled:
+		// The caller sees this error only if there was no cancel, whose cause would take precedence.
 		a.stack, a.err = f.Trace, errors.New("the worker reports the job as canceled, but the pool has not canceled it")
-		a.interrupted = !f.Safe && w.cfg.Protocol == Worker // A server only sees that its client leaves.
+		// Unless the worker calls it safe, the cancel may have hit code that did not expect it, and damaged the worker.
+		// An HTTP or MCP server is not interrupted: it only sees its client leave.
+		a.interrupted = !f.Safe && w.cfg.Protocol == Worker
 	default:
 		return &worker.BadFrame{Why: fmt.Sprintf("a worker may not send %q here", f.Kind)}
 	}
@@ -122,10 +129,12 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	return nil
 }
 
-// noteProcesses records in a which processes do not belong to the job that f is about.
+// noteProcesses copies from the frame f to a which child processes do not belong to the answered job, so that the
+// search for its leftovers skips them. Helpers belong to no job, and Others to other jobs.
 func (w *proc) noteProcesses(a *answer, f *worker.Frame) {
 	a.others = f.Helpers
-	// Otherwise every new process is the job's, even below that of an earlier job.
+	// With concurrent jobs, also note the time, because the others may start more processes after this answer. With one
+	// job at a time, every new process is that job's, even below a process of an earlier job.
 	if w.cfg.Concurrency > 1 && w.checksProcesses {
 		a.others, a.mark = slices.Concat(f.Others, f.Helpers), w.tree.Mark()
 	}
@@ -152,13 +161,14 @@ func (p *Pool) recipient(w *proc, f *worker.Frame) *job {
 		case j.answer.cleaned <- a:
 		default: // The worker repeats itself, or nobody waits for the report.
 		}
-	case f.Kind != worker.KindCredit: // Credit may cross the end of its job.
+	// Flow-control credit may still be in flight when its job ends, so it does not count as late.
+	case f.Kind != worker.KindCredit:
 		p.count.Late++
 	}
 	return nil
 }
 
-// broken reports to the machine that w cannot be used any more, unless w is being stopped already.
+// broken reports to the scheduler that w cannot be used any more, unless w is being stopped already.
 func (p *Pool) broken(w *proc, why error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -40,11 +40,13 @@ type settings struct {
 	replaced    *Entrance            // The entrance that did not fit these settings, or nil.
 }
 
+// newSettings checks cfg, fills in its defaults, and prepares this process to enforce its restrictions on jobs.
 func newSettings(cfg Config) (*settings, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
 	s := &settings{Config: cfg.withDefaults(), decided: make(chan error, 1), dropped: make(chan struct{}), release: func() {}}
+	// A plain program cannot declare endpoints, so they come from cfg. Each streams the program's output.
 	if s.Protocol == Lines {
 		for _, name := range s.Endpoints {
 			s.serves = append(s.serves, worker.Declared{Name: name, Streams: true})
@@ -58,19 +60,24 @@ func newSettings(cfg Config) (*settings, error) {
 // name returns the command, for errors and logs.
 func (s *settings) name() string { return fmt.Sprintf("%.80s", strings.Join(s.Command, " ")) }
 
-// workerCommand returns the command that starts the program in a slot, with more arguments after its own.
+// workerCommand returns the command that starts the program, with more arguments after its own. slot is the number of
+// the worker, which may have its own variables in Slots.
 func (s *settings) workerCommand(slot int, more ...string) process.Command {
 	c := s.command(more...)
 	if len(s.Slots) > 0 {
 		c.Env = append(c.Env, environ(s.Slots[slot])...)
 	}
 	c.Env = append(c.Env, worker.EnvSlot+"="+strconv.Itoa(slot))
+	// A plain program (Lines) runs one job, so concurrency does not apply.
 	if s.Protocol != Lines {
 		c.Env = append(c.Env, worker.EnvConcurrency+"="+strconv.Itoa(s.Concurrency))
 	}
+	// Jobs that may call other actors learn the gateway for that, and that a call to their own pool cannot wait
+	// forever.
 	if s.gateway != "" {
 		c.Env = append(c.Env, grant.EnvGateway+"="+s.gateway, envLends+"=1")
 	}
+	// Keep jobs from using the saved logins of the node's user.
 	c.Env = append(c.Env, s.loginEnv(slot, more, hasSavedClusters())...)
 	c.Restrictions = s.rights
 	return c
@@ -105,11 +112,12 @@ func (p *Pool) ReloadAt(ctx context.Context, cfg Config, b *Barrier) (old *Entra
 	if err != nil {
 		return nil, err
 	}
+	// Waiting jobs cannot move between plain programs (Lines) and workers.
 	if (s.Protocol == Lines) != (p.config().Protocol == Lines) {
 		return nil, ErrProtocolChanged
 	}
 	s.barrier = b
-	// Otherwise the first new worker waits for the barrier. With Lines, no worker starts before a job, so wait here.
+	// Usually the first new worker waits for the barrier. With Lines, no worker starts before a job, so wait here.
 	if s.Protocol == Lines {
 		if err := s.awaitBarrier(ctx); err != nil {
 			return nil, err
@@ -118,7 +126,9 @@ func (p *Pool) ReloadAt(ctx context.Context, cfg Config, b *Barrier) (old *Entra
 	return p.apply(ctx, s)
 }
 
-// awaitBarrier returns when s has no closed barrier, s is dropped, or ctx is done.
+// awaitBarrier announces that this pool is ready to switch to s, and waits for the other pools that reload together
+// with it. Without a barrier, the pool reloads alone. If s is dropped meanwhile, the wait ends without an error,
+// because the reload itself reports that.
 func (s *settings) awaitBarrier(ctx context.Context) error {
 	if s.barrier == nil {
 		return nil
@@ -137,6 +147,7 @@ func (s *settings) awaitBarrier(ctx context.Context) error {
 // rolls them back. If ctx ends first, the trial is aborted, but a commit that won the race stands. replaced is the
 // previous set of endpoints if the pool needs a new actor.
 func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err error) {
+	// The first worker needs the gateway for its calls and, with Fork, a parent process. s.release frees both.
 	url, release, err := s.holdGateway()
 	if err != nil {
 		return nil, err
@@ -179,6 +190,7 @@ func (p *Pool) decide(commit bool) {
 	if !commit {
 		s.release()
 		close(s.dropped)
+		// If no worker failed, the pool closed or the reload was aborted.
 		s.decided <- cmp.Or(s.failure, cluster.ErrClosed)
 		return
 	}

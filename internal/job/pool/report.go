@@ -19,13 +19,15 @@ type reporter struct {
 // ReportAs adds the state of the pool, and how its workers end, to the journal of n until
 // Close. actor is the pool's actor on n.
 func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
-	p.meter.tally.reset() // Registrars take the counts of a new actor for new jobs.
-	forget := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
+	// Registrars take all counts of a new actor for new jobs, so the counts start at zero.
+	p.meter.tally.reset()
+	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
 	p.mu.Lock()
 	previous := p.reporter.forget
-	p.reporter = reporter{n.Journal(), actor, forget}
+	p.reporter = reporter{n.Journal(), actor, removeFromJournal}
 	p.mu.Unlock()
-	if previous != nil { // The pool has a new actor after a reload.
+	// After a reload that needed a new actor, remove the old actor's entry from the journal.
+	if previous != nil {
 		previous()
 	}
 }
@@ -39,8 +41,9 @@ func (s Stats) report(actor identity.ActorID, concurrency int) journal.Pool {
 	}
 }
 
-// exited reports the steps that it took to end w, if w was ended to cancel a job. The
-// pool's mu is held.
+// exited records in the journal which steps it took to stop w for the cancel of a job, under that job's context. It
+// does nothing if the pool has no journal yet, if no cancel was the cause, or if w ended by itself (Rung is Running).
+// The pool's mu is held.
 func (t *reporter) exited(w *proc) {
 	if t.journal == nil || w.last == nil || w.exit.Rung == process.Running {
 		return

@@ -23,8 +23,10 @@ type Reservation struct {
 // Reserve waits in the queue in the name of owner until a worker is free, or is about to be. The caller must release the
 // reservation. The error matches [cluster.ErrBusy] unless ctx is done.
 func (p *Pool) Reserve(ctx context.Context, owner string) (*Reservation, error) {
+	// j is a placeholder in the queue, which is notified when it gets a worker.
 	j := &job{ctx: ctx, owner: owner, isReservation: true, notify: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
 	p.mu.Lock()
+	// The real caller is not known yet, so a fresh id stands in. It waits in this one queue only.
 	p.join(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}, Ask: spread.Ask{Queues: 1}})
 	p.mu.Unlock()
 	select {

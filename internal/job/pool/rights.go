@@ -24,7 +24,8 @@ const (
 	maxProcesses = 1<<22 - 1 // Linux has no more process ids.
 )
 
-// checkRights reports the mistakes in the settings that take rights away from jobs.
+// checkRights calls wrong for each mistake in the settings that restrict jobs: the inherited variables, the user, and
+// the limits.
 func (c Config) checkRights(wrong func(format string, args ...any)) {
 	checkPatterns("inherit", c.Inherit, wrong)
 	if user, err := c.user(); err != nil {
@@ -58,6 +59,7 @@ func (c Config) Prepare() (*process.Restrictions, error) {
 	}
 	r := process.Restrictions{Inherit: c.Inherit, User: user, Tmp: c.hasTmp(), Memory: int64(c.Limits.Memory), Processes: int64(min(c.Limits.Processes, maxProcesses))}
 	r.Withhold = c.withheld()
+	// Each restriction is prepared alone, so that an error can name its setting.
 	for _, setting := range []struct {
 		name    string
 		prepare func() error
@@ -93,13 +95,15 @@ const (
 	mayRead    = 4
 )
 
-// checkAccess returns an error if user cannot enter the directory or run the program.
+// checkAccess returns an error if user cannot enter the working directory or run the program. A nil user is that of the
+// node, which needs no check.
 func (c Config) checkAccess(user *process.User) error {
 	if user == nil {
 		return nil
 	}
 	program, err := exec.LookPath(c.program())
-	if err == nil && c.hasTmp() && c.Dir == "" { // The program starts elsewhere.
+	// The program will start in a temporary directory, so the user must be able to reach it by its absolute path.
+	if err == nil && c.hasTmp() && c.Dir == "" {
 		program, err = filepath.Abs(program)
 	}
 	if err == nil && c.Dir != "" {
@@ -114,7 +118,8 @@ func (c Config) checkAccess(user *process.User) error {
 	return nil
 }
 
-// JobsCanRead reports whether the pool's jobs may read a file.
+// JobsCanRead reports whether the pool's jobs may read a file: their user has the permission, no sandbox in their
+// command excludes the file, and this process does not hide it from them. With an invalid user, no job runs at all.
 func (c Config) JobsCanRead(file string) bool {
 	user, err := c.user()
 	if err != nil {
@@ -145,7 +150,8 @@ func (e *LimitError) Error() string {
 // ErrorType returns the label of this error in telemetry.
 func (*LimitError) ErrorType() string { return "job_limit" }
 
-// exceeded returns the error of a job in w, which has exceeded the limit of r.
+// limitError returns the error for a job in w that exceeded the limit of r, which is either memory or processes. With
+// concurrency, the limit applies to all jobs of the worker together.
 func (w *proc) exceeded(r process.Resource) *LimitError {
 	size, _ := w.cfg.Limits.Memory.MarshalText()
 	err := &LimitError{Setting: "limits.memory", Limit: string(size), Stderr: w.quote(), Shared: w.cfg.Concurrency > 1}
@@ -155,8 +161,8 @@ func (w *proc) exceeded(r process.Resource) *LimitError {
 	return err
 }
 
-// failureAttr returns the failure of w for the log. A quiet pool quotes the standard error only of workers that
-// had no job.
+// failureAttr returns the failure of w as a log attribute. A Quiet pool keeps the output of jobs out of the log, so the
+// quoted standard error is removed if the worker ever had a job.
 func (w *proc) failureAttr() slog.Attr {
 	text := w.failure.Error()
 	if w.cfg.Quiet && w.used {

@@ -25,7 +25,8 @@ type RunPolicy struct {
 	RetryDelay, Timeout time.Duration
 }
 
-// RunPolicy returns the policy of an endpoint under the current settings.
+// RunPolicy returns what the function behind endpoint declares for its runs, completed by what the pool knows: whether
+// this system enforces kill deadlines, how long a cancel may take, and the default length of a lease (LostAfter).
 func (p *Pool) RunPolicy(endpoint string) RunPolicy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -39,7 +40,8 @@ func (p *Pool) RunPolicy(endpoint string) RunPolicy {
 // Schedules returns the schedules that the workers declare. The caller must not change them.
 func (p *Pool) Schedules() []worker.Schedule { return p.config().schedules }
 
-// declaredPolicies returns the policies in a hello, by endpoint.
+// declaredPolicies parses what a worker's first frame declares for the runs of each endpoint: the defaults for retries
+// and timeout, and the length of the lease (lost_after). An unknown endpoint or an invalid value is an error.
 func declaredPolicies(hello *worker.Frame) (all map[string]RunPolicy, err error) {
 	all = make(map[string]RunPolicy)
 	for name, defaults := range hello.Defaults {
@@ -63,7 +65,8 @@ func declaredPolicies(hello *worker.Frame) (all map[string]RunPolicy, err error)
 	return all, nil
 }
 
-// checkDeclared returns an error unless hello has the endpoint for which it declares something.
+// checkDeclared returns an error unless hello, a worker's first frame, lists endpoint. what names the setting that
+// refers to the endpoint, for the message.
 func checkDeclared(hello *worker.Frame, what, endpoint string) error {
 	if !slices.ContainsFunc(hello.Endpoints, func(d worker.Declared) bool { return d.Name == endpoint }) {
 		return fmt.Errorf("it declares %s for %.100q, which is none of its endpoints", what, endpoint)
@@ -71,6 +74,8 @@ func checkDeclared(hello *worker.Frame, what, endpoint string) error {
 	return nil
 }
 
+// parseDefaults checks and parses the retry and timeout settings that a function declares for its runs. An empty string
+// leaves its setting unset.
 func parseDefaults(d worker.Defaults) (policy RunPolicy, err error) {
 	policy.Retries = d.Retries
 	if err = jobs.CheckRetries(d.Retries); err != nil {
@@ -97,6 +102,8 @@ func parseDefaults(d worker.Defaults) (policy RunPolicy, err error) {
 // Limit (pools): Schedules that a worker declares: {}. With more, the pool does not start.
 const maxSchedules = 256
 
+// checkSchedules checks the cron schedules in a worker's first frame. Each must be valid, and be the only one of a
+// declared endpoint.
 func checkSchedules(hello *worker.Frame) error {
 	if len(hello.Schedules) > maxSchedules {
 		return fmt.Errorf("it declares more than %d schedules; spread them over several pools", maxSchedules)

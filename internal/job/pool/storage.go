@@ -60,7 +60,8 @@ func probeDisk() error {
 	if err != nil {
 		return err
 	}
-	if os.Remove(f.Name()) != nil { // Where an open file can be removed, a crash leaves nothing.
+	// Remove the file while it is open, so that a crash leaves nothing. Where that fails, remove it at the end.
+	if os.Remove(f.Name()) != nil {
 		defer os.Remove(f.Name()) //nolint:errcheck // Nothing else could be done.
 	}
 	_, err = io.CopyN(f, rand.Reader, probeSize)
@@ -79,6 +80,7 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	s := &p.storage
 	p.mu.Lock()
 	s.failure, s.failedAt = e, time.Now()
+	// An early error comes from before the job sent any files. isInUse says that other jobs took the room.
 	isFull := s.isFull || e.isEarly && !e.isInUse
 	p.mu.Unlock()
 	p.remove(w, scheduler.Input{Event: scheduler.Unstored, IsFull: isFull})
@@ -99,6 +101,7 @@ func (p *Pool) watchStorage(e *storageError) {
 	// to another disk.
 	p.log.Warn("pool cannot store files", program, slog.String("dir", e.dir), slog.String("error", e.why()))
 	for {
+		// Count the probe like a job's files. Its failure shows a full disk only if running jobs did not take the room.
 		u := s.use()
 		u.add(probeSize)
 		err := s.probe()

@@ -19,7 +19,8 @@ type storageError struct {
 	isEarly bool   // The job has not started, so its caller has sent nothing.
 }
 
-// Error names the cause, and what the operator can do.
+// Error names the cause, and what the operator can do. The advice depends on whether other jobs took the room
+// (isInUse), and whether the disk failed before the job sent any files (isEarly).
 func (e *storageError) Error() string {
 	fix := "make room there, or set the node's $TMPDIR to another disk"
 	switch {

@@ -63,13 +63,16 @@ func (u *usage) isShared() bool {
 	return others > u.own/inUseShare
 }
 
-// failure returns the error of the job, whose files could not be stored because of cause.
+// failure returns the error of a job whose files could not be stored because of cause. isEarly says that its caller has
+// sent nothing yet.
 func (u *usage) failure(cause error, isEarly bool) *storageError {
-	lacksRoom := errors.Is(cause, syscall.ENOSPC) || errors.Is(cause, syscall.EDQUOT) // Other jobs cause no other error.
+	// Only a lack of room can be the fault of other jobs.
+	lacksRoom := errors.Is(cause, syscall.ENOSPC) || errors.Is(cause, syscall.EDQUOT)
 	return &storageError{cause: cause, dir: os.TempDir(), isEarly: isEarly, isInUse: lacksRoom && u.isShared()}
 }
 
-// unpack stores the archive from r in root. If the disk is to blame, the error is a *storageError.
+// unpack stores the archive from r in root, and counts its bytes as the job's use of the disk. If the disk is to blame,
+// the error is a *storageError, unless the job was canceled.
 func (u *usage) unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (archive.Unpacked, error) {
 	counted := readerFunc(func(p []byte) (int, error) {
 		n, err := r.Read(p)
@@ -79,6 +82,7 @@ func (u *usage) unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize 
 	all, err := u.storage.unpack(ctx, root, counted, maxSize, func(e *archive.Entry, write func(*archive.Entry) error) error {
 		return u.store(root, e, write)
 	})
+	// u.failed is set if the disk refused an entry. err may then still be nil, because the later entries were skipped.
 	switch {
 	case ctx.Err() != nil && u.failed != nil:
 		return nil, context.Cause(ctx)
@@ -90,23 +94,29 @@ func (u *usage) unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize 
 	return all, err
 }
 
-// store writes e. If the disk is full and other jobs have files there, the job may fit later, unless it needs more than
-// all of them have had together. To learn that, store skips further entries until it is certain.
+// store writes the archive entry e by calling write. After a disk error, it removes the job's files and writes no more.
+//
+// If other jobs took the room (isInUse), a retry may succeed, unless this job needs more than all jobs ever stored
+// together (peak). To find out, store returns nil for further entries and only adds up their sizes. It returns the disk
+// error as soon as a retry is known to be useless.
 func (u *usage) store(root *os.Root, e *archive.Entry, write func(*archive.Entry) error) error {
 	if e.Mode.IsRegular() {
 		u.need += e.Size
 	}
 	if u.failed == nil {
+		// An entry takes about one block besides its content.
 		u.add(blockSize)
 		err := write(e)
 		if !isDiskError(err) {
 			return err
 		}
-		u.add(0) // Other jobs may have written meanwhile.
+		// Adding nothing updates peak, because other jobs may have written meanwhile.
+		u.add(0)
 		u.failed = u.failure(err, false)
+		// Tell the other jobs how much the disk held, and how much of that is about to be removed.
 		u.storage.room.Store(u.peak)
 		u.storage.leaving.Add(u.own)
-		// The others need not wait for the room. What stays is removed with the directory.
+		// Free the room for the other jobs now. Whatever stays is removed with the directory.
 		entries, _ := fs.ReadDir(root.FS(), ".")
 		for _, entry := range entries {
 			_ = root.RemoveAll(entry.Name())

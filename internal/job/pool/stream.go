@@ -12,10 +12,10 @@ import (
 const (
 	// window is how many bytes of a job's messages are buffered in each direction, apart from the last message.
 	window = 256 << 10
-	// lastOutput is how many more bytes a canceled job may buffer, so that a slow opener does not delay its end.
+	// lastOutput is how many more bytes a canceled job may buffer, so that a slow caller does not delay its end.
 	// Limit (pools): Unread output of a canceled job: {bytes}. The job waits, and further output may be dropped.
 	lastOutput = 1 << 20
-	// pumpGrace is how long a worker that has answered may take to read messages that the opener had sent before.
+	// pumpGrace is how long a worker that has answered may take to read messages that the caller had sent before.
 	pumpGrace = time.Second
 )
 
@@ -27,9 +27,9 @@ type message struct {
 }
 
 // A duplex carries the messages of one job. It has two goroutines: forward passes the worker's messages from a
-// buffer to the opener, and pump passes the opener's messages to the worker.
+// buffer to the caller, and pump passes the caller's messages to the worker.
 //
-// A worker with flow control sends no more than the buffer holds, so a slow opener stalls only its own job. With
+// A worker with flow control sends no more than the buffer holds, so a slow caller stalls only its own job. With
 // any other worker, the pool stops reading the pipe while the buffer is full.
 type duplex struct {
 	wg        sync.WaitGroup
@@ -37,7 +37,7 @@ type duplex struct {
 	pumped    chan struct{}      // Closed when pump has ended.
 	stopPump  context.CancelFunc // Ends pump, unless it is writing.
 	// These errors may be read when their goroutine has ended.
-	forwardErr error // The opener cannot get a message.
+	forwardErr error // The caller cannot get a message.
 	pumpErr    error // The worker cannot get a message.
 	writeErr   error // The pipe may hold half a frame.
 
@@ -70,6 +70,8 @@ func (s *duplex) update(f func()) {
 // excess output of a canceled job instead, which would otherwise stall them.
 func (s *duplex) put(m message, isShared bool) {
 	s.update(func() {
+		// flushing means that the worker has exited, so the rest is bounded and needs no limit. Once dropping is set,
+		// all further messages are discarded.
 		for !s.dropping && !s.flushing && s.isFull() {
 			if s.dropping = s.canceled && isShared; !s.dropping {
 				s.changed.Wait()
@@ -90,7 +92,8 @@ func (s *duplex) isFull() bool {
 	return s.buffered >= window
 }
 
-// next frees the room of the previous message, and returns the next one. ok is false after the last one.
+// next waits for the next buffered message from the worker. previous is the message that the last call returned, which
+// counted against the buffer until now. ok is false when the stream is closed and empty.
 func (s *duplex) next(previous message) (m message, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,6 +106,7 @@ func (s *duplex) next(previous message) (m message, ok bool) {
 		return m, false
 	}
 	m = s.buffer[0]
+	// Clear the element, so that its value can be garbage collected.
 	s.buffer[0] = message{}
 	s.buffer = s.buffer[1:]
 	return m, true
@@ -110,7 +114,8 @@ func (s *duplex) next(previous message) (m message, ok bool) {
 
 func (s *duplex) addCredit(n int) { s.update(func() { s.credit += n }) }
 
-// awaitCredit subtracts spent from the credit, and waits until some is left. It reports false if ctx is done.
+// awaitCredit subtracts spent, the size of the last message, from the credit, the bytes that the worker is ready to
+// receive. It waits until the credit is positive, and returns false if ctx is done.
 func (s *duplex) awaitCredit(ctx context.Context, spent int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,16 +125,18 @@ func (s *duplex) awaitCredit(ctx context.Context, spent int) bool {
 	return ctx.Err() == nil
 }
 
-// startStream tells the opener that j has started, and starts the goroutines of its stream. finishStream waits for
-// them.
+// startStream tells the caller that j has started, and starts two goroutines: forward passes the worker's messages to
+// the caller, and pump passes the caller's to the worker. finishStream waits for them.
 func (p *Pool) startStream(w *proc, j *job) {
 	s := j.stream
+	// A canceled job gets more room in the buffer, so that its last output does not hold up its cleanup.
 	context.AfterFunc(j.active, func() { s.update(func() { s.canceled = true }) })
 	_ = j.opener.Started(j.active, null) // It fails only if active is done.
 	ctx, cancel := context.WithCancel(j.active)
 	s.forwarded, s.pumped = make(chan struct{}), make(chan struct{})
+	// The cancel goes through update, which wakes a pump that waits for flow-control credit.
 	s.stopPump = func() { s.update(cancel) }
-	s.wg.Go(func() { // Ends when the stream is closed, and the opener has read it or j.output is done.
+	s.wg.Go(func() { // Ends when the stream is closed, and the caller has read it or j.output is done.
 		defer close(s.forwarded)
 		p.forward(w, j)
 	})
@@ -139,7 +146,7 @@ func (p *Pool) startStream(w *proc, j *job) {
 	})
 }
 
-// forward sends the buffered messages to the opener, and returns their credit to the worker.
+// forward sends the buffered messages to the caller, and returns their credit to the worker.
 //
 // A message that cannot be delivered cancels the job, and the rest is discarded. Credit, the number of bytes that the
 // worker may send, is returned in batches of half a window.
@@ -155,16 +162,17 @@ func (p *Pool) forward(w *proc, j *job) {
 			p.giveUp(j)
 		}
 		if owed += m.size; owed >= window/2 && w.has(worker.FeatureFlow) {
-			// The room is freed first, so that the reader never waits for it.
+			// Free the room before granting credit, so that the reader of the pipe never waits for it. m.size is zeroed
+			// below, so that next does not free it again.
 			s.update(func() { s.buffered -= m.size })
-			// The reader notices a failure.
+			// The reader of the pipe notices a broken connection.
 			_ = w.conn.Write(&worker.Frame{Kind: worker.KindCredit, ID: j.id, Credit: owed})
 			owed, m.size = 0, 0
 		}
 	}
 }
 
-// pump sends the messages of the opener to the worker, until they end or ctx is done.
+// pump sends the messages of the caller to the worker, until they end or ctx is done.
 //
 // A worker with flow control gets a message only while it has granted credit. A message that cannot be read or encoded
 // cancels the job. The worker is told of the end of the input only if the input is complete.
@@ -194,13 +202,15 @@ func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
 	}
 }
 
-// closeStream ends the stream of a job that w has answered. It waits until the opener has got all messages, unless
+// closeStream ends the stream of a job that w has answered. It waits until the caller has got all messages, unless
 // the job is canceled. It reports whether w can still read frames.
 //
 // A stream that never started means that the call could not be written. If a worker with one job does not read a
 // pending message within pumpGrace, the write is aborted, which may leave half a frame in the pipe.
 func (j *job) closeStream(w *proc) (isFit bool) {
 	s := j.stream
+	// forwarded is nil until the stream starts. It closes when the output is delivered, and pumped when the input
+	// stops.
 	if s.forwarded == nil {
 		return false
 	}
@@ -229,6 +239,7 @@ func (j *job) closeStream(w *proc) (isFit bool) {
 // the pool.
 func (j *job) finishStream() {
 	s := j.stream
+	// The stream never started, so it has no goroutines.
 	if s.forwarded == nil {
 		return
 	}
@@ -240,6 +251,7 @@ func (j *job) finishStream() {
 		j.limitOutput(outputWait)
 	}
 	s.wg.Wait()
-	j.fail(s.pumpErr) // These errors are why the job was canceled, whatever the worker has answered.
+	// The pool canceled the job for these errors, so they take precedence over the worker's answer.
+	j.fail(s.pumpErr)
 	j.fail(s.forwardErr)
 }

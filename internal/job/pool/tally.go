@@ -24,6 +24,7 @@ func (t *tally) add(j *job, failure error) {
 	if failure != nil && (j.ctx.Err() == nil || j.isTimedOut()) { // A cancel is no failure.
 		one.Failed = 1
 	}
+	// Only a run has a Due time, since which it has waited.
 	if j.tracker != nil && !j.tracker.attempt.Due.IsZero() {
 		one.Runs, one.WaitedMS = 1, max(0, j.began.Sub(j.tracker.attempt.Due).Milliseconds())
 	}
@@ -32,7 +33,8 @@ func (t *tally) add(j *job, failure error) {
 	t.of(j.endpoint).Add(one)
 }
 
-// of returns the counts of an endpoint. Those for which there is no room share the empty name. t.mu is held.
+// of returns the counts of an endpoint, and creates them if needed. The list is limited to MaxEnds entries, the last of
+// which has the empty name and is shared by all further endpoints. t.mu is held.
 func (t *tally) of(endpoint string) *work.Counts {
 	if i := slices.IndexFunc(t.ends, func(e work.Ends) bool { return e.Endpoint == endpoint }); i >= 0 {
 		return &t.ends[i].Counts
@@ -49,6 +51,7 @@ func (t *tally) read(declared []worker.Declared) []work.Ends {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, d := range declared {
+		// This creates a zero entry for an endpoint that has had no job.
 		t.of(d.Name)
 	}
 	return slices.Clone(t.ends)

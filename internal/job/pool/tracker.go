@@ -56,7 +56,8 @@ func (p *Pool) Track(name string, id identity.UUID, a Attempt) *Tracker {
 	return t
 }
 
-// Progress returns the latest report, or nil. The caller must not change it.
+// Progress returns the job's latest progress report, or nil if there is none or t is nil. The caller must not change
+// it.
 func (t *Tracker) Progress() *journal.Progress {
 	if t == nil {
 		return nil
@@ -66,8 +67,9 @@ func (t *Tracker) Progress() *journal.Progress {
 	return t.progress
 }
 
-// Hint returns what the ended job has said about another attempt. A bad request, a declared error and a cancel by id
-// want none. delay is zero unless the job has chosen the pause.
+// Hint returns what the ended job said about a retry. noRetry is set after a bad request, an error that the handler
+// declared as final, or a cancel aimed at the job itself. delay is zero unless the job chose the pause. A nil t has no
+// hint.
 func (t *Tracker) Hint() (noRetry bool, delay time.Duration) {
 	if t == nil {
 		return false, 0
@@ -84,9 +86,10 @@ func (t *Tracker) watch(ctx context.Context) {
 	t.ctx = ctx
 }
 
-// isCanceledByID reports whether the job has a cancel that is not from its run, its pool or its node. If the job fails
-// at the same time, its run sees only the failure. t.mu is held.
+// isCanceledByID reports whether a third party canceled the job, and not its own run, the pool's actor or the node. If
+// the job fails at the same time, its run sees only the failure, and would otherwise retry. t.mu is held.
 func (t *Tracker) isCanceledByID() bool {
+	// The job has not arrived at the pool.
 	if t.ctx == nil {
 		return false
 	}
@@ -102,7 +105,8 @@ func (t *Tracker) Close() {
 	}
 }
 
-// describe adds the attempt to a call frame.
+// describe adds to a call frame what the job learns about its run: the number of the attempt, the allowed retries, and
+// the work that the run waited for, if any. t is nil for an ordinary call.
 func (t *Tracker) describe(call *worker.Frame) {
 	if t == nil {
 		return
@@ -113,7 +117,8 @@ func (t *Tracker) describe(call *worker.Frame) {
 	}
 }
 
-// setHint records what [Tracker.Hint] returns.
+// setHint records the job's wish about a retry: none at all, or one after delay. A zero delay leaves the pause to the
+// run. t is nil for an ordinary call, which has no retries.
 func (t *Tracker) setHint(noRetry bool, delay time.Duration) {
 	if t == nil {
 		return
@@ -142,7 +147,8 @@ func ParseProgress(f *worker.Frame) (p worker.Progress, err error) {
 // Limit (runs): Characters in the text of a job's progress: {}. The rest is cut off.
 const maxProgressText = 200
 
-// setProgress keeps p as the latest report, with its text cut, and passes it to OnProgress.
+// setProgress keeps p as the job's latest progress report, with its text shortened, and passes it to OnProgress. t is
+// nil for an ordinary call, whose progress is dropped.
 func (t *Tracker) setProgress(p worker.Progress) {
 	if t == nil {
 		return

@@ -26,7 +26,9 @@ const maxReport = 4096
 // reportMark returns the value of TANDEM_JOB_REPORT. The end of an id is random.
 func (j *job) reportMark() string { return "tandem-" + j.info.ID[max(0, len(j.info.ID)-8):] + ":" }
 
-// attemptEnv returns the variables that describe the attempt of j.
+// attemptEnv returns the variables that tell a plain program about its run: the prefix for its progress reports, the
+// number of the attempt, the allowed retries, and how the work ended that the run waited for, if any. An ordinary call
+// has no tracker, and counts as a first attempt.
 func (j *job) attemptEnv() []string {
 	var a Attempt
 	if j.tracker != nil {
@@ -62,8 +64,8 @@ type reportReader struct {
 	rest    []byte // The end of the output, if a report may begin there.
 }
 
-// Read passes the output through unchanged, and scans it for reports. It keeps the end, because a report may span two
-// reads.
+// Read passes a program's output through unchanged, and scans it for the lines that report progress or ask for a retry.
+// r.rest keeps the end, because a report may span two reads. Any error marks the end of the output.
 func (r *reportReader) Read(p []byte) (int, error) {
 	n, err := r.from.Read(p)
 	r.rest = append(r.rest, p[:n]...)
@@ -75,6 +77,7 @@ func (r *reportReader) Read(p []byte) (int, error) {
 // without a newline is also handled at the end of the output (isLast), or at maxReport bytes, which bounds the buffer.
 func (r *reportReader) scan(data []byte, isLast bool) []byte {
 	for {
+		// r.mark is the prefix of a report. If it is missing, its start may still be at the end of data.
 		at := bytes.Index(data, r.mark)
 		if at < 0 {
 			return data[max(0, len(data)-len(r.mark)):]

@@ -19,8 +19,8 @@ type cpuStart struct {
 	used time.Duration // What tree had used before.
 }
 
-// countCPUAfter calls countCPU after d, unless such a call is due already. A timer for each job would slow short jobs.
-// mu is held.
+// countCPUAfter schedules a reading of the processor time of w after d, as the baseline for its jobs, unless a reading
+// is already pending. A timer for each job would slow short jobs. mu is held.
 func (p *Pool) countCPUAfter(w *proc, d time.Duration) {
 	if !w.isCPUDue {
 		w.isCPUDue = true
@@ -73,9 +73,11 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	var longest time.Duration // Of the jobs without a backlog.
 	for waiter := range p.machine.Waiters() {
 		j, age := p.jobs[waiter.ID], now.Sub(waiter.Since)
-		if j == nil || j.isReservation { // The queue of the registrars counts its runs.
+		// A reservation waits on behalf of queued runs, which the registrars already count.
+		if j == nil || j.isReservation {
 			continue
 		}
+		// waiter.Jobs is the part of the caller's jobs that counts at this pool, and may be zero.
 		w.Waiting += waiter.Jobs
 		if j.backlog != (identity.UUID{}) {
 			w.Waits = append(w.Waits, work.Wait{Backlog: j.backlog, Age: age, HasJobs: waiter.Jobs > 0})
@@ -86,6 +88,7 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	if longest > 0 {
 		w.Waits = append(w.Waits, work.Wait{Age: longest})
 	}
+	// entrance, the set of endpoints, is nil until the first worker is ready.
 	if p.key == nil && p.entrance != nil {
 		w.Ends = p.meter.tally.read(p.entrance.serves)
 	}
@@ -109,6 +112,7 @@ func (j *job) describe() work.Job {
 	if start != nil {
 		tree = start.tree
 	} else if j.program == nil { // The tree of a program is set without the lock.
+		// Only a worker's tree may be read here. That of a plain program is set without the lock.
 		tree = j.worker.tree
 	}
 	d := work.Job{Context: state.Context, Opener: state.Peer, Endpoint: j.endpoint, Since: j.began, IsShared: j.isShared}
@@ -116,7 +120,8 @@ func (j *job) describe() work.Job {
 		return d
 	}
 	d.Measure = func(d *work.Job) {
-		d.Memory, _ = tree.Memory(0) // Zero stands for unknown.
+		// With the limit 0, shared pages always count once. After an error, zero stands for unknown.
+		d.Memory, _ = tree.Memory(0)
 		if start == nil {
 			return
 		}
@@ -141,6 +146,7 @@ func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
 		}
 	}
 	sum.Waits = []work.Wait{{Age: work.LongestWait(sum.Waits)}}
+	// These are the counts of finished jobs. The pool itself declares no endpoints, so only used ones are listed.
 	sum.Ends = k.meter.tally.read(nil)
 	return sum
 }

@@ -39,7 +39,8 @@ type answer struct {
 	last     json.RawMessage // The latest message.
 }
 
-// newAnswer returns the reader of resp, which passes messages to send.
+// newAnswer returns a reader for the body of resp, which it decompresses if needed. The messages of a streamed body go
+// to send. limit is the most bytes of one message or of the result.
 func newAnswer(resp *http.Response, limit int, send func(json.RawMessage) error) (a *answer, err error) {
 	a = &answer{body: resp.Body, limit: limit, send: send}
 	a.media, _, _ = mime.ParseMediaType(resp.Header.Get("Content-Type"))
@@ -72,6 +73,7 @@ func (a *answer) read() (result any, err error) {
 	if a.media == "application/json" || strings.HasSuffix(a.media, "+json") {
 		return a.readJSON()
 	}
+	// The budget fails the read if the body exceeds the limit.
 	data, err := io.ReadAll(&budget{a.body, a.limit, a.limit})
 	mayBeText := a.media == "" || strings.HasPrefix(a.media, "text/") || strings.HasSuffix(a.media, "xml")
 	switch {
@@ -93,6 +95,7 @@ func (a *answer) readJSON() (result any, err error) {
 	var first json.RawMessage
 	for {
 		var v json.RawMessage
+		// The size limit applies to each value, not to the whole body.
 		body.left = a.limit
 		err := decoder.Decode(&v)
 		if _, isSyntax := errors.AsType[*json.SyntaxError](err); isSyntax {
@@ -100,6 +103,7 @@ func (a *answer) readJSON() (result any, err error) {
 		}
 		v = validUTF8(v)
 		switch {
+		// There is no result if the values were sent as messages, or the body was empty.
 		case errors.Is(err, io.EOF) && (a.streamed || first == nil):
 			return nil, nil
 		case errors.Is(err, io.EOF):
@@ -111,6 +115,7 @@ func (a *answer) readJSON() (result any, err error) {
 		case a.streamed:
 			err = a.emit(v)
 		default:
+			// This is the second value, so the body is a stream after all.
 			a.streamed = true
 			if err = a.emit(first); err == nil {
 				err = a.emit(v)
@@ -122,7 +127,8 @@ func (a *answer) readJSON() (result any, err error) {
 	}
 }
 
-// readLines reads lines of JSON as messages.
+// readLines sends each line of JSON in the body as a message, and skips empty lines. The line "[DONE]" ends the stream,
+// as in OpenAI's API.
 func (a *answer) readLines() error {
 	number := 0
 	return a.eachLine(func(line []byte) error {
@@ -202,6 +208,7 @@ func (a *answer) lastError() error {
 	if json.Unmarshal(a.last, &members) != nil {
 		return nil
 	}
+	// A member that names the type of the error may accompany it.
 	delete(members, "error_type")
 	switch members["error"].(type) {
 	case string, map[string]any:
@@ -227,6 +234,7 @@ func (a *answer) eachLine(f func(line []byte) error) error {
 		if afterCR && len(data) > 0 && data[0] == '\n' {
 			advance, data = 1, data[1:]
 		}
+		// Keep waiting for that LF only if no byte has arrived since the CR.
 		afterCR = afterCR && advance+len(data) == 0
 		if i := bytes.IndexAny(data[searched:], "\r\n"); i >= 0 {
 			i, searched = i+searched, 0
@@ -287,6 +295,7 @@ func jsonOrString(data []byte) json.RawMessage {
 	return jsonString(data)
 }
 
+// jsonString returns text as a JSON string, without escapes for HTML and without the encoder's final newline.
 func jsonString(text []byte) json.RawMessage {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

@@ -94,7 +94,7 @@ func (r route) hasBody() bool { return r.method != http.MethodGet && r.method !=
 
 var methods = []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
-// parseRoute parses "/path" or "METHOD /path".
+// parseRoute parses "METHOD /path", or "/path", which stands for a POST.
 func parseRoute(text string) (r route, err error) {
 	r.method = http.MethodPost
 	if method, path, ok := strings.Cut(text, " "); ok && !strings.HasPrefix(text, "/") {
@@ -107,7 +107,8 @@ func parseRoute(text string) (r route, err error) {
 	return r, err
 }
 
-// parsePath parses a path with an optional query.
+// parsePath parses an absolute path with an optional query. It refuses a host (which "//" would start), a fragment, and
+// spaces.
 func parsePath(text string) (url.URL, error) {
 	if !strings.HasPrefix(text, "/") || strings.HasPrefix(text, "//") || strings.ContainsAny(text, " #") {
 		return url.URL{}, fmt.Errorf("%q is not a path like /v1/completions; the pool chooses the host and the port", text)

@@ -58,13 +58,14 @@ func (f failure) ErrorType() string { return f.kind }
 // sizeLimit returns how many bytes a result or message of the job in ctx may have.
 func sizeLimit(ctx context.Context) int { return cmp.Or(worker.JobOf(ctx).MaxBytes, worker.MaxFrame) }
 
-// forward runs one job. It passes the messages of the answer to send, and returns the result. When ctx is done,
-// the connection is closed, which is how HTTP tells a server to stop.
+// forward runs one job as an HTTP request. It passes the messages of a streamed answer to send, and returns the result.
+// When ctx is done, the connection is closed, which is how HTTP tells a server to stop.
 func (s *Server) forward(ctx context.Context, r route, arg argument, send func(json.RawMessage) error) (any, error) {
 	req, err := s.jobRequest(ctx, r, arg)
 	if err != nil {
 		return nil, worker.BadRequest(failure{fmt.Errorf("%v: %w", r, err), "http_argument"})
 	}
+	// The health checks excuse a silent server while it runs a job, and take any data from it as a sign of life.
 	defer s.track()()
 	resp, err := s.transport.RoundTrip(req)
 	if err != nil {
@@ -74,6 +75,7 @@ func (s *Server) forward(ctx context.Context, r route, arg argument, send func(j
 	s.heard()
 	a, err := newAnswer(resp, sizeLimit(ctx), func(v json.RawMessage) error { s.heard(); return send(v) })
 	if resp.StatusCode/100 != 2 {
+		// If the body cannot be decompressed, the status alone is reported.
 		if err != nil {
 			return nil, statusError(r, resp, http.NoBody)
 		}
@@ -83,10 +85,13 @@ func (s *Server) forward(ctx context.Context, r route, arg argument, send func(j
 	if err == nil {
 		result, err = a.read()
 	}
+	// Without a length or chunks, the body ends with the connection, so a crash looks like a success. Check that the
+	// server still lives, but only briefly if the result is a JSON object or array, which shows its own end.
 	isUnframed := resp.ContentLength < 0 && len(resp.TransferEncoding) == 0
 	if err == nil && isUnframed && s.isGone(ctx, goneTimeoutAfter(result)) {
-		err = io.ErrUnexpectedEOF // The end of the connection ends such an answer, so a crash looks like a success.
+		err = io.ErrUnexpectedEOF
 	}
+	// A stream that ended regularly, by EOF or by "[DONE]", may still report a failure in its last message.
 	if err == nil || errors.Is(err, errDone) {
 		err = a.lastError()
 	}
@@ -99,7 +104,8 @@ func (s *Server) forward(ctx context.Context, r route, arg argument, send func(j
 	return result, nil
 }
 
-// request returns a request to the server, with the headers of the settings.
+// request returns a request to the server, with the headers of the settings. It asks for no compression, which would
+// hold back the messages of a stream.
 func (s *Server) request(ctx context.Context, r route, body []byte) *http.Request {
 	r.target.Scheme, r.target.Host = "http", s.addr.String()
 	req := &http.Request{Method: r.method, URL: &r.target, Header: http.Header{"Accept": {"*/*"}, "Accept-Encoding": {"identity"}}}
@@ -109,6 +115,7 @@ func (s *Server) request(ctx context.Context, r route, body []byte) *http.Reques
 	for name, value := range s.cfg.Headers {
 		req.Header.Set(name, value)
 	}
+	// net/http ignores a Host header, and uses this field instead.
 	req.Host = req.Header.Get("Host")
 	return req.WithContext(ctx)
 }
@@ -162,14 +169,16 @@ func addQuery(target url.URL, arg argument) (string, error) {
 			if item[0] == '{' || item[0] == '[' {
 				return "", fmt.Errorf("the argument becomes the query, so %q must be a string, a number, a boolean or a list of these", name)
 			}
-			_ = json.Unmarshal(item, &text) // Only a string changes text.
+			// This unquotes a string. A number or a boolean fails to decode, and keeps its JSON text.
+			_ = json.Unmarshal(item, &text)
 			query.Add(name, text)
 		}
 	}
 	return strings.Trim(target.RawQuery+"&"+query.Encode(), "&"), nil
 }
 
-// statusError returns the error for an answer whose status is not 2xx.
+// statusError returns the error for an answer whose status is not 2xx, with the message from body. A 4xx status is
+// blamed on the job's caller.
 func statusError(r route, resp *http.Response, body io.Reader) error {
 	text := fmt.Sprintf("%v: the server answered %s", r, statusOf(resp))
 	data, _ := io.ReadAll(io.LimitReader(body, maxErrorBody)) // A part of the message is better than none.
@@ -197,7 +206,8 @@ func statusOf(resp *http.Response) string {
 // broken returns the error of a job whose connection failed. It first waits for exitWait: if the server crashed, the
 // pool reports its exit status instead, which says more.
 func (s *Server) broken(ctx context.Context, r route, err error) error {
-	if !pause(ctx, exitWait) { // The job was canceled, or Serve has hung up.
+	// ctx ends if the job is canceled, or the server's process exits.
+	if !pause(ctx, exitWait) {
 		return context.Cause(ctx)
 	}
 	what := "the connection to the server broke before the answer was complete"

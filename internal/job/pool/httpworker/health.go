@@ -60,11 +60,13 @@ func (h *health) heard() {
 	}
 }
 
-// checked records the outcome of a health check, and reports whether the server has stopped working.
+// checked records the outcome err of a health check, and reports whether maxFailures checks in a row have failed. A
+// timeout (errSilent) does not count while the server may merely be busy.
 func (h *health) checked(err error) (isBroken bool) {
 	wasSilent := h.isSilent
 	h.isSilent = errors.Is(err, errSilent)
 	if h.isSilent && !wasSilent {
+		// Jobs are numbered in order. Later ones are no excuse, or a hung server under load would never be found.
 		h.busyUpTo = h.lastJob
 	}
 	// A server with one thread cannot answer while it still runs a job from before the timeouts.
@@ -77,7 +79,8 @@ func (h *health) checked(err error) (isBroken bool) {
 	return h.failures >= maxFailures
 }
 
-// track records a job as running until end is called.
+// trackRunningJob records a job as running until end is called, so that health checks can tell a busy server from a
+// hung one.
 func (s *Server) track() (end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,13 +114,15 @@ func (s *Server) AwaitReady(ctx context.Context, p Process) error {
 		if err == nil || errors.Is(err, ErrPortTaken) {
 			return err
 		}
+		// A check that ctx interrupted says nothing about the server.
 		if ctx.Err() == nil {
 			last = err
 		}
 		select {
 		case <-time.After(poll):
 		case <-p.Done():
-			if _, err := probe(s.addr.Port()); err != nil { // That is probably why the program has exited.
+			// If the port is still in use, another program has it, which is probably why this one exited.
+			if _, err := probe(s.addr.Port()); err != nil {
 				return ErrPortTaken
 			}
 			return io.EOF
@@ -146,10 +151,12 @@ func (s *Server) watch(ctx context.Context, conn *worker.Conn) error {
 			continue
 		}
 		err = fmt.Errorf("its health check %v failed %d times in a row: %w", s.healthRoute(), maxFailures, err)
+		// Give up at once if no job runs, or if the check timed out, so that the server hangs.
 		if !s.isBusy() || errors.Is(err, errSilent) {
 			return err
 		}
-		if !isRetired { // The server still answers, so its running jobs may end well.
+		// Tell the pool once to send no more jobs. The server still answers, so its running jobs may end well.
+		if !isRetired {
 			isRetired = true
 			// The write fails only if the pool has hung up.
 			_ = conn.Write(&worker.Frame{Kind: worker.KindRetire, Reason: err.Error()})
@@ -171,7 +178,8 @@ func (s *Server) healthRoute() route {
 // isTaken reports whether another program listens on the port of the server.
 func (s *Server) isTaken() bool { return !s.cfg.AnyListener && s.process.OutsiderListens(s.addr) }
 
-// check runs one health check.
+// check runs one health check, and returns nil if the server is healthy. It returns [ErrPortTaken] if another program
+// listens on the server's port.
 func (s *Server) check(ctx context.Context) error {
 	if s.isTaken() { // Another program must not get the request, whose headers may hold a secret.
 		return ErrPortTaken
@@ -184,14 +192,16 @@ func (s *Server) check(ctx context.Context) error {
 		return ErrPortTaken
 	case resp.StatusCode/100 == 2:
 		return nil
+	// No health path is configured, and the server may lack the default one. Any answer but a real server error will
+	// do.
 	case s.cfg.Health == "" && (resp.StatusCode < 500 || resp.StatusCode == http.StatusNotImplemented):
-		return nil // The server has no /health.
+		return nil
 	}
 	return fmt.Errorf("the server answered %s: %.200q", statusOf(resp), messageOf(body))
 }
 
-// goneTimeoutAfter returns how long a result may wait for isGone. A JSON object or array shows its own end, so a server
-// that is busy with the next job, or has a slow health check, must not hold it up.
+// goneTimeoutAfter returns how long to spend on checking that the server did not crash in the middle of result. A JSON
+// object or array shows its own end, so the check is brief: a busy or slow server must not hold up such a result.
 func goneTimeoutAfter(result any) time.Duration {
 	if v, _ := result.(json.RawMessage); bytes.IndexAny(v, "{[") == 0 {
 		return briefGoneTimeout
@@ -199,8 +209,9 @@ func goneTimeoutAfter(result any) time.Duration {
 	return goneTimeout
 }
 
-// isGone reports whether the server refuses or drops a request. A connection alone would prove nothing, because
-// the kernel closes the sockets of a dying process one after the other.
+// isGone reports whether the server refuses or drops a health request. A timeout (errSilent) does not count, because
+// the server may be busy. A connection alone would prove nothing, because the kernel closes the sockets of a dying
+// process one after the other.
 func (s *Server) isGone(ctx context.Context, timeout time.Duration) bool {
 	_, _, err := s.askHealth(ctx, timeout)
 	return err != nil && !errors.Is(err, errSilent)

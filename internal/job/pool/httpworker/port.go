@@ -23,7 +23,8 @@ var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 // the kernel takes its port for free until then.
 var reserved sync.Map
 
-// reservePort returns a free loopback address that no other Server has.
+// reservePort returns a free loopback address, and reserves its port within this process. The kernel chooses the port
+// (0), and may offer one again whose server does not listen yet, so reservePort retries.
 func reservePort() (netip.AddrPort, error) {
 	for range 100 {
 		port, err := probe(0)

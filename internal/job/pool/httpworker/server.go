@@ -71,7 +71,8 @@ func (s *Server) Close() { reserved.Delete(s.addr.Port()) }
 func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, failed func(why error)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	hangUp := func() {
-		_, _ = out.Close(), in.Close() // In this order, the jobs that the end of in cancels cannot report that.
+		// Close out first. Closing in cancels the running jobs, which must not report that to the pool as their answer.
+		_, _ = out.Close(), in.Close()
 		cancel()
 	}
 	conn := worker.NewConn(input{in, hangUp}, out)
@@ -122,7 +123,8 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// endpoints returns the endpoints of the settings.
+// endpoints returns a worker endpoint for each configured route, which forwards jobs to the server as HTTP requests.
+// Those in Calls return only a result, and those in Streams also pass on messages.
 func (s *Server) endpoints() (all []worker.Endpoint) {
 	for _, name := range slices.Sorted(maps.Keys(s.cfg.Calls)) {
 		r, _ := parseRoute(s.cfg.Calls[name]) // Check has accepted it.

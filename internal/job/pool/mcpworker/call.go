@@ -36,9 +36,10 @@ func (s *Server) callTool(ctx context.Context, job *worker.Job, name string, arg
 			params["_meta"].(object)[key] = text
 		}
 	}
+	// Wait for a ping in progress, because a call could delay its answer.
 	s.pinging.RLock()
 	s.pinging.RUnlock() //nolint:staticcheck // The call only waits for the end of a ping.
-	// It fails only after a cancel.
+	// Sending progress fails only after a cancel, so its error is ignored.
 	result, err := s.rpc.call(ctx, "tools/call", params, func(p progress) { _ = job.Send(p) })
 	if refusal, ok := errors.AsType[*rpcError](err); ok && refusal.Code == codeInvalidParams {
 		err = worker.BadRequest(err)
@@ -47,7 +48,8 @@ func (s *Server) callTool(ctx context.Context, job *worker.Job, name string, arg
 		IsError bool
 		Content []struct{ Text string }
 	}
-	_ = json.Unmarshal(result, &r) // Callers get a result of any form.
+	// A result of another form counts as a success, and reaches the caller unchanged.
+	_ = json.Unmarshal(result, &r)
 	if err != nil || !r.IsError {
 		return result, err
 	}

@@ -83,7 +83,8 @@ type conn struct {
 	changes atomic.Int64 // how often the server has said that its tools have changed
 }
 
-// newConn returns a conn that takes messages of up to maxMessage bytes. The caller must close it.
+// newConn starts the goroutines that speak JSON-RPC over a server's standard streams. Incoming messages may have up to
+// maxMessage bytes, and other output goes to log. The caller must close the conn.
 func newConn(stdin io.WriteCloser, stdout io.ReadCloser, maxMessage int, log io.Writer) *conn {
 	c := &conn{stdin: stdin, stdout: stdout, log: log, outbox: make(chan []byte, maxQueued), closing: make(chan struct{}), ended: make(chan struct{})}
 	c.closeInput = sync.OnceFunc(func() { close(c.closing) })
@@ -102,8 +103,8 @@ func (c *conn) close() {
 	c.wg.Wait()
 }
 
-// write writes the queued messages until closeInput. It ignores errors: a server that has exited is noticed by its
-// output.
+// write copies queued messages to the server's standard input. Once c is closing and the queue is empty, it closes that
+// input and returns. Write errors are ignored, because the end of the server's output shows that it exited.
 func (c *conn) write() {
 	for {
 		select {
@@ -186,11 +187,13 @@ func (c *conn) call(ctx context.Context, method string, params object, report fu
 	}
 }
 
-// read handles the messages of the server, and returns why they have ended.
+// read handles the server's messages, one on each line, and returns why its output ended. Lines that are not JSON-RPC,
+// and error responses that no call awaits, go to the log.
 func (c *conn) read(maxMessage int) error {
 	lines := bufio.NewScanner(c.stdout)
 	lines.Buffer(nil, maxMessage)
 	for lines.Scan() {
+		// Tolerate invalid UTF-8 and a byte order mark.
 		line := bytes.TrimSpace(bytes.TrimPrefix(bytes.ToValidUTF8(lines.Bytes(), []byte("\uFFFD")), []byte("\uFEFF")))
 		if len(line) == 0 {
 			continue
@@ -219,7 +222,8 @@ func (c *conn) handle(m message) bool {
 		if ok {
 			r.(request).answered(m)
 		}
-		return ok || m.Error == nil // The late result of a canceled call is its caller's alone.
+		// The late result of a canceled call is private to its caller, so it is not logged.
+		return ok || m.Error == nil
 	case m.Method == "ping" && m.ID != nil:
 		c.trySend(object{"id": m.ID, "result": object{}})
 	case m.ID != nil:

@@ -85,7 +85,8 @@ func (s *Server) AwaitReady(ctx context.Context) error {
 	_, err := s.rpc.call(ctx, "initialize", object{"protocolVersion": handshakeVersion, "capabilities": object{}, "clientInfo": client}, nil)
 	refusal, isRefused := errors.AsType[*rpcError](err)
 	switch {
-	case isRefused: // Newer servers may have no handshake.
+	// Newer servers may have no handshake, and expect its contents in every request instead.
+	case isRefused:
 		const prefix = "io.modelcontextprotocol/"
 		s.meta = object{prefix + "protocolVersion": statelessVersion, prefix + "clientInfo": client, prefix + "clientCapabilities": object{}}
 	case err != nil:
@@ -93,10 +94,11 @@ func (s *Server) AwaitReady(ctx context.Context) error {
 	default:
 		s.rpc.notify("notifications/initialized", object{})
 	}
-	// Some servers ignore pings, and must not be taken for frozen.
+	// Find out whether the server answers pings at all. One that ignores them must not be taken for frozen later.
 	s.rpc.probe("ping", s.params(object{}), func() { s.answersPings.Store(true) })
 	var skipped []string
-	// Some servers add tools when they are greeted.
+	// Some servers add tools when they are greeted. So list them again, up to three times in all, if the server
+	// announced a change meanwhile. The -1 forces the first round.
 	for try, changes := 0, int64(-1); try < 3 && changes != s.rpc.changes.Load(); try++ {
 		changes = s.rpc.changes.Load()
 		if skipped, err = s.listTools(ctx); err != nil && isRefused {
@@ -114,7 +116,8 @@ func (s *Server) AwaitReady(ctx context.Context) error {
 	return nil
 }
 
-// params returns the parameters of a request with the members of _meta that each request needs.
+// params adds the member _meta to the parameters of a request, and returns them. It holds what a server without a
+// handshake needs in each request, as a copy to which callers may add.
 func (s *Server) params(params object) object {
 	meta := object{}
 	maps.Copy(meta, s.meta)
@@ -122,7 +125,8 @@ func (s *Server) params(params object) object {
 	return params
 }
 
-// listTools sets s.names and s.tools. It leaves out the tools that no job could call, and returns why.
+// listTools reads all pages of the server's tools into s.names and s.tools. It leaves out the tools that no job could
+// call, and returns a message for each.
 func (s *Server) listTools(ctx context.Context) (skipped []string, _ error) {
 	s.names, s.tools = nil, nil
 	for params, size := (object{}), 0; ; {
@@ -189,11 +193,13 @@ func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, fa
 			why = s.rpc.failure
 		}
 		if s.active.Load() > 0 {
-			_ = sleep.For(ctx, exitWait) // ctx is not done yet.
+			// Let the last answers of running jobs reach the pool before the failure does.
+			_ = sleep.For(ctx, exitWait)
 		}
 		failed(why)
 		<-s.exited
-		_, _ = out.Close(), in.Close() // In this order, the jobs that the end of in cancels cannot report that.
+		// Close out first. Closing in cancels the running jobs, which must not report that to the pool as their answer.
+		_, _ = out.Close(), in.Close()
 		cancel()
 	})
 	var endpoints []worker.Endpoint
@@ -202,9 +208,12 @@ func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, fa
 			s.active.Add(1)
 			result, err := s.callTool(jobCtx, job, name, arg)
 			switch {
-			case errors.Is(err, errEnded): // The pool reports the exit status, which says more.
+			// Withhold the answer, so that the pool reports the server's exit status, which says more.
+			case errors.Is(err, errEnded):
 				<-ctx.Done()
-			case jobCtx.Err() != nil && concurrency > 1: // The pool would keep a shared server that answers a cancel.
+			// MCP does not confirm a cancel, but the pool would keep a shared server that answers one. So ask for a
+			// replacement, and withhold the answer.
+			case jobCtx.Err() != nil && concurrency > 1:
 				worker.Retire(jobCtx, "a call was canceled")
 				<-ctx.Done()
 			}
