@@ -47,13 +47,13 @@ func (p *Pool) cancel(j *job) {
 func (p *Pool) abandon(j *job, event scheduler.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !j.settled {
-		p.advance(scheduler.Input{Event: event, Job: j.id})
+	if !j.isTooLateToCancel {
+		p.tellSchedulerLocked(scheduler.Input{Event: event, Job: j.id})
 	}
 }
 
-// giveUp cancels j for a reason of the pool's own.
-func (p *Pool) giveUp(j *job) { p.abandon(j, scheduler.Canceled) }
+// cancelJob cancels j for a reason of the pool's own.
+func (p *Pool) cancelJob(j *job) { p.abandon(j, scheduler.Canceled) }
 
 // sendCancel sends the cancel frame to w. It waits for the call frame first, so that the two arrive in order.
 func (p *Pool) sendCancel(w *proc, j *job) error {
@@ -166,15 +166,15 @@ func (p *Pool) awaitClean(w *proc, j *job) bool {
 func (p *Pool) reportLeftover(w *proc, j *job, what string, isSettling bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	j.left = what
-	p.advance(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Dirty: true, Settling: isSettling})
+	j.leftRunning = what
+	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Dirty: true, Settling: isSettling})
 }
 
 // leftover names a process that j has started and that may still run, or returns "". a is the worker's latest
 // report about j.
 func (w *proc) leftover(j *job, a *answer) string {
 	// a.others has the processes that the worker attributes to other jobs, or to none.
-	pids, err := w.tree.StartedSince(j.mark, a.others)
+	pids, err := w.tree.StartedSince(j.startMark, a.others)
 	if len(pids) > 0 && w.cfg.Concurrency > 1 {
 		// Other jobs may have started processes after the answer, which could not list them. So ignore processes
 		// that are younger than the answer. If one of them does belong to j, either an older ancestor still runs
@@ -203,13 +203,13 @@ func (j *job) isTimedOut() bool {
 // whyNotKept returns, for the log, why the cancel of a job made the pool stop w instead of reusing it.
 func (w *proc) whyNotKept() string {
 	switch {
-	case w.left != "":
-		return fmt.Sprintf("a canceled job left %.*s running", output.MaxTail, w.left)
+	case w.leftRunning != "":
+		return fmt.Sprintf("a canceled job left %.*s running", output.MaxTail, w.leftRunning)
 	case w.killCtx.Err() != nil:
 		return "a job was killed"
 	// The worker got time to answer the cancel, and could have stayed.
-	case w.asked > 0:
-		return "a canceled job " + w.culprit.fault()
+	case w.cancelWaited > 0:
+		return "a canceled job " + w.replacedErr.fault()
 	case w.cfg.Keep != nil && !*w.cfg.Keep:
 		return "a job was canceled, and the pool has keep: false"
 	case w.cfg.Ladder.Ask < 0:
@@ -229,14 +229,14 @@ func (p *Pool) askToEnd(ctx context.Context, w *proc) {
 	var latest time.Time // When the last of the jobs was asked.
 	p.mu.Lock()
 	for _, j := range w.jobs {
-		if j.askedAt.IsZero() && j.answer == nil && cancelsJobs(w.cause) {
-			j.askedAt, unasked = time.Now(), append(unasked, j)
+		if j.cancelSentAt.IsZero() && j.answer == nil && cancelsJobs(w.stopCause) {
+			j.cancelSentAt, unasked = time.Now(), append(unasked, j)
 		}
-		if !j.askedAt.IsZero() {
+		if !j.cancelSentAt.IsZero() {
 			jobs = append(jobs, j)
 		}
-		if j.askedAt.After(latest) {
-			latest = j.askedAt
+		if j.cancelSentAt.After(latest) {
+			latest = j.cancelSentAt
 		}
 	}
 	p.mu.Unlock()

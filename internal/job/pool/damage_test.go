@@ -93,7 +93,7 @@ func (s *fixture) awaitLeftover() (w *proc) {
 		s.pool.mu.Lock()
 		defer s.pool.mu.Unlock()
 		for _, j := range s.pool.jobs {
-			if j.left != "" {
+			if j.leftRunning != "" {
 				w = j.worker
 			}
 		}
@@ -266,7 +266,7 @@ func (s *fixture) isFresh() bool {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
 	for _, w := range s.pool.workers {
-		if w.used && w.cause == 0 {
+		if w.hasHadJob && w.stopCause == 0 {
 			return false
 		}
 	}

@@ -127,7 +127,7 @@ func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecod
 	}
 	// If the pool serves one entity, count the stream as a running call, so that the entity is not idle and a drain
 	// waits for it.
-	if s.pool.key != nil && opener != nil {
+	if s.pool.entity != nil && opener != nil {
 		defer cluster.KeepAlive(ctx)()
 	}
 	return s.pool.runJob(ctx, s.name, arg, opener)
@@ -191,7 +191,7 @@ func (e *Entrance) isDraining() bool {
 }
 
 func (e *Entrance) errDraining() error {
-	return fmt.Errorf("%w: the pool of %s was reloaded or removed, and this actor takes no more jobs", cluster.ErrBusy, e.pool.config().name())
+	return fmt.Errorf("%w: the pool of %s was reloaded or removed, and this actor takes no more jobs", cluster.ErrBusy, e.pool.config().commandLine())
 }
 
 // leave subtracts one from count, which is e.jobs or e.callers. The last to leave a draining entrance completes the

@@ -122,9 +122,9 @@ func (p *Pool) logFailure(j *job, err error) {
 func (p *Pool) errFull(owner string, why scheduler.Reason) error {
 	cfg := p.config()
 	if why == scheduler.OverShare {
-		return fmt.Errorf("%w: %q has %d jobs waiting in the pool of %s, as many as per_owner.queue allows", cluster.ErrBusy, owner, max(0, cfg.PerOwner.Queue), cfg.name())
+		return fmt.Errorf("%w: %q has %d jobs waiting in the pool of %s, as many as per_owner.queue allows", cluster.ErrBusy, owner, max(0, cfg.PerOwner.Queue), cfg.commandLine())
 	}
-	return fmt.Errorf("%w: %d jobs running, %d waiting in the pool of %s", cluster.ErrBusy, cfg.Workers*cfg.Concurrency, cfg.Queue, cfg.name())
+	return fmt.Errorf("%w: %d jobs running, %d waiting in the pool of %s", cluster.ErrBusy, cfg.Workers*cfg.Concurrency, cfg.Queue, cfg.commandLine())
 }
 
 // outcome returns the error that the caller of j gets, now that j has ended.
@@ -133,22 +133,22 @@ func (p *Pool) errFull(owner string, why scheduler.Reason) error {
 // first, and then the scheduler's reason. In the remaining cases the job ended with its worker: by its own deadline, by
 // the cancel of another job, or by a crash.
 func (p *Pool) outcome(j *job) error {
-	if j.reason == scheduler.Done {
+	if j.endReason == scheduler.Done {
 		return j.err
 	}
 	if cause := context.Cause(j.ctx); cause != nil {
 		return j.withStack(cause)
 	}
 	cfg := p.config()
-	switch j.reason {
+	switch j.endReason {
 	// The caller did not cancel, so the pool did, because of j.err.
 	case scheduler.JobCanceled:
 		return j.err
 	case scheduler.Refused, scheduler.OverShare:
-		return p.errFull(j.owner, j.reason)
+		return p.errFull(j.owner, j.endReason)
 	// The caller took the job back while it waited.
 	case scheduler.Returned:
-		return fmt.Errorf("%w: no worker of the pool of %s has become free", cluster.ErrBusy, cfg.name())
+		return fmt.Errorf("%w: no worker of the pool of %s has become free", cluster.ErrBusy, cfg.commandLine())
 	case scheduler.NoWorker:
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -157,20 +157,20 @@ func (p *Pool) outcome(j *job) error {
 			cfg = j.worker.cfg
 		}
 		// With ErrBusy, the job may go to another pool.
-		return fmt.Errorf("%w: no worker can start: %w", cluster.ErrBusy, cmp.Or(cfg.failure, errStillFailing))
+		return fmt.Errorf("%w: no worker can start: %w", cluster.ErrBusy, cmp.Or(cfg.startFailure, errStillFailing))
 	case scheduler.PoolClosed:
-		return fmt.Errorf("pool of %s: %w", cfg.name(), cluster.ErrClosed)
+		return fmt.Errorf("pool of %s: %w", cfg.commandLine(), cluster.ErrClosed)
 	default:
 	}
 	switch w := j.worker; {
 	// The job's answer stands, unless the worker exceeded a resource limit.
-	case j.complete && w.exit.Exceeded == 0:
+	case j.answeredBeforeStop && w.exit.Exceeded == 0:
 		return j.err
-	case j.guard.explain(w) != nil:
+	case j.guard.deadlineError(w) != nil:
 		return j.guard.Err()
 	// The worker was stopped because of another job's cancel.
-	case j.reason == scheduler.Collateral:
-		return w.culprit
+	case j.endReason == scheduler.Collateral:
+		return w.replacedErr
 	// The bad frame of a shared worker may contain another job's output, so it is not quoted.
 	case w.cfg.Concurrency > 1 && errors.As(w.failure, new(*worker.BadFrame)):
 		return errors.New("worker died: it sent a bad frame; the node's log has the details")
@@ -210,7 +210,7 @@ func (j *job) withStack(cause error) error {
 	case j.stderr != nil:
 		stderr = *j.stderr
 	case j.worker != nil && (j.program == nil || !j.program.sendsStderr):
-		stderr = j.worker.quote()
+		stderr = j.worker.stderrTail()
 	}
 	stack = strings.TrimSpace(jobs.CutMiddle(strings.TrimSpace(stack), maxTrace) + "\n" + stderr)
 	if stack == "" {

@@ -29,7 +29,7 @@ const maxNotes = 100
 func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient) (err error) {
 	// use counts the job's bytes on the disk. A failure that is marked as early (true) comes before the caller sent
 	// anything, so the job can go to another pool.
-	use := p.storage.use()
+	use := p.storage.newUsage()
 	if j.program.scratch, err = p.group.NewScratch(ctx, w.cfg.rights); err != nil {
 		defer use.end()
 		if lacksDirectory(err) || isDiskError(err) {
@@ -40,7 +40,7 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 	scratch, maxSize := j.program.scratch, int64(w.cfg.Accept.maxSize())
 	defer func() {
 		remove := func() error { defer use.end(); return scratch.Close() }
-		endedNormally := err == nil && j.err == nil && j.active.Err() == nil
+		endedNormally := err == nil && j.err == nil && j.activeCtx.Err() == nil
 		// If jobs run as a separate user, the next job must not find these files. After a cancel, the caller relies on
 		// their absence.
 		mayLinger := len(c.received) > manyFiles && w.cfg.rights.User == nil && endedNormally
@@ -52,9 +52,9 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 		return use.failure(err, true)
 	}
 	if c.arg.Files {
-		c.started(j.active)
+		c.started(j.activeCtx)
 		err := scratch.Use(func(root *os.Root) (err error) {
-			c.received, err = use.unpack(j.active, root, c.input(j.active), maxSize)
+			c.received, err = use.unpack(j.activeCtx, root, c.input(j.activeCtx), maxSize)
 			return err
 		})
 		if errors.As(err, new(*storageError)) {
@@ -64,8 +64,8 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 			return nil
 		}
 		// Tell the scheduler that the disk has room, and the caller, by an empty message, that its files are stored.
-		p.step(scheduler.Input{Event: scheduler.Stored})
-		_ = c.opener.Send(j.active, jobs.Output{}) // It fails only if the job is canceled.
+		p.tellScheduler(scheduler.Input{Event: scheduler.Stored})
+		_ = c.opener.Send(j.activeCtx, jobs.Output{}) // It fails only if the job is canceled.
 	}
 	// Once the caller has sent its files here, the job cannot go to another pool, so it fails.
 	if err := p.execProgram(ctx, w, j); err != nil && c.hasStarted {
@@ -74,8 +74,8 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 		return err
 	}
 	// w.tree is nil if the program never started.
-	if len(c.arg.Fetch) > 0 && w.tree != nil && j.active.Err() == nil {
-		if err := scratch.Use(func(root *os.Root) error { return c.sendResults(j.active, root, maxSize) }); err != nil {
+	if len(c.arg.Fetch) > 0 && w.tree != nil && j.activeCtx.Err() == nil {
+		if err := scratch.Use(func(root *os.Root) error { return c.sendResults(j.activeCtx, root, maxSize) }); err != nil {
 			j.fail(w.transferError(fmt.Sprintf("the program has ended (%v), but not all results were fetched", w.exit), err))
 		}
 	}
@@ -97,7 +97,7 @@ func (p *Pool) removeLater(w *proc, remove func() error) bool {
 		p.storage.removals.Add(-1)
 		return false
 	}
-	program, id := slog.String("program", w.cfg.name()), slog.Uint64("worker", w.id)
+	program, id := slog.String("program", w.cfg.commandLine()), slog.Uint64("worker", w.id)
 	p.wg.Go(func() {
 		defer p.storage.removals.Add(-1)
 		if err := remove(); err != nil {
@@ -178,9 +178,9 @@ type readerFunc func(p []byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// enter sets the working directory of c: the job's scratch directory if it has one, or else the pool's, and below that
-// the directory that the caller chose. The choice is checked through an [os.Root], so that it cannot lead outside.
-func (p *program) enter(c *process.Command) (err error) {
+// setWorkDir sets the working directory of c: the job's scratch directory if it has one, or else the pool's, and below
+// that the directory that the caller chose. The choice is checked through an [os.Root], so that it cannot lead outside.
+func (p *program) setWorkDir(c *process.Command) (err error) {
 	if p.scratch == nil && p.dir == "" {
 		return nil
 	}

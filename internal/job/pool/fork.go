@@ -47,8 +47,8 @@ func (c Config) checkFork(wrong func(format string, args ...any)) {
 	}
 }
 
-// A forker has the parents for the workers with the same settings. A parent starts when a worker needs it, and stays until
-// life is done and its workers are gone. A forker is safe for concurrent use.
+// A forker has the parents for the workers with the same settings. A parent starts when a worker needs it, and stays
+// until life is done and its workers are gone. A forker is safe for concurrent use.
 type forker struct {
 	cfg   *settings
 	group *process.Group
@@ -178,12 +178,12 @@ func (f *forker) run(p *parentProc, slot int) {
 		w.exit = p.process.Close()
 	}
 	if !isReady {
-		p.err = w.explain()
+		p.err = w.describeFailure()
 		close(p.ready)
 	} else if !errors.Is(w.failure, context.Canceled) {
 		// Log: The process from which a pool forks its workers has died or hangs. They go on, and the next worker waits for a
 		// new parent.
-		f.log.Warn("parent of workers failed", slog.String("program", f.cfg.name()), slog.Int("slot", slot), slog.String("error", w.explain().Error()))
+		f.log.Warn("parent of workers failed", slog.String("program", f.cfg.commandLine()), slog.Int("slot", slot), slog.String("error", w.describeFailure().Error()))
 	}
 }
 
@@ -242,7 +242,7 @@ func (k *Keyed) Preload(ctx context.Context) error {
 	}
 	// A pool with keys has no slots, so its only parent is that of slot 0.
 	if _, err := k.cfg.forker.parent(ctx, 0); err != nil {
-		return fmt.Errorf("pool: start %s: %w", k.cfg.name(), err)
+		return fmt.Errorf("pool: start %s: %w", k.cfg.commandLine(), err)
 	}
 	return nil
 }

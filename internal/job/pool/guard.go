@@ -17,14 +17,14 @@ type Guard struct {
 	pool   *Pool
 	caller identity.UUID
 
-	mu       sync.Mutex // Guards what follows.
-	expiry   expiry
-	err      error
-	isClosed bool
-	timer    *time.Timer   // For check.
-	tree     *process.Tree // nil unless a shim has the deadline.
-	id       uint64        // That of the deadline in tree.
-	sent     process.Instant
+	mu         sync.Mutex // Guards what follows.
+	expiry     expiry
+	err        error
+	isClosed   bool
+	timer      *time.Timer   // For check.
+	tree       *process.Tree // nil unless a shim has the deadline.
+	id         uint64        // That of the deadline in tree.
+	sentKillAt process.Instant
 }
 
 // Guard applies the timeout and lease in d to the next job from the caller with that id. The guard's timer cancels the
@@ -89,9 +89,9 @@ func (g *Guard) check() {
 	g.timer.Reset(g.expiry.pause(now))
 	kill, _ := g.expiry.killAt()
 	// g.tree is nil while no shim has the deadline: before the job starts, and after it ends.
-	isExtended := g.tree != nil && kill > g.sent
+	isExtended := g.tree != nil && kill > g.sentKillAt
 	tree, id := g.tree, g.id
-	g.sent = kill
+	g.sentKillAt = kill
 	g.mu.Unlock()
 	if why != nil {
 		g.expiry.Cancel(why)
@@ -126,11 +126,11 @@ func (g *Guard) begin(id uint64, start func(kill process.Instant) (*process.Tree
 		return g.err
 	}
 	// The lease was extended during start. Fire the timer, which passes the new deadline on.
-	if g.sent > kill {
+	if g.sentKillAt > kill {
 		g.timer.Reset(0)
 	}
 	g.tree, g.id = tree, id
-	g.sent = kill
+	g.sentKillAt = kill
 	return err
 }
 
@@ -153,7 +153,7 @@ func (g *Guard) removeDeadline() {
 // deadlineError returns the job's timeout or lease error if its deadline explains the death of w, or else nil. The
 // shim, the process that supervises w, kills it at a deadline; a shim that is frozen past one dies together with w. A
 // kill for another job's deadline adds no error here. g is nil for a job without deadlines.
-func (g *Guard) explain(w *proc) error {
+func (g *Guard) deadlineError(w *proc) error {
 	if g == nil || !w.exit.Expired && !w.exit.ShimDied {
 		return nil
 	}
@@ -169,10 +169,10 @@ func (g *Guard) explain(w *proc) error {
 	return g.err
 }
 
-// armWorker registers the kill deadline of j with the shim, the process that supervises w. After an error, j must not
-// begin. A worker with one job at a time uses a cheaper call, which must be made for every job, even without a
+// registerDeadline registers the kill deadline of j with the shim, the process that supervises w. After an error, j
+// must not begin. A worker with one job at a time uses a cheaper call, which must be made for every job, even without a
 // deadline.
-func (j *job) armWorker(w *proc) error {
+func (j *job) registerDeadline(w *proc) error {
 	return j.guard.begin(j.id, func(kill process.Instant) (*process.Tree, error) {
 		switch {
 		case w.cfg.Concurrency <= 1:

@@ -55,7 +55,7 @@ func (p *Pool) launchServer(ctx context.Context, w *proc, c process.Command) err
 			return err
 		}
 		if err = server.AwaitReady(ctx, w.tree); err == nil {
-			err = p.connect(w, server)
+			err = p.connectAdapter(w, server)
 		} else if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			err = fmt.Errorf("%w within %v (start_timeout): %w", errNotReady, w.cfg.StartTimeout, err)
 		}
@@ -94,7 +94,7 @@ type adapter interface {
 
 // connectAdapter connects w by two pipes to server, which translates the worker protocol to HTTP or MCP, and runs
 // server in a goroutine. The rest of the pool can then treat w like any other worker.
-func (p *Pool) connect(w *proc, server adapter) error {
+func (p *Pool) connectAdapter(w *proc, server adapter) error {
 	jobs, in, err := os.Pipe()
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (p *Pool) connect(w *proc, server adapter) error {
 	w.conn = worker.NewConn(out, in)
 	w.adapter.Go(func() { // Ends soon after the processes of w.
 		defer server.Close()
-		server.Serve(jobs, answers, w.cfg.Concurrency, func(why error) { p.broken(w, why) })
+		server.Serve(jobs, answers, w.cfg.Concurrency, func(why error) { p.reportBroken(w, why) })
 	})
 	return nil
 }

@@ -261,7 +261,7 @@ func TestHTTP_unhealthyServerIsReplacedAfterItsJobs(t *testing.T) {
 		s.await("the worker retires", func() bool {
 			s.pool.mu.Lock()
 			defer s.pool.mu.Unlock()
-			return slices.ContainsFunc(slices.Collect(maps.Values(s.pool.workers)), func(w *proc) bool { return w.retired != "" })
+			return slices.ContainsFunc(slices.Collect(maps.Values(s.pool.workers)), func(w *proc) bool { return w.retireReason != "" })
 		})
 		if dead(first.PID) {
 			t.Error("the server was ended during a job")

@@ -29,7 +29,7 @@ import (
 type child = cluster.Child[payload, value.Undecoded, payload]
 
 // A job is one call of an endpoint. A caller that waits in the queue (see package spread) is a job too, with
-// only id, ctx, owner, active, notify, ended, backlog, borrower and isReservation set.
+// only id, ctx, owner, activeCtx, notify, ended, backlog, borrower and isReservation set.
 type job struct {
 	id       uint64
 	ctx      context.Context // The context of the endpoint call.
@@ -49,33 +49,33 @@ type job struct {
 	isReservation bool                     // The caller waits for a [Reservation].
 	cpu           atomic.Pointer[cpuStart] // nil until its processor time counts.
 
-	// active is the ctx for messages from the caller. It is done when the job is canceled.
-	active    context.Context
-	endActive context.CancelFunc
+	// activeCtx is the ctx for messages from the caller. It is done when the job is canceled.
+	activeCtx    context.Context
+	cancelActive context.CancelFunc
 
-	// output is the ctx for messages to the caller, who also gets those after a cancel. It ends soon after a
+	// outputCtx is the ctx for messages to the caller, who also gets those after a cancel. It ends soon after a
 	// canceled job, so that a caller that does not read cannot hold up the pool.
-	output    context.Context
-	endOutput context.CancelFunc
+	outputCtx    context.Context
+	cancelOutput context.CancelFunc
 
 	notify    chan struct{} // For a waiting caller: see signal. Otherwise nil.
 	assigned  chan struct{} // Closed when a worker with the protocol gets the job.
 	callSent  chan struct{} // Closed after the call frame was written to the worker, or that failed.
 	answered  chan struct{} // Closed when answer is set.
 	answering sync.Once
-	ended     chan struct{} // Closed when reason is set.
+	ended     chan struct{} // Closed when endReason is set.
 
 	// The pool's mu guards these fields until the job has ended.
-	worker   *proc
-	began    time.Time // When it got the worker.
-	isShared bool      // The worker has had another job at the same time.
-	answer   *answer   // The worker's report of the job's end, or nil.
-	delivery *delivery // Set if its result is large.
-	askedAt  time.Time // When the pool decided to send the worker a cancel, or zero.
-	complete bool      // The answer came before the pool asked the worker to end the job.
-	settled  bool      // The answer is being passed to the scheduler, so a cancel comes too late.
-	left     string    // What the canceled job has left running, or "".
-	reason   scheduler.Reason
+	worker             *proc
+	began              time.Time // When it got the worker.
+	isShared           bool      // The worker has had another job at the same time.
+	answer             *answer   // The worker's report of the job's end, or nil.
+	delivery           *delivery // Set if its result is large.
+	cancelSentAt       time.Time // When the pool decided to send the worker a cancel, or zero.
+	answeredBeforeStop bool      // The answer came before the pool asked the worker to end the job.
+	isTooLateToCancel  bool      // The answer is being passed to the scheduler, so a cancel comes too late.
+	leftRunning        string    // What the canceled job has left running, or "".
+	endReason          scheduler.Reason
 
 	// stderrMark is what the worker writes to its standard error where the lines of this job begin. It is set before
 	// assigned is closed, and is empty if the worker runs other jobs.
@@ -84,7 +84,7 @@ type job struct {
 	// These fields belong to the goroutine that runs the job.
 	printed    output.Job // The router of its worker has it while getsOutput is set.
 	getsOutput bool
-	mark       process.Mark // The moment before the worker got the job.
+	startMark  process.Mark // The moment before the worker got the job.
 	result     payload
 	err        error   // The failure of the job itself.
 	stderr     *string // The end of its standard error, if its worker has stayed for other jobs. Otherwise nil.
@@ -98,11 +98,11 @@ const outputWait = time.Second
 // after the cancel, or d from now if the job is already canceled. stop withdraws the limit, unless the cancel came
 // first.
 func (j *job) limitOutput(d time.Duration) (stop func() bool) {
-	return context.AfterFunc(j.active, func() {
+	return context.AfterFunc(j.activeCtx, func() {
 		select {
 		case <-time.After(d):
-			j.endOutput()
-		case <-j.output.Done():
+			j.cancelOutput()
+		case <-j.outputCtx.Done():
 		}
 	})
 }
@@ -157,18 +157,18 @@ func (p *Pool) schedule(j *job) error {
 	j.callSent = make(chan struct{})
 	j.answered = make(chan struct{})
 	j.ended = make(chan struct{})
-	j.active = ctx
-	j.endActive = func() {}
-	j.output = ctx
-	j.endOutput = func() {}
+	j.activeCtx = ctx
+	j.cancelActive = func() {}
+	j.outputCtx = ctx
+	j.cancelOutput = func() {}
 	// A job with messages, or with a large argument still to fetch (IsKept), gets two contexts. The pool can cancel the
 	// first by itself. The second outlasts a cancel, so that the last output is delivered. A plain call is faster
 	// without them.
 	if j.stream != nil || j.program != nil || j.arg.IsKept {
-		j.active, j.endActive = context.WithCancel(ctx)
-		defer j.endActive()
-		j.output, j.endOutput = context.WithCancel(context.WithoutCancel(ctx))
-		defer j.endOutput()
+		j.activeCtx, j.cancelActive = context.WithCancel(ctx)
+		defer j.cancelActive()
+		j.outputCtx, j.cancelOutput = context.WithCancel(context.WithoutCancel(ctx))
+		defer j.cancelOutput()
 	}
 	state, _ := cluster.Current(ctx)
 	j.owner = ownerOf(state.Peer)
@@ -189,7 +189,7 @@ func (p *Pool) schedule(j *job) error {
 	j.id = p.lastJob
 	p.jobs[j.id] = j
 	p.count.Jobs++
-	p.advance(scheduler.Input{Event: scheduler.Submitted, Job: j.id, Caller: spread.Caller{ID: state.Peer.UUID, Owner: j.owner}, Node: state.Peer.Node.UUID})
+	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Submitted, Job: j.id, Caller: spread.Caller{ID: state.Peer.UUID, Owner: j.owner}, Node: state.Peer.Node.UUID})
 	p.mu.Unlock()
 	defer context.AfterFunc(ctx, func() { p.cancel(j) })()
 
@@ -206,13 +206,13 @@ func (p *Pool) schedule(j *job) error {
 		p.reportOutput(j)
 	}
 	if IsBadRequest(err) {
-		j.tracker.setHint(true, 0)
+		j.tracker.setRetryHint(true, 0)
 	}
 	failure = j.failure(err)
 	p.meter.tally.add(j, failure)
 	// The pool of an entity adds to the error if the entity's state is lost.
-	if p.key != nil {
-		return p.key.explain(j, err)
+	if p.entity != nil {
+		return p.entity.explain(j, err)
 	}
 	return err
 }
@@ -260,13 +260,13 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		}
 	}
 	if err == nil {
-		err = j.armWorker(w)
+		err = j.registerDeadline(w)
 	}
 	defer j.guard.removeDeadline()
 	// The worker is already dead, so the job fails with it.
 	if errors.Is(err, os.ErrProcessDone) {
 		close(j.callSent)
-		p.broken(w, os.ErrClosed)
+		p.reportBroken(w, os.ErrClosed)
 		<-j.ended
 		return
 	}
@@ -275,25 +275,25 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		j.fail(err)
 		// The job never ran, so its error must quote none of the worker's standard error.
 		j.stderr = new("")
-		p.step(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id})
+		p.tellScheduler(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id})
 		<-j.ended
 		return
 	}
 	call.Token = w.cfg.issueToken(j)
-	w.begin(j)
+	w.beginJob(j)
 	w.beginOutput(j)
-	w.widenFor(len(call.Arg) + len(call.Bytes))
+	w.widenPipesFor(len(call.Arg) + len(call.Bytes))
 	err = w.conn.Write(call)
 	close(j.callSent)
 	if err != nil {
-		p.broken(w, err)
+		p.reportBroken(w, err)
 	} else if j.stream != nil {
 		p.startStream(w, j)
 	}
 	select {
 	case <-j.answered:
 		// A canceled job keeps its kill deadline until nothing is left of it. Any other job is done with it now.
-		if j.complete {
+		if j.answeredBeforeStop {
 			j.guard.removeDeadline()
 		}
 		// Revoke the token first, because conclude may wait long for the caller to read the job's messages.
@@ -341,7 +341,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	f.CallerID = j.info.CallerID
 	// Plain keeps the worker from unpacking a value that only looks like packed Python arguments.
 	f.Plain = j.arg.IsPlain
-	j.tracker.describe(f)
+	j.tracker.addAttempt(f)
 	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
 		return nil, badArgument(j.endpoint, err)
 	}
@@ -387,33 +387,33 @@ func (w *proc) assign(j *job) {
 		j.stderrMark = w.stderr.Begin(j.label())
 	}
 	w.jobs[j.id] = j
-	w.used = true
+	w.hasHadJob = true
 	j.worker = w
 	j.began = time.Now()
 	close(j.assigned)
 }
 
-// begin counts j as running in w, just before w gets its call frame.
+// beginJob counts j as running in w, just before w gets its call frame.
 //
 // It notes the moment if the pool will later look for processes that j left behind: after a cancel, or after a job of
 // an app's schedules, whose output users must not see.
-func (w *proc) begin(j *job) {
+func (w *proc) beginJob(j *job) {
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
 	w.running++
 	if w.checksProcesses || isApp(j.owner) {
-		j.mark = w.tree.Mark()
+		j.startMark = w.tree.Mark()
 	}
 }
 
 // releaseJob stops counting j, which left nothing running, as a job of w, and saves the end of its standard error.
 // After the last running job, it drops the worker's saved lines and clears the temporary directory; before that, it
 // cannot tell whose files are there.
-func (w *proc) release(j *job) error {
+func (w *proc) releaseJob(j *job) error {
 	w.endOutput(j)
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
-	j.stderr = new(w.quote())
+	j.stderr = new(w.stderrTail())
 	if w.running--; w.running > 0 {
 		return nil
 	}
@@ -438,8 +438,8 @@ func (p *Pool) conclude(w *proc, j *job) {
 		p.abandon(j, scheduler.Canceled)
 	}
 	p.mu.Lock()
-	isLeaving, isCanceled := w.cause != 0, !j.askedAt.IsZero()
-	j.settled = !isLeaving && !isCanceled
+	isLeaving, isCanceled := w.stopCause != 0, !j.cancelSentAt.IsZero()
+	j.isTooLateToCancel = !isLeaving && !isCanceled
 	p.mu.Unlock()
 	if isLeaving || isCanceled && !p.awaitClean(w, j) {
 		return
@@ -451,16 +451,16 @@ func (p *Pool) conclude(w *proc, j *job) {
 	in.Interrupted, in.TimedOut = j.answer.interrupted, isCanceled && j.isTimedOut()
 	// A job that hit a resource limit fails even if it caught the error. That says nothing about the slot's health.
 	if r := w.tree.Exceeded(); r != 0 {
-		j.err = w.exceeded(r)
+		j.err = w.limitError(r)
 		in.Outcome = scheduler.Neutral
 		isFit = false
 	}
-	if w.release(j) != nil || !isFit {
-		p.step(scheduler.Input{Event: scheduler.Retired, Worker: w.id})
+	if w.releaseJob(j) != nil || !isFit {
+		p.tellScheduler(scheduler.Input{Event: scheduler.Retired, Worker: w.id})
 	}
 	// The scheduler replaces a worker whose memory exceeds this limit.
 	if limit := int64(w.cfg.Recycle.Memory); limit > 0 {
 		in.Memory, _ = w.tree.Memory(limit)
 	}
-	p.step(in)
+	p.tellScheduler(in)
 }

@@ -31,8 +31,8 @@ type keyWorker struct {
 	mailbox cluster.Mailbox // Keeps jobs in order. Only the one behind a running stream waits in the pool.
 
 	// The pool's mu guards what follows.
-	workerLeaves func() // Ends an entity that is up, when its running jobs have returned. It may be called again.
-	gone         *proc  // The worker, once it has exited.
+	endEntity    func() // Ends an entity that is up, when its running jobs have returned. It may be called again.
+	exitedWorker *proc  // The worker, once it has exited.
 }
 
 // runKey starts the worker of the entity in which ctx runs, and passes its endpoints to started. It returns when ctx is
@@ -48,7 +48,7 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 		return err
 	}
 	defer remove()
-	p.killCtx, p.abort = context.WithCancel(k.killCtx)
+	p.killCtx, p.killAll = context.WithCancel(k.killCtx)
 	// The hour is a placeholder: the timer is reset to each deadline of the scheduler.
 	p.timer = time.AfterFunc(time.Hour, p.tick)
 	defer func() {
@@ -76,7 +76,7 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 // token from variables; unless keys are shared, the owner is parsed from the entity's name. Queueing and the idle
 // timeout are left to the entity. The caller must still set the pool's timer and killCtx.
 func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error) {
-	w := &keyWorker{kind: k, mailbox: cluster.Mailbox{Size: k.cfg.Queue, Timeout: maxTime}, workerLeaves: func() {}}
+	w := &keyWorker{kind: k, mailbox: cluster.Mailbox{Size: k.cfg.Queue, Timeout: maxTime}, endEntity: func() {}}
 	w.actor, _ = cluster.Self(ctx)
 	owner := ""
 	if !k.cfg.SharedKeys {
@@ -97,7 +97,7 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 	s.Env = map[string]string{worker.EnvKey: escapeKey(cluster.Key(ctx)), worker.EnvKeyOwner: owner, worker.EnvFence: strconv.FormatUint(fence, 10)}
 	maps.Copy(s.Env, k.cfg.Env)
 	w.pool = newPool(s, k.group, k.log.With(slog.String("actor", w.actor.Name)))
-	w.pool.key = w
+	w.pool.entity = w
 	w.pool.meter = k.meter
 	w.pool.reporter = reporter{journal: n.Journal(), actor: w.actor}
 	return w, nil
@@ -112,11 +112,11 @@ func (w *keyWorker) start(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The worker of a key is never replaced, so the scheduler closes when it ends.
-	if p.machine.IsClosed() {
-		return fmt.Errorf("%s has ended or retired before its first job: %w", p.config().name(), errStillFailing)
+	if p.scheduler.IsClosed() {
+		return fmt.Errorf("%s has ended or retired before its first job: %w", p.config().commandLine(), errStillFailing)
 	}
 	// The entity ends only after its running calls have returned, so that their callers get the answers.
-	w.workerLeaves = sync.OnceFunc(func() { cluster.EndAfterTurn(ctx) })
+	w.endEntity = sync.OnceFunc(func() { cluster.EndAfterTurn(ctx) })
 	return nil
 }
 
@@ -148,14 +148,14 @@ func (w *keyWorker) close(ctx, life context.Context) {
 		for _, isHeld := cluster.Fence(ctx); isHeld && sleep.For(p.killCtx, leasePoll) == nil; {
 			_, isHeld = cluster.Fence(ctx)
 		}
-		p.abort()
+		p.killAll()
 	})
 	p.endWorkers()
 	// Nothing is left to kill, so this only ends the watcher.
-	p.abort()
+	p.killAll()
 	watcher.Wait()
 	// exitedWorker is nil if no worker was ever started.
-	for w.gone != nil && w.gone.exit.Survivors > 0 && w.gone.tree.HasSurvivors() {
+	for w.exitedWorker != nil && w.exitedWorker.exit.Survivors > 0 && w.exitedWorker.tree.HasSurvivors() {
 		if sleep.For(life, survivorPoll) != nil {
 			return
 		}
@@ -166,7 +166,7 @@ func (w *keyWorker) close(ctx, life context.Context) {
 // cleanly, because it may save its state on the way out. The error does not quote the worker's output, which belongs to
 // the key's owner.
 func (w *keyWorker) endFailure() error {
-	gone := w.gone
+	gone := w.exitedWorker
 	// gone is nil if no worker was started. HTTP and MCP servers usually end by a signal, and so do workers that are
 	// never asked to exit (a negative Ladder.Ask), so their exit status says nothing.
 	if gone == nil || gone.cfg.Protocol != Worker || gone.cfg.Ladder.Ask < 0 {
@@ -174,7 +174,7 @@ func (w *keyWorker) endFailure() error {
 	}
 	// The exit is orderly only if the entity closed, or the worker itself asked to retire. Anything else is a crash or
 	// a cancel, which is already logged.
-	if gone.cause != scheduler.Closing && gone.retired == "" {
+	if gone.stopCause != scheduler.Closing && gone.retireReason == "" {
 		return nil
 	}
 	// Rung is the last step that was needed to stop the process. Those after Asked are signals.
@@ -194,19 +194,19 @@ func (w *keyWorker) explain(j *job, err error) error {
 	p := w.pool
 	p.mu.Lock()
 	// The worker of an entity is never replaced, so the scheduler closes when it ends.
-	isOver := p.machine.IsClosed()
+	isOver := p.scheduler.IsClosed()
 	p.mu.Unlock()
 	if err == nil || !isOver {
 		return err
 	}
 	note := fmt.Sprintf("the state of %s is gone, and its next call starts a new worker", w.actor.Name)
 	switch {
-	case j.worker == nil && j.reason == scheduler.PoolClosed && j.ctx.Err() == nil: // The job goes to the next actor.
+	case j.worker == nil && j.endReason == scheduler.PoolClosed && j.ctx.Err() == nil: // The job goes to the next actor.
 		return fmt.Errorf("%w: the worker of %s has ended", cluster.ErrDraining, w.actor.Name)
 	case j.worker == nil:
 		return err
 	// Of a canceled job's error, only the stack trace reaches the caller, so the note goes there.
-	case j.reason != scheduler.Done && j.ctx.Err() != nil:
+	case j.endReason != scheduler.Done && j.ctx.Err() != nil:
 		if c, ok := errors.AsType[canceledError](err); ok {
 			return canceledError{c.error, c.stack + "\n" + note}
 		}

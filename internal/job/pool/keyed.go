@@ -39,27 +39,27 @@ type Keyed struct {
 	life    context.Context // Done when Close is called. It belongs to the pool, and so does killCtx.
 	end     context.CancelCauseFunc
 	killCtx context.Context // Done when all processes must be killed at once.
-	abort   context.CancelFunc
+	killAll context.CancelFunc
 	wg      sync.WaitGroup // Counts the keys.
 	parents sync.WaitGroup // Counts the processes from which workers are forked.
 
 	host atomic.Pointer[identity.ActorID] // nil before ReportAs.
 
-	mu        sync.Mutex // Guards what follows, and additions to wg. It is locked before the mutex of a Pool.
-	keys      map[*keyWorker]bool
-	count     Stats  // The counters of the keys that have ended.
-	unstarted int    // How many starts in a row have failed.
-	forget    func() // Removes the pool from the journal.
+	mu                sync.Mutex // Guards what follows, and additions to wg. It is locked before the mutex of a Pool.
+	keys              map[*keyWorker]bool
+	count             Stats  // The counters of the keys that have ended.
+	failedStarts      int    // How many starts in a row have failed.
+	removeFromJournal func() // Removes the pool from the journal.
 }
 
-// NewKeyed returns a pool that has no worker yet. The caller adds its [Keyed.Kind] to a node, and must close it. log may
-// be nil. While a key runs, byActor maps the UUID of its actor to its [*Pool].
+// NewKeyed returns a pool that has no worker yet. The caller adds its [Keyed.Kind] to a node, and must close it. log
+// may be nil. While a key runs, byActor maps the UUID of its actor to its [*Pool].
 func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	s, err := newSettings(cfg)
 	if err != nil {
 		return nil, err
 	}
-	k := &Keyed{cfg: s, log: cmp.Or(log, slog.New(slog.DiscardHandler)), byActor: byActor, keys: map[*keyWorker]bool{}, forget: func() {}}
+	k := &Keyed{cfg: s, log: cmp.Or(log, slog.New(slog.DiscardHandler)), byActor: byActor, keys: map[*keyWorker]bool{}, removeFromJournal: func() {}}
 	if k.meter, err = newMeter(s.MeterProvider, s.Name, k.Stats); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
@@ -73,7 +73,7 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	k.group = process.NewGroup()
 	s.startForker(k.group, k.log, &k.parents)
 	k.life, k.end = context.WithCancelCause(context.Background())
-	k.killCtx, k.abort = context.WithCancel(context.Background())
+	k.killCtx, k.killAll = context.WithCancel(context.Background())
 	return k, nil
 }
 
@@ -96,11 +96,11 @@ func (k *Keyed) Kind() cluster.Kind {
 // Close cancels all keys because of why, and returns when their processes have ended. When ctx is done, they are killed
 // at once. Close may be called twice; both calls wait.
 func (k *Keyed) Close(ctx context.Context, why error) error {
-	defer context.AfterFunc(ctx, k.abort)()
+	defer context.AfterFunc(ctx, k.killAll)()
 	// Under the lock, no new key can join k.wg after the cancel.
 	k.mu.Lock()
 	k.end(why)
-	removeFromJournal := k.forget
+	removeFromJournal := k.removeFromJournal
 	k.mu.Unlock()
 	k.wg.Wait()
 	// This ends the processes from which workers are forked, and releases the gateway for jobs.
@@ -108,7 +108,7 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 	k.parents.Wait()
 	removeFromJournal()
 	k.meter.close()
-	defer k.abort()
+	defer k.killAll()
 	return k.group.Close(ctx)
 }
 
@@ -122,7 +122,7 @@ func (k *Keyed) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.forget = removeFromJournal
+	k.removeFromJournal = removeFromJournal
 }
 
 // Stats returns the numbers of all keys together.
@@ -145,7 +145,7 @@ func (k *Keyed) Stats() Stats {
 	// Share splits a waiting job among the pools that could run it. The job of a key waits only here.
 	sum.Share = float64(sum.Queued)
 	// The pool is down if several starts in a row failed, and no worker is ready.
-	sum.Down = k.unstarted >= downAfter && sum.Idle+sum.Busy == 0
+	sum.Down = k.failedStarts >= downAfter && sum.Idle+sum.Busy == 0
 	return sum
 }
 
@@ -174,9 +174,9 @@ func (k *Keyed) add(w *keyWorker) (remove func(), err error) {
 func (k *Keyed) noteStart(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.unstarted++
+	k.failedStarts++
 	if err == nil {
-		k.unstarted = 0
+		k.failedStarts = 0
 	}
 }
 

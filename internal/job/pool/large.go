@@ -56,8 +56,8 @@ func (s served) decodeArgument(sent value.Undecoded, opener *child) (payload, er
 // If the transfer fails, w is told to discard the parts that it has. Nothing has run then, so the error matches
 // ErrBusy, and the caller may send the job again.
 func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
-	defer context.AfterFunc(w.killCtx, j.endActive)()
-	fetching, giveUp := context.WithCancelCause(j.active)
+	defer context.AfterFunc(w.killCtx, j.cancelActive)()
+	fetching, giveUp := context.WithCancelCause(j.activeCtx)
 	defer giveUp(nil)
 	slow := p.watchPace(giveUp)
 	defer slow.stop()
@@ -68,7 +68,7 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 		part.Bytes = data
 		err := w.conn.Write(&part)
 		if err != nil {
-			p.broken(w, err)
+			p.reportBroken(w, err)
 		}
 		return err
 	}
@@ -79,7 +79,7 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 			return err
 		}
 		part.ArgSize = v.Size()
-		w.widenFor(v.Size())
+		w.widenPipesFor(v.Size())
 		return v.Copy(ctx, write)
 	})
 	if err != nil {
@@ -114,11 +114,11 @@ func (p *Pool) endUnsent(w *proc, j *job, err error) {
 	// With an answer, a late cancel sends no signal, which could hit the next job.
 	j.answer = &answer{err: err}
 	// If w dies now, j still ends with err.
-	j.complete = true
+	j.answeredBeforeStop = true
 	j.closeAnswered()
 	// If w is being stopped, j ends with it instead.
-	if w.cause == 0 {
-		p.advance(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: scheduler.Neutral})
+	if w.stopCause == 0 {
+		p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: scheduler.Neutral})
 	}
 	p.mu.Unlock()
 	// A pending cancel waits for callSent.
@@ -145,7 +145,7 @@ func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) b
 	p.mu.Lock()
 	j := w.jobs[f.ID]
 	isPlainCall := j != nil && j.stream == nil && j.guard == nil // It is neither a stream nor a run.
-	isAwaited := isPlainCall && j.answer == nil && w.cause == 0
+	isAwaited := isPlainCall && j.answer == nil && w.stopCause == 0
 	if isAwaited {
 		j.delivery = d
 	}
@@ -153,7 +153,7 @@ func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) b
 	if !isAwaited {
 		return false
 	}
-	w.widenFor(size)
+	w.widenPipesFor(size)
 	v := large.New(size)
 	p.wg.Go(func() { // Ends when the caller has v, v breaks off, or the job is canceled.
 		defer close(d.done)

@@ -99,7 +99,7 @@ func (p *Pool) awaitHello(ctx context.Context, w *proc) error {
 	if err != nil {
 		return err
 	}
-	return p.accept(w, f)
+	return p.acceptHello(w, f)
 }
 
 // firstFrame reads the frame that should be a hello, until ctx is done.
@@ -141,7 +141,7 @@ func CheckHello(f *worker.Frame) error {
 // acceptHello checks f, the first frame of w, against the pool's settings, and records the worker's endpoints and
 // features. The first worker under these settings decides the pool's endpoints, schedules and run policies. Later
 // workers must declare at least the same endpoints.
-func (p *Pool) accept(w *proc, f *worker.Frame) error {
+func (p *Pool) acceptHello(w *proc, f *worker.Frame) error {
 	if err := CheckHello(f); err != nil {
 		return err
 	}

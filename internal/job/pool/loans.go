@@ -38,16 +38,16 @@ func (c Config) furtherWorkers() int {
 // here. It implements [lend.Pool].
 func (p *Pool) Lend(ctx context.Context, l lend.Loan, held func(lend.Hold)) (hasBegun bool) {
 	// j is a placeholder in the scheduler. It is notified of the reservation, and ends as Done when the work arrives.
-	j := &job{ctx: ctx, borrower: l.Work.ID, notify: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
+	j := &job{ctx: ctx, borrower: l.Work.ID, notify: make(chan struct{}, 1), ended: make(chan struct{}), activeCtx: ctx, cancelActive: func() {}}
 	p.addLoan(j, l)
-	defer context.AfterFunc(ctx, func() { p.giveUp(j) })()
+	defer context.AfterFunc(ctx, func() { p.cancelJob(j) })()
 	select {
 	case <-j.notify:
 		held(&Reservation{p, j})
 		<-j.ended
 	case <-j.ended:
 	}
-	return j.reason == scheduler.Done
+	return j.endReason == scheduler.Done
 }
 
 // addLoan asks the scheduler for a worker for the work of l, on behalf of the placeholder job j. It translates the ids
@@ -71,7 +71,7 @@ func (p *Pool) addLoan(j *job, l lend.Loan) {
 	p.lastJob++
 	j.id = p.lastJob
 	p.jobs[j.id] = j
-	p.advance(scheduler.Input{Event: scheduler.Borrowed, Job: j.id, Caller: spread.Caller{ID: l.Work.ID}, Loan: &loan})
+	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Borrowed, Job: j.id, Caller: spread.Caller{ID: l.Work.ID}, Loan: &loan})
 }
 
 // hasLoan reports whether a running job of this pool waits for the call that is served in ctx, and has lent its place
@@ -94,13 +94,13 @@ func (p *Pool) Room() lend.Room {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Bring the scheduler up to the present time.
-	p.advance(scheduler.Input{Event: scheduler.Tick})
-	isFull, obstacle := p.machine.Room()
-	r := lend.Room{Running: p.machine.Stats().Running, IsFull: isFull}
+	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Tick})
+	isFull, obstacle := p.scheduler.Room()
+	r := lend.Room{Running: p.scheduler.Stats().Running, IsFull: isFull}
 	// For an entity, also report the actor that hosts its kind, if known yet, and how many keys that may run.
-	if p.key != nil {
-		if host := p.key.kind.host.Load(); host != nil {
-			r.Host, r.Keys = *host, p.key.kind.cfg.Workers
+	if p.entity != nil {
+		if host := p.entity.kind.host.Load(); host != nil {
+			r.Host, r.Keys = *host, p.entity.kind.cfg.Workers
 		}
 	}
 	if obstacle == scheduler.NoObstacle {
@@ -108,7 +108,7 @@ func (p *Pool) Room() lend.Room {
 	}
 	switch cfg := p.config(); {
 	case obstacle == scheduler.CannotStart:
-		r.Obstacle = fmt.Sprintf("a further worker of %s could not start: %v", cfg.Name, cmp.Or(cfg.failure, errStillFailing))
+		r.Obstacle = fmt.Sprintf("a further worker of %s could not start: %v", cfg.Name, cmp.Or(cfg.startFailure, errStillFailing))
 	case cfg.PerKey:
 		r.Obstacle = "an entity takes one call at a time; pass what the last call needs as an argument, or make it after the first has returned"
 	case len(cfg.Slots) > 0:

@@ -51,7 +51,7 @@ func (p *Pool) launchMCP(ctx context.Context, w *proc, c process.Command) error 
 		MaxMessage: w.cfg.MaxMessage, PingInterval: ping.Interval, PingTimeout: ping.Timeout, PingBusy: ping.Busy, Log: c.Stdout,
 	})
 	if err = server.AwaitReady(ctx); err == nil {
-		err = p.connect(w, server)
+		err = p.connectAdapter(w, server)
 	} else if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w within %v (start_timeout): %s", errNotReady, w.cfg.StartTimeout, err.Error())
 	}

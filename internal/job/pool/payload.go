@@ -61,9 +61,9 @@ func (w *proc) maxBytes() int {
 	return w.cfg.MaxMessage
 }
 
-// widenFor enlarges the pipes of w if a frame of that size would need many turns of reader and writer. Pipes are
+// widenPipesFor enlarges the pipes of w if a frame of that size would need many turns of reader and writer. Pipes are
 // not wide from the start, because Linux limits the size of all pipes of a user together.
-func (w *proc) widenFor(size int) {
+func (w *proc) widenPipesFor(size int) {
 	if size >= 512<<10 {
 		process.Widen(w.in)
 		process.Widen(w.out)
@@ -119,7 +119,7 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	}
 	// Some handlers return bytes as base64 text. Such text is decoded here if it is too large for a message, because
 	// the bytes may still fit. Large text is also decoded for a caller that sent bytes, which saves copies.
-	if size := len(f.Value); !w.fits(size) || size > worker.MaxFrame && j.hasBinaryArgument() {
+	if size := len(f.Value); !w.fitsMessage(size) || size > worker.MaxFrame && j.hasBinaryArgument() {
 		if data, ok := value.JSON(f.Value).TakeBase64(); ok {
 			return payload{Bytes: data}, nil
 		}
@@ -138,8 +138,8 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 // need not care which features the worker has. Larger values are only bytes.
 func (w *proc) bytesOf(raw []byte) payload {
 	size := value.Base64Size(len(raw))
-	return payload{Bytes: raw, AsBase64: size <= worker.MaxFrame && w.fits(size)}
+	return payload{Bytes: raw, AsBase64: size <= worker.MaxFrame && w.fitsMessage(size)}
 }
 
-// fits reports whether JSON of that size fits into a message of the node.
-func (w *proc) fits(size int) bool { return value.PayloadSize(size) <= w.cfg.MaxMessage }
+// fitsMessage reports whether JSON of that size fits into a message of the node.
+func (w *proc) fitsMessage(size int) bool { return value.PayloadSize(size) <= w.cfg.MaxMessage }

@@ -22,29 +22,29 @@ type Pool struct {
 	log      *slog.Logger
 	group    *process.Group
 	meter    *meter
-	abort    context.CancelFunc // Kills all processes at once.
-	killCtx  context.Context    // Done after abort. It belongs to the pool, not to a call.
+	killAll  context.CancelFunc // Kills all processes at once.
+	killCtx  context.Context    // Done after killAll. It belongs to the pool, not to a call.
 	closing  chan struct{}      // Closed when Close is called.
 	wg       sync.WaitGroup     // For the goroutines of all workers.
 	parents  sync.WaitGroup     // For those of the processes from which workers are forked.
 	storage  storage
 	guards   sync.Map   // Maps the UUID of a caller to its [*Guard].
 	trackers sync.Map   // Maps a [sender] to its [*Tracker].
-	key      *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
+	entity   *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
 
 	fetchLimit atomic.Int64 // See FetchLimit.
 
-	mu       sync.Mutex // Guards what follows.
-	machine  *scheduler.Machine
-	trial    *settings // The settings that wait for their first worker, or nil.
-	entrance *Entrance // The current endpoints.
-	workers  map[uint64]*proc
-	jobs     map[uint64]*job
-	lastJob  uint64
-	timer    *time.Timer // For the scheduler's next tick.
-	due      time.Time   // When timer fires; zero if it is stopped.
-	count    Stats       // The counters that only grow.
-	reporter reporter
+	mu            sync.Mutex // Guards what follows.
+	scheduler     *scheduler.Machine
+	trialSettings *settings // The settings that wait for their first worker, or nil.
+	entrance      *Entrance // The current endpoints.
+	workers       map[uint64]*proc
+	jobs          map[uint64]*job
+	lastJob       uint64
+	timer         *time.Timer // For the scheduler's next tick.
+	timerDue      time.Time   // When timer fires; zero if it is stopped.
+	count         Stats       // The counters that only grow.
+	reporter      reporter
 }
 
 // Start starts a pool and its workers. It returns when the first worker is ready, or an error if all of them
@@ -61,7 +61,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 	if p.meter, err = newMeter(p.config().MeterProvider, p.config().Name, p.Stats); err != nil {
 		return nil, errors.Join(fmt.Errorf("pool: %w", err), p.group.Close(ctx))
 	}
-	p.killCtx, p.abort = context.WithCancel(context.Background())
+	p.killCtx, p.killAll = context.WithCancel(context.Background())
 	// The hour is a placeholder: the timer is reset to each deadline of the scheduler.
 	p.timer = time.AfterFunc(time.Hour, p.tick)
 	if _, err := p.apply(ctx, s); err != nil {
@@ -75,7 +75,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 func newPool(s *settings, group *process.Group, log *slog.Logger) *Pool {
 	p := &Pool{
 		log: cmp.Or(log, slog.New(slog.DiscardHandler)), group: group, closing: make(chan struct{}),
-		machine: scheduler.New(), workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
+		scheduler: scheduler.New(), workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
 		storage: storage{unpack: archive.UnpackThrough, probe: probeDisk},
 	}
 	p.cfg.Store(s)
@@ -92,12 +92,12 @@ func (p *Pool) KeepsHistory() bool { return p.config().KeepsHistory() }
 // their processes is left. That takes at most the timeouts of the [Ladder] together. When ctx is done, all processes
 // are killed at once. Close may be called twice; both calls wait.
 func (p *Pool) Close(ctx context.Context) error {
-	defer context.AfterFunc(ctx, p.abort)()
+	defer context.AfterFunc(ctx, p.killAll)()
 	p.endWorkers()
 	p.meter.close()
 	err := p.group.Close(ctx)
 	// Nothing is left to kill, so this only releases the context.
-	p.abort()
+	p.killAll()
 	return err
 }
 
@@ -111,11 +111,11 @@ func (p *Pool) endWorkers() {
 	default:
 		close(p.closing)
 	}
-	p.advance(scheduler.Input{Event: scheduler.Closed})
+	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Closed})
 	p.mu.Unlock()
 	p.wg.Wait()
 	p.mu.Lock()
-	removeFromJournal := p.reporter.forget
+	removeFromJournal := p.reporter.removeFromJournal
 	p.mu.Unlock()
 	if removeFromJournal != nil {
 		removeFromJournal()
@@ -126,11 +126,11 @@ func (p *Pool) endWorkers() {
 	p.timer.Stop()
 }
 
-// step passes an event to the scheduler, and carries out its orders.
-func (p *Pool) step(in scheduler.Input) {
+// tellScheduler passes an event to the scheduler, and carries out its orders.
+func (p *Pool) tellScheduler(in scheduler.Input) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.advance(in)
+	p.tellSchedulerLocked(in)
 }
 
 // tick runs when the timer fires, and lets the scheduler act on its deadlines. It clears timerDue first, so that the
@@ -138,25 +138,25 @@ func (p *Pool) step(in scheduler.Input) {
 func (p *Pool) tick() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.due = time.Time{}
-	p.advance(scheduler.Input{Event: scheduler.Tick})
+	p.timerDue = time.Time{}
+	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Tick})
 }
 
-// advance passes an event to the scheduler, carries out the resulting orders, and sets the timer for the next deadline.
-// If the pool belongs to an entity and has closed, the entity ends too. mu is held.
-func (p *Pool) advance(in scheduler.Input) {
-	orders := p.machine.Step(time.Now(), in)
+// tellSchedulerLocked passes an event to the scheduler, carries out the resulting orders, and sets the timer for the
+// next deadline. If the pool belongs to an entity and has closed, the entity ends too. mu is held.
+func (p *Pool) tellSchedulerLocked(in scheduler.Input) {
+	orders := p.scheduler.Step(time.Now(), in)
 	// End the entity before any job returns, so that the next call goes to its next instance.
-	if p.key != nil && p.machine.IsClosed() {
-		p.key.workerLeaves()
+	if p.entity != nil && p.scheduler.IsClosed() {
+		p.entity.endEntity()
 	}
 	for _, o := range orders {
 		p.execute(o)
 	}
 	// Nearly every job postpones a deadline. An early tick is cheaper than moving the timer each time.
 	// A zero time means no deadline, or a stopped timer.
-	if due := p.machine.Wake(); !due.IsZero() && (p.due.IsZero() || due.Before(p.due)) {
-		p.due = due
+	if due := p.scheduler.Wake(); !due.IsZero() && (p.timerDue.IsZero() || due.Before(p.timerDue)) {
+		p.timerDue = due
 		p.timer.Reset(time.Until(due))
 	}
 }
@@ -174,14 +174,14 @@ func (p *Pool) execute(o scheduler.Order) {
 	case scheduler.Ask:
 		// Ask the worker to cancel the job. Ending the job's context first gives its output more room, so that a caller
 		// that reads slowly cannot make the answer late.
-		j.endActive()
-		j.askedAt = time.Now()
+		j.cancelActive()
+		j.cancelSentAt = time.Now()
 		p.wg.Go(func() { _ = p.sendCancel(w, j) }) // Ends when the worker has read the frame, or is stopped.
 	case scheduler.Ping:
 		// The goroutine ends when the worker has read the frame, or is stopped.
 		p.wg.Go(func() { _ = w.conn.Write(&worker.Frame{Kind: worker.KindPing}) })
 	case scheduler.Stop:
-		w.leave(o.Cause, j)
+		w.beginStop(o.Cause, j)
 	case scheduler.Kill:
 		w.kill()
 	case scheduler.Invite:
@@ -189,7 +189,7 @@ func (p *Pool) execute(o scheduler.Order) {
 		j.signal()
 	case scheduler.Tell:
 		// j stands for a caller with a backlog, who is due a status. A reason says why some of its jobs were refused.
-		j.reason = cmp.Or(o.Reason, j.reason)
+		j.endReason = cmp.Or(o.Reason, j.endReason)
 		j.signal()
 	case scheduler.End:
 		p.endJob(j, o.Reason)
@@ -200,7 +200,7 @@ func (p *Pool) execute(o scheduler.Order) {
 		p.wg.Go(func() {
 			// Log: Jobs fail in this `slot` and not in others, so it gets only trial jobs until one succeeds. If this
 			// lasts, check the slot's device.
-			p.log.Warn("worker keeps failing", slog.String("program", p.config().name()), slog.Int("slot", o.Slot))
+			p.log.Warn("worker keeps failing", slog.String("program", p.config().commandLine()), slog.Int("slot", o.Slot))
 		})
 	}
 }
@@ -209,7 +209,7 @@ func (p *Pool) execute(o scheduler.Order) {
 // waiting caller, so its stream ends, and it is not counted as a refused job. mu is held.
 func (p *Pool) endJob(j *job, why scheduler.Reason) {
 	if j.notify != nil {
-		j.endActive()
+		j.cancelActive()
 	} else if why == scheduler.Refused || why == scheduler.OverShare {
 		p.count.Refused++
 	}
@@ -217,7 +217,7 @@ func (p *Pool) endJob(j *job, why scheduler.Reason) {
 		delete(j.worker.jobs, j.id)
 	}
 	delete(p.jobs, j.id)
-	j.reason = why
+	j.endReason = why
 	close(j.ended)
 }
 
@@ -227,7 +227,7 @@ func (p *Pool) endJob(j *job, why scheduler.Reason) {
 func (p *Pool) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, now := p.count, p.machine.Stats()
+	s, now := p.count, p.scheduler.Stats()
 	s.Starting = now.Starting
 	s.Idle = now.Idle
 	s.Busy = now.Busy

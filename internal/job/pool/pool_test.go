@@ -234,8 +234,8 @@ func open(t *testing.T, cfg Config) *fixture {
 				t.Error(err)
 			}
 		}
-		if len(p.jobs)+len(p.workers)+p.machine.Ahead(0) > 0 {
-			t.Errorf("left in the tables: %v %v %+v", p.jobs, p.workers, p.machine)
+		if len(p.jobs)+len(p.workers)+p.scheduler.Ahead(0) > 0 {
+			t.Errorf("left in the tables: %v %v %+v", p.jobs, p.workers, p.scheduler)
 		}
 	})
 	actor, err := near.Spawn(ctx, "pool", p.Endpoints()...)

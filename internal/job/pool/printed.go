@@ -35,7 +35,7 @@ func (w *proc) endOutput(j *job) {
 		j.getsOutput = false
 		// A job of the pool's own schedules may have left processes, whose output users must not see.
 		if j.printed.IsApp {
-			w.checkAppLeftovers(new(j.mark))
+			w.checkAppLeftovers(new(j.startMark))
 		}
 		// Output travels through other pipes than the answer. Flush them, or the next job would get the rest.
 		w.tree.Sync()
@@ -64,8 +64,8 @@ func (w *proc) checkAppLeftovers(began *process.Mark) {
 	w.router.SetAppLeftovers(w.appMark != nil)
 }
 
-// quote returns the end of the standard error of w, as far as the caller of its latest job may read it.
-func (w *proc) quote() string { return w.router.Quote(&w.stderr) }
+// stderrTail returns the end of the standard error of w, as far as the caller of its latest job may read it.
+func (w *proc) stderrTail() string { return w.router.Quote(&w.stderr) }
 
 // ServeOutput streams to c what the next job of the same caller prints. The caller closes its side of the stream when
 // the job is over, and then still gets the buffered rest. ServeOutput serves [jobs.WatchOutput], and ctx is that of the
@@ -98,7 +98,8 @@ func (p *Pool) ServeOutput(ctx context.Context, c *jobs.Watcher) error {
 	}
 }
 
-// reportOutput adds the last output of the failed job j to the error that its caller gets. Callers store it in the history.
+// reportOutput adds the last output of the failed job j to the error that its caller gets. Callers store it in the
+// history.
 func (p *Pool) reportOutput(j *job) {
 	if text := j.printed.Last(); text != "" && p.KeepsHistory() {
 		work.ReportOutput(j.ctx, text)

@@ -239,7 +239,7 @@ func TestPool_quotesNoStrayTextAtALimitOrInAQuietLog(t *testing.T) {
 	echo := &output.Echo{Log: func() *slog.Logger { return slog.New(slog.DiscardHandler) }, Tail: &w.stderr, IsStderr: true}
 	_, _ = io.WriteString(w.router.Tap(echo, true), "ann's secret\n")
 
-	w.used, w.failure = true, w.exceeded(process.Processes)
+	w.hasHadJob, w.failure = true, w.limitError(process.Processes)
 	if text := w.failure.Error(); !strings.HasSuffix(text+"\n", ": "+withheld) {
 		t.Errorf("bob reads %q", text)
 	}

@@ -51,23 +51,23 @@ type proc struct {
 	killCtx  context.Context    // Done when the process must be killed at once.
 
 	jobsMu  sync.Mutex // Guards running. It is held while the temporary directory is cleared, so no job begins.
-	running int        // The number of jobs between begin and release.
+	running int        // The number of jobs between beginJob and releaseJob.
 
 	appMu   sync.Mutex    // Guards appMark.
 	appMark *process.Mark // The start of the first job of an app that has left processes. It is nil when they are gone.
 
 	// What follows is guarded by the pool's mu.
-	jobs    map[uint64]*job // Its jobs that have not ended.
-	used    bool            // Whether it has had a job.
-	failure error           // Why it is broken, or has ended by itself.
-	retired string          // Why it has retired, or "".
-	cause   scheduler.Cause // Why it was ordered to stop, or 0.
-	last    *job            // The job whose cancel is that cause, or nil.
-	// asked is how long that job had had to answer before the order. It is 0 if the worker could not have stayed.
-	asked time.Duration
-	// culprit says what that job has done, and who canceled it.
-	culprit *ReplacedError
-	left    string // What that job has left running, or "". Other callers must not see it.
+	jobs         map[uint64]*job // Its jobs that have not ended.
+	hasHadJob    bool            // Whether it has had a job.
+	failure      error           // Why it is broken, or has ended by itself.
+	retireReason string          // Why it has retired, or "".
+	stopCause    scheduler.Cause // Why it was ordered to stop, or 0.
+	canceledJob  *job            // The job whose cancel is that cause, or nil.
+	// cancelWaited is how long that job had had to answer before the order. It is 0 if the worker could not have stayed.
+	cancelWaited time.Duration
+	// replacedErr says what that job has done, and who canceled it.
+	replacedErr *ReplacedError
+	leftRunning string // What that job has left running, or "". Other callers must not see it.
 
 	isCPUDue bool // See countCPUAfter.
 }
@@ -95,7 +95,7 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 	cfg := p.config()
 	// A trial worker tests new settings before they take effect.
 	if o.Trial {
-		cfg = p.trial
+		cfg = p.trialSettings
 	}
 	w := newProc(cfg, j == nil)
 	w.id, w.slot = o.Worker, o.Slot
@@ -134,9 +134,9 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 		err = w.cfg.awaitBarrier(ctx)
 	}
 	if err != nil {
-		p.broken(w, err)
+		p.reportBroken(w, err)
 	} else {
-		p.step(scheduler.Input{Event: scheduler.Ready, Worker: w.id, Keepable: w.isKeepable(), Pingable: w.has(worker.FeaturePing)})
+		p.tellScheduler(scheduler.Input{Event: scheduler.Ready, Worker: w.id, Keepable: w.isKeepable(), Pingable: w.has(worker.FeaturePing)})
 		reader.Go(func() { p.read(w) }) // Ends with the pipe.
 		select {
 		case <-ctx.Done():
@@ -145,27 +145,27 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 	}
 	// w.tree is nil if the process never started.
 	if w.tree != nil {
-		w.exit = p.end(w)
+		w.exit = p.stopProcess(w)
 		reader.Wait()
 		_ = w.out.Close()
 	}
 	p.mu.Lock()
 	if w.failure != nil {
-		w.failure = w.explain()
+		w.failure = w.describeFailure()
 		// The error of a worker that had a job may quote that job's output, which other callers must not see.
-		if !w.used {
-			w.cfg.failure = w.failure
+		if !w.hasHadJob {
+			w.cfg.startFailure = w.failure
 		}
 	}
 	p.mu.Unlock()
-	p.remove(w, scheduler.Input{Event: scheduler.Exited})
+	p.removeWorker(w, scheduler.Input{Event: scheduler.Exited})
 }
 
-// leave carries out the scheduler's order to stop w, and records the cause for the log and for the errors of its jobs.
-// culprit is the job whose cancel is the cause, or nil. If the worker still works, its jobs are canceled, so that they
-// can clean up. The pool's mu is held.
-func (w *proc) leave(cause scheduler.Cause, culprit *job) {
-	w.cause, w.last = cause, culprit
+// beginStop carries out the scheduler's order to stop w, and records the cause for the log and for the errors of its
+// jobs. culprit is the job whose cancel is the cause, or nil. If the worker still works, its jobs are canceled, so that
+// they can clean up. The pool's mu is held.
+func (w *proc) beginStop(cause scheduler.Cause, culprit *job) {
+	w.stopCause, w.canceledJob = cause, culprit
 	switch cause {
 	case scheduler.Unresponsive:
 		w.failure = fmt.Errorf("it did not answer a ping within %v", w.cfg.Ping.Timeout)
@@ -173,21 +173,21 @@ func (w *proc) leave(cause scheduler.Cause, culprit *job) {
 		w.failure = errors.New("its jobs kept failing, while those of other workers succeeded")
 	case scheduler.Damaged:
 		// An earlier cancel probably broke the worker. Its remaining jobs fail with this error.
-		w.culprit = &ReplacedError{Damaged: true}
+		w.replacedErr = &ReplacedError{Damaged: true}
 	case scheduler.Cancel:
-		w.culprit = &ReplacedError{Answered: culprit.answer != nil}
-		w.left = culprit.left
-		w.culprit.Canceller, w.culprit.Reason = culprit.canceller()
-		if !culprit.askedAt.IsZero() {
-			w.asked = time.Since(culprit.askedAt)
+		w.replacedErr = &ReplacedError{Answered: culprit.answer != nil}
+		w.leftRunning = culprit.leftRunning
+		w.replacedErr.Canceller, w.replacedErr.Reason = culprit.canceller()
+		if !culprit.cancelSentAt.IsZero() {
+			w.cancelWaited = time.Since(culprit.cancelSentAt)
 		}
 	default:
 	}
 	for _, j := range w.jobs {
 		// A job that has already answered is not canceled because of another job.
-		isAffected := cause == scheduler.Closing || j == culprit || !j.complete
+		isAffected := cause == scheduler.Closing || j == culprit || !j.answeredBeforeStop
 		if cancelsJobs(cause) && isAffected {
-			j.endActive()
+			j.cancelActive()
 		}
 	}
 	w.stop()
@@ -195,7 +195,7 @@ func (w *proc) leave(cause scheduler.Cause, culprit *job) {
 
 // stopProcess stops the processes of w, first by a request and then by signals, and returns how they ended. Afterwards
 // nothing blocks the goroutine that reads the worker's last frames.
-func (p *Pool) end(w *proc) process.Exit {
+func (p *Pool) stopProcess(w *proc) process.Exit {
 	// Enlarge the pipe, so that a slow reader does not keep the worker from exiting in time.
 	process.Widen(w.out)
 	exit := w.tree.Stop(w.killCtx, func(ctx context.Context) { p.askToEnd(ctx, w) })
@@ -215,13 +215,13 @@ func (p *Pool) end(w *proc) process.Exit {
 		}
 	}
 	// The time that a canceled job had to answer, before the order to stop, counts as part of the request.
-	exit.Spent[process.Asked] += w.asked
+	exit.Spent[process.Asked] += w.cancelWaited
 	return exit
 }
 
 // removeWorker counts and logs how w ended, and tells the scheduler by the event in, which is Exited, Unstarted or
 // Unstored. A worker that the pool stopped is counted by the last step (Rung) that this took.
-func (p *Pool) remove(w *proc, in scheduler.Input) {
+func (p *Pool) removeWorker(w *proc, in scheduler.Input) {
 	// A process that survived SIGKILL may still hold the device of its slot, such as a GPU, so the slot stays taken
 	// until a second event below. A pool without slots does not wait, because the process may never end.
 	in.Worker, in.Survivors = w.id, w.exit.Survivors > 0 && len(w.cfg.Slots) > 0
@@ -243,15 +243,15 @@ func (p *Pool) remove(w *proc, in scheduler.Input) {
 	p.count.Survivors += uint64(w.exit.Survivors)
 	delete(p.workers, w.id)
 	// An entity inspects the exit of its worker when it closes.
-	if p.key != nil {
-		p.key.gone = w
+	if p.entity != nil {
+		p.entity.exitedWorker = w
 	}
-	p.advance(in)
+	p.tellSchedulerLocked(in)
 	p.mu.Unlock()
-	p.report(w)
+	p.logExit(w)
 	if in.Survivors {
 		p.awaitSurvivors(w)
-		p.step(scheduler.Input{Event: scheduler.Exited, Worker: w.id})
+		p.tellScheduler(scheduler.Input{Event: scheduler.Exited, Worker: w.id})
 	}
 }
 
@@ -266,26 +266,26 @@ func (p *Pool) awaitSurvivors(w *proc) {
 	}
 }
 
-// report logs why w has ended, unless that was routine, and what it has left behind.
-func (p *Pool) report(w *proc) {
-	program, id := slog.String("program", w.cfg.name()), slog.Uint64("worker", w.id)
+// logExit logs why w has ended, unless that was routine, and what it has left behind.
+func (p *Pool) logExit(w *proc) {
+	program, id := slog.String("program", w.cfg.commandLine()), slog.Uint64("worker", w.id)
 	switch {
 	case w.failure != nil:
 		// Log: A worker crashed or did not start, and is replaced (with `per_key`, the entity `actor` ends); or a job's
 		// program did not start. If this repeats, check the command and its memory.
 		p.log.Warn("worker failed", program, id, slog.Int("slot", w.slot), w.failureAttr())
 	// A plain program (Lines) always ends with its canceled job, so that is routine.
-	case w.cause == scheduler.Cancel && w.cfg.Protocol != Lines:
+	case w.stopCause == scheduler.Cancel && w.cfg.Protocol != Lines:
 		// Log: A worker was idle for `idle_timeout`, has retired, could not stay after a cancel, or has failed after
 		// one. `reason` says which, and names the thread or process that a canceled job has left.
 		p.log.Info("worker stopped", program, id, slog.String("reason", w.whyNotKept()),
-			slog.String("context", w.last.info.ID), slog.String("caller_id", w.last.info.CallerID))
-	case w.retired != "":
-		p.log.Info("worker stopped", program, id, slog.String("reason", w.retired))
-	case w.cause == scheduler.Damaged:
+			slog.String("context", w.canceledJob.info.ID), slog.String("caller_id", w.canceledJob.info.CallerID))
+	case w.retireReason != "":
+		p.log.Info("worker stopped", program, id, slog.String("reason", w.retireReason))
+	case w.stopCause == scheduler.Damaged:
 		p.log.Info("worker stopped", program, id, slog.String("reason", "a job failed after a cancel, which may have broken the worker"))
 	// Higher slots are those of extra workers for nested calls, which are routinely stopped when idle.
-	case w.cause == scheduler.Idle && w.slot < w.cfg.Workers:
+	case w.stopCause == scheduler.Idle && w.slot < w.cfg.Workers:
 		p.log.Info("worker stopped", program, id, slog.String("reason", "it was idle for "+w.cfg.IdleTimeout.String()))
 	}
 	if n := w.exit.Leftovers; n > 0 {
@@ -304,12 +304,12 @@ func (p *Pool) report(w *proc) {
 // describeFailure returns the failure of w for the callers of its jobs. A kill for a resource limit or a deadline comes
 // first. If the pool only saw a closed pipe, the exit status says more, and replaces that error. Other errors get the
 // end of standard error, and a failed start gets a hint at the likely mistake.
-func (w *proc) explain() error {
-	exit, err := newExitError(w.exit, w.quote()), w.failure
+func (w *proc) describeFailure() error {
+	exit, err := newExitError(w.exit, w.stderrTail()), w.failure
 	if w.tree != nil { // Without a process, there is no exit status.
 		switch {
 		case w.exit.Exceeded != 0:
-			return w.exceeded(w.exit.Exceeded)
+			return w.limitError(w.exit.Exceeded)
 		case w.exit.Expired:
 			return errWorkerExpired
 		case errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, os.ErrClosed):
@@ -334,7 +334,7 @@ func (w *proc) echo(base *slog.Logger, name string) io.Writer {
 		if w.cfg.Quiet {
 			return slog.New(slog.DiscardHandler)
 		}
-		return base.With(slog.String("program", w.cfg.name()), slog.Uint64("worker", w.id), slog.String("stream", name))
+		return base.With(slog.String("program", w.cfg.commandLine()), slog.Uint64("worker", w.id), slog.String("stream", name))
 	})
 	return &output.Echo{Log: log, Tail: &w.stderr, IsStderr: name == "stderr"}
 }

@@ -54,7 +54,7 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	case isExec && (c.arg.Files || len(c.arg.Fetch) > 0):
 		err = p.runInScratch(ctx, w, j, c)
 	default:
-		use := p.storage.use()
+		use := p.storage.newUsage()
 		if err = p.execProgram(ctx, w, j); lacksDirectory(err) && w.cfg.hasTmp() {
 			// The disk refused the temporary directory. The failure is early (true), so the job can go to another pool.
 			err = use.failure(err, true)
@@ -75,10 +75,10 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	default:
 		in.Event = scheduler.Unstarted
 		p.mu.Lock()
-		w.failure, w.cfg.failure = err, err
+		w.failure, w.cfg.startFailure = err, err
 		p.mu.Unlock()
 	}
-	p.remove(w, in)
+	p.removeWorker(w, in)
 }
 
 // programOutcome returns what the end of the program of j says about the health of its slot. A program that never
@@ -117,7 +117,7 @@ func (p *Pool) execProgram(ctx context.Context, w *proc, j *job) error {
 func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio, error) {
 	c := w.cfg.workerCommand(w.slot, j.program.args...)
 	c.Env = append(c.Env, j.program.env...)
-	if err := j.program.enter(&c); err != nil {
+	if err := j.program.setWorkDir(&c); err != nil {
 		return process.Stdio{}, err
 	}
 	// Child processes may briefly outlive the program, to write the rest of their output.
@@ -155,23 +155,23 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 // when the program has ended and its output has been passed on.
 func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.Stdio) error {
 	to := j.program.client
-	to.started(j.active)
+	to.started(j.activeCtx)
 	stdout, stderr := j.watchReports(s.Out, s.Errs)
 
 	failed := make(chan error, 4) // There is room for each stream, and for the program.
 	// check cancels the job if a stream has failed, unless the job is canceled already.
 	check := func(err error) (ok bool) {
-		if err != nil && j.active.Err() == nil {
+		if err != nil && j.activeCtx.Err() == nil {
 			failed <- err
-			p.giveUp(j)
+			p.cancelJob(j)
 		}
 		return err == nil
 	}
 	pass := func(from io.Reader, to func(context.Context, io.Reader) error) {
-		check(to(j.output, from))
+		check(to(j.outputCtx, from))
 		_, _ = io.Copy(io.Discard, from) // So that the program is not blocked and can end.
 	}
-	feeding, stopFeeding := context.WithCancel(j.active)
+	feeding, stopFeeding := context.WithCancel(j.activeCtx)
 	defer stopFeeding()
 	var wg sync.WaitGroup
 	var unlimit func() bool
@@ -207,11 +207,11 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 	wg.Wait()
 	unlimit() // All output has been passed on.
 	// A kill for a deadline or a resource limit explains the end better than a failed stream or the exit status.
-	if err := j.guard.explain(w); err != nil {
+	if err := j.guard.deadlineError(w); err != nil {
 		return err
 	}
 	if w.exit.Exceeded != 0 {
-		err := w.exceeded(w.exit.Exceeded)
+		err := w.limitError(w.exit.Exceeded)
 		if j.program.sendsStderr {
 			// The caller already received all of standard error.
 			err.Stderr = ""

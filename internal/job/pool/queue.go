@@ -31,15 +31,15 @@ func (e *Entrance) keepCaller(ctx context.Context, serve func(j *job, wg *sync.W
 	}
 	state, _ := cluster.Current(ctx)
 	j := &job{ctx: ctx, owner: ownerOf(state.Peer), notify: make(chan struct{}, 1), ended: make(chan struct{})}
-	j.active, j.endActive = context.WithCancel(ctx)
+	j.activeCtx, j.cancelActive = context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer j.endActive()
+	defer j.cancelActive()
 	err = serve(j, &wg)
-	p.giveUp(j) // The caller has left. This does nothing if j has ended.
+	p.cancelJob(j) // The caller has left. This does nothing if j has ended.
 	<-j.ended
 	// JobCanceled means that the caller left, and Done that its job arrived. Neither is an error.
-	if j.reason != scheduler.JobCanceled && j.reason != scheduler.Done {
+	if j.endReason != scheduler.JobCanceled && j.endReason != scheduler.Done {
 		err = p.outcome(j)
 	}
 	return none, err
@@ -47,14 +47,14 @@ func (e *Entrance) keepCaller(ctx context.Context, serve func(j *job, wg *sync.W
 
 // joinQueue gives an id to j, the placeholder for a caller that waits for a worker, and adds it to the scheduler's
 // queue. in describes what the caller asks for. mu is held.
-func (p *Pool) join(j *job, in scheduler.Input) {
+func (p *Pool) joinQueue(j *job, in scheduler.Input) {
 	p.lastJob++
 	j.id = p.lastJob
 	p.jobs[j.id] = j
 	in.Event = scheduler.Joined
 	in.Job = j.id
 	in.Caller.Owner = j.owner
-	p.advance(in)
+	p.tellSchedulerLocked(in)
 }
 
 // serveBacklog serves a backlog: a caller that holds its waiting jobs itself, and sends one for each invitation. The
@@ -71,11 +71,11 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
 		p.mu.Lock()
 		j.backlog = c.Peer().UUID
-		p.join(j, scheduler.Input{Demand: &d})
+		p.joinQueue(j, scheduler.Input{Demand: &d})
 		first, ok := e.status(j)
 		isDone := first.Invitations > 0 && d.Only != nil
 		if isDone {
-			p.advance(scheduler.Input{Event: scheduler.Updated, Job: j.id, Demand: &spread.Demand{Replies: []spread.Reply{{Invitation: 1, Caller: d.Only}}, Last: true}})
+			p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Updated, Job: j.id, Demand: &spread.Demand{Replies: []spread.Reply{{Invitation: 1, Caller: d.Only}}, Last: true}})
 		} else if first.Invitations == 0 {
 			// A caller that must wait learns the endpoints, so that it can leave a pool that lacks the one it needs.
 			first.Endpoints = e.names
@@ -88,7 +88,7 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 			wg.Go(func() { e.sendStatuses(j, c.Send) })
 		}
 		jobs := d.Jobs
-		for next, failure := range c.All(j.active) {
+		for next, failure := range c.All(j.activeCtx) {
 			if failure != nil {
 				break
 			}
@@ -103,7 +103,7 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 				}
 			}
 			jobs = next.Jobs
-			p.step(scheduler.Input{Event: scheduler.Updated, Job: j.id, Demand: &next})
+			p.tellScheduler(scheduler.Input{Event: scheduler.Updated, Job: j.id, Demand: &next})
 		}
 		return err
 	})
@@ -116,7 +116,7 @@ func (p *Pool) revoke(id, owner string) {
 	defer p.mu.Unlock()
 	for _, j := range p.jobs {
 		if j.owner == owner && (j.info.ID == id || j.info.CallerID == id) {
-			p.advance(scheduler.Input{Event: scheduler.Revoked, Job: j.id})
+			p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Revoked, Job: j.id})
 			return
 		}
 	}
@@ -128,13 +128,13 @@ func (e *Entrance) sendStatuses(j *job, send func(context.Context, spread.Status
 	for {
 		select {
 		case <-j.notify:
-		case <-j.active.Done():
+		case <-j.activeCtx.Done():
 			return
 		}
 		e.pool.mu.Lock()
 		s, ok := e.status(j)
 		e.pool.mu.Unlock()
-		if !ok || send(j.active, s) != nil {
+		if !ok || send(j.activeCtx, s) != nil {
 			return
 		}
 	}
@@ -144,7 +144,7 @@ func (e *Entrance) sendStatuses(j *job, send func(context.Context, spread.Status
 // queue. If the pool is full or draining, the status carries the error for the refused jobs. The pool's mu is held.
 func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	j.takeSignal() // The status has all that was signaled so far.
-	s, ok = e.pool.machine.Status(time.Now(), j.id)
+	s, ok = e.pool.scheduler.Status(time.Now(), j.id)
 	var refusal error
 	switch {
 	case ok && e.isDraining():
@@ -153,7 +153,7 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 		s.Credit = 0
 		refusal = e.errDraining()
 	case s.Full:
-		refusal = e.pool.errFull(j.owner, j.reason)
+		refusal = e.pool.errFull(j.owner, j.endReason)
 	default:
 		return s, ok
 	}
@@ -169,9 +169,9 @@ func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskRe
 	p := e.pool
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
 		p.mu.Lock()
-		p.join(j, scheduler.Input{Caller: spread.Caller{ID: c.Peer().UUID}, Ask: a})
-		now, hasEnded := p.machine.Stats(), p.jobs[j.id] == nil
-		reply := spread.AskReply{Invited: j.takeSignal(), Ahead: p.machine.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
+		p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: c.Peer().UUID}, Ask: a})
+		now, hasEnded := p.scheduler.Stats(), p.jobs[j.id] == nil
+		reply := spread.AskReply{Invited: j.takeSignal(), Ahead: p.scheduler.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
 		p.mu.Unlock()
 		if hasEnded { // The pool is full, or closed.
 			return nil
@@ -181,14 +181,14 @@ func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskRe
 				select {
 				case <-j.notify:
 					reply.Invited = true
-					_ = c.Send(j.active, reply) // It fails only if the caller has left.
-				case <-j.active.Done():
+					_ = c.Send(j.activeCtx, reply) // It fails only if the caller has left.
+				case <-j.activeCtx.Done():
 				}
 			})
 		}
-		for _, err := range c.All(j.active) {
+		for _, err := range c.All(j.activeCtx) {
 			if err == nil { // The only message says that the caller sends its job.
-				p.step(scheduler.Input{Event: scheduler.Confirmed, Job: j.id})
+				p.tellScheduler(scheduler.Input{Event: scheduler.Confirmed, Job: j.id})
 			}
 		}
 		return err

@@ -62,8 +62,8 @@ func (c *crowd) add(cfg Config) {
 		if err := errors.Join(n.Close(), p.Close(ctx)); err != nil {
 			c.Error(err)
 		}
-		if len(p.jobs)+len(p.workers)+p.machine.Ahead(0) > 0 {
-			c.Errorf("left in the tables: %v %v %+v", p.jobs, p.workers, p.machine)
+		if len(p.jobs)+len(p.workers)+p.scheduler.Ahead(0) > 0 {
+			c.Errorf("left in the tables: %v %v %+v", p.jobs, p.workers, p.scheduler)
 		}
 	})
 	if _, err := n.Spawn(c.Context(), "crowd", p.Endpoints()...); err != nil {
@@ -277,7 +277,7 @@ func TestQueue_isFull(t *testing.T) {
 func (p *Pool) queued() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.machine.Ahead(0)
+	return p.scheduler.Ahead(0)
 }
 
 // Streams of short jobs go to pools without asking. Each job still runs once, also if a pool then refuses it.

@@ -50,11 +50,11 @@ func (p *Pool) read(w *proc) {
 	for {
 		size, err := w.conn.ReadDiverting(f, divert)
 		if err == nil {
-			w.widenFor(size)
+			w.widenPipesFor(size)
 			err = p.route(w, f, size)
 		}
 		if err != nil {
-			p.broken(w, err)
+			p.reportBroken(w, err)
 			return
 		}
 	}
@@ -102,7 +102,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
 		// An error that the handler declared, or gave a retry hint for, does not count against the worker's health.
 		a.isExpected = f.Code == worker.CodeExpected || f.NoRetry || f.RetryMS > 0
-		j.tracker.readError(f)
+		j.tracker.readRetryHint(f)
 		if f.Code == worker.CodeBadRequest { // The message is for the caller, to whom a traceback says nothing.
 			a.err = &JobError{Type: f.Type, Message: f.Message, BadRequest: true}
 		}
@@ -120,8 +120,8 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		a.cleaned = make(chan *answer, 1)
 	}
 	p.mu.Lock()
-	j.answer, j.complete = new(a), j.askedAt.IsZero() && w.cause == 0
-	if w.cause != 0 {
+	j.answer, j.answeredBeforeStop = new(a), j.cancelSentAt.IsZero() && w.stopCause == 0
+	if w.stopCause != 0 {
 		p.count.Late++
 	}
 	p.mu.Unlock()
@@ -148,10 +148,10 @@ func (p *Pool) recipient(w *proc, f *worker.Frame) *job {
 	defer p.mu.Unlock()
 	switch j := w.jobs[f.ID]; {
 	case f.Kind == worker.KindPong:
-		p.advance(scheduler.Input{Event: scheduler.Ponged, Worker: w.id})
+		p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Ponged, Worker: w.id})
 	case f.Kind == worker.KindRetire:
-		w.retired = fmt.Sprintf("it has retired: %.*s", output.MaxTail, f.Reason)
-		p.advance(scheduler.Input{Event: scheduler.Retired, Worker: w.id, Job: f.ID})
+		w.retireReason = fmt.Sprintf("it has retired: %.*s", output.MaxTail, f.Reason)
+		p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Retired, Worker: w.id, Job: f.ID})
 	case j != nil && j.answer == nil:
 		return j
 	case j != nil && f.Kind == worker.KindClean:
@@ -168,12 +168,12 @@ func (p *Pool) recipient(w *proc, f *worker.Frame) *job {
 	return nil
 }
 
-// broken reports to the scheduler that w cannot be used any more, unless w is being stopped already.
-func (p *Pool) broken(w *proc, why error) {
+// reportBroken reports to the scheduler that w cannot be used any more, unless w is being stopped already.
+func (p *Pool) reportBroken(w *proc, why error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if w.cause == 0 {
+	if w.stopCause == 0 {
 		w.failure = why
-		p.advance(scheduler.Input{Event: scheduler.Broken, Worker: w.id})
+		p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Broken, Worker: w.id})
 	}
 }

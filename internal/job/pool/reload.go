@@ -32,12 +32,12 @@ type settings struct {
 	forker  *forker               // nil without Fork.
 
 	// The pool's mu guards what follows.
-	serves      []worker.Declared    // The endpoints that the first worker, or the Config, has declared.
-	runPolicies map[string]RunPolicy // What the first worker has declared, by endpoint.
-	schedules   []worker.Schedule    // Those of the first worker. They do not change once the settings apply.
-	tools       value.JSON           // The tools that the first MCP server has listed.
-	failure     error                // Why the latest worker that never had a job has failed.
-	replaced    *Entrance            // The entrance that did not fit these settings, or nil.
+	serves       []worker.Declared    // The endpoints that the first worker, or the Config, has declared.
+	runPolicies  map[string]RunPolicy // What the first worker has declared, by endpoint.
+	schedules    []worker.Schedule    // Those of the first worker. They do not change once the settings apply.
+	tools        value.JSON           // The tools that the first MCP server has listed.
+	startFailure error                // Why the latest worker that never had a job has failed.
+	replaced     *Entrance            // The entrance that did not fit these settings, or nil.
 }
 
 // newSettings checks cfg, fills in its defaults, and prepares this process to enforce its restrictions on jobs.
@@ -57,8 +57,8 @@ func newSettings(cfg Config) (*settings, error) {
 	return s, err
 }
 
-// name returns the command, for errors and logs.
-func (s *settings) name() string { return fmt.Sprintf("%.80s", strings.Join(s.Command, " ")) }
+// commandLine returns the command, for errors and logs.
+func (s *settings) commandLine() string { return fmt.Sprintf("%.80s", strings.Join(s.Command, " ")) }
 
 // workerCommand returns the command that starts the program, with more arguments after its own. slot is the number of
 // the worker, which may have its own variables in Slots.
@@ -155,20 +155,20 @@ func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err 
 	s.gateway, s.release = url, release
 	s.startForker(p.group, p.log, &p.parents)
 	p.mu.Lock()
-	if p.trial != nil {
+	if p.trialSettings != nil {
 		p.mu.Unlock()
 		release()
 		return nil, errors.New("pool: another reload is in progress")
 	}
-	p.trial = s
-	p.advance(scheduler.Input{Event: scheduler.Configured, Rules: new(s.rules())})
+	p.trialSettings = s
+	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Configured, Rules: new(s.rules())})
 	p.mu.Unlock()
 	select {
 	case err = <-s.decided:
 	case <-ctx.Done():
 		p.mu.Lock()
-		if p.trial == s {
-			p.advance(scheduler.Input{Event: scheduler.Aborted})
+		if p.trialSettings == s {
+			p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Aborted})
 		}
 		p.mu.Unlock()
 		if err = <-s.decided; err != nil {
@@ -176,7 +176,7 @@ func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err 
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("pool: start %s: %w", s.name(), err)
+		return nil, fmt.Errorf("pool: start %s: %w", s.commandLine(), err)
 	}
 	return s.replaced, nil
 }
@@ -185,13 +185,13 @@ func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err 
 // reload. At the pool's start, the old and new settings are the same. If the endpoints no longer fit, the pool gets a
 // new set. mu is held.
 func (p *Pool) decide(commit bool) {
-	s := p.trial
-	p.trial = nil
+	s := p.trialSettings
+	p.trialSettings = nil
 	if !commit {
 		s.release()
 		close(s.dropped)
 		// If no worker failed, the pool closed or the reload was aborted.
-		s.decided <- cmp.Or(s.failure, cluster.ErrClosed)
+		s.decided <- cmp.Or(s.startFailure, cluster.ErrClosed)
 		return
 	}
 	if old := p.cfg.Swap(s); old != s {

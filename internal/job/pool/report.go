@@ -11,9 +11,9 @@ import (
 
 // A reporter records in a node's journal how workers end.
 type reporter struct {
-	journal *journal.Node // nil until the pool has an actor.
-	actor   identity.ActorID
-	forget  func() // Removes the pool from the journal.
+	journal           *journal.Node // nil until the pool has an actor.
+	actor             identity.ActorID
+	removeFromJournal func() // Removes the pool from the journal.
 }
 
 // ReportAs adds the state of the pool, and how its workers end, to the journal of n until
@@ -23,7 +23,7 @@ func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	p.meter.tally.reset()
 	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
 	p.mu.Lock()
-	previous := p.reporter.forget
+	previous := p.reporter.removeFromJournal
 	p.reporter = reporter{n.Journal(), actor, removeFromJournal}
 	p.mu.Unlock()
 	// After a reload that needed a new actor, remove the old actor's entry from the journal.
@@ -45,11 +45,11 @@ func (s Stats) report(actor identity.ActorID, concurrency int) journal.Pool {
 // does nothing if the pool has no journal yet, if no cancel was the cause, or if w ended by itself (Rung is Running).
 // The pool's mu is held.
 func (t *reporter) exited(w *proc) {
-	if t.journal == nil || w.last == nil || w.exit.Rung == process.Running {
+	if t.journal == nil || w.canceledJob == nil || w.exit.Rung == process.Running {
 		return
 	}
-	e := journal.Event{Actor: t.actor, Peer: t.actor, Endpoint: w.last.endpoint, Trace: journal.TraceID(trace.SpanContextFromContext(w.last.ctx).TraceID())}
-	if state, ok := cluster.Current(w.last.ctx); ok {
+	e := journal.Event{Actor: t.actor, Peer: t.actor, Endpoint: w.canceledJob.endpoint, Trace: journal.TraceID(trace.SpanContextFromContext(w.canceledJob.ctx).TraceID())}
+	if state, ok := cluster.Current(w.canceledJob.ctx); ok {
 		e.Context = state.Context
 		t.journal.AddExit(e, w.exit)
 	}

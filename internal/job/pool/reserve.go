@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 )
 
-// This file is for the manager of runs on the pool's own node. It asks for a queued run only when it has a worker, so it
-// does not know the caller of the job when it waits for that.
+// This file is for the manager of runs on the pool's own node. It asks for a queued run only when it has a worker, so
+// it does not know the caller of the job when it waits for that.
 
 // A Reservation is a worker that the pool holds for about a second.
 type Reservation struct {
@@ -20,14 +20,14 @@ type Reservation struct {
 	waiter *job
 }
 
-// Reserve waits in the queue in the name of owner until a worker is free, or is about to be. The caller must release the
-// reservation. The error matches [cluster.ErrBusy] unless ctx is done.
+// Reserve waits in the queue in the name of owner until a worker is free, or is about to be. The caller must release
+// the reservation. The error matches [cluster.ErrBusy] unless ctx is done.
 func (p *Pool) Reserve(ctx context.Context, owner string) (*Reservation, error) {
 	// j is a placeholder in the queue, which is notified when it gets a worker.
-	j := &job{ctx: ctx, owner: owner, isReservation: true, notify: make(chan struct{}, 1), ended: make(chan struct{}), active: ctx, endActive: func() {}}
+	j := &job{ctx: ctx, owner: owner, isReservation: true, notify: make(chan struct{}, 1), ended: make(chan struct{}), activeCtx: ctx, cancelActive: func() {}}
 	p.mu.Lock()
 	// The real caller is not known yet, so a fresh id stands in. It waits in this one queue only.
-	p.join(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}, Ask: spread.Ask{Queues: 1}})
+	p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}, Ask: spread.Ask{Queues: 1}})
 	p.mu.Unlock()
 	select {
 	case <-j.notify:
@@ -35,18 +35,18 @@ func (p *Pool) Reserve(ctx context.Context, owner string) (*Reservation, error) 
 	case <-j.ended:
 		return nil, fmt.Errorf("%w: the pool is full, down or closed", cluster.ErrBusy)
 	case <-ctx.Done():
-		p.giveUp(j)
+		p.cancelJob(j)
 		return nil, context.Cause(ctx)
 	}
 }
 
 // Use gives the worker to the next job of the caller with that id.
 func (r *Reservation) Use(caller identity.UUID) {
-	r.pool.step(scheduler.Input{Event: scheduler.Confirmed, Job: r.waiter.id, Caller: spread.Caller{ID: caller}})
+	r.pool.tellScheduler(scheduler.Input{Event: scheduler.Confirmed, Job: r.waiter.id, Caller: spread.Caller{ID: caller}})
 }
 
 // Release frees the worker, unless a job has taken it.
-func (r *Reservation) Release() { r.pool.giveUp(r.waiter) }
+func (r *Reservation) Release() { r.pool.cancelJob(r.waiter) }
 
 // HasWorker reports whether a worker has a job of the caller with that id.
 func (p *Pool) HasWorker(caller identity.UUID) bool {

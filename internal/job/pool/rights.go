@@ -152,9 +152,9 @@ func (*LimitError) ErrorType() string { return "job_limit" }
 
 // limitError returns the error for a job in w that exceeded the limit of r, which is either memory or processes. With
 // concurrency, the limit applies to all jobs of the worker together.
-func (w *proc) exceeded(r process.Resource) *LimitError {
+func (w *proc) limitError(r process.Resource) *LimitError {
 	size, _ := w.cfg.Limits.Memory.MarshalText()
-	err := &LimitError{Setting: "limits.memory", Limit: string(size), Stderr: w.quote(), Shared: w.cfg.Concurrency > 1}
+	err := &LimitError{Setting: "limits.memory", Limit: string(size), Stderr: w.stderrTail(), Shared: w.cfg.Concurrency > 1}
 	if r == process.Processes {
 		err.Setting, err.Limit = "limits.processes", fmt.Sprintf("%d processes and threads", w.cfg.Limits.Processes)
 	}
@@ -165,8 +165,8 @@ func (w *proc) exceeded(r process.Resource) *LimitError {
 // quoted standard error is removed if the worker ever had a job.
 func (w *proc) failureAttr() slog.Attr {
 	text := w.failure.Error()
-	if w.cfg.Quiet && w.used {
-		text = strings.TrimSuffix(text, ": "+w.quote())
+	if w.cfg.Quiet && w.hasHadJob {
+		text = strings.TrimSuffix(text, ": "+w.stderrTail())
 	}
 	return slog.String("error", text)
 }

@@ -219,7 +219,7 @@ func TestReload_oldWorkersFinishAndWaitingJobsStay(t *testing.T) {
 				reloaded <- err
 			}()
 			if slots != nil { // The new worker needs the device of the old one.
-				s.await("the reload has begun", func() bool { s.pool.mu.Lock(); defer s.pool.mu.Unlock(); return s.pool.trial != nil })
+				s.await("the reload has begun", func() bool { s.pool.mu.Lock(); defer s.pool.mu.Unlock(); return s.pool.trialSettings != nil })
 				running.finish(t)
 			}
 			if err, r := testkit.Receive(t, "the reload", reloaded), testkit.Receive(t, "the waiting job", waiting); err != nil || r.Version != "2" {

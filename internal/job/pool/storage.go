@@ -31,10 +31,10 @@ type storage struct {
 
 	// These count bytes of archives: all that have arrived, and those of them whose files are removed.
 	arrived, removed atomic.Int64
-	// While jobs that have met a full disk remove their files, room is how many bytes all jobs had then, and leaving is
-	// how many of them are theirs.
-	room, leaving atomic.Int64
-	removals      atomic.Int32 // See [Pool.removeLater].
+	// While jobs that have met a full disk remove their files, bytesWhenFull is how many bytes all jobs had then,
+	// and bytesBeingRemoved is how many of them are theirs.
+	bytesWhenFull, bytesBeingRemoved atomic.Int64
+	removals                         atomic.Int32 // See [Pool.removeLater].
 
 	// The pool's mu guards what follows.
 	failure   *storageError // The latest one.
@@ -74,7 +74,7 @@ func probeDisk() error {
 func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	// Log: The node could not store a job's files in `dir`, so the program did not start. The disk is full or broken,
 	// or the job is too large for it.
-	p.log.Warn("files not stored", slog.String("program", w.cfg.name()), slog.String("context", j.info.ID), slog.String("caller_id", j.info.CallerID),
+	p.log.Warn("files not stored", slog.String("program", w.cfg.commandLine()), slog.String("context", j.info.ID), slog.String("caller_id", j.info.CallerID),
 		slog.String("dir", e.dir), slog.String("error", e.cause.Error()))
 	j.fail(e)
 	s := &p.storage
@@ -83,10 +83,10 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	// An early error comes from before the job sent any files. isInUse says that other jobs took the room.
 	isFull := s.isFull || e.isEarly && !e.isInUse
 	p.mu.Unlock()
-	p.remove(w, scheduler.Input{Event: scheduler.Unstored, IsFull: isFull})
+	p.removeWorker(w, scheduler.Input{Event: scheduler.Unstored, IsFull: isFull})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !s.isWatched && p.machine.Stats().NoStorage {
+	if !s.isWatched && p.scheduler.Stats().NoStorage {
 		s.isWatched = true
 		p.wg.Go(func() { p.watchStorage(e) }) // Ends when the pool recovers or closes.
 	}
@@ -96,22 +96,22 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 // successful probe ends the failure at once if the disk was full before. Otherwise the small probe proves little, and
 // forgetFailure must have passed since the last failed job.
 func (p *Pool) watchStorage(e *storageError) {
-	s, program := &p.storage, slog.String("program", p.config().name())
+	s, program := &p.storage, slog.String("program", p.config().commandLine())
 	// Log: Three jobs in a row could not store their files, or the disk is full. Make room in `dir`, or set `$TMPDIR`
 	// to another disk.
 	p.log.Warn("pool cannot store files", program, slog.String("dir", e.dir), slog.String("error", e.why()))
 	for {
 		// Count the probe like a job's files. Its failure shows a full disk only if running jobs did not take the room.
-		u := s.use()
+		u := s.newUsage()
 		u.add(probeSize)
 		err := s.probe()
 		isFull := err != nil && !u.isShared()
 		u.end()
 		p.mu.Lock()
 		if err == nil && (s.isFull || time.Since(s.failedAt) >= forgetFailure) {
-			p.advance(scheduler.Input{Event: scheduler.Stored})
+			p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Stored})
 		}
-		isFailing := p.machine.Stats().NoStorage
+		isFailing := p.scheduler.Stats().NoStorage
 		s.isWatched, s.isFull = isFailing, isFailing && isFull
 		p.mu.Unlock()
 		if !isFailing {

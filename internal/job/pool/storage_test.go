@@ -114,9 +114,9 @@ func TestUsage_blamesOtherJobsOnlyIfTheFilesWouldFitAlone(t *testing.T) {
 				return gate(e, func(*archive.Entry) error { return syscall.ENOSPC })
 			})
 		}}
-		s.use().add(2 * half)
+		s.newUsage().add(2 * half)
 		files := tarOf("a", strings.Repeat("x", c.first), "b", strings.Repeat("x", c.second))
-		_, err = s.use().unpack(t.Context(), root, bytes.NewReader(files), 1<<20)
+		_, err = s.newUsage().unpack(t.Context(), root, bytes.NewReader(files), 1<<20)
 		if e, ok := errors.AsType[*storageError](err); !ok || e.ErrorType() != c.want {
 			t.Errorf("files of %d and %d bytes: got %v, want %s", c.first, c.second, err, c.want)
 		}
@@ -145,10 +145,10 @@ func TestStorage_aJobWithoutADirectoryIsRefused(t *testing.T) {
 func TestUsage_blamesOtherJobsOnlyIfTheyTookRoom(t *testing.T) {
 	t.Parallel()
 	var s storage
-	before := s.use()
+	before := s.newUsage()
 	before.add(1 << 30)
 	before.end()
-	small, large := s.use(), s.use()
+	small, large := s.newUsage(), s.newUsage()
 	small.add(1 << 10)
 	large.add(1 << 20)
 	if got := large.failure(syscall.ENOSPC, false).ErrorType(); got != jobs.TypeNoStorage {

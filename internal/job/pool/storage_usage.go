@@ -20,17 +20,17 @@ const (
 
 // A usage counts the bytes that one job stores. It belongs to the goroutine of that job.
 type usage struct {
-	storage *storage
-	own     int64
-	gone    int64 // storage.removed when the job began.
-	peak    int64 // The most that all jobs have had while this one was storing.
+	storage        *storage
+	ownBytes       int64
+	removedAtStart int64 // storage.removed when the job began.
+	peak           int64 // The most that all jobs have had while this one was storing.
 
 	need   int64         // The size of the files that the archive has announced.
 	failed *storageError // Set when the disk has refused one of them.
 }
 
-// use begins to count. The caller calls end when it has removed the files.
-func (s *storage) use() *usage { return &usage{storage: s, gone: s.removed.Load()} }
+// newUsage begins to count. The caller calls end when it has removed the files.
+func (s *storage) newUsage() *usage { return &usage{storage: s, removedAtStart: s.removed.Load()} }
 
 // add counts n more bytes as stored by the job, unless it has failed and only skips input. It also updates peak, the
 // most that all jobs stored together, which estimates the room on the disk. While failed jobs remove their files, their
@@ -40,27 +40,27 @@ func (u *usage) add(n int) {
 		return
 	}
 	s := u.storage
-	u.own += int64(n)
-	leaving := s.leaving.Load()
+	u.ownBytes += int64(n)
+	leaving := s.bytesBeingRemoved.Load()
 	u.peak = max(u.peak, s.arrived.Add(int64(n))-s.removed.Load()-leaving)
 	if leaving > 0 {
-		u.peak = max(u.peak, s.room.Load())
+		u.peak = max(u.peak, s.bytesWhenFull.Load())
 	}
 }
 
 // end records that the job's files are removed. If the job hit a disk error, its bytes no longer count as awaiting
 // removal.
 func (u *usage) end() {
-	u.storage.removed.Add(u.own)
+	u.storage.removed.Add(u.ownBytes)
 	if u.failed != nil {
-		u.storage.leaving.Add(-u.own)
+		u.storage.bytesBeingRemoved.Add(-u.ownBytes)
 	}
 }
 
 // isShared reports whether the files of other jobs may have taken room that this one lacks.
 func (u *usage) isShared() bool {
-	others := u.storage.arrived.Load() - u.gone - u.own // At most so many were on the disk at any time since.
-	return others > u.own/inUseShare
+	others := u.storage.arrived.Load() - u.removedAtStart - u.ownBytes // At most so many were on the disk at any time since.
+	return others > u.ownBytes/inUseShare
 }
 
 // failure returns the error of a job whose files could not be stored because of cause. isEarly says that its caller has
@@ -114,8 +114,8 @@ func (u *usage) store(root *os.Root, e *archive.Entry, write func(*archive.Entry
 		u.add(0)
 		u.failed = u.failure(err, false)
 		// Tell the other jobs how much the disk held, and how much of that is about to be removed.
-		u.storage.room.Store(u.peak)
-		u.storage.leaving.Add(u.own)
+		u.storage.bytesWhenFull.Store(u.peak)
+		u.storage.bytesBeingRemoved.Add(u.ownBytes)
 		// Free the room for the other jobs now. Whatever stays is removed with the directory.
 		entries, _ := fs.ReadDir(root.FS(), ".")
 		for _, entry := range entries {

@@ -130,13 +130,13 @@ func (s *duplex) awaitCredit(ctx context.Context, spent int) bool {
 func (p *Pool) startStream(w *proc, j *job) {
 	s := j.stream
 	// A canceled job gets more room in the buffer, so that its last output does not hold up its cleanup.
-	context.AfterFunc(j.active, func() { s.update(func() { s.canceled = true }) })
-	_ = j.opener.Started(j.active, null) // It fails only if active is done.
-	ctx, cancel := context.WithCancel(j.active)
+	context.AfterFunc(j.activeCtx, func() { s.update(func() { s.canceled = true }) })
+	_ = j.opener.Started(j.activeCtx, null) // It fails only if the job is canceled.
+	ctx, cancel := context.WithCancel(j.activeCtx)
 	s.forwarded, s.pumped = make(chan struct{}), make(chan struct{})
 	// The cancel goes through update, which wakes a pump that waits for flow-control credit.
 	s.stopPump = func() { s.update(cancel) }
-	s.wg.Go(func() { // Ends when the stream is closed, and the caller has read it or j.output is done.
+	s.wg.Go(func() { // Ends when the stream is closed, and the caller has read it or j.outputCtx is done.
 		defer close(s.forwarded)
 		p.forward(w, j)
 	})
@@ -155,11 +155,11 @@ func (p *Pool) forward(w *proc, j *job) {
 	for m, ok := s.next(message{}); ok; m, ok = s.next(m) {
 		err := m.err
 		if err == nil && s.forwardErr == nil { // After a lost message, the rest would be a stream with a gap.
-			err = j.opener.Send(j.output, m.value)
+			err = j.opener.Send(j.outputCtx, m.value)
 		}
-		if err != nil && j.active.Err() == nil && s.forwardErr == nil {
+		if err != nil && j.activeCtx.Err() == nil && s.forwardErr == nil {
 			s.forwardErr = err // It is too large, for example.
-			p.giveUp(j)
+			p.cancelJob(j)
 		}
 		if owed += m.size; owed >= window/2 && w.has(worker.FeatureFlow) {
 			// Free the room before granting credit, so that the reader of the pipe never waits for it. m.size is zeroed
@@ -186,7 +186,7 @@ func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
 		if err != nil {
 			if ctx.Err() == nil {
 				s.pumpErr = fmt.Errorf("message of the opener: %w", err)
-				p.giveUp(j)
+				p.cancelJob(j)
 			}
 			return
 		}
@@ -218,7 +218,7 @@ func (j *job) closeStream(w *proc) (isFit bool) {
 	s.stopPump()
 	select {
 	case <-s.forwarded:
-	case <-j.active.Done():
+	case <-j.activeCtx.Done():
 	}
 	select {
 	case <-s.pumped:

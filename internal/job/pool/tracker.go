@@ -105,9 +105,9 @@ func (t *Tracker) Close() {
 	}
 }
 
-// describe adds to a call frame what the job learns about its run: the number of the attempt, the allowed retries, and
-// the work that the run waited for, if any. t is nil for an ordinary call.
-func (t *Tracker) describe(call *worker.Frame) {
+// addAttempt adds to a call frame what the job learns about its run: the number of the attempt, the allowed retries,
+// and the work that the run waited for, if any. t is nil for an ordinary call.
+func (t *Tracker) addAttempt(call *worker.Frame) {
 	if t == nil {
 		return
 	}
@@ -117,9 +117,9 @@ func (t *Tracker) describe(call *worker.Frame) {
 	}
 }
 
-// setHint records the job's wish about a retry: none at all, or one after delay. A zero delay leaves the pause to the
-// run. t is nil for an ordinary call, which has no retries.
-func (t *Tracker) setHint(noRetry bool, delay time.Duration) {
+// setRetryHint records the job's wish about a retry: none at all, or one after delay. A zero delay leaves the pause to
+// the run. t is nil for an ordinary call, which has no retries.
+func (t *Tracker) setRetryHint(noRetry bool, delay time.Duration) {
 	if t == nil {
 		return
 	}
@@ -128,10 +128,11 @@ func (t *Tracker) setHint(noRetry bool, delay time.Duration) {
 	t.noRetry, t.delay = noRetry, delay
 }
 
-// readError takes the hint about a retry from an error frame. A declared error wants no retry, unless it names a pause.
-func (t *Tracker) readError(f *worker.Frame) {
+// readRetryHint takes the hint about a retry from an error frame. A declared error wants no retry, unless it names a
+// pause.
+func (t *Tracker) readRetryHint(f *worker.Frame) {
 	delay := time.Duration(min(max(0, f.RetryMS), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
-	t.setHint(f.NoRetry || f.Code == worker.CodeExpected && delay == 0, delay)
+	t.setRetryHint(f.NoRetry || f.Code == worker.CodeExpected && delay == 0, delay)
 }
 
 // ParseProgress returns the value of a progress frame.

@@ -96,10 +96,10 @@ func (r *reportReader) scan(data []byte, isLast bool) []byte {
 func (t *Tracker) readLine(line string) {
 	switch verb, rest, _ := strings.Cut(line, " "); verb {
 	case "no-retry":
-		t.setHint(true, 0)
+		t.setRetryHint(true, 0)
 	case "retry":
 		if delay, err := duration.Parse(rest); err == nil && delay >= 0 {
-			t.setHint(false, max(delay, time.Millisecond))
+			t.setRetryHint(false, max(delay, time.Millisecond))
 		}
 	case "progress":
 		counts, text, _ := strings.Cut(rest, " ")

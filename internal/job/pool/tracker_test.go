@@ -219,7 +219,7 @@ func TestReportReader_findsReportsInAnyChunks(t *testing.T) {
 func TestTracker_declaredErrorWantsNoRetry(t *testing.T) {
 	t.Parallel()
 	tracker := new(Tracker)
-	tracker.readError(&worker.Frame{Code: worker.CodeExpected})
+	tracker.readRetryHint(&worker.Frame{Code: worker.CodeExpected})
 	if noRetry, _ := tracker.Hint(); !noRetry {
 		t.Error("it may be retried")
 	}

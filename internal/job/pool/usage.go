@@ -71,7 +71,7 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	defer p.mu.Unlock()
 	now := time.Now()
 	var longest time.Duration // Of the jobs without a backlog.
-	for waiter := range p.machine.Waiters() {
+	for waiter := range p.scheduler.Waiters() {
 		j, age := p.jobs[waiter.ID], now.Sub(waiter.Since)
 		// A reservation waits on behalf of queued runs, which the registrars already count.
 		if j == nil || j.isReservation {
@@ -89,7 +89,7 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 		w.Waits = append(w.Waits, work.Wait{Age: longest})
 	}
 	// entrance, the set of endpoints, is nil until the first worker is ready.
-	if p.key == nil && p.entrance != nil {
+	if p.entity == nil && p.entrance != nil {
 		w.Ends = p.meter.tally.read(p.entrance.serves)
 	}
 	if withJobs {

@@ -15,11 +15,11 @@ import (
 	"unicode/utf8"
 )
 
-// done is the message with which servers in the style of OpenAI end a stream.
-const done = "[DONE]"
+// endOfStream is the message with which servers in the style of OpenAI end a stream.
+const endOfStream = "[DONE]"
 
-// errDone stops the reading of a stream at the message done.
-var errDone = errors.New("end of stream")
+// errEndOfStream stops the reading of a stream at the message "[DONE]".
+var errEndOfStream = errors.New("end of stream")
 
 // A tooLargeError is the error for a result or message of more bytes than its value.
 type tooLargeError int
@@ -56,7 +56,7 @@ func newAnswer(resp *http.Response, limit int, send func(json.RawMessage) error)
 }
 
 // read reads the whole answer and returns its result: JSON, bytes, or nil if there is none. The error is
-// errDone if the server has marked the end of its stream.
+// errEndOfStream if the server has marked the end of its stream.
 //
 // The media type decides: events and lines of JSON are sent as messages, text becomes a JSON string, and anything else
 // stays bytes. A body without a type counts as JSON if it is valid JSON.
@@ -136,8 +136,8 @@ func (a *answer) readLines() error {
 		switch line = bytes.TrimSpace(line); {
 		case len(line) == 0:
 			return nil
-		case string(line) == done:
-			return errDone
+		case string(line) == endOfStream:
+			return errEndOfStream
 		case !json.Valid(line):
 			return fmt.Errorf("the answer has the Content-Type %s, but line %d is not JSON", a.media, number)
 		}
@@ -186,8 +186,8 @@ func (a *answer) readEvents() error {
 // error fails the job. An event with a custom name is wrapped in an object, so that the caller sees the name.
 func (a *answer) event(name string, data []byte) error {
 	switch {
-	case string(data) == done:
-		return errDone
+	case string(data) == endOfStream:
+		return errEndOfStream
 	case name == "error":
 		return streamError(data)
 	case name == "" || name == "message":
@@ -201,9 +201,9 @@ func (a *answer) emit(v json.RawMessage) error {
 	return a.send(v)
 }
 
-// lastError returns an error if the last message is an object with nothing but an error in it. That is how
+// errorInLastMessage returns an error if the last message is an object with nothing but an error in it. That is how
 // OpenAI's API, vLLM and Ollama report a failure after they have sent the status.
-func (a *answer) lastError() error {
+func (a *answer) errorInLastMessage() error {
 	var members map[string]any
 	if json.Unmarshal(a.last, &members) != nil {
 		return nil

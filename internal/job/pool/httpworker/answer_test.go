@@ -37,8 +37,8 @@ func readAnswer(t *testing.T, header http.Header, body io.Reader, limit int) str
 	if err == nil {
 		result, err = a.read()
 	}
-	if err == nil || errors.Is(err, errDone) {
-		err = a.lastError()
+	if err == nil || errors.Is(err, errEndOfStream) {
+		err = a.errorInLastMessage()
 	}
 	switch result := result.(type) {
 	case json.RawMessage:

@@ -66,14 +66,14 @@ func (s *Server) forward(ctx context.Context, r route, arg argument, send func(j
 		return nil, worker.BadRequest(failure{fmt.Errorf("%v: %w", r, err), "http_argument"})
 	}
 	// The health checks excuse a silent server while it runs a job, and take any data from it as a sign of life.
-	defer s.track()()
+	defer s.trackRunningJob()()
 	resp, err := s.transport.RoundTrip(req)
 	if err != nil {
-		return nil, s.broken(ctx, r, err)
+		return nil, s.connectionError(ctx, r, err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	s.heard()
-	a, err := newAnswer(resp, sizeLimit(ctx), func(v json.RawMessage) error { s.heard(); return send(v) })
+	s.noteActivity()
+	a, err := newAnswer(resp, sizeLimit(ctx), func(v json.RawMessage) error { s.noteActivity(); return send(v) })
 	if resp.StatusCode/100 != 2 {
 		// If the body cannot be decompressed, the status alone is reported.
 		if err != nil {
@@ -92,11 +92,11 @@ func (s *Server) forward(ctx context.Context, r route, arg argument, send func(j
 		err = io.ErrUnexpectedEOF
 	}
 	// A stream that ended regularly, by EOF or by "[DONE]", may still report a failure in its last message.
-	if err == nil || errors.Is(err, errDone) {
-		err = a.lastError()
+	if err == nil || errors.Is(err, errEndOfStream) {
+		err = a.errorInLastMessage()
 	}
 	if _, isNet := errors.AsType[*net.OpError](err); isNet || errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil, s.broken(ctx, r, err)
+		return nil, s.connectionError(ctx, r, err)
 	}
 	if err != nil {
 		return nil, failure{fmt.Errorf("%v: %w", r, err), "http_answer"}
@@ -203,9 +203,9 @@ func statusOf(resp *http.Response) string {
 	return text
 }
 
-// broken returns the error of a job whose connection failed. It first waits for exitWait: if the server crashed, the
-// pool reports its exit status instead, which says more.
-func (s *Server) broken(ctx context.Context, r route, err error) error {
+// connectionError returns the error of a job whose connection failed. It first waits for exitWait: if the server
+// crashed, the pool reports its exit status instead, which says more.
+func (s *Server) connectionError(ctx context.Context, r route, err error) error {
 	// ctx ends if the job is canceled, or the server's process exits.
 	if !pause(ctx, exitWait) {
 		return context.Cause(ctx)

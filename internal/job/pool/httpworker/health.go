@@ -52,9 +52,9 @@ func (h *health) end(job uint64) {
 	h.running = slices.DeleteFunc(h.running, func(j uint64) bool { return j == job })
 }
 
-// heard records that the server sent something for a job. That shows that it does not hang, so timed-out health checks
-// are forgiven. A server that answers its checks with errors is not excused.
-func (h *health) heard() {
+// noteActivity records that the server sent something for a job. That shows that it does not hang, so timed-out health
+// checks are forgiven. A server that answers its checks with errors is not excused.
+func (h *health) noteActivity() {
 	if h.isSilent {
 		h.isSilent, h.failures = false, 0
 	}
@@ -81,7 +81,7 @@ func (h *health) checked(err error) (isBroken bool) {
 
 // trackRunningJob records a job as running until end is called, so that health checks can tell a busy server from a
 // hung one.
-func (s *Server) track() (end func()) {
+func (s *Server) trackRunningJob() (end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	job := s.health.begin()
@@ -98,10 +98,10 @@ func (s *Server) isBusy() bool {
 	return len(s.health.running) > 0
 }
 
-func (s *Server) heard() {
+func (s *Server) noteActivity() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.health.heard()
+	s.health.noteActivity()
 }
 
 // AwaitReady waits until the program p passes a health check. It returns [io.EOF] if p exits first, and

@@ -37,7 +37,7 @@ func TestHealth_findsBrokenServers(t *testing.T) {
 			case "end":
 				h.end(h.running[0])
 			case "heard":
-				h.heard()
+				h.noteActivity()
 			default:
 				if err, ok := map[string]error{"ok": nil, "bad": errors.New("503"), "silent": errSilent}[event]; ok {
 					isBroken = h.checked(err)

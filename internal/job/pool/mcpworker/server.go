@@ -6,8 +6,8 @@
 // MCP has no answer to a cancel, so nobody can tell whether a server has stopped a call. The pool therefore ends the
 // server after each cancel.
 //
-// The package has its own client of JSON-RPC. That of the SDK drops members that it does not know, and ends the MCP session
-// at the first line of output that is no message, which many servers print.
+// The package has its own client of JSON-RPC. That of the SDK drops members that it does not know, and ends the MCP
+// session at the first line of output that is no message, which many servers print.
 package mcpworker
 
 import (
