@@ -24,6 +24,7 @@ type audience struct {
 // served several. From then on, overlapping jobs of different owners are marked, because their output may be mixed up.
 // Jobs of an app's schedules count as no user; their ids are kept to recognize their late output.
 func (a *audience) add(j *Job, running []*Job) {
+	// An app owns the jobs of its schedules. As a user, it would hide untagged output from the first tick on.
 	if j.IsApp {
 		a.appJobs = append(a.appJobs, j.ID)
 		a.appJobs = a.appJobs[max(0, len(a.appJobs)-maxAppJobs):]
@@ -52,6 +53,8 @@ func (a *audience) mayReadTagged(j *Job) bool { return a.trustsTags || !j.hasMet
 // mayBeApps reports whether output that belongs to no running job may come from a job of an app's schedules, which may
 // print any user's data. That is so if id names such a job, if one is running, or if the text is untagged and such a
 // job left processes behind.
+//
+// id is the job that the text's tag names, or untagged.
 func (a *audience) mayBeApps(id uint64, running []*Job) bool {
 	if id == untagged && a.hasAppLeftovers {
 		return true

@@ -38,8 +38,8 @@ func NewBacklog() *Backlog {
 	return &Backlog{added: make(chan struct{}, 1), taken: make(chan struct{}, 1)}
 }
 
-// Add adds a copy of o, which has one stream. If b is full, it waits briefly for the reader, and then drops the oldest
-// output. It is for [Job].To.
+// Add appends a copy of o, which has either standard output or standard error, and wakes the reader. If b is full, Add
+// waits briefly for the reader, and then drops the oldest output.
 func (b *Backlog) Add(o job.Output) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -47,6 +47,7 @@ func (b *Backlog) Add(o job.Output) {
 	for b.size >= maxBacklog {
 		b.dropped += sizeOf(b.pop())
 	}
+	// Small writes to the same stream are merged into one piece.
 	if n := len(b.pieces); n == 0 || !joins(b.pieces[n-1], o) {
 		b.pieces = append(b.pieces, job.Output{})
 	}
@@ -59,17 +60,19 @@ func (b *Backlog) Add(o job.Output) {
 // awaitRoom waits up to maxStall for the reader to make room. After a timeout, the reader counts as behind, and is not
 // waited for again until it catches up. b.mu is held, but released during the wait.
 func (b *Backlog) awaitRoom() {
-	var late <-chan time.Time // It is for all rounds, or a reader that takes a byte now and then would stop the worker.
+	// One timer covers all rounds. Otherwise a reader that takes a little now and then would stall the worker.
+	var timeout <-chan time.Time
 	for b.size >= maxBacklog && !b.isBehind {
-		if late == nil {
-			late = time.After(maxStall)
+		if timeout == nil {
+			timeout = time.After(maxStall)
 		}
 		b.mu.Unlock()
 		select {
 		case <-b.taken:
 			b.mu.Lock()
-		case <-late:
+		case <-timeout:
 			b.mu.Lock()
+			// The reader may have emptied the backlog just as the timer fired.
 			b.isBehind = len(b.pieces) > 0
 		}
 	}
@@ -78,6 +81,7 @@ func (b *Backlog) awaitRoom() {
 // Take returns the next piece. It waits for one until ctx is done, and ok is then false.
 func (b *Backlog) Take(ctx context.Context) (o job.Output, ok bool) {
 	for {
+		// ctx is checked before the read, so that output added before ctx ended is never missed.
 		isLast := ctx.Err() != nil
 		if o, ok = b.next(); ok || isLast {
 			return o, ok
@@ -107,6 +111,7 @@ func (b *Backlog) next() (o job.Output, ok bool) {
 		b.isBehind = false
 		return o, false
 	}
+	// Wake a writer that waits for room.
 	chans.Signal(b.taken)
 	return o, true
 }

@@ -27,6 +27,7 @@ type LineReader struct {
 func (r *LineReader) Next() (line []byte, ok bool) {
 	returns := 0 // How many carriage returns line has.
 	for len(line) <= MaxLine {
+		// Carriage returns alone draw nothing, so the line must have other bytes, too.
 		if isRedrawn := returns > 0 && returns < len(line); isRedrawn && r.isUpdateDue(line) {
 			r.begun = true
 			return line, true
@@ -35,7 +36,8 @@ func (r *LineReader) Next() (line []byte, ok bool) {
 		switch {
 		case err != nil:
 			return line, len(line) > 0
-		case b == '\n' && r.begun && len(line) == 0: // All of the line was returned.
+		// This newline ends a line whose text was already returned in parts. It must not yield an empty line.
+		case b == '\n' && r.begun && len(line) == 0:
 			r.begun = false
 			continue
 		case b == '\n':
@@ -65,5 +67,6 @@ func endsWithFullRune(line []byte) bool {
 			return utf8.FullRune(end)
 		}
 	}
+	// The line is empty or not UTF-8, so no further byte could complete a character.
 	return true
 }

@@ -82,8 +82,9 @@ func (r *Router) SetAppLeftovers(exist bool) {
 	r.audience.hasAppLeftovers = exist
 }
 
-// Quote returns what the error of the latest job may quote from t. A [Tail] has all that the worker has written during
-// that job, so with several owners, Quote returns only the part that the job has got.
+// Quote returns the standard error that the error message of the latest job may quote. t has all that the worker wrote
+// during that job. If the worker served several owners, that may include another owner's text, so Quote returns only
+// what was routed to the job. An empty t means that nothing may be quoted, as when jobs overlap.
 func (r *Router) Quote(t *Tail) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,7 +94,8 @@ func (r *Router) Quote(t *Tail) string {
 	return strings.TrimSpace(strings.ToValidUTF8(string(r.quotable), "\uFFFD"))
 }
 
-// Begin gives j output from now on.
+// Begin routes output to j from now on. It records the owner of j, which decides who may read which text, and forgets
+// the standard error of earlier jobs, which an error of j must not quote.
 func (r *Router) Begin(j *Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,11 +104,13 @@ func (r *Router) Begin(j *Job) {
 	r.jobs = append(r.jobs, j)
 }
 
-// End undoes Begin, and passes on a last character that is incomplete. Afterwards, j.To is not called any more.
+// End stops routing output to j. Afterwards, j.To is not called any more.
 func (r *Router) End(j *Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.jobs = slices.DeleteFunc(r.jobs, func(other *Job) bool { return other == j })
+	// streams is nil if j got no output. Otherwise flush any incomplete UTF-8 character that is held back, first for
+	// standard output and then for standard error.
 	if j.streams != nil {
 		j.send(false, j.streams[0].runes)
 		j.send(true, j.streams[1].runes)
@@ -117,11 +121,15 @@ func (r *Router) End(j *Job) {
 // route passes text to the running job with that id. If the text is untagged or its job has ended, it goes to all
 // running jobs. It is then labeled as the worker's, except for untagged text of a worker that is not shared. A job gets
 // a notice instead of text that may be another owner's.
+//
+// A tag is the job id that a worker puts before its text. A shared worker may print for other jobs than the running
+// one.
 func (r *Router) route(id uint64, isStderr bool, text []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if i := slices.IndexFunc(r.jobs, func(j *Job) bool { return j.ID == id }); i >= 0 {
 		if j := r.jobs[i]; r.audience.mayReadTagged(j) {
+			// The text is the job's own, so it gets no label.
 			r.give(j, isStderr, false, text)
 		} else {
 			r.withhold(j)
@@ -129,6 +137,7 @@ func (r *Router) route(id uint64, isStderr bool, text []byte) {
 		return
 	}
 	isWorkers := r.IsShared || id != untagged
+	// The scheduled jobs of an app may print any user's data, so users must not get their text.
 	mayBeApps := r.audience.mayBeApps(id, r.jobs)
 	for _, j := range r.jobs {
 		if r.audience.mayReadStray(j, mayBeApps) {
@@ -139,7 +148,8 @@ func (r *Router) route(id uint64, isStderr bool, text []byte) {
 	}
 }
 
-// give passes text to j, and keeps it for Quote. mu is held.
+// give passes text to j, and keeps the last MaxTail bytes of standard error for error messages. isWorkers says that the
+// text cannot be attributed to j, and is labeled as the worker's. r.mu is held.
 func (r *Router) give(j *Job, isStderr, isWorkers bool, text []byte) {
 	text = j.write(isStderr, isWorkers, text)
 	if isStderr {
@@ -148,10 +158,11 @@ func (r *Router) give(j *Job, isStderr, isWorkers bool, text []byte) {
 	}
 }
 
-// withhold tells j, once, that it does not get all text. mu is held.
+// withhold tells j, once, that some output is withheld because it may be another owner's. r.mu is held.
 func (r *Router) withhold(j *Job) {
 	if !j.isTold {
 		j.isTold = true
+		// The notice goes to standard error as the worker's text. give adds the prefix, so it is cut off here.
 		r.give(j, true, true, []byte(withheld[len(ofWorker):]))
 	}
 }
@@ -175,11 +186,13 @@ func (j *Job) write(isStderr, isWorkers bool, text []byte) []byte {
 		text = withPrefix(text, s.isInLine)
 	}
 	s.isInLine, s.isWorkers = text[len(text)-1] != '\n', isWorkers
+	// runes holds back an incomplete UTF-8 character until its remaining bytes arrive.
 	j.send(isStderr, s.runes.Next(text))
 	return text
 }
 
-// withPrefix returns text with ofWorker before each line that begins in it.
+// withPrefix returns text with ofWorker before each line that begins in it. If isInLine is set, text continues an
+// unfinished line, which has its prefix already.
 func withPrefix(text []byte, isInLine bool) (marked []byte) {
 	for line := range bytes.Lines(text) {
 		if !isInLine {
@@ -190,7 +203,8 @@ func withPrefix(text []byte, isInLine bool) (marked []byte) {
 	return marked
 }
 
-// send passes text to j.To, and keeps its end for Last. It trims that only at twice MaxLast, so that copies are rare.
+// send passes text to the callback j.To, if there is one, and keeps the latest output in j.last, to be reported if the
+// job fails. That buffer is trimmed only at twice MaxLast, so that copies are rare.
 func (j *Job) send(isStderr bool, text []byte) {
 	if len(j.last) > 2*MaxLast {
 		j.last = append(j.last[:0], j.last[len(j.last)-MaxLast:]...)

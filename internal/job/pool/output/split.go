@@ -31,8 +31,9 @@ type splitter struct {
 	left int    // How many of its bytes have yet to come.
 }
 
-// Write passes p to the jobs and the log, but holds back an end that may begin a mark or a tag. An empty write says that
-// no more of that will come, so it passes as plain text; see [process.Tap].
+// Write passes the worker's output p to the jobs and the log. The output has header lines that assign text to jobs. A
+// header may be split across writes, so its possible start waits in s.held. An empty write is a flush: the held bytes
+// then pass as plain text of no particular job.
 func (s *splitter) Write(p []byte) (int, error) {
 	data := p
 	if len(s.held) > 0 {
@@ -73,10 +74,12 @@ func (s *splitter) next(data []byte) int {
 	case isLine && data[len(s.secret)] == beginsTag && s.readTag(data[len(s.secret)+1:end]):
 		return end + 1
 	}
-	return s.pass(untagged, data[:len(s.secret)]) // The worker has printed its environment.
+	// The secret begins no valid header, as when the worker prints its environment. It passes as plain text.
+	return s.pass(untagged, data[:len(s.secret)])
 }
 
-// plainLength returns how many bytes of data come before the secret, or before a start of it with which data ends.
+// plainLength returns how many leading bytes of data are plain text, which ends at the secret that begins each header
+// line. If data ends with a prefix of the secret, that is excluded too, because the next write may complete it.
 func (s *splitter) plainLength(data []byte) int {
 	if i := bytes.Index(data, s.secret); i >= 0 {
 		return i
@@ -88,19 +91,21 @@ func (s *splitter) plainLength(data []byte) int {
 	return i
 }
 
-// readTag reports whether text is the id of a job and a length, and then records them.
+// readTag parses "ID LENGTH", by which a worker announces that the next LENGTH bytes belong to the job ID. If text is
+// valid, readTag records both and returns true.
 func (s *splitter) readTag(text []byte) bool {
 	id, length, _ := bytes.Cut(text, []byte(" "))
-	job, err := strconv.ParseUint(string(id), 10, 64)
-	left, failure := strconv.ParseUint(string(length), 10, 16)
-	if err != nil || failure != nil {
+	job, idErr := strconv.ParseUint(string(id), 10, 64)
+	left, lengthErr := strconv.ParseUint(string(length), 10, 16)
+	if idErr != nil || lengthErr != nil {
 		return false
 	}
 	s.job, s.left = job, int(left)
 	return true
 }
 
-// pass hands on text of the job with that id, which may be [untagged]. It returns the length of text.
+// pass sends text to the router and to the node's log, and returns its length. job is the id of the job that wrote
+// text, or [untagged] if that is not known.
 func (s *splitter) pass(job uint64, text []byte) int {
 	if len(text) > 0 {
 		s.router.route(job, s.isStderr, text)

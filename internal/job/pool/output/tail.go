@@ -32,13 +32,15 @@ type Tail struct {
 	complete   chan struct{} // Closed then. It is nil until somebody waits for that.
 }
 
-// Begin forgets everything, and returns the mark of the job with that label.
+// Begin resets t for a new job with that label. It returns the mark, a line that the worker writes to standard error
+// where the job's output begins.
 func (t *Tail) Begin(job string) (mark string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines = nil
 	t.job = job
 	t.ended = false
+	// Lines before the mark belong to earlier jobs. Without a secret, there are no marks to wait for.
 	t.skips = t.Secret != ""
 	t.isComplete, t.complete = false, nil
 	return t.Secret + job
@@ -65,7 +67,9 @@ func (t *Tail) End() {
 	t.lines, t.ended = nil, true
 }
 
-// Share is like End, for a job that begins beside others. Further lines are logged without the ids of a job.
+// Share is called when a job begins beside others, so that their output cannot be told apart. It drops the kept lines,
+// and keeps none until a job begins alone. It also clears the job labels, so that lines are logged without the ids of a
+// job.
 func (t *Tail) Share() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,9 +87,11 @@ func (t *Tail) Share() {
 func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	job = cmp.Or(t.marked, t.job) // Old helpers write no marks.
+	// Old worker libraries write no marks, so their lines count for the latest job.
+	job = cmp.Or(t.marked, t.job)
 	if t.Secret != "" {
 		if before, mark, found := bytes.Cut(line, []byte(t.Secret)); found {
+			// Text before the mark still belongs to the job of the previous mark.
 			job, t.marked = t.marked, string(bytes.TrimSpace(mark))
 			if !t.skips && t.marked == t.job && !t.isComplete {
 				t.keep(before) // The job's last line may be unfinished, like a progress display.
@@ -95,7 +101,8 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 				}
 			}
 			t.skips = t.skips && t.marked != t.job
-			if t.job == "" { // The mark is older than the call of Share.
+			// Jobs began to overlap after this mark was written, so later lines belong to no known job.
+			if t.job == "" {
 				t.marked = ""
 			}
 			return before, job, len(before) > 0
@@ -105,7 +112,8 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 	return line, job, true
 }
 
-// keep adds text to what an error may quote, if it belongs to the latest job. mu is held.
+// keep adds text to the last MaxTail bytes of standard error, which an error may quote. It ignores text from before the
+// mark that begins the latest job's output, and from after that job's end. t.mu is held.
 func (t *Tail) keep(text []byte) {
 	if !t.skips && !t.ended {
 		t.lines = append(t.lines, text...)
@@ -141,15 +149,16 @@ type Echo struct {
 func (e *Echo) Write(line []byte) (int, error) {
 	text := line
 	job := e.Tail.latest()
-	ok := true
+	hasText := true
 	if e.IsStderr {
-		text, job, ok = e.Tail.take(line)
+		text, job, hasText = e.Tail.take(line)
 	}
 	attr := slog.String("line", strings.TrimSuffix(string(text), "\n"))
-	if id, caller, isJob := strings.Cut(job, "/"); ok && isJob {
+	// The label of a job is "CONTEXT/CALLER". It is empty if the job is not known.
+	if id, caller, isJob := strings.Cut(job, "/"); hasText && isJob {
 		// Log: A line that a worker printed. The pool's setting `quiet` turns these off.
 		e.Log().Info("worker output", attr, slog.String("context", id), slog.String("caller_id", caller))
-	} else if ok {
+	} else if hasText {
 		e.Log().Info("worker output", attr)
 	}
 	return len(line), nil
