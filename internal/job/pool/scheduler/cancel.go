@@ -38,19 +38,20 @@ func (m *Machine) cancel(id uint64, kill bool) {
 	}
 }
 
-// enforceCancels handles the overdue jobs of w: those that were canceled, and have not ended cleanly in time. Only
-// the end of the worker can end them. It drains until its other jobs have ended, or until drainDeadline. If an
-// overdue job does end cleanly meanwhile, the worker takes jobs again.
-//
-// A new job would end with the worker. So w also takes none while a job settles, or while it has only canceled jobs.
+// enforceCancels stops w if it has an overdue job: one that was canceled, and did not end cleanly by its deadline. Only
+// the end of the worker can end such a job. The stop waits for the other jobs, at most until drainDeadline. If the
+// overdue job ends meanwhile, w is kept.
 func (m *Machine) enforceCancels(w *worker) {
 	var culprit *job // The overdue job with the earliest drainDeadline.
 	mayWait := false
+	// A new job would die with the worker. So w takes none (it drains) while all its jobs are canceled, or one is
+	// overdue or settling, which means that its handler returned and its cleanup goes on.
 	w.draining = w.hasOnlyCanceledJobs()
 	for i := range w.jobs {
 		j := &w.jobs[i]
 		isOverdue := m.isPast(j.deadline)
 		w.draining = w.draining || isOverdue || j.settling
+		// A job is worth waiting for if it is not canceled, and so has no deadline, or if it still has time to end.
 		mayWait = mayWait || !m.isPast(w.settleDeadline(*j))
 		if isOverdue && (culprit == nil || w.drainDeadline(*j).Before(w.drainDeadline(*culprit))) {
 			culprit = j
@@ -59,6 +60,7 @@ func (m *Machine) enforceCancels(w *worker) {
 	if culprit == nil || mayWait && !m.isPast(w.drainDeadline(*culprit)) {
 		return
 	}
+	// A killed job gets no time to clean up, so the gentle steps of the stop are skipped.
 	if slices.ContainsFunc(w.jobs, func(j job) bool { return j.killed }) {
 		m.order(Order{Action: Kill, Worker: w.id})
 	}
@@ -80,8 +82,8 @@ func (w *worker) settleDeadline(j job) time.Time {
 	return j.deadline
 }
 
-// drainDeadline returns when w is stopped if its canceled job j is still there. A killed job does not wait for
-// other jobs.
+// drainDeadline returns when w is stopped if its canceled job j has still not ended. After j.deadline, by which j
+// should have ended, the worker's other jobs get DrainTimeout to finish. A kill does not wait for them.
 func (w *worker) drainDeadline(j job) time.Time {
 	if j.killed {
 		return j.deadline

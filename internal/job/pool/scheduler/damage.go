@@ -93,6 +93,7 @@ func (m *Machine) assess(w *worker, in Input, isCanceled bool) {
 // retireDamaged gives w no more jobs, because a cancel has broken it. Its running jobs get DrainTimeout.
 func (m *Machine) retireDamaged(w *worker) {
 	w.retiring = Damaged
+	// A repeated call must not postpone the stop.
 	if w.stopAt.IsZero() {
 		w.stopAt = m.now.Add(w.gen.DrainTimeout)
 	}

@@ -18,12 +18,14 @@ func (m *Machine) submit(in Input) {
 		m.end(in.Job, PoolClosed)
 	case m.current.down:
 		m.end(in.Job, NoWorker)
+	// Only a backlog sends a Demand, which describes its waiting jobs.
 	case in.Demand != nil:
 		m.queue.JoinBacklog(m.now, in.Job, in.Caller.Owner)
 		m.update(in)
 	case in.Event == Joined:
 		m.queue.Join(m.now, in.Job, in.Caller, in.Ask)
 	default:
+		// The job itself has arrived. The queue tracks whether jobs come from one node or from several.
 		m.queue.SentBy(m.now, in.Node)
 		if replaced := m.queue.Add(m.now, in.Job, in.Caller); replaced != 0 {
 			m.end(replaced, Done)
@@ -42,8 +44,9 @@ func (m *Machine) update(in Input) {
 	}
 }
 
-// prefetch returns how many callers may be invited before a worker is free. Such a caller is then bound to this pool,
-// so at least one worker must be running.
+// prefetch returns how many waiting callers may be invited to send their jobs before a worker is free: one for each job
+// that the pool can run at once, within the queue's limit. An invited caller is bound to this pool, so none is invited
+// unless a worker runs, or each job starts its own (PerJob).
 func (m *Machine) prefetch() int {
 	if g := m.current; g.PerJob || m.isServing() {
 		return min(g.Workers*g.Concurrency, g.Queue)
@@ -51,12 +54,15 @@ func (m *Machine) prefetch() int {
 	return 0
 }
 
-// Status returns the status of the backlog id. ok is false if that has ended.
+// Status returns the pool's report to the backlog id, a caller that holds many waiting jobs. ok is false if the backlog
+// has left the queue.
 func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 	capacity := m.current.Workers * m.current.Concurrency
 	s, ok = m.queue.Status(now, id, capacity, m.prefetch())
+	// Busy out of Of places are taken, including those that are held for invited callers.
 	s.Busy = min(capacity, m.Stats().Running+m.queue.Held())
 	s.Of = capacity
+	// Soon says that a worker is on its way. Slots that the idle timeout emptied do not count.
 	s.Soon = m.expected(false) > 0
 	return s, ok
 }
@@ -66,12 +72,14 @@ func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 func (m *Machine) dispatch() {
 	g := m.current
 	for m.queue.Len() > 0 {
+		// prefetch lets some callers be invited before a worker is free. ok is false if nothing can be done now.
 		id, isInvite, ok := m.queue.Next(m.now, m.freeForQueue(), m.prefetch())
 		switch {
 		case !ok:
 			return
 		case isInvite:
 			m.order(Order{Action: Invite, Job: id})
+		// Each job gets a process of its own.
 		case g.PerJob:
 			_, slot := m.vacancies()
 			m.start(g, slot, id)
@@ -94,13 +102,16 @@ func (m *Machine) dispatchOthers() {
 	for i := range g.slots {
 		for s := &g.slots[i]; m.isWantedByOthers(s); {
 			w, room := m.roomIn(i)
+			// s.owner is the owner whose jobs failed. Room that is lent to nested calls is not offered to the queue.
 			id, isInvite, ok := m.queue.NextOfOthers(m.now, s.owner, m.leftForQueue(room))
 			if !ok {
 				break
 			}
 			switch {
+			// The next in line is a caller that has yet to send its job.
 			case isInvite:
 				m.order(Order{Action: Invite, Job: id})
+			// Each job gets a process of its own.
 			case g.PerJob:
 				m.start(g, i, id)
 			default:
@@ -111,7 +122,8 @@ func (m *Machine) dispatchOthers() {
 	}
 }
 
-// roomIn returns the worker of a slot, if any, and how many jobs the slot could take if it were not suspect.
+// roomIn returns the worker of a slot, if any, and how many jobs the slot could take if it were not suspect. A slot is
+// suspect if its jobs keep failing. Workers from before a reload do not count.
 func (m *Machine) roomIn(slot int) (_ *worker, room int) {
 	g := m.current
 	if g.PerJob { // Each job gets a new process, so only a vacant slot has room.
@@ -129,10 +141,11 @@ func (m *Machine) roomIn(slot int) (_ *worker, room int) {
 }
 
 // assign records that w runs the job id, and whether that job is a probe, which tests a slot that keeps failing. A
-// worker that reaches MaxJobs is replaced when its jobs end.
+// worker that reaches MaxJobs is replaced when its jobs end. A MaxJobs of zero means no limit.
 func (m *Machine) assign(w *worker, id uint64) {
 	g := w.gen
 	w.jobs = append(w.jobs, job{id: id, owner: m.owners[id], began: m.now, probe: g.isProbeDue(&g.slots[w.slot])})
+	// Mark w as the most recently used worker, so that others get the next job.
 	w.turn = m.nextTurn()
 	if w.given++; g.MaxJobs > 0 && w.given >= g.MaxJobs {
 		w.retiring = Recycled
@@ -155,7 +168,8 @@ func (w *worker) compare(o *worker) int {
 	return cmp.Or(cmp.Compare(w.rank(), o.rank()), cmp.Compare(len(w.jobs), len(o.jobs)), cmp.Compare(w.turn, o.turn))
 }
 
-// rank orders the workers that have room. One that may be damaged comes last, so that it becomes idle.
+// rank orders the workers that have room; the lowest rank gets the next job. A worker that a cancel may have damaged
+// comes last, so that it becomes idle and can be replaced. Other workers are ranked by the health of their slots.
 func (w *worker) rank() int {
 	if w.mayBeDamaged {
 		return math.MaxInt
@@ -172,8 +186,8 @@ func (w *worker) serves() bool {
 // isIdleAndPinged reports whether w has no job and has yet to answer a ping. It may hang, so it gets no job until then.
 func (w *worker) isIdleAndPinged() bool { return len(w.jobs) == 0 && !w.pinged.IsZero() }
 
-// isServing reports whether any worker is running and not outdated. Unlike [worker.serves], it also counts a worker
-// that takes no job at the moment, for example because it drains or is about to be recycled.
+// isServing reports whether any worker is ready for the queue, even if it takes no job at the moment. Workers that a
+// reload has outdated do not count. Neither do further workers, which run only work that other jobs wait for.
 func (m *Machine) isServing() bool {
 	for _, w := range m.workers {
 		if w.state == ready && w.retiring != Outdated && !w.gen.isFurther {
@@ -193,7 +207,8 @@ func (m *Machine) room(w *worker) int {
 }
 
 // roomForLoans returns how many more jobs w can take now, even if it is a further worker. A suspect slot, whose jobs
-// keep failing, takes a single trial job, and only when it is idle and a trial is due.
+// keep failing, takes a single trial job, and only when it is idle and a trial is due. A further worker is an extra one
+// for loans, which run the work that other jobs wait for.
 func (m *Machine) roomForLoans(w *worker) int {
 	if !w.serves() {
 		return 0
@@ -208,7 +223,7 @@ func (m *Machine) roomForLoans(w *worker) int {
 }
 
 // unused returns how many more jobs w may take within Concurrency and its lifetime limit MaxJobs, less the places that
-// are reserved for loans.
+// are reserved for loans. A loan runs work that another job waits for. A MaxJobs of zero means no limit.
 func (w *worker) unused() int {
 	n := w.gen.Concurrency - len(w.jobs)
 	if w.gen.MaxJobs > 0 {
@@ -217,7 +232,8 @@ func (w *worker) unused() int {
 	return n - w.held
 }
 
-// free returns how many more jobs can begin now.
+// free returns how many more jobs can begin now. With PerJob, each job starts its own process, so the vacant
+// slots count instead of the room in workers.
 func (m *Machine) free() (n int) {
 	if m.current.PerJob {
 		n, _ = m.vacancies()
@@ -229,8 +245,9 @@ func (m *Machine) free() (n int) {
 	return n
 }
 
-// expected returns how many more jobs can begin when the workers that are being replaced, started or pinged, or
-// that end their last jobs after a cancel, are available. Slots that are asleep count only if withAsleep is set.
+// expected returns how many more jobs will soon be able to begin without the end of a regular job. It counts the
+// current slots whose worker is starting, being replaced, answering a ping, or ending canceled jobs. Slots whose starts
+// or jobs keep failing promise nothing. Slots that the idle timeout emptied count only if withAsleep is set.
 func (m *Machine) expected(withAsleep bool) int {
 	g, slots := m.current, 0
 	counts := func(s *slot) bool {
@@ -243,6 +260,7 @@ func (m *Machine) expected(withAsleep bool) int {
 			slots++
 		}
 	}
+	// An empty slot is about to get a worker. With PerJob, it needs none in advance, and already counts as free.
 	for i := range g.slots {
 		if s := &g.slots[i]; !g.PerJob && !s.occupied && counts(s) {
 			slots++
@@ -261,8 +279,10 @@ func (m *Machine) limitQueue(in Input) {
 		m.surplus = 0
 		return
 	}
-	// Workers that are held for callers count, because the callers may not need them.
+	// The limit grows by the free workers that are held for invited callers, who may not need them, and by the workers
+	// on their way, including those of slots that must first wake up.
 	limit := m.current.Queue + min(m.free(), m.queue.Held()) + m.expected(true)
+	// Only these events add waiting jobs.
 	if in.Event == Submitted || in.Event == Joined || in.Event == Updated {
 		if m.queue.RefuseOwner(in.Job) {
 			m.rejectQueued(in.Job, OverShare)
@@ -279,6 +299,7 @@ func (m *Machine) limitQueue(in Input) {
 // rejectQueued ends a job or caller that the queue refused. A backlog, which stands for many jobs, stays in the queue,
 // and is told how many of them still count.
 func (m *Machine) rejectQueued(id uint64, why Reason) {
+	// The queue has already removed anything but a backlog.
 	if m.queue.Has(id) {
 		m.order(Order{Action: Tell, Job: id, Reason: why})
 	} else {

@@ -61,13 +61,15 @@ type streak struct {
 // failure rate of the other slots cannot explain it, w is replaced.
 func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 	g, s := w.gen, &w.gen.slots[w.slot]
+	// A neutral outcome, such as a caller's mistake, says nothing about the worker.
 	if outcome == Neutral || g != m.current {
 		return
 	}
 	const decay = 1 - 1.0/rateWindow
 	s.jobs, s.failures = s.jobs*decay+1, s.failures*decay
 	if outcome == Success {
-		if s.replaced > 0 { // Those failures say nothing about the callers' jobs.
+		// A replacement has cured the slot, so the old worker caused the failures, and the rate starts afresh.
+		if s.replaced > 0 {
 			s.jobs, s.failures = 1, 0
 		}
 		g.successes++
@@ -78,15 +80,18 @@ func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 		return
 	}
 	s.failures++
+	// While all failures have one owner, that owner's jobs may be at fault, and the slot still serves others.
 	s.isMixed = s.isMixed || s.length > 0 && s.owner != j.owner
 	s.owner = j.owner
 	s.length++
+	// The pool's count of successes is noted, so that the next probe can wait for successes elsewhere.
 	s.failedAt, s.latest = m.now, g.successes
 	if s.length <= minStreak {
 		s.first = g.successes
 	}
 	if j.probe && s.suspect {
 		s.probes++
+		// This is the chance that a healthy slot fails the shortest suspect streak, and then every probe.
 		if math.Pow(g.siblingRate(s), float64(minStreak+s.probes)) < replaceChance {
 			s.replaced++
 			w.retiring = Failing
@@ -107,12 +112,12 @@ func (m *Machine) review(g *generation) {
 			best = min(best, s.failures/max(1, s.jobs))
 		}
 	}
-	isOdd := func(s *slot) bool {
+	isFailing := func(s *slot) bool {
 		return s.replaced > 0 || s.length >= minStreak && math.Pow(best, float64(s.length)) < suspectChance
 	}
 	hasTrusted := func() bool {
 		for i := range g.slots {
-			if s := &g.slots[i]; !s.startFailed && !isOdd(s) {
+			if s := &g.slots[i]; !s.startFailed && !isFailing(s) {
 				return true
 			}
 		}
@@ -129,17 +134,19 @@ func (m *Machine) review(g *generation) {
 	g.suspects = 0
 	for i := range g.slots {
 		s := &g.slots[i]
-		was := s.suspect
-		if s.suspect = hasAlternative && isOdd(s); s.suspect {
+		wasSuspect := s.suspect
+		if s.suspect = hasAlternative && isFailing(s); s.suspect {
 			g.suspects++
-			if !was {
+			if !wasSuspect {
+				// Tell the pool that the slot has just become suspect.
 				m.order(Order{Action: Probation, Slot: i})
 			}
 		}
 	}
 }
 
-// siblingRate returns the failure rate of the slots other than s, without those that are known to be broken.
+// siblingRate returns the failure rate of the slots other than s. It leaves out slots whose current failure streak
+// already cost a worker, because these are known to be broken.
 func (g *generation) siblingRate(s *slot) float64 {
 	var jobs, failures float64
 	for i := range g.slots {
@@ -159,7 +166,8 @@ func (g *generation) isProbeDue(s *slot) bool {
 // retryTime returns from when the suspect slot s gets a job for which no other worker has room.
 //
 // The wait grows with the workers that were replaced in the slot. It is short if no job has succeeded since the streak
-// began, because nothing shows yet that the other slots are better.
+// began, because nothing shows yet that the other slots are better. A slot is suspect after an improbable streak of
+// failed jobs.
 func (g *generation) retryTime(s *slot) time.Time {
 	if g.successes == s.first {
 		return s.failedAt.Add(blindRetry)
@@ -167,9 +175,11 @@ func (g *generation) retryTime(s *slot) time.Time {
 	return s.failedAt.Add(probation[min(s.replaced, len(probation)-1)].wait)
 }
 
-// mayTry reports whether the suspect slot s may get a trial job now.
+// mayTry reports whether the slot s, which is suspect because its jobs keep failing, may get a trial job now: after
+// enough successes in other slots, or after enough time.
 func (m *Machine) mayTry(s *slot) bool {
-	if s.replaced > 1 && m.now.Sub(s.failedAt) < pause(s.replaced) { // Very short jobs must not cause constant reloads.
+	// Very short jobs reach the number of successes at once. A growing pause prevents constant restarts of the worker.
+	if s.replaced > 1 && m.now.Sub(s.failedAt) < pause(s.replaced) {
 		return false
 	}
 	return m.current.isProbeDue(s) || m.isPast(m.current.retryTime(s))
@@ -180,7 +190,8 @@ func (m *Machine) isWantedByOthers(s *slot) bool {
 	return s.suspect && !s.isMixed && m.queue.HasOthers(s.owner)
 }
 
-// rank is 1 for a slot that should get a job only if no other one has room, and otherwise 0.
+// rank is 1 for a slot that should get a job only if no other one has room, and otherwise 0. Such a slot is suspect,
+// because its jobs keep failing, and is not yet due for a job that tests it (a probe).
 func (g *generation) rank(slot int) int {
 	if s := &g.slots[slot]; s.suspect && !g.isProbeDue(s) {
 		return 1

@@ -72,13 +72,17 @@ const (
 // for an urgent loan.
 //
 // Full means that no job can start until another ends: no loan is under way, and either no worker is free or expected,
-// or jobs wait under a limit per owner.
+// or jobs wait under a limit per owner. A loan provides a worker, if need be a further (extra) one, for work that a
+// running job waits for.
 func (m *Machine) Room() (isFull bool, o Obstacle) {
+	// Policy.Workers is the limit per owner. A worker that is held for an invited caller means that a job is coming.
 	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
+	// Slots that the idle timeout emptied count as expected, because they can wake up.
 	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expected(true) == 0)
 	switch s := m.countLoanCapacity(); {
 	case s.spare > 0 || m.furtherWithRoom() != nil || s.stopping > 0: // There is room, or will be when a worker has exited.
 		return isFull, NoObstacle
+	// Starts are paused because a further worker has just failed to start.
 	case m.now.Before(m.lending.pausedUntil):
 		return isFull, CannotStart
 	case s.workers >= m.current.Further:
@@ -93,6 +97,8 @@ func (m *Machine) freeForQueue() int { return m.leftForQueue(m.free()) }
 // leftForQueue returns how many of n free places the queue may fill. A job in a further worker runs in the place of its
 // lender, the job that waits for it. If the lender has ended, that place looks free but is still in use, so it is
 // subtracted.
+//
+// A further worker is an extra one, beyond the pool's size.
 func (m *Machine) leftForQueue(n int) int {
 	for _, w := range m.workers {
 		if n == 0 || !w.gen.isFurther {
@@ -116,6 +122,7 @@ func (m *Machine) isRunning(id uint64) bool {
 // level deeper than its lender. An urgent loan, which breaks a deadlock, is deeper than all jobs, so that only its tree
 // of calls may grow.
 func (m *Machine) borrow(in Input) {
+	// No worker starts for the loan before startAt, because another node may have a free one.
 	l := &loan{Loan: *in.Loan, id: in.Job, caller: in.Caller.ID, depth: 1, startAt: m.now.Add(startDelay)}
 	for _, w := range m.workers {
 		for _, j := range w.jobs {
@@ -128,7 +135,8 @@ func (m *Machine) borrow(in Input) {
 }
 
 // noteForLoans updates the pending loans that an event concerns. Submitted links a loan to the job that its caller
-// sent, Confirmed names the caller that will send the job, and Canceled withdraws the loan.
+// sent, Confirmed names the caller that will send the job, and Canceled withdraws the loan. A loan is a request for a
+// worker for work that a running job waits for.
 func (m *Machine) noteForLoans(in Input) {
 	m.lending.loans = slices.DeleteFunc(m.lending.loans, func(l *loan) bool {
 		switch {
@@ -144,7 +152,8 @@ func (m *Machine) noteForLoans(in Input) {
 	})
 }
 
-// endLoan frees the worker of l, and orders its end. The caller removes it.
+// endLoan releases the worker that is reserved for the loan l, if any, and reports the end of the request for a worker
+// that l stands for. The caller removes l from the list of loans.
 func (m *Machine) endLoan(l *loan, why Reason) {
 	if l.worker != nil {
 		l.worker.held--
@@ -155,6 +164,8 @@ func (m *Machine) endLoan(l *loan, why Reason) {
 // serveLoans finds workers for the work that running jobs wait for. It first ends the loans that are over, and offers
 // the freed workers to the queue. It then grants what it can, oldest first, and starts the jobs that have already
 // arrived. isMoving tells deadlock detection that some loan advances.
+//
+// Each request for such a worker is a loan. settleLoan both ends loans and starts their jobs, so it runs twice.
 func (m *Machine) serveLoans() {
 	m.lending.isMoving = false
 	if len(m.lending.loans) == 0 {
@@ -174,6 +185,8 @@ func (m *Machine) serveLoans() {
 // settleLoan ends the loan l if nothing is left to wait for, and reports whether it did. The loan is done if its job
 // got a worker in the ordinary way, or can now move from the queue to the reserved worker. It is returned unused if the
 // reservation expired, the pool was reloaded, or the worker takes no more jobs.
+//
+// A loan reserves a worker for work that a running job waits for. l.Job is 0 until that work arrives.
 func (m *Machine) settleLoan(l *loan) bool {
 	isQueued := m.queue.Has(l.Job)
 	switch {
@@ -183,6 +196,7 @@ func (m *Machine) settleLoan(l *loan) bool {
 		m.endLoan(l, Done)
 	case m.isPast(l.until), l.isGranted() && l.gen != m.current, l.worker != nil && !l.worker.serves():
 		m.endLoan(l, Returned)
+	// Withdraw takes the job out of the queue. It fails while the job's caller has yet to confirm an invitation.
 	case l.isGranted() && isQueued && m.queue.Withdraw(l.Job):
 		m.beginLoan(l)
 		m.endLoan(l, Done)
@@ -193,15 +207,18 @@ func (m *Machine) settleLoan(l *loan) bool {
 }
 
 // beginLoan starts the job of the granted loan l in the reserved worker, or with PerJob in a new process. A stream
-// occupies its lender's place only for streamTurn, because the lender may make other calls before it reads on.
+// occupies its lender's place only for streamTurn, because the lender may make other calls before it reads on. The
+// lender is the running job that waits for this one.
 func (m *Machine) beginLoan(l *loan) {
 	w := l.worker
+	// With PerJob, each job has its own process, so no worker was reserved.
 	if w == nil {
 		w = m.startFurther(l.Job)
 	} else {
 		m.assign(w, l.Job)
 		m.order(Order{Action: Run, Worker: w.id, Job: l.Job})
 	}
+	// The job was just appended. Its depth is how deeply it is nested in calls that wait for each other.
 	j := &w.jobs[len(w.jobs)-1]
 	j.lender, j.depth = l.Lender, l.depth
 	if l.IsStream {
@@ -231,8 +248,11 @@ func (s *loanCapacity) use(lender uint64, depth int) {
 // per owner, ordinary workers are spare only if the pool may have no further ones. A granted loan without a worker
 // (PerJob) counts as the process that it will start.
 func (m *Machine) countLoanCapacity() loanCapacity {
+	// A loan runs work that a job waits for, in a spare ordinary worker or in a further (extra) one.
 	s := loanCapacity{lenders: map[uint64]bool{}}
-	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) { // Other owners keep their share.
+	// Policy.Workers is the limit per owner, or 0. Under a limit, free workers are kept for the other owners.
+	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) {
+		// Workers that are held for invited callers are not spare.
 		s.spare = m.free() - m.queue.Held()
 	}
 	for _, w := range m.workers {
@@ -248,6 +268,7 @@ func (m *Machine) countLoanCapacity() loanCapacity {
 		if w.state >= stopping {
 			s.stopping++
 		} else if len(w.jobs) == 0 && !w.serves() {
+			// The worker is starting or answering a ping, so its room is available soon.
 			s.coming += w.gen.Concurrency
 		}
 	}
@@ -276,6 +297,8 @@ func (m *Machine) takesSeat(w *worker) bool {
 // Unless the loan is urgent, each lender gets one further worker at a time, and the second half of them is only for the
 // deepest loan. Otherwise all trees of calls could grow to the limit, and none could finish.
 func (m *Machine) provide(l *loan, s *loanCapacity) bool {
+	// The lender is the job that waits for the loan's work, and lends its seat, or right to run. Further workers are
+	// extra ones for loans. An urgent loan breaks a deadlock.
 	g := m.current
 	// With a limit per owner, a job lends its seat only once at a time, unless that would leave a deadlock.
 	mayUseSpare := g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]
@@ -296,13 +319,16 @@ func (m *Machine) provide(l *loan, s *loanCapacity) bool {
 		m.grant(l, w)
 	case s.coming > 0:
 		s.coming--
+	// The limit is reached, or starts are paused after a failed one.
 	case s.workers >= g.Further || m.now.Before(m.lending.pausedUntil):
 		return s.stopping > 0
 	case m.isPast(l.startAt): // Until then the loan only takes the seat, because a worker may become free.
 		s.workers++
 		if g.PerJob {
+			// The process starts only with its job, so there is no worker to reserve.
 			m.grant(l, nil)
 		} else {
+			// The new worker starts without a job. This loan will take one of its places.
 			s.coming += g.Concurrency - 1
 			m.startFurther(0)
 		}
@@ -315,6 +341,7 @@ func (m *Machine) provide(l *loan, s *loanCapacity) bool {
 // because the process starts only with its job.
 func (m *Machine) grant(l *loan, w *worker) {
 	l.worker, l.until = w, m.now.Add(loanHold)
+	// The loan remembers the current rules, because a reload voids the reservation.
 	l.gen = m.current
 	if w != nil {
 		w.held++
@@ -322,7 +349,8 @@ func (m *Machine) grant(l *loan, w *worker) {
 	m.order(Order{Action: Invite, Job: l.id})
 }
 
-// furtherWithRoom returns the oldest further worker that has room, or nil. So the others become idle, and stop.
+// furtherWithRoom returns the oldest further worker that has room, or nil. Further workers are extra ones for work that
+// running jobs wait for. Preferring the oldest lets the others become idle and stop.
 func (m *Machine) furtherWithRoom() *worker {
 	for _, w := range m.workers {
 		if w.gen.isFurther && m.roomForLoans(w) > 0 {
@@ -345,7 +373,9 @@ func (m *Machine) startFurther(id uint64) *worker {
 	return m.workers[len(m.workers)-1]
 }
 
-// wakeForLoans calls consider with each time at which a loan may change.
+// wakeForLoans calls consider with each time at which a pending loan (a request for a worker for a nested call) may
+// advance: when the pause after a failed start ends, a worker may start for a loan, a reservation expires, or a stream
+// gives its borrowed place back. consider must ignore zero times.
 func (m *Machine) wakeForLoans(consider func(time.Time)) {
 	if len(m.lending.loans) == 0 {
 		return

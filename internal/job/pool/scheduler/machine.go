@@ -95,6 +95,7 @@ type job struct {
 // can start is never refused. With Once, no worker is replaced, so the machine closes when none serves.
 func (m *Machine) Step(now time.Time, in Input) []Order {
 	m.now, m.orders = now, m.orders[:0]
+	// Zero means that the event concerns no worker. Events about a worker that is already gone are ignored.
 	if in.Worker == 0 {
 		m.handle(in)
 	} else if i := slices.IndexFunc(m.workers, func(w *worker) bool { return w.id == in.Worker }); i >= 0 {
@@ -110,6 +111,7 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 	m.endPause()
 	m.dispatch()
 	m.dispatchOthers()
+	// Find workers for the work that running jobs wait for.
 	m.serveLoans()
 	m.startMissing()
 	m.limitQueue(in)
@@ -121,26 +123,33 @@ func (m *Machine) handle(in Input) {
 	if in.Event == Submitted {
 		m.owners[in.Job] = in.Caller.Owner
 	}
+	// A loan is a request for a worker for work that a running job waits for. Borrowed adds one, and other events may
+	// update or withdraw it.
 	m.noteForLoans(in)
 	switch in.Event {
 	case Borrowed:
 		m.borrow(in)
+	// A job arrives, or a caller lines up to send its job when invited.
 	case Submitted, Joined:
 		m.submit(in)
+	// An invited caller confirms that it sends its job. If the job is already here, the caller's own entry ends.
 	case Confirmed:
 		if m.queue.ConfirmFor(in.Job, in.Caller.ID) {
 			m.end(in.Job, Done)
 		}
+	// The caller wants its job back, which works only while the job waits.
 	case Revoked:
 		if m.queue.Remove(in.Job) {
 			m.end(in.Job, Returned)
 		}
+	// A caller with many waiting jobs reports its demand.
 	case Updated:
 		m.update(in)
 	case Canceled, Killed:
 		m.cancel(in.Job, in.Event == Killed)
 	case Configured:
 		m.configure(*in.Rules)
+	// The files of a job were stored, so the disk has room.
 	case Stored:
 		m.current.stored()
 	case Aborted:
@@ -156,8 +165,10 @@ func (m *Machine) handleWorker(w *worker, in Input) {
 	switch {
 	case in.Event == Exited:
 		m.exit(w, in)
+	// The program for the worker's job could not be started.
 	case in.Event == Unstarted:
 		m.refuse(w)
+	// The files of the job could not be stored. IsFull says that the disk is full or broken.
 	case in.Event == Unstored:
 		m.storageFailed(w, in.IsFull)
 	case w.state < stopping: // Once a worker is stopping, only its exit counts.
@@ -174,8 +185,10 @@ func (m *Machine) handleLiveWorker(w *worker, in Input) {
 		m.accept(w, in)
 	case in.Event == Answered:
 		m.answer(w, in)
+	// The worker asks to be replaced when its jobs have ended.
 	case in.Event == Retired:
-		if w.given == 0 && w.retiring == 0 { // Otherwise a program that always retires would be started in a loop.
+		// Retiring before the first job counts once as a failure, whose backoff prevents a loop of restarts.
+		if w.given == 0 && w.retiring == 0 {
 			m.fail(w)
 		}
 		w.retiring = Recycled
@@ -184,6 +197,7 @@ func (m *Machine) handleLiveWorker(w *worker, in Input) {
 		}
 	case in.Event == Ponged:
 		w.heard, w.pinged = m.now, time.Time{}
+	// The worker violated the protocol or closed its pipe. No job is to blame for the stop.
 	case in.Event == Broken:
 		m.fail(w)
 		m.stop(w, Fault, 0)
@@ -197,6 +211,7 @@ func (m *Machine) handleLiveWorker(w *worker, in Input) {
 // the worker will report the end of its cleanup (Settling).
 func (m *Machine) answer(w *worker, in Input) {
 	i := w.find(in.Job)
+	// Ignore an answer about a job that w does not have.
 	if i < 0 {
 		return
 	}
@@ -212,6 +227,7 @@ func (m *Machine) answer(w *worker, in Input) {
 	case j.canceled:
 		m.end(j.id, JobCanceled)
 	default:
+		// Only jobs that were not canceled count for the average duration and for the health of the slot.
 		m.queue.Took(m.now, m.now.Sub(j.began))
 		m.end(j.id, Done)
 		m.recordOutcome(w, in.Outcome, j)
@@ -235,10 +251,12 @@ func (m *Machine) supervise(w *worker) {
 	if w.state >= stopping {
 		return
 	}
+	// enforceCancels sets this again while a canceled job should keep new jobs away.
 	w.draining = false
 	switch {
 	case len(w.jobs) > 0:
 		m.enforceCancels(w)
+		// stopAt is set only if a cancel has damaged the worker. The 0 in each stop says that no job is to blame.
 		if w.state < stopping && m.isPast(w.stopAt) && w.gen.Concurrency > 1 {
 			m.stop(w, Damaged, 0)
 		}
@@ -249,6 +267,7 @@ func (m *Machine) supervise(w *worker) {
 	case w.yielding:
 		m.stop(w, Outdated, 0)
 	case m.isPast(w.idleDeadline()) && (m.queue.Demand() == 0 || w.gen.isFurther):
+		// The slot stays empty until a job needs it.
 		w.gen.slots[w.slot].asleep = true
 		m.stop(w, Idle, 0)
 	}
@@ -264,7 +283,8 @@ func (m *Machine) supervise(w *worker) {
 	}
 }
 
-// idleDeadline returns when w is stopped if it gets no job, or the zero time.
+// idleDeadline returns when w is stopped if it gets no job. It returns the zero time if w is not ready, has a job or is
+// reserved for one, or if the pool has no idle timeout.
 func (w *worker) idleDeadline() time.Time {
 	if w.state != ready || len(w.jobs)+w.held > 0 || w.gen.IdleTimeout == 0 {
 		return time.Time{}
@@ -282,6 +302,7 @@ func (w *worker) pingDeadline() time.Time {
 	switch {
 	case !getsPings || isTooBusy || w.held > 0:
 		return time.Time{}
+	// No ping is outstanding.
 	case w.pinged.IsZero():
 		return w.heard.Add(w.gen.PingInterval)
 	}
@@ -290,6 +311,8 @@ func (w *worker) pingDeadline() time.Time {
 
 // stop orders w to stop. culprit is the job whose cancel is the cause, or 0.
 func (m *Machine) stop(w *worker, cause Cause, culprit uint64) {
+	// w.reason is what the jobs that are not canceled are told when w exits. Collateral blames the cancel of another
+	// job.
 	switch cause {
 	case Cancel, Damaged:
 		w.reason = Collateral
@@ -304,6 +327,7 @@ func (m *Machine) stop(w *worker, cause Cause, culprit uint64) {
 
 // exit ends the jobs of w, which has exited, and frees its slot unless some of its processes have survived.
 func (m *Machine) exit(w *worker, in Input) {
+	// Nobody ordered this worker to stop.
 	if w.state < stopping {
 		m.recordOwnExit(w, in.Outcome)
 	}
@@ -314,30 +338,34 @@ func (m *Machine) exit(w *worker, in Input) {
 			m.end(j.id, w.reason)
 		}
 	}
+	// With surviving processes, w lingers in its slot until a second exit event reports their end.
 	w.jobs, w.state = nil, lingering
 	if !in.Survivors {
+		// The turn records the order in which slots were freed, so that the oldest is reused first.
 		w.gen.slots[w.slot].occupied, w.gen.slots[w.slot].turn = false, m.nextTurn()
 		w.gen.live--
 		m.workers = slices.DeleteFunc(m.workers, func(o *worker) bool { return o == w })
 	}
 }
 
-// recordOwnExit records that w has exited without being stopped. That is how a program without a protocol completes its
-// job; for any other worker, it is a failure.
+// recordOwnExit records that w exited without being stopped. With PerJob, a process runs exactly one job, and completes
+// it by exiting. For any other worker, the exit is a failure.
 func (m *Machine) recordOwnExit(w *worker, outcome Outcome) {
 	if !w.gen.PerJob {
 		m.fail(w)
 		return
 	}
 	w.reason = Done
+	// Update the average duration of jobs.
 	m.queue.Took(m.now, m.now.Sub(w.jobs[0].began))
 	w.gen.worked(w.slot)
-	if w.gen.Variables != nil { // Other slots are all alike, so none can be at fault.
+	// Only slots with their own environment variables, which may select a device, can differ in health.
+	if w.gen.Variables != nil {
 		m.recordOutcome(w, outcome, w.jobs[0])
 	}
 }
 
-// close ends all waiting jobs and stops all workers.
+// close drops a pending reload, ends all waiting jobs, and stops all workers that are not stopping yet.
 func (m *Machine) close() {
 	m.closed = true
 	m.rollback()
@@ -349,7 +377,8 @@ func (m *Machine) close() {
 	}
 }
 
-// Wake returns when the machine needs a [Tick], or the zero time. An earlier tick does no harm.
+// Wake returns the earliest future deadline, at which the machine needs a [Tick], or the zero time if there is none. An
+// earlier tick does no harm.
 func (m *Machine) Wake() (at time.Time) {
 	consider := func(t time.Time) {
 		isAhead := !t.IsZero() && t.After(m.now)
@@ -362,6 +391,7 @@ func (m *Machine) Wake() (at time.Time) {
 		consider(w.pingDeadline())
 		consider(w.stopAt)
 		for _, j := range w.jobs {
+			// The deadlines of a cancel decide when to stop the worker, so they do not matter once it is stopping.
 			if j.canceled && w.state == ready {
 				consider(j.deadline)
 				consider(w.drainDeadline(j))
@@ -373,6 +403,7 @@ func (m *Machine) Wake() (at time.Time) {
 	for i := range g.slots {
 		s := &g.slots[i]
 		consider(s.backoff.until)
+		// A slot whose jobs keep failing gets a trial job after a while.
 		if s.suspect {
 			consider(g.retryTime(s))
 		}
@@ -383,11 +414,14 @@ func (m *Machine) Wake() (at time.Time) {
 	return at
 }
 
-// Stats returns the current numbers.
+// Stats counts the workers by state, the jobs, and the slots that are suspect (their jobs keep failing) or asleep
+// (emptied by the idle timeout).
 func (m *Machine) Stats() Stats {
 	g := m.current
+	// Share is Queued without rounding: a caller that waits at n pools counts as 1/n.
 	s := Stats{Capacity: g.Workers * g.Concurrency, Suspect: g.suspects, Queued: m.queue.Waiting(), Share: m.queue.Share()}
 	for _, w := range m.workers {
+		// A further worker is an extra one for work that running jobs wait for.
 		if w.gen.isFurther {
 			s.Further++
 		}
@@ -408,6 +442,7 @@ func (m *Machine) Stats() Stats {
 			s.Asleep++
 		}
 	}
+	// The pool is down if no worker can start. A closed pool reports no faults.
 	s.Down = !m.closed && (g.down || m.isStuck())
 	s.NoStorage = !m.closed && g.unstored >= maxFailures
 	return s

@@ -15,13 +15,17 @@ type trial struct {
 // trial. With PerJob and no variables, Workers may be huge, so slots are allocated only as needed.
 func (m *Machine) configure(r Rules) {
 	m.rollback()
-	m.surplus = m.queue.Waiting() // The trial may take a worker that a job waits for.
+	// The jobs that wait now may exceed the queue's limit, because the trial may take a worker that they wait for.
+	m.surplus = m.queue.Waiting()
 	g := &generation{Rules: r}
+	// A target of -1 says that no slot is being vacated for the trial yet.
 	m.trial = &trial{generation: g, target: -1}
 	size := r.Workers
 	if r.PerJob && r.Variables == nil {
 		size = 0
-		for _, w := range m.workers { // Each slot that conflicts with an old worker needs an entry, see vacancies.
+		// A slot without an entry counts as vacant. So each slot that an old worker may block needs one: its own, and
+		// all that had environment variables, which may name its device.
+		for _, w := range m.workers {
 			size = max(size, min(max(w.gen.firstSlot+w.slot+1, len(w.gen.Variables)), r.Workers))
 		}
 	}
@@ -29,7 +33,8 @@ func (m *Machine) configure(r Rules) {
 	switch {
 	case m.closed:
 		m.rollback()
-	case r.PerJob: // There is no worker to wait for.
+	// Processes start only with their jobs, so there is no worker to wait for.
+	case r.PerJob:
 		m.commit()
 	}
 }
@@ -43,6 +48,7 @@ func (m *Machine) advanceTrial() {
 		return
 	}
 	if t.started {
+		// A lingering worker has exited, and only left processes behind.
 		if !slices.ContainsFunc(m.workers, func(w *worker) bool { return w.gen == t.generation && w.state != lingering }) {
 			m.rollback()
 		}
@@ -51,13 +57,16 @@ func (m *Machine) advanceTrial() {
 	candidates := m.candidates()
 	for _, i := range candidates {
 		if m.isVacant(t.generation, i) {
+			// The worker starts without a job.
 			m.start(t.generation, i, 0)
 			t.started = true
 		}
 	}
 	if t.started {
+		// No slot needs to be vacated any more.
 		t.target = -1
-	} else if !slices.Contains(candidates, t.target) { // There is none yet, or its slot has begun to fail.
+	} else if !slices.Contains(candidates, t.target) {
+		// No slot was chosen yet, or the chosen one has begun to fail.
 		t.target = slices.MinFunc(candidates, func(a, b int) int { return m.cost(a) - m.cost(b) })
 	}
 	for _, w := range m.workers {
@@ -65,8 +74,9 @@ func (m *Machine) advanceTrial() {
 	}
 }
 
-// candidates returns the slots in which the trial may start workers. It avoids those that fail with the current
-// rules, because a failure there would say nothing about the new ones.
+// candidates returns the slots in which a pending reload (the trial) may start workers. It avoids slots whose starts or
+// jobs fail under the current rules, because a failure there would say nothing about the new ones. If all slots fail,
+// all are candidates.
 func (m *Machine) candidates() []int {
 	var all, good []int
 	for i := range m.trial.slots {
@@ -81,7 +91,8 @@ func (m *Machine) candidates() []int {
 	return good
 }
 
-// cost returns how many jobs must end before slot i of the trial is vacant.
+// cost returns how many jobs must end before the pending reload can start a worker in slot i: those of all
+// workers that hold that slot or its device.
 func (m *Machine) cost(i int) (jobs int) {
 	for _, w := range m.workers {
 		if conflicts(m.trial.generation, i, w.gen, w.slot) {
@@ -96,22 +107,25 @@ func (t *trial) reserves(g *generation, i int) bool {
 	return t.target >= 0 && conflicts(t.generation, t.target, g, i)
 }
 
-// commit makes the trial the current generation. All other workers finish their jobs and stop.
+// commit makes the rules of the pending reload (the trial) the current ones. Workers with other rules finish
+// their jobs and stop.
 func (m *Machine) commit() {
 	m.current = m.trial.generation
+	// Jobs that already wait are not refused, even if the new limit of the queue is lower.
 	m.surplus = m.queue.Waiting()
 	m.queue.SetPolicy(m.current.Policy)
 	m.endTrial(Commit)
 }
 
-// rollback drops the trial, if there is one.
+// rollback drops the pending reload, if there is one.
 func (m *Machine) rollback() {
 	if m.trial != nil {
 		m.endTrial(Rollback)
 	}
 }
 
-// endTrial retires the workers that do not belong to the current generation, and reports how the trial has ended.
+// endTrial ends a pending reload, and reports how, which is Commit or Rollback. No worker has to yield its slot to the
+// reload any more. Workers whose rules are not the current ones stop when their jobs have ended.
 func (m *Machine) endTrial(how Action) {
 	m.trial = nil
 	for _, w := range m.workers {
@@ -139,6 +153,7 @@ func (m *Machine) isVacant(g *generation, i int) bool {
 // Without variables, slots stand for no device, so a new worker may start beside the old one during a reload. That does
 // not hold with PerJob, where the slots limit how many jobs run.
 func conflicts(a *generation, i int, b *generation, k int) bool {
+	// A generation is one version of the pool's rules. Convert its indexes to slot numbers of the whole pool.
 	i, k = a.firstSlot+i, b.firstSlot+k
 	switch {
 	case a == b:
@@ -150,7 +165,7 @@ func conflicts(a *generation, i int, b *generation, k int) bool {
 	return i == k || a.variables(i) != b.variables(i) && a.variables(k) != b.variables(k)
 }
 
-// variables returns the variables of slot i, or "" if it has none.
+// variables returns the environment variables of slot i in a comparable form, or "" if it has none.
 func (g *generation) variables(i int) string {
 	if i < len(g.Variables) {
 		return g.Variables[i]

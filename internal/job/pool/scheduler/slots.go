@@ -63,6 +63,7 @@ func pause(n int) time.Duration { return min(maxPause, firstPause<<min(n, 16)) }
 func (m *Machine) start(g *generation, slot int, id uint64) {
 	m.lastID++
 	w := &worker{id: m.lastID, gen: g, slot: slot, born: m.now}
+	// Such a process never reports that it is ready.
 	if id != 0 {
 		w.state = ready
 		m.assign(w, id)
@@ -70,6 +71,8 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 	g.slots[slot].occupied = true
 	g.live++
 	m.workers = append(m.workers, w)
+	// Trial tells the pool to use the rules of a pending reload. A further (extra) worker also has a generation of its
+	// own, but that is a copy of the current rules.
 	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: g.firstSlot + slot, Trial: g != m.current && !g.isFurther})
 }
 
@@ -78,6 +81,7 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 func (m *Machine) accept(w *worker, in Input) {
 	g := w.gen
 	w.state = ready
+	// The worker says whether it can be kept after a cancel, and whether it answers pings.
 	w.keepable = in.Keepable
 	w.pingable = in.Pingable
 	w.used = m.now
@@ -86,6 +90,7 @@ func (m *Machine) accept(w *worker, in Input) {
 	g.slots[w.slot].startFailed = false
 	g.down = false
 	g.backoff = backoff{}
+	// This slot can now take the jobs of failing slots, which may make these suspect.
 	m.review(g)
 	if m.trial != nil && g == m.trial.generation {
 		m.commit()
@@ -95,6 +100,7 @@ func (m *Machine) accept(w *worker, in Input) {
 // worked records that the worker of a slot has ended a job, so that earlier failed starts are forgotten.
 func (g *generation) worked(slot int) {
 	g.slots[slot].backoff = backoff{}
+	// A process for one job never reports that it is ready, so only the end of its job resets the pool's count.
 	if g.PerJob {
 		g.backoff.failures = 0
 	}
@@ -114,6 +120,7 @@ func (m *Machine) fail(w *worker) {
 		return
 	}
 	g, s := w.gen, &w.gen.slots[w.slot]
+	// A further worker is an extra one for work that running jobs wait for.
 	if g.isFurther && w.given == 0 {
 		m.lending.pausedUntil = m.now.Add(furtherPause)
 	}
@@ -125,6 +132,7 @@ func (m *Machine) fail(w *worker) {
 		return
 	}
 	s.startFailed = true
+	// This slot can no longer take the jobs of failing slots, so these may have to serve again.
 	m.review(g)
 	// Workers that started together count as one failure.
 	if g.cannotStart() && (g.backoff.failures == 0 || !w.born.Before(g.failedAt)) {
@@ -152,20 +160,24 @@ func (m *Machine) isStuck() bool {
 			return false
 		}
 	}
+	// Without slots, the pool is not configured yet, or allocates them on demand.
 	return len(g.slots) > 0
 }
 
 // refuse removes w, whose program could not be started for its job, and refuses the job. After maxFailures in a
 // row, all jobs are refused for retryPause.
 func (m *Machine) refuse(w *worker) {
+	// If w was already ordered to stop, the failed start does not count.
 	if w.state < stopping {
 		g := w.gen
 		w.state, w.reason = stopping, NoWorker
+		// A failure under other rules than the current ones must not take the pool down.
 		if g.backoff.failures++; g.backoff.failures >= maxFailures && g == m.current {
 			g.down, g.backoff.until = true, m.now.Add(retryPause)
 			m.flush(NoWorker)
 		}
 	}
+	// Handle it as an exit without surviving processes, which ends the job with w.reason.
 	m.exit(w, Input{})
 }
 
@@ -176,7 +188,8 @@ func (m *Machine) endPause() {
 	}
 }
 
-// mayStart reports whether a worker of the current generation may start in slot i now.
+// mayStart reports whether a worker of the current generation may start in slot i now. A generation is one version of
+// the pool's rules. The pool and each slot back off after failures.
 func (m *Machine) mayStart(i int) bool {
 	g := m.current
 	if m.closed || !m.isVacant(g, i) {
@@ -190,10 +203,13 @@ func (m *Machine) mayStart(i int) bool {
 // startMissing starts workers in the vacant slots. Slots whose latest start has failed try again one at a time.
 func (m *Machine) startMissing() {
 	g := m.current
+	// Such a pool starts a process only with its job.
 	if g.PerJob {
 		return
 	}
+	// Slots that the idle timeout emptied stay asleep unless waiting jobs need them.
 	m.wakeSlots()
+	// retry is the failed slot that was freed longest ago (the lowest turn), or -1. All workers start without a job.
 	retry := -1
 	for i := range g.slots {
 		s := &g.slots[i]
@@ -220,9 +236,12 @@ func (m *Machine) wakeSlots() {
 		return
 	}
 	free := m.free()
-	if free > m.queue.Held() { // The jobs wait because of a limit of their owners.
+	// Some free workers are not even held for invited callers. So the jobs wait because of a limit per owner, and more
+	// workers would not help.
+	if free > m.queue.Held() {
 		return
 	}
+	// Sleeping slots do not count as expected here.
 	need := m.queue.Demand() - free - m.expected(false)
 	for _, suspect := range []bool{false, true} { // Healthy slots wake first.
 		for i := range g.slots {
@@ -230,6 +249,7 @@ func (m *Machine) wakeSlots() {
 			if need <= 0 || !s.asleep || s.suspect != suspect {
 				continue
 			}
+			// A suspect slot gets a job if a trial is due, or if only one owner's jobs failed there and others wait.
 			if !suspect || m.mayTry(s) || m.isWantedByOthers(s) {
 				s.asleep = false
 				need -= g.Concurrency
@@ -241,7 +261,7 @@ func (m *Machine) wakeSlots() {
 // vacancies returns how many programs of a pool with PerJob may start now, and the slot for the next one.
 //
 // Healthy slots are preferred, and then the one that was freed longest ago. Workers may be huge, so a slot is allocated
-// only when no existing one is usable.
+// only when no existing one is usable. With PerJob, each job gets its own process.
 func (m *Machine) vacancies() (n, best int) {
 	g := m.current
 	if m.closed || g.down || m.now.Before(g.backoff.until) { // A pause also holds for the slots that have no entry yet.
@@ -264,5 +284,6 @@ func (m *Machine) vacancies() (n, best int) {
 		best = len(g.slots)
 		g.slots = append(g.slots, slot{})
 	}
+	// The slots that are not allocated yet are vacant, too.
 	return n + g.Workers - len(g.slots), best
 }

@@ -19,9 +19,11 @@ func (m *Machine) storageFailed(w *worker, isFull bool) {
 	if isFull && !g.down {
 		g.backoff.until = m.now.Add(min(retryPause, pause(g.unstored-maxFailures)))
 	}
+	// Unless w was already stopped for another reason, its job ends normally, and the worker is not blamed.
 	if w.state < stopping {
 		w.state, w.reason = stopping, Done
 	}
+	// Handle it as an exit without surviving processes.
 	m.exit(w, Input{})
 }
 
