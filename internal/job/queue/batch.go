@@ -39,7 +39,8 @@ type Tally struct {
 	Since, Ended time.Time // The first request, and the last end.
 }
 
-// TallyOf returns the tally of one run.
+// TallyOf returns a tally that counts only r. Stores add up the tallies that agree in batch, repeated run, label,
+// owner, actor and state.
 func TallyOf(r *journal.Run) Tally {
 	return Tally{
 		Batch: r.Batch, Repeats: r.Repeats, Label: r.Label, By: r.By, Actor: r.Actor.Name, State: r.State,
@@ -50,6 +51,7 @@ func TallyOf(r *journal.Run) Tally {
 // Add merges other into t: it sums the runs, and keeps the newest id, the earliest request and the latest end.
 func (t *Tally) Add(other *Tally) {
 	t.Runs += other.Runs
+	// Ids begin with a timestamp, so the greater one is newer.
 	if bytes.Compare(other.Newest[:], t.Newest[:]) > 0 {
 		t.Newest = other.Newest
 	}

@@ -131,6 +131,7 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 			return Answer{}, cmp.Or(context.Cause(ctx), err)
 		}
 		a, err := c.Try(limited, r)
+		// Zero means no refusal. A permanent refusal also applies to every earlier copy of the start.
 		isFinal := a.Refusal == 0 || a.Refusal.isPermanent()
 		if isSent && isStart && !isFinal { // An earlier try may still arrive, and be accepted.
 			return a, ErrUnanswered
@@ -151,6 +152,7 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	}
 	a, err = c.send(ctx, r, timeout)
 	if err != nil && !errors.As(err, new(*fault.TooLarge)) {
+		// Forget the last answer, so that the next request pings first.
 		c.answered.Store(nil)
 		return Answer{}, ErrUnanswered
 	}
@@ -167,6 +169,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	ctx, stop := lag.WithTimeout(ctx, timeout)
 	defer stop()
 	data, err := c.Bus.Request(ctx, Subject(c.Realm), EncodeRequest(r, time.Now()))
+	// An exchange is a node's request for runs to work on.
 	if _, isExchange := r.(*Exchange); isExchange && err == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = ctx.Err() // The node has stalled, and may have missed cancels of the runs that it was given.
 	}
@@ -176,7 +179,9 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	if err != nil {
 		return a, err
 	}
-	if a.Level < minLevel { // Its term may be over, and the next dispatcher may have carried r out.
+	// Level is the protocol version. The outcome is uncertain, because a newer dispatcher may have replaced the old one
+	// and carried r out.
+	if a.Level < minLevel {
 		return a, ErrUnanswered
 	}
 	c.answered.Store(new(time.Now()))
@@ -214,14 +219,17 @@ func (c *Client) Find(ctx context.Context) error {
 func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 	ctx, stop := lag.WithTimeout(ctx, AnswerTimeout)
 	defer stop()
+	// Any answer proves that a registrar runs, so the questions are dummies.
 	_, err := c.Bus.Request(ctx, prefix(c.Realm)+"api.runs", Marshal(journal.RunQuery{}))
-	if errors.Is(err, fault.ErrUnreachable) { // A registrar may know no runs at all, as that of package clustertest.
+	// Some registrars, such as that of package clustertest, serve no lists of runs. Try a search for work instead.
+	if errors.Is(err, fault.ErrUnreachable) {
 		_, err = journal.LocateOwned(ctx, c.Bus, c.Realm, "nobody")
 	}
 	if err != nil {
 		return false
 	}
-	_, err = c.send(ctx, Ping{}, pingTimeout) // That registrar may just have started.
+	// Ping once more, because the registrar may have started after the caller's ping.
+	_, err = c.send(ctx, Ping{}, pingTimeout)
 	return errors.Is(err, fault.ErrUnreachable)
 }
 
@@ -298,6 +306,7 @@ const maxEnded = 100_000
 func (c *Client) complete(ctx context.Context, r Request) (Answer, error) {
 	for sum := (Answer{}); ; {
 		a, err := c.Ask(ctx, r)
+		// Run and Tree are states, so the latest answer counts. OnTheirWay counts runs that are being handed to nodes.
 		sum.Run, sum.Tree = a.Run, a.Tree
 		sum.Count += a.Count
 		sum.OnTheirWay += a.OnTheirWay

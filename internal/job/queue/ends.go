@@ -12,9 +12,11 @@ import (
 // call may safely be repeated.
 func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []journal.RunRecord) (stored int, err error) {
 	for stored < len(ends) {
+		// An Exchange is a node's report to the dispatcher. The records take at most half a message, as a margin.
 		x := Exchange{Node: node}
 		room := min(MaxPart, c.Bus.MaxPayload()/2)
 		for _, end := range ends[stored:] {
+			// Trim the record to the limits of the history and of a message.
 			c.Fit(&end)
 			if room -= end.Size(); room < 0 && len(x.Ended) > 0 {
 				break

@@ -11,13 +11,15 @@ func (q *Queue) Age(now time.Time) time.Duration {
 	if q.Waiting == 0 || q.Oldest.IsZero() {
 		return 0
 	}
-	return max(0, now.Sub(q.Oldest)) // Another clock has set Oldest.
+	// Oldest comes from another machine's clock, which may be ahead.
+	return max(0, now.Sub(q.Oldest))
 }
 
 // IsIdle reports whether there is nothing to say about q, except that runs are accepted for its name.
 func (q *Queue) IsIdle() bool { return q.Waiting == 0 && q.Running == 0 && len(q.Failing) == 0 }
 
-// Total returns the sums of the runs of all queues, and the oldest time.
+// Total adds up the counts of runs of all queues. Its Oldest is the earliest of all queues, ignoring the zero time of a
+// queue in which no due run waits.
 func (s *Status) Total() (sum Queue) {
 	for _, q := range s.Queues {
 		sum.Waiting += q.Waiting
@@ -63,6 +65,7 @@ func (s *Status) Problems() (problems []string) {
 	if len(failing) > 0 {
 		problems = append(problems, fmt.Sprintf("runs fail at %s, but not on other nodes: tandem runs --state failed shows why", strings.Join(failing, ", ")))
 	}
+	// Lasts says that the queue is on a disk or in a database.
 	if sum.Waiting > 0 && !s.Lasts {
 		problems = append(problems, fmt.Sprintf("the queued runs (%d) end with the last registrar: give registrars --state-dir, on Kubernetes with persistence, or --database", sum.Waiting))
 	}

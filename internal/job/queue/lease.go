@@ -59,6 +59,7 @@ type Enforcement struct {
 // groups. A negative value means no lease. The deadline is the timeout plus the time that killing the processes may
 // take.
 func (e *Enforcement) Apply(r *journal.Run, w *Waiting) {
+	// A lease is how long the work may go on without a confirmation from the registrars.
 	r.LostAfter, r.KilledAfter = 0, 0
 	if e == nil || w.Limits == nil {
 		return

@@ -58,6 +58,7 @@ type Waiters []Waiter
 // it proves that it is still the leader.
 func IsSample(r Request) bool {
 	switch r := r.(type) {
+	// These only inform users: when runs of silent nodes become lost, and why runs wait.
 	case Forecast, Waiters:
 		return true
 	case StatusQuery:

@@ -28,7 +28,7 @@ const (
 
 var retryOnNames = []string{"error", "timeout", "drained", "lost"}
 
-// ParseRetryOn reads names that are separated by commas.
+// ParseRetryOn parses a list like "error,lost" into a bit set. Bit i stands for retryOnNames[i].
 func ParseRetryOn(text string) (on RetryOn, _ error) {
 	for name := range strings.SplitSeq(text, ",") {
 		i := slices.Index(retryOnNames, strings.TrimSpace(name))
@@ -40,7 +40,7 @@ func ParseRetryOn(text string) (on RetryOn, _ error) {
 	return on, nil
 }
 
-// String is the reverse of [ParseRetryOn]. It is empty for zero.
+// String returns the names of the set bits, separated by commas, such as "error,lost". It is empty for zero.
 func (on RetryOn) String() string {
 	var names []string
 	for i, name := range retryOnNames {
@@ -108,7 +108,8 @@ func (p Policy) Pause(attempt int, random float64) time.Duration {
 func AttemptID(run identity.UUID, attempt int) (id identity.UUID) {
 	sum := sha256.Sum256(fmt.Append(nil, "attempt", run, attempt))
 	copy(id[6:], sum[:])
-	id[6] |= 0x80 // No run has such a version.
+	// This byte holds the UUID version. No run's id has a version with this bit, so the ids cannot collide.
+	id[6] |= 0x80
 	return id
 }
 

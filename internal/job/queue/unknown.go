@@ -15,6 +15,8 @@ import (
 // SilentNodesOf groups the runs in the state unknown by their node, or by the node that they were handed to. A node's
 // SettlesAt is the latest among its runs, or zero if that time is unknown for any of them. Since and Behind are not
 // set.
+//
+// A run is unknown while its node does not answer, and is declared lost at SettlesAt.
 func SilentNodesOf(all []journal.Run) (nodes []SilentNode) {
 	index := make(map[identity.NodeID]int)
 	for _, r := range all {
@@ -35,7 +37,8 @@ func SilentNodesOf(all []journal.Run) (nodes []SilentNode) {
 	return nodes
 }
 
-// Describe says how many runs of n are unknown, what waits for them, and when they will be settled.
+// Describe says how many runs are in the state unknown because n does not answer, when they will be settled (declared
+// lost) if that time is known, and how many queued runs wait behind them.
 func (n *SilentNode) Describe(now time.Time) string {
 	text := fmt.Sprintf("node %v is silent: %s unknown", n.Node, countRuns(n.Runs))
 	if !n.SettlesAt.IsZero() {
@@ -69,8 +72,9 @@ func MostUrgent(nodes []SilentNode, limit int) []SilentNode {
 	return nodes[:min(len(nodes), limit)]
 }
 
-// DescribeSilent returns a text for each of a few nodes, and one that counts the others. Nodes that hold up runs come
-// first. finish adapts the command in a [HintSettle] to the reader.
+// DescribeSilent describes up to maxNamed nodes that do not answer, and counts the others in a last text. Nodes that
+// hold up runs come first. Each text ends with a hint at the command that declares the node's runs lost, which finish
+// adapts to the reader.
 func DescribeSilent(nodes []SilentNode, now time.Time, finish func(hint string) string) (texts []string) {
 	for _, n := range MostUrgent(nodes, maxNamed) {
 		texts = append(texts, n.Describe(now)+"; "+finish(HintSettle(n.Node)))

@@ -62,6 +62,7 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	if w.Add != nil {
 		all = append(all, w.Add)
 	}
+	// Release 0.5.0 may send an Add under this second key.
 	if w.Start != nil {
 		all = append(all, w.Start)
 	}
@@ -80,6 +81,7 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	if w.Await != nil {
 		all = append(all, w.Await)
 	}
+	// One request carries a node's pools (Declare) and their schedules (Declared). Either may be missing.
 	if len(w.Declare) > 0 || w.Declared != nil {
 		all = append(all, Declare{w.Declare, w.Declared})
 	}
@@ -140,6 +142,7 @@ func DecodeRequest(data []byte) (_ Request, sent time.Time, _ error) {
 		return nil, sent, err
 	}
 	switch all := w.appendRequests(make([]Request, 0, 1)); len(all) {
+	// A ping sets no field, and the decoder drops the fields of unknown kinds.
 	case 0:
 		return Ping{}, w.Sent, nil
 	case 1:
