@@ -41,15 +41,18 @@ func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) e
 	defer stop()
 	var giveUp time.Time
 	for {
+		// Ask one registrar, and all of them if it takes longer than t.Slow.
 		data, err := hedge.Ask(limited, q.Bus, t.Subject(q.Realm), queue.Marshal(question), t.Slow)
 		if err == nil {
 			return queue.Unmarshal(data, answer)
 		}
 		text := fmt.Sprintf("no registrar answers a question about %s: %v", t.Name, err)
+		// The time for retries counts from the first failure.
 		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
 		switch {
 		case errors.Is(err, cluster.ErrUnreachable): // No registrar listens, so waiting for a connection does not help.
 			return cmp.Or[error](context.Cause(ctx), &refusalError{text, errUnserved})
+		// Give up if the bus is closed or the time is up. Otherwise the last term pauses before the next try.
 		case errors.Is(err, cluster.ErrClosed), time.Now().After(giveUp), sleep.For(limited, findPause) != nil:
 			return cmp.Or[error](context.Cause(ctx), &refusalError{text, cluster.ErrUnreachable})
 		}

@@ -31,21 +31,27 @@ func LogID(run *journal.Run) identity.UUID {
 		return run.ID
 	}
 	id := queue.AttemptID(run.ID, attemptOf(run))
-	copy(id[:6], run.ID[:]) // The time, by which old logs are removed.
-	id[6] |= 0x80           // No run has this version.
+	// Keep the timestamp of the run's id, by which old logs are removed.
+	copy(id[:6], run.ID[:])
+	// This byte holds the UUID version. No run's id has a version with this bit, so the ids cannot collide.
+	id[6] |= 0x80
 	return id
 }
 
 // firstAttempt returns the number of the first attempt of run whose output a reader with view v gets.
 func (v View) firstAttempt(run *journal.Run) int {
 	switch {
+	// The reader asks for one particular attempt.
 	case v.Attempt != 0:
 		return v.Attempt
-	case v.OnlyEnd: // It wants no output, so earlier attempts do not matter.
+	// The reader wants no output, so it starts at the current attempt.
+	case v.OnlyEnd:
 		return attemptOf(run)
-	case v.After > 0: // The number of a frame tells its attempt.
+	// The reader resumes after a frame of output. Each attempt has its own range of frame numbers.
+	case v.After > 0:
 		return min(int(v.After/framesPerAttempt)+1, attemptOf(run))
-	case run.Begun.IsZero(): // While a retry waits, show why the last attempt has failed.
+	// The current attempt still waits, so show the previous one, if any, which tells why the run is retried.
+	case run.Begun.IsZero():
 		return max(run.Attempt-1, 1)
 	}
 	return attemptOf(run)
@@ -59,10 +65,12 @@ func (a Attacher) replayAttempt(ctx context.Context, run journal.Run, n int, v V
 		last := attemptOf(&run)
 		return End{}, &refusalError{fmt.Sprintf(text, journal.Short(run.ID), n, last-len(run.Earlier()), last), cluster.ErrNotFound}
 	}
+	// The history stores each earlier attempt under a derived id, like a run that ended with that attempt.
 	return a.replay(ctx, queue.AttemptID(run.ID, n), atAttempt(run, &run.Earlier()[i]), v, r)
 }
 
-// atAttempt returns run as it would be if a had been its last attempt.
+// atAttempt returns run as it would be if a had been its last attempt. An attempt does not record the actor's instance,
+// the canceller or the progress, so these are cleared.
 func atAttempt(run journal.Run, a *journal.Attempt) journal.Run {
 	run.Attempt, run.Attempts = a.Number, nil
 	run.Node, run.Actor = a.Node, identity.ActorID{Name: run.Actor.Name}

@@ -32,6 +32,8 @@ type Lister func(context.Context, journal.RunQuery) (journal.RunList, error)
 // ListAll returns the runs that q selects. While the list says that it may be incomplete, as it does just after a
 // registrar starts, ListAll asks again for a few seconds. If the list stays incomplete, it is returned with an error
 // that matches [cluster.ErrUnreachable].
+//
+// The list's Doubt says why runs may be missing, and is empty if it is complete.
 func ListAll(ctx context.Context, list Lister, q journal.RunQuery) (journal.RunList, error) {
 	all, err := list(ctx, q)
 	for begun := time.Now(); err == nil && all.Doubt != "" && time.Since(begun) < incompleteTimeout; {
@@ -53,6 +55,7 @@ func FindBatch(ctx context.Context, list Lister, batch identity.UUID, owner stri
 	switch {
 	case len(found.Runs) > 0:
 		return found.Runs[0], true, nil
+	// Doubt says why the list may be incomplete, so an empty list proves nothing.
 	case err == nil && found.Doubt != "":
 		err = uncertain.Errorf("%v was not found, but may be a batch: %s", batch, found.Doubt)
 	}
@@ -66,6 +69,7 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 	for i := range all {
 		byID[all[i].ID] = &all[i]
 	}
+	// A rerun names the run that it repeats in Repeats. earlier maps each rerun to that run.
 	earlier, isRepeated := make(map[identity.UUID]*journal.Run), make(map[identity.UUID]bool)
 	for _, r := range all {
 		if e := byID[r.Repeats]; e != nil && e.Batch == r.Batch && job.Owner(e.By) == job.Owner(r.By) {
@@ -90,7 +94,9 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 //
 // If some runs may go on, the error matches [cluster.ErrUnreachable]. It is a [*SilentError] if a node is the reason.
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
-	c.Me = "" // Its lists must have all runs that the request selects.
+	// With Me set, lists would prefer the caller's own runs, and could hide others that the cancel selects.
+	c.Me = ""
+	// The wave is the id under which the queue and all nodes record this cancel.
 	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
 	awaitQueue := c.beginQueueCancel(ctx, request.kept())
 	var nodes []identity.NodeID
@@ -107,9 +113,11 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 				nodes = append(nodes, run.Node)
 			}
 		}
-		if list.Doubt != "" { // The list may lack runs.
+		// The list may lack runs, so also ask the nodes that can keep runs.
+		if list.Doubt != "" {
 			nodes = append(nodes, list.Keepers...)
 		}
+		// Remove duplicates, and nodes that already failed to answer.
 		nodes = slices.DeleteFunc(oldestFirst(nodes), func(n identity.NodeID) bool { return silent[n] })
 		canceled += c.cancelBatchOn(ctx, nodes, request, silent)
 		if round == 0 {
@@ -126,10 +134,12 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 			break
 		}
 		q.Limit = math.MaxInt32
-		if queueErr != nil { // The queue may be long, and stays.
+		// The queued runs could not be canceled and may be many, so list only the runs that nodes have.
+		if queueErr != nil {
 			q.States = journal.RunRunning + "," + journal.RunUnknown
 		}
-		if list, err = ListAll(ctx, c.List, q); hasLeftovers(&list, silent) { // They have been added since, or are on their way.
+		// Runs that are still queued were added since, or are on their way to a node. Cancel in the queue again.
+		if list, err = ListAll(ctx, c.List, q); hasLeftovers(&list, silent) {
 			var stored queue.Answer
 			stored, queueErr = c.sendQueueCancel(ctx, request.kept())
 			canceled += stored.Count
@@ -140,6 +150,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	if len(silent) > 0 {
 		what := fmt.Sprintf("%d runs of batch %s were canceled, but others", canceled, journal.Short(batch))
 		kept := c.cancelLater(ctx, what, request.kept(), slices.Collect(maps.Keys(silent))...)
+		// If the caller has stopped waiting, the cause of ctx is reported instead.
 		if ctx.Err() == nil {
 			kept.Incomplete = err
 			return canceled, kept
@@ -149,12 +160,14 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 }
 
 // hasLeftovers reports whether list still has queued runs, so that the cancel of their batch needs another round. Runs
-// that are assigned to a silent node do not count, because another round would not reach them.
+// that are assigned to a silent node do not count, because another round would not reach them. Stored marks the runs
+// that were queued at the registrars.
 func hasLeftovers(list *journal.RunList, silent map[identity.NodeID]bool) bool {
 	return slices.ContainsFunc(list.Runs, func(r journal.Run) bool { return r.Stored && r.State == journal.RunQueued && !silent[r.Node] })
 }
 
-// cancelBatchOn sends request to all nodes at once, and adds up their answers. It adds the nodes that fail to silent.
+// cancelBatchOn sends request to the run managers of all nodes at once, and returns how many runs they canceled. It
+// adds the nodes that fail to silent.
 func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, silent map[identity.NodeID]bool) (sum int) {
 	var mu sync.Mutex // Guards sum and silent.
 	var wg sync.WaitGroup
@@ -162,6 +175,8 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 		wg.Go(func() {
 			manager := c.Node.Service(node, Service)
 			answer, err := CancelBatch.Call(ctx, manager, request)
+			// Pass the ends that the node could not store to the registrars, so that a crash of the node cannot undo
+			// them.
 			c.Node.Journal().PassEnds(ctx, answer.Unstored...)
 			mu.Lock()
 			defer mu.Unlock()

@@ -53,10 +53,14 @@ func stateOfCall(j *job.Job, end *job.End) string {
 	switch {
 	case end.Err == nil && end.Exit != nil && end.Exit.Status != 0:
 		return journal.RunFailed
+	// The call succeeded, or only ended because the job that made it was canceled or failed.
 	case end.Err == nil, end.IsParentCanceled:
 		return ""
+	// A timeout counts even if the work never began: the client then waited in vain for a worker.
 	case end.Code == job.CodeDeadline:
 		return journal.RunDeadline
+	// The call was refused or canceled, its client disconnected (CodeGone), or the node that accepted it is shutting
+	// down (CodeStopping).
 	case !end.MayHaveBegun, j.Context().Err() != nil, end.Code == job.CodeCanceled, end.Code == job.CodeGone, end.Code == job.CodeStopping:
 		return ""
 	case end.Code == job.CodeLinkLost:
@@ -64,7 +68,8 @@ func stateOfCall(j *job.Job, end *job.End) string {
 	case errors.As(end.Err, new(*cluster.RemoteError)):
 		return journal.RunFailed
 	}
-	return "" // The client could not take the output, or has broken off its input.
+	// What remains is the client's fault: it could not take the output, or broke off its input.
+	return ""
 }
 
 // record builds the history's record of c, which ended in the given state. The arguments are included only if the work
@@ -72,17 +77,21 @@ func stateOfCall(j *job.Job, end *job.End) string {
 // later.
 func (c Call) record(state string, end *job.End) *journal.RunRecord {
 	spec := job.Spec{Endpoint: end.Spec.Endpoint, Arg: end.Spec.Arg, Program: end.Spec.Program, Ancestors: c.Ancestors}
-	if spec.Endpoint == "" { // It has got to no actor.
+	// The call reached no actor, so use the endpoint that the client asked for.
+	if spec.Endpoint == "" {
 		spec.Endpoint = c.Job.Endpoint
 	}
+	// The last ancestor is the job that made the call.
 	if ids := c.Ancestors.IDs(); len(ids) > 0 {
 		spec.Parent = ids[len(ids)-1]
 	}
+	// If no actor took the work, only the requested name is known.
 	actor := end.Actor
 	actor.Name = c.Work.Actor
 	if !end.Actor.IsZero() {
 		actor = end.Actor
 	}
+	// Ask for a private record, which has no arguments, because calls have their own rules for these.
 	r := RecordOf(c.ID, actor, c.Job.By, &spec, true)
 	hasJSONArgs := c.Work.Bytes == nil && c.Work.Upload == nil && c.Work.Expect != job.OnlyCBOR
 	if end.MayHaveBegun && hasJSONArgs {
@@ -118,6 +127,7 @@ func (c Call) describe(r *journal.RunRecord, end *job.End) {
 		e.Run.Reason = job.CutMiddle(end.Err.Error(), maxCallText)
 	}
 	r.Run.Reason = e.Run.Reason
+	// Details hold what the run has no field for, such as the stack trace.
 	if d := DetailsOf(&e); d != (Details{}) {
 		r.Details = d.Encode()
 	}
@@ -128,9 +138,11 @@ func (c Call) describe(r *journal.RunRecord, end *job.End) {
 func (c Call) addOutput(r *journal.RunRecord, end *job.End) {
 	pieces, isCut := c.Job.LastOutput()
 	if len(pieces) == 0 && len(end.Output) > 0 {
+		// The tail is trimmed to whole characters, so a tail within one character of the limit counts as cut.
 		pieces, isCut = []job.Output{{Stdout: end.Output}}, len(end.Output) > job.MaxTail-utf8.UTFMax
 	}
 	for _, o := range pieces {
+		// A piece has only one of the two streams.
 		frame := journal.RunFrame{Kind: byte(Stdout), Data: o.Stdout}
 		if len(o.Stdout) == 0 {
 			frame = journal.RunFrame{Kind: byte(Stderr), Data: o.Stderr}
@@ -149,6 +161,8 @@ func FindCall(ctx context.Context, list Lister, id, owner string) (none journal.
 	if !journal.IsID(id) {
 		return none, &UnknownError{ID: id}
 	}
+	// Calls adds failed calls to the listed runs, and Private adds the summary of their arguments. The limit leaves
+	// room for a run with the same id, and for the two calls that show an ambiguity.
 	q := journal.RunQuery{ID: id, By: owner, States: CallStates, Calls: true, Private: true, Limit: 3}
 	found, err := list(ctx, q)
 	switch calls := slices.DeleteFunc(found.Runs, func(r journal.Run) bool { return !r.Call }); {
@@ -167,6 +181,7 @@ func FindCall(ctx context.Context, list Lister, id, owner string) (none journal.
 // error is that of the search for the run.
 func (c Client) FindWithCalls(ctx context.Context, id string) (journal.Run, error) {
 	run, err := c.Find(ctx, id)
+	// The search covers the same owner as that for the run, and is skipped if that found anything.
 	if call, ok := CallInstead(ctx, c.List, id, c.queryFor(id).By, err); ok {
 		return call, nil
 	}
@@ -179,7 +194,9 @@ func CallInstead(ctx context.Context, list Lister, id, owner string, missing err
 	if missing == nil || errors.As(missing, new(*journal.AmbiguousError)) {
 		return call, false
 	}
-	if !errors.As(missing, new(*UnknownError)) { // A silent node leaves no doubt about calls, but the cluster may be down.
+	// The search for the run was inconclusive. If a node is silent, the history still knows its calls. But the whole
+	// cluster may be down, so this search gets little time.
+	if !errors.As(missing, new(*UnknownError)) {
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeout(ctx, briefSearch)
 		defer stop()
@@ -188,17 +205,19 @@ func CallInstead(ctx context.Context, list Lister, id, owner string, missing err
 	return call, err == nil
 }
 
-// HideDetails removes from the record of a failed call what a pool may keep out of the history, as managers do for runs.
-// reason takes the place of the text of its error.
+// HideDetails removes the arguments, the output, the stack trace and the error text from the record of a failed call,
+// for a pool that keeps these out of the history. reason replaces the error text.
 func HideDetails(r *journal.RunRecord, reason string) {
 	r.Args, r.NoArgs = nil, true
 	r.Output, r.Cut = nil, false
 	r.Run.Summary = ""
+	// Only the text of a worker's error can have private data. An exit status, a timeout or a loss has none.
 	if r.Run.State == journal.RunFailed && r.Run.Exit == nil {
 		r.Run.Reason = reason
 	}
 	var d Details
-	_ = json.Unmarshal(r.Details, &d) // A call may have none.
+	// A record without details leaves d empty.
+	_ = json.Unmarshal(r.Details, &d)
 	d.Stack, d.Message = "", ""
 	r.Details = nil
 	if d != (Details{}) {

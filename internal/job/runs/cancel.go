@@ -55,6 +55,7 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cancellation, queueErr error) (journal.Run, error) {
 	now, err := c.cancelAt(ctx, run, request)
 	if err == nil {
+		// If the node could not store the end, pass it to the registrars.
 		return c.confirmEnd(ctx, now), nil
 	}
 	deliverLater := func() error { return c.cancelLater(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
@@ -66,9 +67,11 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 	if isLinkLost && run.IsSilent() { // The registrars cannot reach the node either, so they have no news of the run.
 		return run, deliverLater()
 	}
+	// If the request failed because the run moved or ended, relocate updates run.
 	if c.relocate(ctx, &run, err) {
 		return run, nil
 	}
+	// A silent node has offered the run to the node To, where it may have begun.
 	isInTransit := run.IsSilent() && run.To != identity.NodeID{}
 	if isLinkLost || isInTransit {
 		return run, deliverLater()
@@ -90,7 +93,8 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 	if !run.Stored || hasBegun && !run.MayRetry() {
 		return run, nil
 	}
-	if hasBegun && !run.IsSilent() { // Its work must not wait for a dispatcher that is away.
+	// The work is running on a node that answers. Its cancel comes next, and must not wait long for a dispatcher.
+	if hasBegun && !run.IsSilent() {
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeoutCause(ctx, headStart, errMayRetry)
 		defer stop()
@@ -102,7 +106,8 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 		return run, err
 	case a.Run == nil:
 		return run, errNoRunInAnswer
-	case run.IsSilent() && a.Run.Node == run.Node && !a.Run.IsOver(): // The stored state does not show that the node is silent.
+	// The run is still on its silent node. Keep the caller's state, because the stored one does not show the silence.
+	case run.IsSilent() && a.Run.Node == run.Node && !a.Run.IsOver():
 		return run, nil
 	}
 	return *a.Run, nil

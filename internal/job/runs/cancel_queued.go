@@ -17,6 +17,7 @@ import (
 // sendQueueCancel asks the dispatcher to cancel the selected runs that have not begun. It fills in the ids and the
 // canceller. After an error, these runs may still begin.
 func (c Client) sendQueueCancel(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
+	// ID identifies this request. Wave identifies the user's cancel, which may take several requests.
 	cancel.ID, cancel.Wave = identity.New(), cmp.Or(cancel.Wave, identity.New())
 	if cancel.By.IsZero() {
 		cancel.By = c.self(ctx)
@@ -36,9 +37,11 @@ func (c Client) sendQueueCancel(ctx context.Context, cancel journal.KeptCancel) 
 func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Cancellation) error {
 	c.Kill = request.Kill
 	if s.Run != (identity.UUID{}) {
+		// A stub that looks like a run in the registrars' queue is enough: the dispatcher answers with the real state.
 		_, err := c.CancelAs(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
 		return err
 	}
+	// The queue cancels the waiting runs. Those that nodes took are then canceled in the canceller's name.
 	cancel := request.kept()
 	cancel.Owner = s.Owner
 	if _, err := c.sendQueueCancel(ctx, cancel); err != nil {
@@ -75,10 +78,12 @@ func (c Client) beginQueueCancel(ctx context.Context, cancel journal.KeptCancel)
 // ids. A search for running work misses those that are on their way.
 func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids []identity.UUID, err error) {
 	list, err := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunQueued + "," + journal.RunRunning, Limit: math.MaxInt32})
-	if err != nil { // The search for silent nodes reports that.
+	// A failed list is ignored unless ctx is done. StopOwner lists the runs again later, and reports it then.
+	if err != nil {
 		return nil, context.Cause(ctx)
 	}
 	for _, run := range list.Runs {
+		// Stored says that the run was queued at the registrars.
 		if run.Stored && !IsInQueue(&run) {
 			if _, err := c.Cancel(ctx, run, reason); err != nil {
 				return ids, err

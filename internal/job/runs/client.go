@@ -65,6 +65,7 @@ func (c Client) List(ctx context.Context, q journal.RunQuery) (journal.RunList, 
 	list, err := c.Node.Journal().FindRuns(ctx, q)
 	switch {
 	case err == nil:
+		// Two owners can choose the same id. If q names such an id, the caller's own runs win.
 		return c.preferOwn(ctx, q, list)
 	case ctx.Err() != nil:
 		return list, context.Cause(ctx)
@@ -96,8 +97,10 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 			return a.Runs[0], nil
 		case len(a.Runs) > 1:
 			return none, severalRuns(id, a.Runs)
+		// The list is complete, so there is no such run. Oldest tells how far back the history reaches.
 		case a.Uncertainty == certain:
 			return none, &UnknownError{id, list.Oldest}
+		// The list may be incomplete. Give up after findTimeout; until then, the next case pauses before another try.
 		case time.Since(begun) >= findTimeout:
 			return none, a.err()
 		case sleep.For(ctx, findPause) != nil:
@@ -116,6 +119,7 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 		return false
 	}
 	if run.IsOver() {
+		// Kept says that the node still has the output.
 		run.Kept = false
 		return true
 	}
@@ -139,7 +143,7 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 // queueClient returns the client by which c reaches the dispatcher.
 func (c Client) queueClient() *queue.Client { return queue.ClientOf(c.Node.Journal()) }
 
-// self returns the identity under which c acts in ctx.
+// self returns the identity under which c acts: the one that ctx carries, or else that of the node.
 func (c Client) self(ctx context.Context) identity.ActorID {
 	if me, _ := cluster.Self(ctx); !me.IsZero() {
 		return me

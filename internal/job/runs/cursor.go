@@ -15,20 +15,23 @@ type Cursor struct {
 }
 
 // Cursor returns the position at which v begins. last is the number of the newest frame. newestFirst yields the blocks
-// that are kept, which may overlap.
+// that are kept, which may overlap. The reader then gets the frames of output after At, up to and including To.
 func (v View) Cursor(last uint64, newestFirst iter.Seq[Block]) Cursor {
-	v.After = max(v.After, last-last%framesPerAttempt) // The numbers of earlier attempts are no gap.
+	// Each attempt has its own range of frame numbers. Skip those of earlier attempts, which would look like a gap.
+	v.After = max(v.After, last-last%framesPerAttempt)
 	// Keep At below the maximum. Otherwise a reader that follows the run would get the End at once.
 	c := Cursor{At: min(v.After, math.MaxUint64-1), To: math.MaxUint64}
 	if v.OnlyEnd {
 		c.At = c.To - 1 // No frame has such a number, so the reader waits for the end.
 	} else if v.Tail != nil {
+		// Tail asks for the last lines, which begin skip bytes into a frame. It never moves the reader backward.
 		if after, skip := tail(newestFirst, last, *v.Tail); after >= c.At {
 			c.At = after
 			c.partial = after + 1
 			c.skip = skip
 		}
 	}
+	// The reader wants only the output that exists now.
 	if v.NoFollow {
 		c.To = last
 	}
@@ -45,6 +48,7 @@ func tail(newestFirst iter.Seq[Block], last, n uint64) (after uint64, skip int) 
 	isLastLine := true
 	for b := range newestFirst {
 		for _, f := range slices.Backward(slices.Collect(b.Frames())) {
+			// Blocks may overlap, so skip frames that were already counted, or are newer than last.
 			if f.Seq > after {
 				continue
 			}
@@ -56,10 +60,12 @@ func tail(newestFirst iter.Seq[Block], last, n uint64) (after uint64, skip int) 
 				continue
 			}
 			text := f.Text()
+			// The final newline ends the last line, and begins no new one.
 			if isLastLine && len(text) > 0 {
 				text, isLastLine = bytes.TrimSuffix(text, []byte("\n")), false
 			}
 			for i := bytes.LastIndexByte(text, '\n'); i >= 0; i = bytes.LastIndexByte(text[:i], '\n') {
+				// If the newline is the frame's last byte, the wanted lines begin with the next frame.
 				if n--; n == 0 && i+1 == len(f.Data) {
 					return f.Seq, 0
 				} else if n == 0 {
@@ -68,10 +74,13 @@ func tail(newestFirst iter.Seq[Block], last, n uint64) (after uint64, skip int) 
 			}
 		}
 	}
-	return after - min(after, n), 0 // If frames are missing there, the reader is told.
+	// The kept frames have too few lines. Go back one frame for each missing line, so that the reader is told of a gap
+	// if older frames were dropped.
+	return after - min(after, n), 0
 }
 
-// CutFirst removes from b what precedes the reader's first line.
+// CutFirst removes from b what precedes the reader's first line. A reader of the last lines may begin c.skip bytes into
+// the frame numbered c.partial.
 func (c *Cursor) CutFirst(b *Block) {
 	if f, rest, ok := b.Cut(); ok && c.skip > 0 && f.Seq == c.partial {
 		b.Data = append(AppendFrame(nil, f.Kind, f.Data[c.skip:]), rest.Data...)

@@ -19,7 +19,8 @@ func IsReplaced(run *journal.Run) bool {
 	if run.Replaced {
 		return true
 	}
-	// Anybody can give that reason, but only the queue cancels without a node.
+	// Records of release 0.4 lack the flag, so the text of the reason decides. Anybody can give that reason, but only
+	// the queue cancels without a node.
 	isByQueue := run.State == journal.RunCanceled && run.Canceller.Node == identity.NodeID{}
 	return isByQueue && run.Group != "" && strings.HasPrefix(run.Reason, "replaced by run ")
 }

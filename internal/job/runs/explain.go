@@ -28,6 +28,7 @@ func (c Client) WhyQueued(ctx context.Context, run journal.Run) *journal.Wait {
 // owner, and returns what that owner may see.
 func (c Client) Explain(ctx context.Context, id string) (*journal.Explanation, error) {
 	if c.Owner == "" {
+		// Search all work. If several owners use the id, the caller's own work wins.
 		return c.explainOwnFirst(ctx, id)
 	}
 	return c.Node.Journal().ExplainFor(ctx, id, c.Owner)

@@ -30,11 +30,13 @@ type follower struct {
 	mayRepeat bool        // The reader has neither failed, nor seen the attempt at work.
 }
 
-// newFollower returns a follower whose view moves past each frame that r gets. So r gets no frame twice when it attaches
-// again.
+// newFollower returns a follower whose view moves past each frame that r gets. So r gets no frame twice when it
+// attaches again. A follower reads a run's output across the queue, nodes and retries. At first, a failed attach may be
+// repeated.
 func (a Attacher) newFollower(run journal.Run, v View, r Reader) *follower {
 	f := &follower{Attacher: a, run: run, attempt: v.firstAttempt(&run), view: v, reader: r, mayRepeat: true}
 	f.reader.Frame = func(frame Frame) error {
+		// Tail (the last n lines) only chooses where to begin, and must not skip output after a reattach.
 		f.view.After, f.view.Tail = frame.Seq, nil
 		if r.Frame == nil {
 			return nil
@@ -56,6 +58,7 @@ func (f *follower) follow(ctx context.Context) (End, error) {
 		switch {
 		case f.view.Attempt != 0 && f.view.Attempt != attemptOf(&f.run):
 			err = errOtherAttempt
+		// The run was retried, and the reader still lacks the output of earlier attempts.
 		case f.attempt < attemptOf(&f.run):
 			err = f.catchUp(ctx)
 		case f.run.IsOver() && !f.run.Kept:
@@ -68,6 +71,7 @@ func (f *follower) follow(ctx context.Context) (End, error) {
 		if err != nil {
 			return End{}, err
 		}
+		// Without an end, the step has updated f, and the loop decides again.
 		if end != nil {
 			return *end, nil
 		}
@@ -97,6 +101,8 @@ func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
 	if err := f.reader.flush(); err != nil {
 		return nil, err
 	}
+	// withIdle calls the reader's Idle function during the wait. A reader that wants only the end does not count as
+	// attending the run.
 	f.run, err = withIdle(ctx, &f.reader, func(ctx context.Context) (journal.Run, error) {
 		return f.awaitDequeued(ctx, f.run, !f.view.OnlyEnd)
 	})
@@ -111,6 +117,7 @@ func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
 // follow, a following reader does not fail, but waits for the node or the next attempt.
 func (f *follower) onNode(ctx context.Context) (*End, error) {
 	r := f.reader
+	// Intercept the state that the node reports, to keep f.run up to date.
 	r.Attached = f.attached
 	last, err := f.attachAt(ctx, f.run.Node, f.run, f.view, r)
 	switch {
@@ -122,6 +129,7 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 	case errors.Is(err, errOtherAttempt):
 		return nil, nil
 	}
+	// Unless the reader failed or already saw this attempt at work, ask the registrars whether the run moved or ended.
 	if f.mayRepeat && f.Client().relocate(ctx, &f.run, err) {
 		return nil, nil
 	}
@@ -139,6 +147,7 @@ func (f *follower) moveTo(ctx context.Context, now journal.Run) {
 	if attemptOf(&now) <= f.attempt {
 		return
 	}
+	// Without an answer, the node's state has to do.
 	if stored, err := f.askDispatcher(ctx, now.ID); err == nil {
 		f.run = stored
 	}
@@ -146,7 +155,7 @@ func (f *follower) moveTo(ctx context.Context, now journal.Run) {
 
 // askDispatcher returns a run as the dispatcher has it now.
 func (a Attacher) askDispatcher(ctx context.Context, id identity.UUID) (journal.Run, error) {
-	// With Left, the answer does not wait for the run to begin.
+	// An Await is normally a long poll. One that reports a reader as having left is answered at once.
 	answer, err := a.queueClient().Ask(ctx, &queue.Await{Run: id, Left: queue.Disconnected})
 	if err != nil || answer.Run == nil {
 		return journal.Run{}, cmp.Or[error](err, &UnknownError{ID: id.String()})
@@ -162,10 +171,13 @@ func isNodeAway(err error) bool {
 // awaitNode polls the registrars until the run's node answers again, its attempt is ended, or the run is unknown. Other
 // errors are ignored, so that a reader outlasts an outage of the registrars.
 func (f *follower) awaitNode(ctx context.Context) (err error) {
+	// The reader must get the run's state before any other call. It ignores repeats.
 	if err := f.reader.Attached(f.run); err != nil {
 		return err
 	}
+	// The run may be elsewhere after the wait, so a failed attach may be repeated.
 	f.mayRepeat = true
+	// withIdle calls the reader's Idle function during the wait, for example for heartbeats.
 	f.run, err = withIdle(ctx, &f.reader, func(ctx context.Context) (journal.Run, error) {
 		for sleep.For(ctx, silentPause) == nil {
 			now, err := f.Client().Find(ctx, f.run.ID.String())
@@ -181,6 +193,7 @@ func (f *follower) awaitNode(ctx context.Context) (err error) {
 // catchUp brings a reader that is behind to the current attempt of the run. For each attempt in between, it replays the
 // output that the reader wants and lacks, and reports the retry. A Tail applies only to the first of these attempts.
 func (f *follower) catchUp(ctx context.Context) error {
+	// The reader must get the run's state before any output. It ignores repeats.
 	if err := f.reader.Attached(f.run); err != nil {
 		return err
 	}
@@ -189,7 +202,9 @@ func (f *follower) catchUp(ctx context.Context) error {
 		if a.Number < f.attempt {
 			continue
 		}
-		if !f.view.OnlyEnd && (a.Frames > f.view.After || f.view.Logs) { // Frames does not count what a function has printed.
+		// a.Frames is the number of the attempt's last frame. It does not count what a function printed, so a reader of
+		// that text (Logs) always gets a replay.
+		if !f.view.OnlyEnd && (a.Frames > f.view.After || f.view.Logs) {
 			if _, err := f.replayAttempt(ctx, f.run, a.Number, f.view, f.reader); err != nil {
 				return err
 			}
@@ -200,6 +215,7 @@ func (f *follower) catchUp(ctx context.Context) error {
 		}
 	}
 	f.attempt = attemptOf(&f.run)
+	// The reader has not seen the new attempt yet, so a failed attach may be repeated.
 	f.mayRepeat = true
 	return f.reader.flush()
 }
@@ -221,14 +237,20 @@ func (a Attacher) awaitDequeued(ctx context.Context, run journal.Run, isAttached
 	for {
 		answer, err := a.queueClient().Ask(ctx, &queue.Await{Run: run.ID, Attached: isAttached, Gateway: a.Gateway})
 		switch {
-		case err == nil && answer.Run == nil: // The long poll has timed out, so no pause is needed.
+		// The long poll timed out with the run still queued. Poll again at once.
+		case err == nil && answer.Run == nil:
 			continue
 		case err == nil && !IsInQueue(answer.Run):
 			return *answer.Run, nil
-		case sleep.For(ctx, findPause) != nil: // The dispatcher has too many readers, or does not know the run yet.
+		// The request failed, or the dispatcher has too many long polls and answered at once. This case pauses to avoid
+		// a busy loop, and is taken only if ctx ends meanwhile.
+		case sleep.For(ctx, findPause) != nil:
 			return run, context.Cause(ctx)
-		case err != nil: // If the run waits for the registrars, so does its reader.
+		// After the pause, fall back to the lists. Keep waiting if the run is still queued, or if the registrars are
+		// unreachable: a queued run outlasts their outage, and so must its reader.
+		case err != nil:
 			if now, err := a.Client().Find(ctx, run.ID.String()); !IsInQueue(&now) && !errors.Is(err, cluster.ErrUnreachable) {
+				// After an error, now is zero, and the last known state is returned.
 				return cmp.Or(now, run), err
 			}
 		}
@@ -238,13 +260,17 @@ func (a Attacher) awaitDequeued(ctx context.Context, run journal.Run, isAttached
 // leaveTimeout is how long a gateway waits for the dispatcher to confirm that a reader has left.
 const leaveTimeout = 250 * time.Millisecond
 
-// detachInQueue tells the dispatcher that the client of a gateway no longer reads run.
+// detachInQueue tells the dispatcher that the client of a gateway no longer reads run. The dispatcher cancels a queued
+// run that stays without a reader for too long.
 func (a Attacher) detachInQueue(ctx context.Context, run identity.UUID) {
+	// ctx is usually done, because the client has left.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer stop()
+	// The message is the reader's last poll. Vanished says that the client's machine stopped answering.
 	last := queue.Await{Run: run, Attached: true, Gateway: a.Gateway, Left: queue.Disconnected}
 	if a.HasVanished != nil && a.HasVanished() {
 		last.Left = queue.Vanished
 	}
-	_, _ = a.queueClient().Try(ctx, &last) // Without it, the run only waits longer.
+	// If the message is lost, the run is only canceled later.
+	_, _ = a.queueClient().Try(ctx, &last)
 }

@@ -41,7 +41,8 @@ type Block struct {
 	Data  []byte
 }
 
-// Cut returns the first frame of b and the rest. ok is false if b has no whole frame.
+// Cut returns the first frame of b and the rest. ok is false if b has no whole frame. A frame is encoded as one byte
+// for its kind, its length as a varint, and its data. b.First is its number.
 func (b Block) Cut() (f Frame, rest Block, ok bool) {
 	if len(b.Data) == 0 {
 		return f, b, false
@@ -59,7 +60,8 @@ func AppendFrame(to []byte, kind Kind, data []byte) []byte {
 	return append(binary.AppendUvarint(append(to, byte(kind)), uint64(len(data))), data...)
 }
 
-// After returns the frames of b whose numbers are higher than seq. Its Data is empty if there are none.
+// After returns the frames of b whose numbers are higher than seq. Its Data is empty if there are none. Cut splits off
+// the first frame, whose number is b.First, and fails if no whole frame is left.
 func (b Block) After(seq uint64) Block {
 	for ok := true; ok; {
 		var rest Block

@@ -55,8 +55,10 @@ func (a *idAnswer) err() error { return uncertain.Errorf("%s", a.Why) }
 // A BatchFinder returns up to two batches of owner, or of anybody, whose ids end with digits, and why there may be others.
 type BatchFinder func(digits, owner string) ([]identity.UUID, error)
 
-// ServeIDs tells nodes what ids mean, until stop is called. owns answers [Client.Owns].
+// ServeIDs runs on a registrar, and tells nodes which runs or batches have an id, until stop is called. A question with
+// Owns asks only whether an owner has work with the id, which owns decides.
 func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder, owns func(id, owner string) (bool, error)) (stop func(), err error) {
+	// The handler returns nil to send no answer.
 	return hedge.Serve(bus, idTopic.Subject(realm), maxLookups, func(data []byte) []byte {
 		var q idQuestion
 		if queue.Unmarshal(data, &q) != nil || !journal.IsID(q.ID) {
@@ -64,6 +66,7 @@ func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder, o
 		}
 		if q.Owns {
 			isOwn, err := owns(q.ID, q.RunOwner)
+			// MayOwn says why a "no" may be wrong.
 			return queue.Marshal(idAnswer{IsOwn: isOwn, MayOwn: uncertain.Reason(err)})
 		}
 		ctx, stop := context.WithTimeout(context.Background(), idTopic.Timeout)
@@ -80,27 +83,29 @@ func ServeIDs(bus journal.Bus, realm string, list Lister, batches BatchFinder, o
 // expanded to whole ids by batches. If nothing is found and any search was incomplete, the answer says so, because the
 // id may exist. An error comes from list.
 func (q *idQuestion) answer(ctx context.Context, list Lister, batches BatchFinder) (a idAnswer, err error) {
+	// Two runs are enough to show that the id is ambiguous.
 	found, err := list(ctx, journal.RunQuery{ID: q.ID, By: q.RunOwner, Limit: 2})
 	a = answerOf(&found, q.ID)
 	if err != nil || len(a.Runs) > 0 {
 		return a, err
 	}
 	whole, isWhole := wholeID(q.ID)
-	ids, why := []identity.UUID{whole}, ""
+	ids, whyIncomplete := []identity.UUID{whole}, ""
 	if !isWhole {
 		ids, err = batches(q.ID, q.BatchOwner)
-		why = uncertain.Reason(err)
+		whyIncomplete = uncertain.Reason(err)
 	}
+	// The answer represents each batch by its newest run.
 	for _, id := range ids {
 		if found, err = list(ctx, journal.RunQuery{Batch: id, By: q.BatchOwner, Limit: 1}); err != nil {
 			return a, err
 		}
 		a.Batches = append(a.Batches, found.Runs...)
-		why = cmp.Or(why, found.Doubt)
+		whyIncomplete = cmp.Or(whyIncomplete, found.Doubt)
 	}
-	if a.Uncertainty == certain && len(a.Batches) == 0 && why != "" {
+	if a.Uncertainty == certain && len(a.Batches) == 0 && whyIncomplete != "" {
 		a.Uncertainty = incomplete
-		a.Why = fmt.Sprintf("%s was not found, but may be a batch: %s", q.ID, why)
+		a.Why = fmt.Sprintf("%s was not found, but may be a batch: %s", q.ID, whyIncomplete)
 	}
 	return a, nil
 }

@@ -26,13 +26,15 @@ func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error
 		return ErrNoInput
 	}
 	taken, err := SendToRun.Call(ctx, a.Node.Service(run.Node, Service), InputRequest{run.ID, in})
+	// Only an answer from the node shows that the input was not taken. After a lost link, it may have been.
 	isRefused := err == nil && !taken || errors.As(err, new(*cluster.RemoteError))
 	if isRefused && run.Retries > 0 {
 		now, err := a.askDispatcher(ctx, run.ID)
 		if err != nil {
 			return err
 		}
-		if attemptOf(&now) > attemptOf(&run) { // So no earlier attempt has taken input.
+		// A run that took input is not retried, so the new attempt misses none of it.
+		if attemptOf(&now) > attemptOf(&run) {
 			return a.Send(ctx, now, in)
 		}
 	}
@@ -45,12 +47,14 @@ func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error
 // errBegun ends the wait of [Attacher.Begun].
 var errBegun = errors.New("the run has begun")
 
-// Begun waits while run is queued, and returns it when it has begun or is over. Waiting does not count as being
-// attached.
+// Begun waits while run is queued, and returns it when it has begun or is over. The wait does not keep a run from being
+// canceled for lack of readers.
 func (a Attacher) Begun(ctx context.Context, run journal.Run) (journal.Run, error) {
+	// A run is unknown while its node is silent, so it may not have begun either.
 	if run.State != journal.RunQueued && run.State != journal.RunUnknown {
 		return run, nil
 	}
+	// Follow the run without its output, and abort with errBegun at the first state that is not queued.
 	f := a.newFollower(run, View{OnlyEnd: true}, Reader{Attached: func(now journal.Run) error {
 		if now.State != journal.RunQueued {
 			return errBegun
@@ -58,6 +62,7 @@ func (a Attacher) Begun(ctx context.Context, run journal.Run) (journal.Run, erro
 		return nil
 	}})
 	_, err := f.follow(ctx)
+	// errGone says that the run is over, and no node has it any more.
 	if errors.Is(err, errBegun) || errors.Is(err, errGone) {
 		return f.run, nil
 	}

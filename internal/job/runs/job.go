@@ -17,6 +17,7 @@ import (
 // StartJob turns j into a run: it waits for a free worker, and returns when that has taken w. The run gets the id that
 // ctx carries.
 func (s Starter) StartJob(ctx context.Context, j *job.Job, w job.Work) (run journal.Run, end job.End) {
+	// j.Run finds an actor with a free worker, and then calls this hook instead of doing the work itself.
 	w.Start = func(ctx context.Context, p *cluster.Portal, spec job.Spec) (err error) {
 		run, err = s.Start(ctx, p, spec)
 		return err
@@ -28,7 +29,8 @@ func (s Starter) StartJob(ctx context.Context, j *job.Job, w job.Work) (run jour
 // QueueJob queues w as a run. If w has several candidate endpoints, it tries the next one only when the actor certainly
 // lacks the last, so that no second run can start.
 func (s Starter) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end job.End) {
-	ctx, tried := attempts.Begin(ctx)
+	// Group the tries into one series, so that a refusal counts as a failure only if all of them fail.
+	ctx, endAttempts := attempts.Begin(ctx)
 	var last job.Spec
 	queue := func(spec job.Spec) (err error) {
 		last = spec
@@ -36,7 +38,8 @@ func (s Starter) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end
 		return err
 	}
 	err := w.Try(ctx, queue, func(err error) bool { return !isUnconfirmed(err) && errors.Is(err, cluster.ErrNoEndpoint) })
-	tried(err)
+	endAttempts(err)
+	// The last argument says that the run may exist, which is also so if the answer was lost.
 	return run, job.Ended(last, err, err == nil || isUnconfirmed(err))
 }
 
@@ -51,6 +54,7 @@ func (c Client) CancelStarted(ctx context.Context, run journal.Run, cause error)
 	if !ok || errors.As(cause, new(job.StoppingError)) {
 		return run, nil
 	}
+	// ctx is already done, so the cancel gets its own timeout.
 	ctx, stop := context.WithTimeout(c.Node.As(context.WithoutCancel(ctx), why.Canceller.Name, identity.New()), crossedTimeout)
 	defer stop()
 	c.Kill = why.Kill

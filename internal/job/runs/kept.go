@@ -25,7 +25,8 @@ type SilentError struct {
 	Incomplete error           // Why the cancel may have missed further runs, or nil.
 }
 
-// Error says whether the cancel has to be repeated.
+// Error says whether the cancel has to be repeated. That is so if the registrars could not keep the cancel for the
+// silent node (Err), or if it may have missed other runs (Incomplete).
 func (e *SilentError) Error() string {
 	text := fmt.Sprintf("%s may go on: node %v does not answer", e.What, e.Node)
 	if e.Err != nil {
@@ -46,6 +47,7 @@ func (c Client) cancelLater(ctx context.Context, what string, cancel journal.Kep
 	if cancel.By.IsZero() {
 		cancel.By = c.self(ctx)
 	}
+	// Each distinct node gets a copy with its own ID. The common Wave identifies the copies as one cancel.
 	cancel.Wave = cmp.Or(cancel.Wave, identity.New())
 	var cancels []journal.KeptCancel
 	for _, cancel.Node = range oldestFirst(slices.Clone(nodes)) {
@@ -60,28 +62,32 @@ func (c Client) cancelLater(ctx context.Context, what string, cancel journal.Kep
 // cancel is left with the registrars, and the error is a [*SilentError].
 func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {
 	if identity.CheckName(owner) != nil {
-		return c.Node.StopOwner(ctx, owner, nil) // It says what is wrong.
+		// The node rejects the invalid name with the proper error, and cancels nothing.
+		return c.Node.StopOwner(ctx, owner, nil)
 	}
 	asked := time.Now()
 	awaitQueue := c.beginQueueCancel(ctx, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill})
-	isLate := time.Since(asked) >= headStart // The jobs that end now may still queue runs, and these may begin.
+	// beginQueueCancel waits for at most headStart. If that was not enough, the jobs that end now may still queue runs,
+	// and these may begin.
+	isLate := time.Since(asked) >= headStart
 	stopped, err := c.Node.StopOwner(ctx, owner, c.cause(reason))
-	stored, failure := awaitQueue()
-	if failure == nil && (stored.OnTheirWay > 0 || isLate) {
+	queueAnswer, queueErr := awaitQueue()
+	// Both cancels miss runs that were on their way from the queue to a node, so look for these separately.
+	if queueErr == nil && (queueAnswer.OnTheirWay > 0 || isLate) {
 		var ids []identity.UUID
-		ids, failure = c.cancelAssigned(ctx, owner, reason)
-		stored.Ended = append(stored.Ended, ids...)
+		ids, queueErr = c.cancelAssigned(ctx, owner, reason)
+		queueAnswer.Ended = append(queueAnswer.Ended, ids...)
 	}
-	for _, id := range stored.Ended {
+	for _, id := range queueAnswer.Ended {
 		request := identity.ActorID{Name: owner, UUID: id}
 		stopped = append(stopped, journal.Target{Actor: request, Opener: request})
 	}
-	err = cmp.Or(err, failure)
-	silent := c.cancelSilent(ctx, owner, reason)
-	if errors.As(silent, new(*SilentError)) {
-		return stopped, silent
+	err = cmp.Or(err, queueErr)
+	silentErr := c.cancelSilent(ctx, owner, reason)
+	if errors.As(silentErr, new(*SilentError)) {
+		return stopped, silentErr
 	}
-	return stopped, cmp.Or(err, silent)
+	return stopped, cmp.Or(err, silentErr)
 }
 
 // cause converts reason and c.Kill into the cause that the cancels of package cluster take. It may be nil.
@@ -116,7 +122,8 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 		return err
 	}
 	silent := c.cancelLater(ctx, "runs of "+owner, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill}, nodes...)
-	// A list is also incomplete because of a silent node, which has just got the cancel.
+	// Doubt says why the list may be incomplete. That is harmless if the cause is a silent node (list.Silent) for which
+	// the cancel was just left.
 	if list.Doubt != "" && !slices.Contains(nodes, list.Silent) {
 		silent.Incomplete = errors.New("runs may be missing: " + list.Doubt)
 	}

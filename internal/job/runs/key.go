@@ -35,7 +35,10 @@ const (
 // A claim of the key counts only if its run is stored, or a node is starting it. So ok may be false although there is a
 // run, which Start and Queue then find.
 func (s Starter) Repeated(ctx context.Context, name string, spec job.Spec) (run journal.Run, ok bool, err error) {
+	// In place of a start, the callback only looks up who holds the key. startOrFind then waits for that run.
 	run, err = s.startOrFind(ctx, name, &spec, func() (started Started, _ error) {
+		// Started says that the run is stored, and Keeps that a node is starting it. A failed lookup counts as no
+		// claim.
 		if holder, _ := s.Node.Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
 			started.Holder = holder
 		}
@@ -52,13 +55,16 @@ func (s Starter) Repeated(ctx context.Context, name string, spec job.Spec) (run 
 // which may have been stored.
 func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Spec, begin func() (_ journal.Run, mayExist bool, _ error)) (started Started, err error) {
 	me, _ := cluster.Self(ctx)
+	// Attempt is the id of the claim. Keeps promises that the run can begin only on node.
 	claim := journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name, Attempt: identity.New(), Node: node, Keeps: true}
 	started.Holder, err = s.queueClient().Claim(ctx, claim)
 	if errors.Is(err, queue.ErrUnanswered) {
 		s.Node.Journal().ReleaseKey(claim)
 	} else if errors.Is(err, queue.ErrNoQueue) {
+		// Without a dispatcher, the registrars vote on the claim. Attempt becomes zero if they store nothing.
 		started.Holder, err = s.claimByVotes(ctx, &claim)
 	}
+	// errors.As puts a refusal into the result. Any other error becomes a refusal without a code.
 	if err != nil && !errors.As(err, &started.Refused) {
 		started.Refused = &queue.RefusedError{Why: err.Error()}
 	}
@@ -79,6 +85,7 @@ func (s Starter) startOrFind(ctx context.Context, name string, spec *job.Spec, t
 	err = RepeatStart(ctx, findPause, func() (TryResult, error) {
 		answer, err := try()
 		var isBusy bool
+		// isBusy says that the run of the key's holder has not appeared yet. key limits how long that is retried.
 		if run, isBusy, err = key.resolve(ctx, &answer, err); isBusy {
 			return TryKeyBusy, err
 		}
@@ -112,18 +119,23 @@ func (w *keyWait) restart() { w.deadline, w.isLastTry = time.Now().Add(keyTimeou
 func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none journal.Run, isBusy bool, _ error) {
 	holder := answer.Holder
 	switch {
-	case answer.Refused != nil && answer.Refused.Refusal == 0: // No dispatcher has answered.
+	// A refusal without a code means that no dispatcher answered.
+	case answer.Refused != nil && answer.Refused.Refusal == 0:
 		return none, false, job.Refuse(job.CodeNoDispatcher, fmt.Errorf("%w: %w", journal.ErrNoMajority, answer.Refused))
 	case answer.Refused != nil:
 		return none, false, job.Refuse("", answer.Refused)
+	// No other request holds the key, so the result of this try stands.
 	case holder == nil:
 		return answer.Run, false, err
 	}
 	list, _ := w.starter.client().List(ctx, journal.RunQuery{ID: holder.Run.String(), Limit: 1}) // After an error, the next try asks again.
 	isListed, isLate := len(list.Runs) > 0, time.Now().After(w.deadline)
 	switch {
-	case holder.Request != w.spec.Request && (isLate || isListed): // Until then, the holder may release the key.
+	// The key was claimed for a different request. That is final only once its run exists or the time is up, because
+	// the holder may still release the key.
+	case holder.Request != w.spec.Request && (isLate || isListed):
 		return none, false, ErrKeyReused
+	// Share makes a wait for the calling job's descendants include the existing run.
 	case isListed:
 		return list.Runs[0], false, w.starter.Share(ctx, &list.Runs[0], w.spec)
 	case w.isLastTry, ctx.Err() != nil:
@@ -145,15 +157,19 @@ func isBareClaim(claim *journal.Claim) bool { return claim != nil && !claim.Keep
 // The run may have begun there, so the key cannot be released. With a record, repeated requests get that run instead of
 // waiting for ever.
 func (s Starter) listAbandoned(ctx context.Context, name string, spec *job.Spec, claim *journal.Claim) {
+	// Without Keeps, the claim names no node that is responsible for the run.
 	if !claim.Keeps {
 		return
 	}
+	// The record is a placeholder: it has no arguments, lacks the node's report (Partial), and takes its time from the
+	// id of the claim.
 	record := RecordOf(claim.Run, identity.ActorID{Name: name}, claim.Owner, spec, true)
 	record.Run.Since, record.Partial = identity.Born(claim.Attempt).UTC(), true
 	has, err := HasRun.Call(s.Node.As(ctx, claim.Owner, identity.New()), s.Node.Service(claim.Node, Service), claim.Run)
 	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > abandonedAfter {
 		add := &queue.Add{Record: *record, Abandoned: claim.Attempt}
-		_, _ = s.queueClient().Ask(ctx, add) // The next repeat tries again.
+		// If this fails, the next request with the key tries again.
+		_, _ = s.queueClient().Ask(ctx, add)
 	}
 }
 
@@ -164,7 +180,8 @@ func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journ
 	holder, err := s.Node.Journal().ClaimKey(ctx, *claim)
 	claim.Attempt = holder.Attempt
 	switch {
-	case holder.Run == claim.Run, errors.Is(err, journal.ErrNoHistory): // Without a history, each gateway has its own keys.
+	// This run won the key, or the registrars store no keys. In that case, each gateway only checks its own.
+	case holder.Run == claim.Run, errors.Is(err, journal.ErrNoHistory):
 		return nil, nil
 	case errors.Is(err, journal.ErrKeyRefused):
 		return nil, &queue.RefusedError{Refusal: queue.NoRoomForKey, Why: err.Error()}

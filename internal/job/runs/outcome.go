@@ -28,7 +28,9 @@ func (e *End) Failure() *Failure {
 
 // Trace returns the stack trace of the run for people, or "". For a failure, a last line has its type and its source.
 func (e *End) Trace() string {
+	// Drop the machine-readable copy of the exception that a trace may end with.
 	stack := tagged.ShowTrace(e.Stack)
+	// Source is the actor in which the error arose. Only a failure has one.
 	if e.Source == "" {
 		return stack
 	}

@@ -25,6 +25,7 @@ func (c Client) Owns(ctx context.Context, id, owner string) (bool, error) {
 	if errors.Is(err, errUnserved) { // A registrar in a Go program has no store to search.
 		return false, nil
 	}
+	// A registrar of release 0.5 ignores Owns, and answers with the work itself. MayOwn says why a "no" may be wrong.
 	return a.IsOwn || len(a.Runs)+len(a.Batches) > 0, cmp.Or(err, uncertain.Because(a.MayOwn))
 }
 
@@ -36,7 +37,8 @@ func NamedID(q *journal.RunQuery) string {
 	return q.ID
 }
 
-// hidesOwn reports whether found has a run of another owner, although id is that of work of c.Me.
+// hidesOwn reports whether found, the runs that match id, has another owner's run although the caller c.Me also has
+// work with that id. Clients choose ids, so they can collide. Without a caller or an id, nothing can be hidden.
 func (c Client) hidesOwn(ctx context.Context, id string, found []journal.Run) (bool, error) {
 	isForeign := func(r journal.Run) bool { return !journal.IsOwnedBy(r.By, c.Me) }
 	if c.Me == "" || id == "" || !slices.ContainsFunc(found, isForeign) {
@@ -49,11 +51,14 @@ func (c Client) hidesOwn(ctx context.Context, id string, found []journal.Run) (b
 // although c.Me has work with that id, preferOwn repeats the query for c.Me alone. If that check fails, list is marked
 // as possibly incomplete.
 func (c Client) preferOwn(ctx context.Context, q journal.RunQuery, list journal.RunList) (journal.RunList, error) {
+	// The query is already limited to one owner.
 	if q.By != "" {
 		return list, nil
 	}
 	asking := ctx
-	if list.Doubt != "" { // The store may be down, which must not keep anybody from running work.
+	// An incomplete list suggests that the store is down. The check needs the store, and must not block access to
+	// running work, so it gets little time.
+	if list.Doubt != "" {
 		var stop context.CancelFunc
 		asking, stop = lag.WithTimeout(ctx, briefSearch)
 		defer stop()
@@ -69,48 +74,58 @@ func (c Client) preferOwn(ctx context.Context, q journal.RunQuery, list journal.
 	return c.List(ctx, q)
 }
 
-// askID asks a registrar what an id means. The run of another owner does not hide work of c.Me.
+// askID asks a registrar which runs or batches have an id. Clients choose ids, so they can collide. If the answer has
+// another owner's run although the caller c.Me has work with that id, askID asks again for c.Me alone.
 func (c Client) askID(ctx context.Context, q idQuestion) (a idAnswer, _ error) {
 	if err := idTopic.Ask(ctx, c.queueClient(), q, &a); err != nil {
 		return a, err
 	}
 	brief, stop := lag.WithTimeout(ctx, briefSearch)
 	defer stop()
-	if isHidden, _ := c.hidesOwn(brief, q.ID, a.Runs); !isHidden { // A cancel must also work while the store is down.
+	// The check is brief and its error is ignored, because a cancel must also work while the store is down.
+	if isHidden, _ := c.hidesOwn(brief, q.ID, a.Runs); !isHidden {
 		return a, nil
 	}
 	q.RunOwner = c.Me
+	// A client without Me skips the check, which ends the recursion.
 	return Client{Node: c.Node}.askID(ctx, q)
 }
 
-// explainOwnFirst explains id among the work of all owners, unless the work of another hides that of c.Me.
+// explainOwnFirst asks who stopped the work with that id, among the work of all owners. Clients choose ids, so they can
+// collide. If the answer is ambiguous or about another owner, and the caller c.Me has work with the id, that work is
+// explained instead.
 func (c Client) explainOwnFirst(ctx context.Context, id string) (*journal.Explanation, error) {
 	x, err := c.Node.Journal().Explain(ctx, id)
 	isForeign := err == nil && !journal.IsOwnedBy(x.Opener.Name, c.Me)
+	// ErrMisuse means that the id is malformed or has several matches.
 	isAmbiguous := errors.Is(err, cluster.ErrMisuse) && journal.IsID(id)
 	if c.Me == "" || !isForeign && !isAmbiguous {
 		return x, err
 	}
 	brief, stop := lag.WithTimeout(ctx, briefSearch)
 	defer stop()
-	if isOwn, _ := c.Owns(brief, id, c.Me); !isOwn { // Without an answer, the explanation still names its owner.
+	// If the check fails, the first explanation stands. It names its owner, so it does not mislead.
+	if isOwn, _ := c.Owns(brief, id, c.Me); !isOwn {
 		return x, err
 	}
 	own, ownErr := c.Node.Journal().ExplainFor(ctx, id, c.Me)
-	if errors.Is(ownErr, cluster.ErrNotFound) { // A batch may have only its size so far.
+	// The caller's work may be a batch that has announced its size but has no runs yet, and so nothing to explain.
+	if errors.Is(ownErr, cluster.ErrNotFound) {
 		return x, err
 	}
 	return own, ownErr
 }
 
-// stopRunOrOwnCall cancels run. If o may not, it cancels a running call of its owner that has the same id. No registrar
-// knows such a call.
+// stopRunOrOwnCall cancels run. If the canceller may not do that, the id may also be that of the canceller's own
+// running call, which is then canceled instead. No registrar lists such a call, so the nodes are searched. If there is
+// none, the final stopRun returns the refusal.
 func (c Client) stopRunOrOwnCall(ctx context.Context, o *Order, run journal.Run) (Stopped, error) {
 	if o.may(run.By) == nil {
 		return c.stopRun(ctx, o, run)
 	}
 	targets, _ := c.locateBriefly(ctx, o.ID) // Without an answer, the refusal stands.
 	for _, t := range targets {
+		// Only work in an actor has a context, whose id names it alone. A request at a gateway has none.
 		if !t.IsRequest() && o.may(t.Opener.Name) == nil {
 			byContext := *o
 			byContext.ID = t.Context.String() // The id of the call would reach run, too.

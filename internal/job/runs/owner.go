@@ -31,7 +31,8 @@ func (c Client) locate(ctx context.Context, id string) ([]journal.Target, error)
 		return targets, err
 	}
 	targets, err = OwnTargets(c.Owner, targets, err, func(whole string) ([]journal.Target, error) { return c.Node.Locate(ctx, whole) })
-	if err == nil && len(targets) == 0 { // The text is that of Locate.
+	// Use the text of Locate's own error, so that the answer does not reveal that others have such work.
+	if err == nil && len(targets) == 0 {
 		err = &refusalError{"nothing that runs has an id that ends with " + id, cluster.ErrNotFound}
 	}
 	return targets, err
@@ -40,6 +41,8 @@ func (c Client) locate(ctx context.Context, id string) ([]journal.Target, error)
 // OwnTargets narrows the result of a search for running work to the work of owner, which may be none. If the id was
 // ambiguous, it calls locate for each candidate, and the id stays ambiguous only if several belong to owner. It fails
 // if a candidate cannot be checked, because that one may be the owner's.
+//
+// targets and err are the result of that search.
 func OwnTargets(owner string, targets []journal.Target, err error, locate func(whole string) ([]journal.Target, error)) ([]journal.Target, error) {
 	isOther := func(t journal.Target) bool { return !journal.IsOwnedBy(t.Opener.Name, owner) }
 	several, isAmbiguous := errors.AsType[*journal.AmbiguousError](err)
@@ -50,6 +53,7 @@ func OwnTargets(owner string, targets []journal.Target, err error, locate func(w
 	targets = nil
 	for i, whole := range several.IDs {
 		found, err := locate(whole.String())
+		// A candidate that has ended meanwhile, or is ambiguous itself, is skipped.
 		if err != nil && !errors.Is(err, cluster.ErrNotFound) && !errors.As(err, new(*journal.AmbiguousError)) {
 			return nil, &refusalError{"not all nodes have answered the search for " + several.ID, cluster.ErrUnreachable}
 		}
@@ -78,6 +82,7 @@ func (c Client) StopWork(ctx context.Context, run journal.Run, stop Stopper, cau
 		return stop(ctx, run.ID.String(), cause)
 	}
 	for _, t := range targets {
+		// A run opens its work under its owner's name and its own id. A request has no context to cancel.
 		if t.Opener.Name == run.By && t.Opener.UUID == run.ID && !t.IsRequest() {
 			return stop(ctx, t.Context.String(), cause)
 		}

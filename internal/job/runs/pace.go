@@ -23,7 +23,8 @@ type Room interface {
 	Passed()
 }
 
-// reserve makes room for a message of that size, if it needs any.
+// reserve waits until the reader has memory for a message of that size. Messages up to Large need no reservation, and a
+// nil Room means that memory is not limited.
 func (a Attacher) reserve(ctx context.Context, size int) error {
 	if a.Room == nil || size <= Large {
 		return nil
@@ -31,7 +32,8 @@ func (a Attacher) reserve(ctx context.Context, size int) error {
 	return a.Room.Reserve(ctx, size)
 }
 
-// accept answers the announcement of a message of that size, when there is room for it.
+// accept waits until the reader has memory for a large message that the run's node has announced. It then sends an
+// empty message, which tells the node to go ahead.
 func (a Attacher) accept(ctx context.Context, send func(context.Context, cluster.None) error, size int) error {
 	if err := a.reserve(ctx, size); err != nil {
 		return err

@@ -31,6 +31,7 @@ func (e *Excerpt) isOf(run *journal.Run) bool {
 // manager lacks the run.
 func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow, v.Logs = true, true
+	// A plain call works only for the current attempt, and only while a node has the output (Kept).
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsInQueue(&run); {
 		excerpt, err := PeekLog.Call(ctx, a.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
@@ -42,7 +43,10 @@ func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (
 				return End{}, err
 			}
 		}
+		// An excerpt reaches up to frame At, and Last is the run's newest frame. Stop at the Last of the first answer,
+		// or a run that keeps printing would never let Peek return. An ended run is read to its end.
 		if to = min(to, excerpt.Last); excerpt.At >= excerpt.Last || excerpt.At >= to && !excerpt.Run.IsOver() {
+			// confirmEnd passes an end that the node could not store to the registrars.
 			return End{Run: a.Client().confirmEnd(ctx, excerpt.Run)}, nil
 		}
 		v = View{After: excerpt.At, NoFollow: true, Logs: true}

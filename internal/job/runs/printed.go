@@ -14,7 +14,8 @@ type RecordedLog struct {
 	Cut    bool   `json:"cut,omitempty"`  // The first of them lacks its beginning.
 }
 
-// LogOf returns the output of record as a log.
+// LogOf packs the output frames of record into a RecordedLog, the form in which a record's details keep printed text.
+// It carries over the number of the last frame, and whether the first one is cut.
 func LogOf(record *journal.RunRecord) *RecordedLog {
 	log := &RecordedLog{Frames: record.Frames, Cut: record.Cut}
 	for _, f := range record.Output {

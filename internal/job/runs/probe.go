@@ -19,6 +19,7 @@ type Endpoints string
 // Probe finds out the endpoints of the actor of p. It calls an endpoint that no actor has, and parses the names out of
 // the refusal. It reports false if the call ends in any other way.
 func Probe(ctx context.Context, p *cluster.Portal) (Endpoints, bool) {
+	// Mark the call as one whose refusal is expected, and no failure.
 	probing, end := attempts.Probing(ctx)
 	_, err := probe.Call(probing, p, cluster.None{})
 	end()

@@ -50,7 +50,8 @@ const Forever = time.Duration(math.MaxInt64)
 // Limit (runs): Duration of a run: {}. The run is canceled. Setting: `--timeout`, `X-Request-Timeout`.
 const DefaultTimeout = 24 * time.Hour
 
-// ParseUnattended reads a duration like 30s, a number of seconds, or "forever". The result is for [job.Spec.Unattended].
+// ParseUnattended parses how long a run may go on without a reader: a duration like 30s, a number of seconds, or
+// "forever".
 func ParseUnattended(text string) (time.Duration, error) {
 	if strings.EqualFold(text, "forever") {
 		return Forever, nil
@@ -92,7 +93,8 @@ func checkText(what, text string) error {
 // MaxPriority is the highest [job.Spec.Priority]. The lowest is its negative.
 const MaxPriority = 1_000_000
 
-// CheckOrder returns an error unless the priority, the group and the limit of the batch of s are valid.
+// CheckOrder returns an error unless the priority, the group and the limit of the batch of s are valid. That limit,
+// AtOnce, is how many runs of the batch may work at once; zero means any number.
 func CheckOrder(s *job.Spec) error {
 	switch {
 	case s.Priority < -MaxPriority || s.Priority > MaxPriority:
@@ -107,7 +109,8 @@ func CheckOrder(s *job.Spec) error {
 	return CheckGroup(s.Group)
 }
 
-// CheckSpec returns an error if no run can do s.
+// CheckSpec returns an error that matches [cluster.ErrMisuse] if s is not valid for a run. It checks the label, the
+// options for order, timing and retries, the lease, and that no files are to be fetched. Only one fault is reported.
 func CheckSpec(s *job.Spec) error {
 	err := cmp.Or(CheckLabel(s.Label), CheckOrder(s), s.CheckPlan())
 	if wrong := job.CheckLostAfter(s.LostAfter); wrong != nil {
@@ -171,7 +174,7 @@ type Update struct {
 	Progress *journal.Progress `cbor:",omitempty"`
 }
 
-// Size returns how many bytes of output and result u has.
+// Size returns how many bytes of output and result u has. The last message, which has End, carries no frames.
 func (u *Update) Size() int {
 	if u.End != nil {
 		return len(u.End.Result)
@@ -206,7 +209,8 @@ type Cancellation struct {
 	Wave identity.UUID    `cbor:",omitzero"`
 }
 
-// Cause returns the cause with which to cancel the work. ctx is that of the endpoint that has received c.
+// Cause returns the cause with which to cancel the work. ctx is that of the endpoint that has received c. Unless c is
+// passed on for somebody else, the canceller is the endpoint's caller, and the cancel gets a new id (Wave).
 func (c *Cancellation) Cause(ctx context.Context) *cluster.Canceled {
 	call, _ := cluster.Current(ctx)
 	why := &cluster.Canceled{Canceller: cmp.Or(c.By, call.Peer), Wave: cmp.Or(c.Wave, identity.New()), Kill: c.Kill}

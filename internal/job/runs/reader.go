@@ -56,6 +56,7 @@ type Reader struct {
 // An error is never that of the work: after a [*cluster.LinkLost], too, the run may go on, and the reader may attach
 // again.
 func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
+	// The follower attaches again whenever the run moves, but the caller's callback must run only once.
 	attached := r.Attached
 	r.Attached = func(now journal.Run) (err error) {
 		if attached != nil {
@@ -67,6 +68,7 @@ func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader)
 	f := a.newFollower(run, v, r)
 	end, err := f.follow(ctx)
 	switch {
+	// v asks for another attempt than the current one, which only the history can have.
 	case errors.Is(err, errOtherAttempt):
 		return a.replayAttempt(ctx, f.run, v.Attempt, f.view, r)
 	case errors.Is(err, errGone):
@@ -74,6 +76,7 @@ func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader)
 	case err != nil:
 		return end, err
 	}
+	// If the node has dropped the result, fetch it from the history.
 	return a.withResult(ctx, end)
 }
 
@@ -83,10 +86,12 @@ func (a Attacher) withResult(ctx context.Context, end End) (End, error) {
 		return end, nil
 	}
 	record, _ := a.Client().Record(ctx, end.Run) // Without it, the result stays missing.
+	// Wait until the reader has memory for the record. Nothing needs to be done before that wait.
 	err := a.makeRoom(ctx, end.Run.ID, &record, func() error { return nil })
 	if record.Result != nil {
 		end.Result = record.Result
 		end.NoResult = false
+		// Kept tells the client that the result is still available.
 		end.Run.Kept = true
 	}
 	return end, err
@@ -102,8 +107,8 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
 	}
-	// ctx cancels the context only if the manager does not answer. Otherwise the reader leaves by ending the stream,
-	// so that leaving is not recorded as a cancel.
+	// A reader normally leaves by ending the stream, so that leaving is not recorded as a cancel. So the stream is
+	// detached from ctx, and is aborted only if the manager has still not answered answerGrace after ctx ended.
 	opening, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(nil)
 	unanswered, opened := context.WithCancel(opening)
@@ -113,31 +118,36 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 			abort(context.Cause(ctx))
 		}
 	})()
+	// A full buffer makes the manager wait. Paced asks it to announce large messages.
 	manager := a.Node.Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
 	request := Attachment{ID: run.ID, View: v, Paced: true}
 	began := false
 	read := func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
 		began = true
+		// checkSame rejects another owner's run with the same id.
 		if err = cmp.Or(context.Cause(ctx), checkSame(&run, &now)); err == nil {
 			err = r.Attached(a.Client().confirmEnd(ctx, now))
 		}
 		pass := func(ctx context.Context) (Update, error) { return r.pass(ctx, s, a.Room) }
 		for err == nil {
+			// pass returns at the last message, or at an announcement, whose Offer is the size of the next message.
 			if end, err = withIdle(ctx, &r, pass); err != nil || end.Offer == 0 {
 				break
 			}
 			err = a.accept(ctx, s.Send, end.Offer)
 		}
+		// The error stays in err, so that the stream closes normally.
 		return nil
 	}
 	endpoint := AttachRun
+	// The reader also wants what a function has printed.
 	if v.Logs {
 		endpoint = AttachLog
 	}
-	_, failure := endpoint.Open(opening, manager, request, read)
+	_, openErr := endpoint.Open(opening, manager, request, read)
 	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
-		return end, failure
+		return end, openErr
 	}
 	if end.End != nil {
 		end.End.Run = a.Client().confirmEnd(ctx, end.End.Run)
@@ -194,9 +204,11 @@ func (r *Reader) pass(ctx context.Context, s *attached, room Room) (Update, erro
 		if err != nil {
 			return Update{}, err
 		}
+		// Offer announces a large message, for which the caller must first reserve memory.
 		if next.Offer > 0 {
 			return next, nil
 		}
+		// Release the memory that was reserved for this message. A nil room means that memory is not limited.
 		if room != nil {
 			room.Passed()
 		}
@@ -218,6 +230,7 @@ func (r *Reader) take(next Update) error {
 	if next.Progress != nil && r.Progress != nil {
 		return r.Progress(*next.Progress)
 	}
+	// A reader that asked for no old output learns the number of the last frame left out, to resume from there.
 	if next.Skipped > 0 && r.Skipped != nil {
 		return r.Skipped(next.Skipped)
 	}
@@ -231,6 +244,7 @@ func (r *Reader) take(next Update) error {
 		return nil
 	}
 	for f := range next.Frames.Frames() {
+		// InLog says that the frames come from the output that includes what a function printed.
 		f.InLog = next.InLog
 		if err := r.Frame(f); err != nil {
 			return err
@@ -243,7 +257,7 @@ func (r *Reader) take(next Update) error {
 const silentPause = 500 * time.Millisecond
 
 // Await returns the end of run, or its current state if it has not ended within timeout. With a timeout of zero, it
-// does not wait. Waiting does not count as being attached. While the node of the run is silent, it asks the registrars.
+// does not wait. The wait does not keep a run from being canceled for lack of readers.
 func (a Attacher) Await(ctx context.Context, run journal.Run, timeout time.Duration) (End, error) {
 	if timeout > 0 {
 		limited, stop := context.WithTimeout(ctx, timeout)
@@ -256,6 +270,7 @@ func (a Attacher) Await(ctx context.Context, run journal.Run, timeout time.Durat
 					return end, err
 				}
 			}
+			// The node does not answer, so poll the registrars until it is back or the run is declared over.
 			if sleep.For(limited, silentPause) == nil {
 				if now, err := a.Client().Find(limited, run.ID.String()); err == nil {
 					run = now
@@ -263,6 +278,7 @@ func (a Attacher) Await(ctx context.Context, run journal.Run, timeout time.Durat
 			}
 		}
 	}
+	// The time is up. A silent node cannot be asked for the current state, so the last known one is returned.
 	if run.IsSilent() && ctx.Err() == nil {
 		return End{Run: run}, nil
 	}

@@ -58,7 +58,8 @@ func DetailsOf(end *End) Details {
 // stack trace and the message until the result fits.
 func (d *Details) Encode() []byte {
 	for fit := *d; ; fit.Stack, fit.Message = job.CutMiddle(fit.Stack, len(fit.Stack)/2), job.CutMiddle(fit.Message, len(fit.Message)/2) {
-		if data, _ := json.Marshal(fit); len(data) <= maxDetails || fit.Stack+fit.Message == "" { // All of its types can be encoded.
+		// Marshal cannot fail for these types. The loop also ends when nothing is left to cut.
+		if data, _ := json.Marshal(fit); len(data) <= maxDetails || fit.Stack+fit.Message == "" {
 			return data
 		}
 	}
@@ -91,7 +92,8 @@ func (c Client) confirmEnd(ctx context.Context, run journal.Run) journal.Run {
 	}
 	run.Unconfirmed = false
 	public := run
-	if run.State == journal.RunFailed && run.Exit == nil { // Its pool may keep the text out of the history.
+	// A failure without an exit status has the worker's error text, which its pool may keep out of the history.
+	if run.State == journal.RunFailed && run.Exit == nil {
 		public.Reason = "its node has not reported the details"
 	}
 	c.Node.Journal().PassEnds(ctx, public)
@@ -105,6 +107,7 @@ func RecordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spe
 		ID: id, Actor: actor, Endpoint: spec.Endpoint, By: by,
 		Label: spec.Label, Batch: spec.Batch, Repeats: spec.Repeats, Priority: spec.Priority, Group: spec.Group,
 	}}
+	// Copy the references to other runs, such as the parent and the run to wait for.
 	spec.Relate(&record.Run)
 	if isPrivate {
 		return record
@@ -112,8 +115,10 @@ func RecordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spe
 	record.Run.Summary = summaryOf(spec)
 	if spec.Size() <= journal.MaxRecordArgs {
 		record.Args, record.NoArgs = argumentsOf(spec), false
+		// The options serve only a rerun, which also needs the arguments.
 		record.Options = optionsOf(spec)
 	}
+	// The history never keeps input, even if it is passed as the argument "stdin".
 	record.HideStdin()
 	return record
 }
@@ -133,6 +138,7 @@ func argumentsOf(s *job.Spec) []byte {
 	stored := programArgs{Args: []string{}, Dir: s.Program.Dir}
 	for _, arg := range s.Program.Args {
 		stored.Args = append(stored.Args, string(arg))
+		// JSON strings cannot hold such bytes, so an exact copy of all arguments is stored, too.
 		if !utf8.Valid(arg) {
 			stored.Exact = s.Program.Args
 		}
@@ -144,6 +150,7 @@ func argumentsOf(s *job.Spec) []byte {
 // summaryOf returns the start of the arguments, for display in lists. An argument of a program is quoted if it is
 // empty, needs escapes, or contains a space.
 func summaryOf(s *job.Spec) string {
+	// A function has one JSON argument, which may have type tags that Summary makes readable.
 	if s.Program == nil {
 		if job.IsEmpty(s.Arg) {
 			return ""

@@ -47,6 +47,8 @@ func RepeatStart(ctx context.Context, pause time.Duration, try func() (TryResult
 		if result == TryUnconfirmed && unconfirmed == nil {
 			unconfirmed, deadline = err, time.Now().Add(RepeatFor)
 		}
+		// While another request holds the idempotency key, try itself limits the wait. Any other result gets here only
+		// after an unconfirmed try, which set the deadline.
 		isLate := result != TryKeyBusy && time.Now().After(deadline)
 		if isLate || sleep.For(ctx, pause) != nil {
 			return cmp.Or(unconfirmed, err)

@@ -30,6 +30,7 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 	record, err := c.Node.Journal().FindRecord(ctx, id)
 	switch {
 	case err == nil:
+		// The record may be stored under a derived id, but readers know only that of the run.
 		record.Run.ID = run.ID
 		return record, nil
 	case ctx.Err() != nil:
@@ -49,13 +50,16 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 	record, err := a.Client().recordAt(ctx, id, run)
 	if err == nil {
 		now, _ := recordedRun(run, record)
-		err = a.makeRoom(ctx, id, &record, func() error { return r.Attached(now) }) // A stream can then send heartbeats.
+		// Reserve memory for the record. Before any wait, the reader gets the state, so that it can send heartbeats.
+		err = a.makeRoom(ctx, id, &record, func() error { return r.Attached(now) })
 	}
 	if err != nil {
 		return End{}, err
 	}
+	// If the reader wants what a function printed, and the record has that log, it replaces the record's output.
 	inLog := v.Logs && useLog(&record)
 	run, hasEnd := recordedRun(run, record)
+	// record.Frames is the number of the last frame. The reader wants the frames after at.At.
 	frames := Block{First: record.Frames - uint64(len(record.Output)) + 1}
 	for _, f := range record.Output {
 		frames.Data = AppendFrame(frames.Data, Kind(f.Kind), f.Data)
@@ -80,6 +84,7 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 	end := RecordedEnd(run, &record)
 	end.Result = record.Result
 	mayHaveResult := run.State == journal.RunOK && run.Exit == nil // A program has only its exit status.
+	// NoResult says that a result existed and is gone. Without the node's report of the end, that is assumed.
 	end.NoResult = record.NoResult || !hasEnd && mayHaveResult
 	return end, nil
 }
@@ -88,9 +93,11 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 // the end. Only such a record overrides run. Kept is set if that record lost neither the result nor all that the run
 // produced.
 func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasEnd bool) {
+	// A Partial record lacks the node's report. A run without an end time only counts as lost, as after a restore.
 	if hasEnd = !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero(); hasEnd {
 		run = record.Run
 	}
+	// The summary of the arguments is private, and the recorded number of readers is out of date.
 	run.Summary = ""
 	run.Attached = 0
 	isAllDropped := record.Frames > 0 && len(record.Output) == 0 && record.Result == nil
@@ -99,16 +106,20 @@ func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasE
 }
 
 // takeRecorded passes on the frames of a record that follow the cursor. If isCut is set, the first one is incomplete.
+// inLog says that the frames include what a function printed.
 func (r *Reader) takeRecorded(frames Block, at Cursor, isCut, inLog bool) error {
 	next := Update{Frames: frames.After(at.At), InLog: inLog}
+	// The reader has the frames up to at.At. Those between there and the record's first frame are gone.
 	if at.At+1 < frames.First {
 		next.Dropped = frames.First - at.At - 1
 	}
-	if isCut && next.Dropped == 0 && r.Gap != nil { // The gap has the number of the frame whose start it stands for.
+	// Report the missing start of the first frame as a gap with that frame's number, unless a gap precedes it anyway.
+	if isCut && next.Dropped == 0 && r.Gap != nil {
 		if err := r.Gap(frames.First, frames.First); err != nil {
 			return err
 		}
 	}
+	// A reader of the last lines may begin in the middle of a frame.
 	at.CutFirst(&next.Frames)
 	if err := r.take(next); err != nil {
 		return err
@@ -117,35 +128,41 @@ func (r *Reader) takeRecorded(frames Block, at Cursor, isCut, inLog bool) error 
 }
 
 // findLog returns a node that has the log of run, or has it in memory after all. A node gets a new id when it restarts,
-// and perhaps a new name, so findLog asks the nodes that have the run's actor now, and others that keep runs.
+// and perhaps a new name, so findLog asks the nodes that have the run's actor now, and others that keep runs. isPartial
+// says that the history lacks the node's report of the run.
 func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) (node identity.NodeID, ok bool) {
 	brief, stop := lag.WithTimeout(ctx, 2*logTimeout)
 	defer stop()
-	nodes, unlisted := a.Client().managerNodes(brief)
+	nodes, listErr := a.Client().managerNodes(brief)
+	// lag.Slack is the extra time that a slow link needs. A failed lookup only leaves fewer nodes to ask.
 	looking, stopLooking := context.WithTimeout(ctx, logTimeout+lag.Slack(brief))
 	defer stopLooking()
 	actors, _ := a.Node.FindAll(looking, run.Actor.Name)
 	for _, p := range actors {
 		nodes = append(nodes, p.ID().Node)
 	}
-	mayHaveIt := run.State != journal.RunLost && run.Node != identity.NodeID{}
-	if (isPartial || unlisted != nil) && mayHaveIt { // Its node may be slow, or cut off from the registrars.
+	ownNodeMayLive := run.State != journal.RunLost && run.Node != identity.NodeID{}
+	// The run's own node may be missing from the lists because it is slow, or cut off from the registrars.
+	if (isPartial || listErr != nil) && ownNodeMayLive {
 		nodes = append(nodes, run.Node)
 	}
+	// Remove duplicates.
 	nodes = oldestFirst(nodes)
 	answers := make(chan identity.NodeID, len(nodes))
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
 			timeout := 2*logTimeout + lag.Slack(brief)
-			if node.Name == run.Node.Name { // Its link may be full. If it is dead, the loss of the link ends the wait.
+			// The likeliest node gets more time, as its link may be congested. If it is dead, the lost link ends the
+			// wait.
+			if node.Name == run.Node.Name {
 				timeout += lag.MaxSlack
 			}
 			ctx, stop := context.WithTimeout(ctx, timeout)
 			defer stop()
 			// A node that fails to answer has no log to offer.
 			has, err := HasLog.Call(ctx, a.Node.Service(node, Service), LogID(&run))
-			mayBeInMemory := mayHaveIt && node == run.Node
+			mayBeInMemory := ownNodeMayLive && node == run.Node
 			if err == nil && !has && mayBeInMemory {
 				has, _ = HasRun.Call(ctx, a.Node.Service(node, Service), LogID(&run))
 			}
@@ -164,6 +181,7 @@ func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) 
 // was full, the file lacks the end and names no owner. The state in run, which comes from the registrars, is then used
 // instead.
 func (a Attacher) readLog(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (End, error) {
+	// Kept tells the reader that the output is available. The reader gets this state instead of the file's.
 	run.Kept = true
 	attached := r.Attached
 	r.Attached = func(journal.Run) error { return attached(run) }
@@ -174,5 +192,6 @@ func (a Attacher) readLog(ctx context.Context, node identity.NodeID, run journal
 	if last.End.Run.By == "" || !last.End.Run.IsOver() {
 		last.End.Run = run
 	}
+	// If the log lacks the result, fetch it from the history.
 	return a.withResult(ctx, *last.End)
 }

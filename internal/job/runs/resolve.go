@@ -34,6 +34,7 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 		return meaning{}, &refusalError{fmt.Sprintf("%.40q is not an id", o.ID), cluster.ErrNotFound}
 	}
 	_, isWhole := wholeID(o.ID)
+	// The registrars know runs and batches. Other running work (the targets) must be located on the nodes.
 	a := c.lookUp(ctx, o)
 	m := meaning{stored: a}
 	var err error
@@ -42,6 +43,7 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 		return m, severalRuns(o.ID, a.Runs)
 	case len(a.Runs) == 1:
 		return c.resolveRun(ctx, o.ID, &a.Runs[0])
+	// A whole id certainly names the batch, so a brief search for the command that adds its runs is enough.
 	case len(a.Batches) > 0 && isWhole:
 		m.targets, _ = c.locateBriefly(ctx, o.ID) // The batch is canceled even if the search for its command fails.
 	default:
@@ -49,10 +51,13 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 			return c.resolveMissing(ctx, o, err, a)
 		}
 	}
-	if len(a.Batches) == 1 && o.Owner != "" && o.Owner == c.Me { // Work that the owner cannot cancel must not hide the batch.
+	// The caller may cancel only its own work, so the work of others must not hide its batch.
+	if len(a.Batches) == 1 && o.Owner != "" && o.Owner == c.Me {
 		m.targets = slices.DeleteFunc(m.targets, func(t journal.Target) bool { return !journal.IsOwnedBy(t.Opener.Name, c.Me) })
 	}
-	for _, newest := range a.Batches { // A request with the id of the batch is the command that adds its runs.
+	// The id means the batch if no running work has it, or if that work is the command that adds the batch's runs,
+	// whose request has the id of the batch.
+	for _, newest := range a.Batches {
 		if len(m.targets) == 0 || m.targets[0].IsRequest() && m.targets[0].Opener.UUID == newest.Batch {
 			m.batch = &newest
 		}
@@ -65,18 +70,20 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 // is certain of a batch. Errors other than "not found" and "unreachable" are final, and so is "unreachable" if no
 // registrar answered either.
 func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a idAnswer) (meaning, error) {
-	if errors.Is(missing, context.DeadlineExceeded) && a.Uncertainty == incomplete { // A silent node has used up the time.
+	// A silent node has used up the time. Report that, as an "unreachable" error, instead of the timeout.
+	if errors.Is(missing, context.DeadlineExceeded) && a.Uncertainty == incomplete {
 		missing = a.err()
 	}
-	isDenied := errors.Is(missing, cluster.ErrNotFound)
-	if !isDenied && (!errors.Is(missing, cluster.ErrUnreachable) || a.Uncertainty == unanswered) {
+	isOnNoNode := errors.Is(missing, cluster.ErrNotFound)
+	if !isOnNoNode && (!errors.Is(missing, cluster.ErrUnreachable) || a.Uncertainty == unanswered) {
 		return meaning{}, missing
 	}
 	ctx = context.WithoutCancel(ctx) // The search may have used up the time. Each question has a deadline.
 	if len(a.Batches) == 0 || a.Uncertainty != certain {
 		a = c.lookUp(ctx, o)
 	}
-	if isDenied {
+	// Only a run or a batch is left, so wait a moment for a complete answer about these.
+	if isOnNoNode {
 		a = c.awaitComplete(ctx, o, a)
 	}
 	switch {
@@ -86,9 +93,10 @@ func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a i
 		return meaning{}, severalRuns(o.ID, a.Runs)
 	case len(a.Batches) == 1:
 		return meaning{batch: &a.Batches[0]}, nil
-	case len(a.Batches) > 1: // Their ids may be those of other owners.
+	// The error names no ids, because the batches may belong to other owners.
+	case len(a.Batches) > 1:
 		return meaning{}, &journal.AmbiguousError{ID: o.ID, Matches: []string{"a batch", "another batch"}}
-	case isDenied && a.Uncertainty != certain:
+	case isOnNoNode && a.Uncertainty != certain:
 		return meaning{}, &refusalError{a.Why, errors.Join(cluster.ErrUnreachable, ErrMayBeRun)}
 	}
 	return meaning{}, missing
@@ -109,8 +117,10 @@ func (c Client) awaitComplete(ctx context.Context, o *Order, a idAnswer) idAnswe
 // incomplete.
 var ErrMayBeRun = errors.New("the id may be that of a run or a batch")
 
-// lookUp asks a registrar which runs or batches have the id of o.
+// lookUp asks a registrar which runs or batches have the id of o. A failure is returned as an answer with the
+// uncertainty unanswered.
 func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
+	// RunOwner is set only for a short id, which must not match the runs of others.
 	q := idQuestion{ID: o.ID, RunOwner: c.queryFor(o.ID).By, BatchOwner: o.Owner}
 	a, err := c.askID(ctx, q)
 	if errors.Is(err, errUnserved) {
@@ -146,11 +156,13 @@ func (c Client) resolveRun(ctx context.Context, id string, run *journal.Run) (me
 		return m, nil
 	}
 	targets, err := c.locateBriefly(ctx, id)
+	// Other errors of the search are ignored, and the id then means the run.
 	if errors.As(err, new(*journal.AmbiguousError)) {
 		return m, err
 	}
 	for _, t := range targets {
 		if w := workOf(t, id); w.ID != run.ID {
+			// A context is one attempt of a job, so the message calls it a job.
 			return m, &journal.AmbiguousError{ID: id, Matches: []string{strings.Replace(w.Kind, KindContext, KindJob, 1) + " " + w.ID.String(), "run " + run.ID.String()}}
 		}
 	}

@@ -45,7 +45,8 @@ type options struct {
 // maxOptions is the size of the largest options that a record has.
 const maxOptions = 4 << 10
 
-// optionsOf returns the options for the record of a run, or nil if they are too large.
+// optionsOf encodes the settings of s that a rerun needs and the rest of the run's record lacks. It returns nil if they
+// are too large, and the run then cannot be repeated.
 func optionsOf(s *job.Spec) []byte {
 	o := options{
 		Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, LostAfter: s.LostAfter, NoInput: s.NoInput,
@@ -55,7 +56,9 @@ func optionsOf(s *job.Spec) []byte {
 		o.IsProgram = true
 		o.Merge = p.Merge
 		o.Files = p.Files
+		// Only the names are stored, because the values often are secrets.
 		o.Env = slices.Sorted(maps.Keys(p.Env))
+		// The directory is normally stored with the arguments, as a JSON string, which cannot hold such bytes.
 		if !utf8.ValidString(p.Dir) {
 			o.Dir = []byte(p.Dir)
 		}
@@ -95,6 +98,7 @@ func (e *NotKeptError) Error() string { return e.why }
 func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job.Spec, error) {
 	var o options
 	switch {
+	// A Partial record lacks the node's report. In any other record, missing arguments were dropped on purpose.
 	case record.NoArgs && !record.Partial:
 		return job.Spec{}, &NotKeptError{"its arguments were not kept: its pool has history: false, they exceed 64 KiB, or the history was full"}
 	case record.NoArgs, record.Options == nil, json.Unmarshal(record.Options, &o) != nil:
@@ -111,12 +115,14 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
 	}
+	// After is the work that the run waited for. With AfterAny, the run begins however that work has ended.
 	if o.AfterAny {
 		spec.After = run.After
 		spec.AfterTree, spec.AfterAny = o.AfterTree, true
 	}
 	if !o.IsProgram {
 		spec.Arg = record.Args
+		// The history has a placeholder for the argument "stdin". The new run gets empty input instead.
 		if o.HadInput {
 			spec.Arg = bytes.ReplaceAll(spec.Arg, []byte(journal.HiddenStdin), []byte(`"stdin":""`))
 		}
@@ -127,7 +133,8 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 	return spec, err
 }
 
-// missingInput returns why the input of the run of record cannot be given again, or "".
+// missingInput returns why the input of the run of record cannot be given again, or "". Input is never stored, so only
+// a run that certainly had none can be repeated as it was.
 func (o *options) missingInput(record *journal.RunRecord) string {
 	run := &record.Run
 	// Only the report of the end says whether an endpoint was sent anything.
@@ -137,6 +144,7 @@ func (o *options) missingInput(record *journal.RunRecord) string {
 		return ""
 	case o.HadInput:
 		return "its input was not kept"
+	// A program's standard input was open, so only NoInput would prove that it got nothing.
 	case o.IsProgram, isUnreported:
 		return "it may have had input, which was not kept"
 	}

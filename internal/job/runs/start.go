@@ -40,10 +40,12 @@ func (s Starter) queueClient() *queue.Client { return queue.ClientOf(s.Node.Jour
 // If the run has started, Start returns it even if ctx is done by then. If another run has the [job.Spec.Key], Start
 // returns that one. After an [*UnconfirmedError], the run may exist.
 func (s Starter) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
+	// If a job starts the run, first register the run as its descendant.
 	if err := s.join(ctx, &spec); err != nil {
 		return journal.Run{}, err
 	}
 	run, err := s.startOrFind(ctx, p.ID().Name, &spec, func() (Started, error) { return s.start(ctx, p, spec) })
+	// The answer was lost, but the idempotency key can show that the run has started.
 	if isUnconfirmed(err) && spec.Key != (journal.Hash{}) {
 		if run, ok, _ := s.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the start stays unconfirmed.
 			return run, nil
@@ -53,7 +55,7 @@ func (s Starter) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (j
 }
 
 // start tries once to start the run. It prefers the manager on the actor's node, so that the run depends on no second
-// node.
+// node. A manager is the service of a node that keeps runs and their output.
 func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (Started, error) {
 	run, err := s.startOn(ctx, p.ID().Node, p, spec)
 	if !errors.Is(err, ErrNoManager) {
@@ -65,6 +67,7 @@ func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (S
 	rand.Shuffle(len(managers), func(i, j int) { managers[i], managers[j] = managers[j], managers[i] })
 	for _, node := range append(managers, s.Node.ID().Node) {
 		switch run, err = s.startOn(ctx, node, p, spec); {
+		// This manager is busy or draining. Remember that for the final error, and try the next.
 		case errors.As(err, new(*refusalError)):
 			failure = err
 		case !errors.Is(err, ErrNoManager):
@@ -79,17 +82,23 @@ func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (S
 func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (started Started, err error) {
 	me, _ := cluster.Self(ctx)
 	request := StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec}
-	manager := s.Node.Service(node, Service).WithLateMessages() // A run that has started is returned even after a cancel.
-	calling := s.Node.As(ctx, me.Name, identity.New())          // me.UUID is the id of the run.
+	// With late messages, a run that has started is returned even after a cancel.
+	manager := s.Node.Service(node, Service).WithLateMessages()
+	// The call needs an id of its own, because me.UUID is that of the run.
+	calling := s.Node.As(ctx, me.Name, identity.New())
+	// With an idempotency key, the manager must claim the key first, which StartOnce does.
 	if spec.Key == (journal.Hash{}) {
 		started.Run, err = StartRun.Call(calling, manager, request)
 	} else {
 		started, err = StartOnce.Call(calling, manager, request)
 	}
+	// If ctx was canceled and the node did not answer, leave the cancel with the registrars.
 	s.cancelUnanswered(ctx, node, me.UUID, err)
+	// The run may exist if the answer was lost, or if too few registrars confirmed it, which the state unknown says.
 	if errors.As(err, new(*cluster.LinkLost)) || started.Run.State == journal.RunUnknown {
 		return Started{}, &UnconfirmedError{me.UUID, cmp.Or(err, journal.ErrNoMajority)}
 	}
+	// The run may be over already. If the node could not store that end, pass it to the registrars.
 	started.Run = s.client().confirmEnd(ctx, started.Run)
 	return started, asRefusal(manager, err)
 }
@@ -104,6 +113,7 @@ func asRefusal(manager *cluster.Portal, err error) error {
 		return &refusalError{err.Error(), cluster.ErrBusy}
 	case manager.Refused(err, cluster.ErrDraining):
 		return &refusalError{err.Error(), cluster.ErrDraining}
+	// The run asks to be killed if its node loses the registrars (a lease), and this node cannot enforce that.
 	case refusesLease(manager, err):
 		return job.Refuse(job.CodeNoQueue, err)
 	}
@@ -124,11 +134,13 @@ func (s Starter) cancelUnanswered(ctx context.Context, node identity.NodeID, id 
 // parent's tree include it. It fails only if that tree is canceled. Other errors are ignored, because such a run must
 // also start while the dispatcher is away.
 func (s Starter) join(ctx context.Context, spec *job.Spec) error {
+	// No job has started this run.
 	if spec.Parent == (identity.UUID{}) {
 		return nil
 	}
 	me := s.client().self(ctx)
 	run := journal.Run{ID: me.UUID, By: me.Name}
+	// Copy the parent and the ancestors to run. Join replaces them with the dispatcher's values.
 	spec.Relate(&run)
 	ctx, stop := lag.WithTimeout(ctx, joinTimeout)
 	defer stop()

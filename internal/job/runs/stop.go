@@ -61,9 +61,11 @@ func (o *Order) may(name string) error {
 // a [*SilentError] if the cancel was left with the registrars. With an error, the result has only its Kind, if that is
 // known.
 func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
+	// The canceller may not see the work of others, so a short id must match only its own.
 	if !o.SeesAll {
 		c.Owner = o.Owner
 	}
+	// Tree also cancels all descendants. Otherwise the result only counts those that go on.
 	if o.Tree {
 		return c.stopTree(ctx, &o)
 	}
@@ -82,12 +84,14 @@ func (c Client) stopOne(ctx context.Context, o *Order) (Stopped, error) {
 		return c.stopLocal(ctx, o, j)
 	}
 	m, err := c.resolve(ctx, o)
+	// The id names other running work, such as a job or an actor.
 	if err == nil && m.run == nil && m.batch == nil {
 		var stopped Stopped
 		if stopped, err = c.stopTargets(ctx, o, m.targets); m.stored.Uncertainty == certain || !errors.Is(err, cluster.ErrNotFound) {
 			return stopped, err
 		}
-		m, err = c.resolveMissing(ctx, o, err, m.stored) // The work has just ended, and may have been a run.
+		// The work ended just before the cancel. The registrar's answer was uncertain, so it may have been a run.
+		m, err = c.resolveMissing(ctx, o, err, m.stored)
 	}
 	switch {
 	case err != nil:
@@ -98,7 +102,8 @@ func (c Client) stopOne(ctx context.Context, o *Order) (Stopped, error) {
 	return c.stopBatch(ctx, o, m)
 }
 
-// localJob returns the job of this process that o names by its whole id, or nil.
+// localJob returns the job of this process that o names by its whole id, or nil. o.Local is nil in a process that
+// accepts no jobs.
 func (o *Order) localJob() *LocalJob {
 	id, isWhole := wholeID(o.ID)
 	if !isWhole || o.Local == nil {
@@ -118,6 +123,7 @@ func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, 
 		return Stopped{}, err
 	}
 	if hasEnded && j.MayBeRun() {
+		// An incomplete or missing answer of the registrars is an error here, because the run could go on unnoticed.
 		switch run, err := c.startedRun(ctx, j.ID, incomplete, unanswered); {
 		case run != nil:
 			return c.stopStarted(ctx, o, *run)
@@ -132,6 +138,7 @@ func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, 
 // started a run just before the cancel arrived, so that run is looked up and canceled, too. If the cancel arrived but
 // the wait for the end failed, the result has IsEnding.
 func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Target) (Stopped, error) {
+	// All targets matched the same id, so the first tells its kind and its whole form.
 	w := workOf(targets[0], o.ID)
 	if err := c.mayStop(ctx, o, targets); err != nil {
 		return Stopped{}, err
@@ -139,17 +146,22 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.causeOf(ctx, o))
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
-		var matter []uncertainty                   // A request that waits for a silent node leaves its own cancel.
-		if hasEnded && targets[0].Endpoint == "" { // A request that has opened a context starts no run.
-			matter = []uncertainty{unanswered}
+		// An incomplete list of runs is acceptable, because a request that waits for a silent node leaves its own
+		// cancel with the registrars.
+		var unacceptable []uncertainty
+		// No answer at all is an error if the request ended while it still waited. A request with an Endpoint was
+		// already doing its work directly, and starts no run.
+		if hasEnded && targets[0].Endpoint == "" {
+			unacceptable = []uncertainty{unanswered}
 		}
-		switch run, err := c.startedRun(ctx, w.ID, matter...); {
+		switch run, err := c.startedRun(ctx, w.ID, unacceptable...); {
 		case run != nil:
 			return c.stopStarted(ctx, o, *run)
 		case err != nil:
 			return Stopped{}, err
 		}
 	}
+	// The cancel reached nothing, and err says why.
 	if len(stopped) == 0 {
 		return Stopped{}, err
 	}
@@ -167,6 +179,7 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 		if err := o.may(t.Opener.Name); err != nil {
 			return err
 		}
+		// If the order names the job by its own id, the check of the owner's name is enough.
 		id := job.ID(t.Opener, t.Context)
 		if idtext.EndsWith(id, o.ID) {
 			continue
@@ -176,6 +189,7 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 		if err != nil {
 			return err
 		}
+		// A target without an opener is an actor.
 		if openers[0].Opener.IsZero() {
 			return refusal
 		}
@@ -183,15 +197,15 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 	return nil
 }
 
-// startedRun returns the run that the request id started just before its cancel arrived, or nil. matter lists the kinds
-// of uncertain answers that the caller cannot accept. After such an answer, startedRun asks again for a moment, and
-// then fails.
-func (c Client) startedRun(ctx context.Context, id identity.UUID, matter ...uncertainty) (run *journal.Run, err error) {
+// startedRun returns the run that the request id started just before its cancel arrived, or nil. Such a run has the id
+// of its request. The first lookup is brief. If its answer is uncertain in one of the unacceptable ways, startedRun
+// asks again for a moment, and then fails.
+func (c Client) startedRun(ctx context.Context, id identity.UUID, unacceptable ...uncertainty) (run *journal.Run, err error) {
 	o := &Order{ID: id.String()}
 	brief, stop := context.WithTimeout(ctx, briefSearch)
 	defer stop()
 	a := c.lookUp(brief, o)
-	for begun := time.Now(); slices.Contains(matter, a.Uncertainty); a = c.lookUp(ctx, o) {
+	for begun := time.Now(); slices.Contains(unacceptable, a.Uncertainty); a = c.lookUp(ctx, o) {
 		if time.Since(begun) >= findTimeout || sleep.For(ctx, findPause) != nil {
 			return nil, fmt.Errorf("request %s has ended, but may have started a run: %w", journal.Short(id), a.err())
 		}
@@ -220,6 +234,7 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	}
 	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
 	now, err := c.CancelAs(ctx, run, request)
+	// After a SilentError, the cancel was already left with the registrars.
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(err, new(*SilentError)) {
 		if IsInQueue(&now) {
 			return s, markUnreachable(fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err))
@@ -233,6 +248,7 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	}
 	s.ID = run.ID
 	s.Run = now
+	// HadEnded says that the cancel had no effect. A run that timed out may have been cleaning up until this cancel.
 	endedByItself := now.IsOver() && now.State != journal.RunCanceled && now.State != journal.RunDeadline
 	s.HadEnded = run.IsOver() || endedByItself
 	return s, nil
@@ -245,6 +261,7 @@ const confirmTimeout = time.Second
 // answers a cancel only when the work has ended, so the timeout proves nothing. isEnding therefore cancels the work
 // directly, which shows whether the cancel arrives.
 func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
+	// A node that does not answer can confirm nothing.
 	if run.IsSilent() {
 		return false
 	}
@@ -253,7 +270,8 @@ func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
 	if stopped, _ := c.StopWork(ctx, run, c.Node.StopID, c.causeOf(ctx, o)); len(stopped) > 0 {
 		return true
 	}
-	now := c.lookUp(ctx, &Order{ID: run.ID.String()}).Runs // It may have ended this moment.
+	// No work was reached, perhaps because it has just ended. A run that only counts as lost (in doubt) may go on.
+	now := c.lookUp(ctx, &Order{ID: run.ID.String()}).Runs
 	return len(now) > 0 && now[0].IsOver() && !IsInDoubt(&now[0])
 }
 
@@ -262,10 +280,12 @@ func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
 // and it is an error if that run is not known to be over.
 func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, error) {
 	failed := Stopped{Work: Work{Kind: KindBatch}}
+	// m.batch is the newest run of the batch, and m.targets is running work with the batch's id.
 	if err := o.may(m.batch.By); err != nil {
 		return failed, err
 	}
 	id := m.batch.Batch
+	// All steps share one wave, the id under which they are recorded as one cancel.
 	o.Wave = cmp.Or(o.Wave, identity.New())
 	c.Wave = o.Wave
 	canceled, err := c.CancelBatch(ctx, id, o.Owner, o.Reason)
@@ -332,7 +352,9 @@ type Work struct {
 	Opener   identity.ActorID `json:"opener,omitzero" doc:"Who has started a job, a request or a context."`
 }
 
-// workOf describes the target that was found for id.
+// workOf describes the running work t, which a search for id has found. A target without a context is a request that a
+// node accepted, or else an actor. A target with a context is one attempt of a job. It stands for that attempt if id
+// matches the context, and otherwise for the job, whose id is that of the opener.
 func workOf(t journal.Target, id string) Work {
 	switch {
 	case t.IsRequest():
@@ -359,6 +381,7 @@ type Stopped struct {
 
 // String says in one line what was stopped, for people. Names and reasons in it may contain control characters.
 func (s Stopped) String() string {
+	// Replace the internal names of entities with the form that users know.
 	text := actorname.InText(s.describe())
 	switch {
 	case s.Descendants == 1:
@@ -398,11 +421,13 @@ func (s Stopped) NotFound() error {
 // verdictOf says how a run has ended that somebody wanted to cancel.
 func verdictOf(run *journal.Run) string {
 	switch {
+	// The cancel has arrived, and the work is still ending.
 	case !run.IsOver():
 		return "is canceled"
 	case run.State == journal.RunCanceled:
 		return run.Verdict()
-	case run.State == journal.RunDeadline && run.Reason != "": // It may have been cleaning up until now.
+	// A run that timed out may have been cleaning up until now, so the text does not claim that it had ended.
+	case run.State == journal.RunDeadline && run.Reason != "":
 		return "had timed out already: " + run.Reason
 	}
 	return "had ended already: " + run.Verdict()
