@@ -288,22 +288,22 @@ func (c *Client) ChangeBatch(ctx context.Context, change BatchChange) (Batch, er
 
 // Release lets the selected runs begin that are on hold, and returns their number.
 func (c *Client) Release(ctx context.Context, s Selection) (int, error) {
-	a, err := c.complete(ctx, Release(s))
+	a, err := c.askUntilDone(ctx, Release(s))
 	return a.Count, err
 }
 
 // Cancel cancels the selected runs that have not begun. The answer counts those that have ended by it. Nodes still have
 // the others, and must be asked. Those that they return end, too.
 func (c *Client) Cancel(ctx context.Context, cancel Cancel) (Answer, error) {
-	return c.complete(ctx, CancelRuns{Cancel: &cancel})
+	return c.askUntilDone(ctx, CancelRuns{Cancel: &cancel})
 }
 
 // maxEnded is about how many ids the answer of [Client.Cancel] has at most.
 const maxEnded = 100_000
 
-// complete repeats r while the dispatcher answers that more is left, because a large change takes several commits. It
-// sums up the answers, and stops collecting ids at maxEnded. After an error, it returns the sum so far.
-func (c *Client) complete(ctx context.Context, r Request) (Answer, error) {
+// askUntilDone repeats r while the dispatcher answers that more is left, because a large change takes several commits.
+// It sums up the answers, and stops collecting ids at maxEnded. After an error, it returns the sum so far.
+func (c *Client) askUntilDone(ctx context.Context, r Request) (Answer, error) {
 	for sum := (Answer{}); ; {
 		a, err := c.Ask(ctx, r)
 		// Run and Tree are states, so the latest answer counts. OnTheirWay counts runs that are being handed to nodes.

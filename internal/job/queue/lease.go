@@ -103,7 +103,7 @@ type Gone struct {
 // ReportGone returns when the store has no open run of g.Node, and says how many are lost by this call. It may be
 // repeated. A successor gets the refusal [StillAnswers] while g.Node answers. Other errors are those of [Client.Ask].
 func (c *Client) ReportGone(ctx context.Context, g Gone) (lost int, err error) {
-	a, err := c.complete(ctx, &g)
+	a, err := c.askUntilDone(ctx, &g)
 	return a.Count, err
 }
 

@@ -30,7 +30,7 @@ type TreeState struct {
 // Tree returns the state of a tree. After a cancel, none of its runs waits, and canceled counts the descendants that
 // this cancel has reached first. It does not wait for those that nodes have. Its errors are those of [Client.Ask].
 func (c *Client) Tree(ctx context.Context, t Tree) (_ TreeState, canceled int, _ error) {
-	a, err := c.complete(ctx, &t)
+	a, err := c.askUntilDone(ctx, &t)
 	return a.Tree, a.Count, err
 }
 

@@ -98,7 +98,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	c.Me = ""
 	// The wave is the id under which the queue and all nodes record this cancel.
 	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
-	awaitQueue := c.beginQueueCancel(ctx, request.kept())
+	awaitQueue := c.beginQueueCancel(ctx, request.forRegistrars())
 	var nodes []identity.NodeID
 	var queueErr error
 	silent := make(map[identity.NodeID]bool)
@@ -141,7 +141,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		// Runs that are still queued were added since, or are on their way to a node. Cancel in the queue again.
 		if list, err = ListAll(ctx, c.List, q); hasLeftovers(&list, silent) {
 			var stored queue.Answer
-			stored, queueErr = c.sendQueueCancel(ctx, request.kept())
+			stored, queueErr = c.sendQueueCancel(ctx, request.forRegistrars())
 			canceled += stored.Count
 			_ = sleep.For(ctx, time.Duration(round)*findPause) // The next round notices the end of ctx.
 		}
@@ -149,7 +149,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	err = cmp.Or(err, queueErr)
 	if len(silent) > 0 {
 		what := fmt.Sprintf("%d runs of batch %s were canceled, but others", canceled, journal.Short(batch))
-		kept := c.cancelLater(ctx, what, request.kept(), slices.Collect(maps.Keys(silent))...)
+		kept := c.cancelLater(ctx, what, request.forRegistrars(), slices.Collect(maps.Keys(silent))...)
 		// If the caller has stopped waiting, the cause of ctx is reported instead.
 		if ctx.Err() == nil {
 			kept.Incomplete = err

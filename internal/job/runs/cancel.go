@@ -58,7 +58,9 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 		// If the node could not store the end, pass it to the registrars.
 		return c.confirmEnd(ctx, now), nil
 	}
-	deliverLater := func() error { return c.cancelLater(ctx, "run "+journal.Short(run.ID), request.kept(), run.Node) }
+	deliverLater := func() error {
+		return c.cancelLater(ctx, "run "+journal.Short(run.ID), request.forRegistrars(), run.Node)
+	}
 	isLinkLost := errors.As(err, new(*cluster.LinkLost))
 	if isLinkLost && queueErr != nil {
 		_ = deliverLater() // The run may still begin on another node, so the caller must cancel again in any case.
@@ -100,7 +102,7 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 		defer stop()
 	}
 	request.Wave = cmp.Or(request.Wave, identity.New())
-	a, err := c.sendQueueCancel(ctx, request.kept())
+	a, err := c.sendQueueCancel(ctx, request.forRegistrars())
 	switch {
 	case err != nil:
 		return run, err

@@ -42,7 +42,7 @@ func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Can
 		return err
 	}
 	// The queue cancels the waiting runs. Those that nodes took are then canceled in the canceller's name.
-	cancel := request.kept()
+	cancel := request.forRegistrars()
 	cancel.Owner = s.Owner
 	if _, err := c.sendQueueCancel(ctx, cancel); err != nil {
 		return err

@@ -23,18 +23,18 @@ var (
 // A follower attaches a reader wherever a run is: in the queue, and on the node of each attempt.
 type follower struct {
 	Attacher
-	run       journal.Run // As it was last told.
-	attempt   int         // The one whose output the reader gets next.
-	view      View        // The output that the reader still wants.
-	reader    Reader      // It keeps view up to date.
-	mayRepeat bool        // The reader has neither failed, nor seen the attempt at work.
+	run         journal.Run // As it was last told.
+	attempt     int         // The one whose output the reader gets next.
+	view        View        // The output that the reader still wants.
+	reader      Reader      // It keeps view up to date.
+	mayReattach bool        // The reader has neither failed, nor seen the attempt at work.
 }
 
 // newFollower returns a follower whose view moves past each frame that r gets. So r gets no frame twice when it
 // attaches again. A follower reads a run's output across the queue, nodes and retries. At first, a failed attach may be
 // repeated.
 func (a Attacher) newFollower(run journal.Run, v View, r Reader) *follower {
-	f := &follower{Attacher: a, run: run, attempt: v.firstAttempt(&run), view: v, reader: r, mayRepeat: true}
+	f := &follower{Attacher: a, run: run, attempt: v.firstAttempt(&run), view: v, reader: r, mayReattach: true}
 	f.reader.Frame = func(frame Frame) error {
 		// Tail (the last n lines) only chooses where to begin, and must not skip output after a reattach.
 		f.view.After, f.view.Tail = frame.Seq, nil
@@ -87,7 +87,7 @@ func (f *follower) attached(now journal.Run) error {
 		return errOtherAttempt
 	}
 	err := f.reader.Attached(now)
-	f.mayRepeat = err == nil && now.State == journal.RunQueued
+	f.mayReattach = err == nil && now.State == journal.RunQueued
 	return err
 }
 
@@ -130,7 +130,7 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 		return nil, nil
 	}
 	// Unless the reader failed or already saw this attempt at work, ask the registrars whether the run moved or ended.
-	if f.mayRepeat && f.Client().relocate(ctx, &f.run, err) {
+	if f.mayReattach && f.Client().relocate(ctx, &f.run, err) {
 		return nil, nil
 	}
 	followsRetries := f.run.MayRetry() && !f.view.NoFollow
@@ -176,7 +176,7 @@ func (f *follower) awaitNode(ctx context.Context) (err error) {
 		return err
 	}
 	// The run may be elsewhere after the wait, so a failed attach may be repeated.
-	f.mayRepeat = true
+	f.mayReattach = true
 	// withIdle calls the reader's Idle function during the wait, for example for heartbeats.
 	f.run, err = withIdle(ctx, &f.reader, func(ctx context.Context) (journal.Run, error) {
 		for sleep.For(ctx, silentPause) == nil {
@@ -216,7 +216,7 @@ func (f *follower) catchUp(ctx context.Context) error {
 	}
 	f.attempt = attemptOf(&f.run)
 	// The reader has not seen the new attempt yet, so a failed attach may be repeated.
-	f.mayRepeat = true
+	f.mayReattach = true
 	return f.reader.flush()
 }
 

@@ -43,8 +43,8 @@ func (s Starter) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end
 	return run, job.Ended(last, err, err == nil || isUnconfirmed(err))
 }
 
-// crossedTimeout is how long CancelStarted waits for the end of the run.
-const crossedTimeout = 30 * time.Second
+// racedCancelTimeout is how long CancelStarted waits for the end of the run.
+const racedCancelTimeout = 30 * time.Second
 
 // CancelStarted handles a cancel that raced with the start of a run. cause is why the starting job's ctx ended. If
 // somebody canceled that job, run is canceled in the same name, and its final state is returned. Any other cause leaves
@@ -55,7 +55,7 @@ func (c Client) CancelStarted(ctx context.Context, run journal.Run, cause error)
 		return run, nil
 	}
 	// ctx is already done, so the cancel gets its own timeout.
-	ctx, stop := context.WithTimeout(c.Node.As(context.WithoutCancel(ctx), why.Canceller.Name, identity.New()), crossedTimeout)
+	ctx, stop := context.WithTimeout(c.Node.As(context.WithoutCancel(ctx), why.Canceller.Name, identity.New()), racedCancelTimeout)
 	defer stop()
 	c.Kill = why.Kill
 	ended, err := c.Cancel(ctx, run, why.Reason())

@@ -130,7 +130,7 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	return silent
 }
 
-// kept returns c in the form that registrars keep, without its id and its node.
-func (c *Cancellation) kept() journal.KeptCancel {
+// forRegistrars returns c in the form that registrars keep, without its id and its node.
+func (c *Cancellation) forRegistrars() journal.KeptCancel {
 	return journal.KeptCancel{Run: c.ID, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
 }

@@ -230,8 +230,8 @@ type BatchCancellation struct {
 	Wave identity.UUID `cbor:",omitzero"`
 }
 
-// kept returns b in the form that registrars take.
-func (b *BatchCancellation) kept() journal.KeptCancel {
+// forRegistrars returns b in the form that registrars take.
+func (b *BatchCancellation) forRegistrars() journal.KeptCancel {
 	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, Reason: b.Reason, Kill: b.Kill, Wave: b.Wave}
 }
 

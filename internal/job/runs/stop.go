@@ -240,7 +240,7 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 			return s, markUnreachable(fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err))
 		}
 		if !c.isEnding(ctx, o, now) {
-			return s, c.cancelLater(ctx, "run "+journal.Short(run.ID), request.kept(), now.Node)
+			return s, c.cancelLater(ctx, "run "+journal.Short(run.ID), request.forRegistrars(), now.Node)
 		}
 		s.IsEnding = true
 	} else if err != nil {

@@ -36,7 +36,7 @@ func (a *audience) add(j *Job, running []*Job) {
 	}
 	for _, other := range running {
 		if other.Owner != j.Owner {
-			j.hasMetOthers, other.hasMetOthers = true, true
+			j.overlapsOtherOwner, other.overlapsOtherOwner = true, true
 		}
 	}
 }
@@ -48,7 +48,7 @@ func (a *audience) hasSeveralOwners() bool { return len(a.users)+min(1, len(a.ap
 
 // mayReadTagged reports whether j may read text with its own tag. Some workers give that tag to every task that j has
 // started, also to one that serves other jobs.
-func (a *audience) mayReadTagged(j *Job) bool { return a.trustsTags || !j.hasMetOthers }
+func (a *audience) mayReadTagged(j *Job) bool { return a.trustsTags || !j.overlapsOtherOwner }
 
 // mayBeApps reports whether output that belongs to no running job may come from a job of an app's schedules, which may
 // print any user's data. That is so if id names such a job, if one is running, or if the text is untagged and such a

@@ -45,7 +45,7 @@ func TestAudience_decidesWhoReadsText(t *testing.T) {
 		if c.isRead {
 			want = "text\n"
 		}
-		if got := reader.Last(); got != want && got != ofWorker+want {
+		if got := reader.Last(); got != want && got != workerPrefix+want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}

@@ -29,7 +29,7 @@ type Backlog struct {
 	pieces   []job.Output
 	size     int
 	dropped  int         // How many bytes are missing before the first piece.
-	told     *job.Output // The piece after the latest note of a gap. It is not dropped, or a flood would leave only notes.
+	afterGap *job.Output // The piece after the latest note of a gap. It is not dropped, or a flood would leave only notes.
 	isBehind bool        // Add has waited in vain, and the reader has not caught up since.
 }
 
@@ -48,7 +48,7 @@ func (b *Backlog) Add(o job.Output) {
 		b.dropped += sizeOf(b.pop())
 	}
 	// Small writes to the same stream are merged into one piece.
-	if n := len(b.pieces); n == 0 || !joins(b.pieces[n-1], o) {
+	if n := len(b.pieces); n == 0 || !canMerge(b.pieces[n-1], o) {
 		b.pieces = append(b.pieces, job.Output{})
 	}
 	last := &b.pieces[len(b.pieces)-1]
@@ -100,11 +100,11 @@ func (b *Backlog) next() (o job.Output, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.told != nil:
-		o, b.told = *b.told, nil
+	case b.afterGap != nil:
+		o, b.afterGap = *b.afterGap, nil
 	case b.dropped > 0:
 		o.Stderr = fmt.Appendf(nil, "\n(%d bytes of output are left out, because they were not read in time)\n", b.dropped)
-		b.dropped, b.told = 0, new(b.pop())
+		b.dropped, b.afterGap = 0, new(b.pop())
 	case len(b.pieces) > 0:
 		o = b.pop()
 	default:
@@ -125,8 +125,8 @@ func (b *Backlog) pop() job.Output {
 	return o
 }
 
-// joins reports whether next can be added to the piece last.
-func joins(last, next job.Output) bool {
+// canMerge reports whether next can be added to the piece last.
+func canMerge(last, next job.Output) bool {
 	return (len(last.Stderr) > 0) == (len(next.Stderr) > 0) && sizeOf(last)+sizeOf(next) <= maxPiece
 }
 

@@ -18,7 +18,7 @@ const maxUpdate = 32 << 10
 // program redraws with carriage returns, as progress displays do.
 type LineReader struct {
 	*bufio.Reader
-	begun bool // The start of the current line was returned already.
+	isPartReturned bool // The start of the current line was returned already.
 }
 
 // Next returns the next line without its newline, or a part of it: what has come of a line
@@ -29,7 +29,7 @@ func (r *LineReader) Next() (line []byte, ok bool) {
 	for len(line) <= MaxLine {
 		// Carriage returns alone draw nothing, so the line must have other bytes, too.
 		if isRedrawn := returns > 0 && returns < len(line); isRedrawn && r.isUpdateDue(line) {
-			r.begun = true
+			r.isPartReturned = true
 			return line, true
 		}
 		b, err := r.ReadByte()
@@ -37,11 +37,11 @@ func (r *LineReader) Next() (line []byte, ok bool) {
 		case err != nil:
 			return line, len(line) > 0
 		// This newline ends a line whose text was already returned in parts. It must not yield an empty line.
-		case b == '\n' && r.begun && len(line) == 0:
-			r.begun = false
+		case b == '\n' && r.isPartReturned && len(line) == 0:
+			r.isPartReturned = false
 			continue
 		case b == '\n':
-			r.begun = false
+			r.isPartReturned = false
 			return line, true
 		case b == '\r':
 			returns++

@@ -16,10 +16,10 @@ import (
 const MaxLast = 8 << 10
 
 const (
-	// ofWorker begins each line that a job gets, although it may be that of another job.
-	ofWorker = "[worker] "
+	// workerPrefix begins each line that a job gets, although it may be that of another job.
+	workerPrefix = "[worker] "
 	// withheld stands for such lines if they may be another owner's.
-	withheld = ofWorker + "(some output is only in the node's log, because it may be that of another owner's job)\n"
+	withheld = workerPrefix + "(some output is only in the node's log, because it may be that of another owner's job)\n"
 )
 
 // A Router gives the output of one worker to its jobs. It is safe for concurrent use.
@@ -45,11 +45,11 @@ type Job struct {
 	// To gets each piece in order, and may be nil. It must not keep the bytes. The worker waits meanwhile.
 	To func(job.Output)
 
-	last    []byte
-	streams *[2]stream // Standard output and error. It is nil while the job has got nothing.
-	isTold  bool       // It has got the line withheld.
+	last              []byte
+	streams           *[2]stream // Standard output and error. It is nil while the job has got nothing.
+	hasWithheldNotice bool       // It has got the line withheld.
 
-	hasMetOthers bool // A job of another owner has run at the same time.
+	overlapsOtherOwner bool // A job of another owner has run at the same time.
 }
 
 // A stream says where the standard output or error of a job stands.
@@ -160,10 +160,10 @@ func (r *Router) give(j *Job, isStderr, isWorkers bool, text []byte) {
 
 // withhold tells j, once, that some output is withheld because it may be another owner's. r.mu is held.
 func (r *Router) withhold(j *Job) {
-	if !j.isTold {
-		j.isTold = true
+	if !j.hasWithheldNotice {
+		j.hasWithheldNotice = true
 		// The notice goes to standard error as the worker's text. give adds the prefix, so it is cut off here.
-		r.give(j, true, true, []byte(withheld[len(ofWorker):]))
+		r.give(j, true, true, []byte(withheld[len(workerPrefix):]))
 	}
 }
 
@@ -191,12 +191,12 @@ func (j *Job) write(isStderr, isWorkers bool, text []byte) []byte {
 	return text
 }
 
-// withPrefix returns text with ofWorker before each line that begins in it. If isInLine is set, text continues an
+// withPrefix returns text with workerPrefix before each line that begins in it. If isInLine is set, text continues an
 // unfinished line, which has its prefix already.
 func withPrefix(text []byte, isInLine bool) (marked []byte) {
 	for line := range bytes.Lines(text) {
 		if !isInLine {
-			marked = append(marked, ofWorker...)
+			marked = append(marked, workerPrefix...)
 		}
 		marked, isInLine = append(marked, line...), false
 	}

@@ -21,12 +21,12 @@ const MaxTail = 2 << 10
 type Tail struct {
 	Secret string // The random prefix of all marks. If empty, there are no marks.
 
-	mu     sync.Mutex // Guards what follows.
-	lines  []byte
-	job    string // The label of the latest job that the process was given.
-	ended  bool   // That job has ended, or is not alone.
-	skips  bool   // The mark of that job has not come yet, so lines belong to an earlier one.
-	marked string // The label in the latest mark that has come.
+	mu         sync.Mutex // Guards what follows.
+	lines      []byte
+	job        string // The label of the latest job that the process was given.
+	ended      bool   // That job has ended, or is not alone.
+	awaitsMark bool   // The mark of that job has not come yet, so lines belong to an earlier one.
+	marked     string // The label in the latest mark that has come.
 
 	isComplete bool          // The mark of that job has come a second time, so no more of its lines follow.
 	complete   chan struct{} // Closed then. It is nil until somebody waits for that.
@@ -41,7 +41,7 @@ func (t *Tail) Begin(job string) (mark string) {
 	t.job = job
 	t.ended = false
 	// Lines before the mark belong to earlier jobs. Without a secret, there are no marks to wait for.
-	t.skips = t.Secret != ""
+	t.awaitsMark = t.Secret != ""
 	t.isComplete, t.complete = false, nil
 	return t.Secret + job
 }
@@ -93,14 +93,14 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 		if before, mark, found := bytes.Cut(line, []byte(t.Secret)); found {
 			// Text before the mark still belongs to the job of the previous mark.
 			job, t.marked = t.marked, string(bytes.TrimSpace(mark))
-			if !t.skips && t.marked == t.job && !t.isComplete {
+			if !t.awaitsMark && t.marked == t.job && !t.isComplete {
 				t.keep(before) // The job's last line may be unfinished, like a progress display.
 				t.isComplete = true
 				if t.complete != nil {
 					close(t.complete)
 				}
 			}
-			t.skips = t.skips && t.marked != t.job
+			t.awaitsMark = t.awaitsMark && t.marked != t.job
 			// Jobs began to overlap after this mark was written, so later lines belong to no known job.
 			if t.job == "" {
 				t.marked = ""
@@ -115,7 +115,7 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 // keep adds text to the last MaxTail bytes of standard error, which an error may quote. It ignores text from before the
 // mark that begins the latest job's output, and from after that job's end. t.mu is held.
 func (t *Tail) keep(text []byte) {
-	if !t.skips && !t.ended {
+	if !t.awaitsMark && !t.ended {
 		t.lines = append(t.lines, text...)
 		if extra := len(t.lines) - MaxTail; extra > 0 {
 			t.lines = append(t.lines[:0], t.lines[extra:]...)

@@ -76,10 +76,10 @@ func (h *history) addCancel(isInterrupt bool) {
 	}
 }
 
-// assess uses the answer to a job to judge whether an earlier cancel broke w. After damageStreak failures, w is
-// replaced once it is idle; after more, it gets no new jobs. The worker of an entity (Once) is exempt, because a mere
-// suspicion must not cost its state.
-func (m *Machine) assess(w *worker, in Input, isCanceled bool) {
+// assessCancelDamage uses the answer to a job to judge whether an earlier cancel broke w. After damageStreak failures,
+// w is replaced once it is idle; after more, it gets no new jobs. The worker of an entity (Once) is exempt, because a
+// mere suspicion must not cost its state.
+func (m *Machine) assessCancelDamage(w *worker, in Input, isCanceled bool) {
 	if w.gen.Once {
 		return
 	}

@@ -63,7 +63,7 @@ func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 	s.Busy = min(capacity, m.Stats().Running+m.queue.Held())
 	s.Of = capacity
 	// Soon says that a worker is on its way. Slots that the idle timeout emptied do not count.
-	s.Soon = m.expected(false) > 0
+	s.Soon = m.expectedPlaces(false) > 0
 	return s, ok
 }
 
@@ -84,17 +84,17 @@ func (m *Machine) dispatch() {
 			_, slot := m.vacancies()
 			m.start(g, slot, id)
 		default:
-			w := m.pick()
+			w := m.pickWorker()
 			m.assign(w, id)
 			m.order(Order{Action: Run, Worker: w.id, Job: id})
 		}
 	}
 }
 
-// dispatchOthers gives waiting jobs to suspect slots, which normally get only trial jobs because their jobs keep
+// dispatchToSuspects gives waiting jobs to suspect slots, which normally get only trial jobs because their jobs keep
 // failing. If all failures of a slot belong to one owner, that owner's jobs may be at fault, so the slot still serves
 // other owners.
-func (m *Machine) dispatchOthers() {
+func (m *Machine) dispatchToSuspects() {
 	g := m.current
 	if g.suspects == 0 {
 		return
@@ -133,8 +133,8 @@ func (m *Machine) roomIn(slot int) (_ *worker, room int) {
 		return nil, 0
 	}
 	for _, w := range m.workers {
-		if w.gen == g && w.slot == slot && w.serves() {
-			return w, w.unused()
+		if w.gen == g && w.slot == slot && w.takesJobs() {
+			return w, w.unusedPlaces()
 		}
 	}
 	return nil, 0
@@ -147,14 +147,14 @@ func (m *Machine) assign(w *worker, id uint64) {
 	w.jobs = append(w.jobs, job{id: id, owner: m.owners[id], began: m.now, probe: g.isProbeDue(&g.slots[w.slot])})
 	// Mark w as the most recently used worker, so that others get the next job.
 	w.turn = m.nextTurn()
-	if w.given++; g.MaxJobs > 0 && w.given >= g.MaxJobs {
+	if w.jobsGiven++; g.MaxJobs > 0 && w.jobsGiven >= g.MaxJobs {
 		w.retiring = Recycled
 	}
 }
 
-// pick returns the worker that gets the next job: of those with the fewest jobs, the one that was used longest
+// pickWorker returns the worker that gets the next job: of those with the fewest jobs, the one that was used longest
 // ago. A broken worker, which fails fastest, thus gets no more jobs than the others while any of them is idle.
-func (m *Machine) pick() (best *worker) {
+func (m *Machine) pickWorker() (best *worker) {
 	for _, w := range m.workers {
 		if m.room(w) > 0 && (best == nil || w.compare(best) < 0) {
 			best = w
@@ -177,8 +177,8 @@ func (w *worker) rank() int {
 	return w.gen.rank(w.slot)
 }
 
-// serves reports whether w takes new jobs, as far as it has room.
-func (w *worker) serves() bool {
+// takesJobs reports whether w takes new jobs, as far as it has room.
+func (w *worker) takesJobs() bool {
 	isWindingDown := w.retiring != 0 || w.draining || w.yielding
 	return w.state == ready && !isWindingDown && !w.isIdleAndPinged()
 }
@@ -210,31 +210,31 @@ func (m *Machine) room(w *worker) int {
 // keep failing, takes a single trial job, and only when it is idle and a trial is due. A further worker is an extra one
 // for loans, which run the work that other jobs wait for.
 func (m *Machine) roomForLoans(w *worker) int {
-	if !w.serves() {
+	if !w.takesJobs() {
 		return 0
 	}
 	switch s := &w.gen.slots[w.slot]; {
 	case !s.suspect:
-		return w.unused()
-	case len(w.jobs)+w.held == 0 && m.mayTry(s):
+		return w.unusedPlaces()
+	case len(w.jobs)+w.reservedPlaces == 0 && m.mayTry(s):
 		return 1
 	}
 	return 0
 }
 
-// unused returns how many more jobs w may take within Concurrency and its lifetime limit MaxJobs, less the places that
-// are reserved for loans. A loan runs work that another job waits for. A MaxJobs of zero means no limit.
-func (w *worker) unused() int {
+// unusedPlaces returns how many more jobs w may take within Concurrency and its lifetime limit MaxJobs, less the places
+// that are reserved for loans. A loan runs work that another job waits for. A MaxJobs of zero means no limit.
+func (w *worker) unusedPlaces() int {
 	n := w.gen.Concurrency - len(w.jobs)
 	if w.gen.MaxJobs > 0 {
-		n = min(n, w.gen.MaxJobs-w.given)
+		n = min(n, w.gen.MaxJobs-w.jobsGiven)
 	}
-	return n - w.held
+	return n - w.reservedPlaces
 }
 
-// free returns how many more jobs can begin now. With PerJob, each job starts its own process, so the vacant
+// freePlaces returns how many more jobs can begin now. With PerJob, each job starts its own process, so the vacant
 // slots count instead of the room in workers.
-func (m *Machine) free() (n int) {
+func (m *Machine) freePlaces() (n int) {
 	if m.current.PerJob {
 		n, _ = m.vacancies()
 		return n
@@ -245,10 +245,10 @@ func (m *Machine) free() (n int) {
 	return n
 }
 
-// expected returns how many more jobs will soon be able to begin without the end of a regular job. It counts the
+// expectedPlaces returns how many more jobs will soon be able to begin without the end of a regular job. It counts the
 // current slots whose worker is starting, being replaced, answering a ping, or ending canceled jobs. Slots whose starts
 // or jobs keep failing promise nothing. Slots that the idle timeout emptied count only if withAsleep is set.
-func (m *Machine) expected(withAsleep bool) int {
+func (m *Machine) expectedPlaces(withAsleep bool) int {
 	g, slots := m.current, 0
 	counts := func(s *slot) bool {
 		isHealthy := !s.startFailed && !s.suspect
@@ -281,7 +281,7 @@ func (m *Machine) limitQueue(in Input) {
 	}
 	// The limit grows by the free workers that are held for invited callers, who may not need them, and by the workers
 	// on their way, including those of slots that must first wake up.
-	limit := m.current.Queue + min(m.free(), m.queue.Held()) + m.expected(true)
+	limit := m.current.Queue + min(m.freePlaces(), m.queue.Held()) + m.expectedPlaces(true)
 	// Only these events add waiting jobs.
 	if in.Event == Submitted || in.Event == Joined || in.Event == Updated {
 		if m.queue.RefuseOwner(in.Job) {
@@ -307,8 +307,8 @@ func (m *Machine) rejectQueued(id uint64, why Reason) {
 	}
 }
 
-// flush ends all waiting jobs.
-func (m *Machine) flush(why Reason) {
+// endAllWaiting ends all waiting jobs.
+func (m *Machine) endAllWaiting(why Reason) {
 	for _, id := range m.queue.Clear() {
 		m.end(id, why)
 	}

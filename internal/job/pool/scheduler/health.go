@@ -50,8 +50,8 @@ type streak struct {
 	probes   int       // How many of the failures were probes.
 	replaced int       // How many workers were replaced for them.
 	failedAt time.Time // When the latest one happened.
-	// first and latest are the generation's count of successes at failure number minStreak, and at the latest one.
-	first, latest uint64
+	// These are the generation's counts of successes at failure number minStreak, and at the latest one.
+	successesAtStart, successesAtLatest uint64
 }
 
 // recordOutcome updates the failure rate and the failure streak of w's slot with the outcome of j. Workers from before
@@ -75,7 +75,7 @@ func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 		g.successes++
 		s.streak = streak{}
 		if g.suspects > 0 {
-			m.review(g)
+			m.updateSuspects(g)
 		}
 		return
 	}
@@ -85,9 +85,9 @@ func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 	s.owner = j.owner
 	s.length++
 	// The pool's count of successes is noted, so that the next probe can wait for successes elsewhere.
-	s.failedAt, s.latest = m.now, g.successes
+	s.failedAt, s.successesAtLatest = m.now, g.successes
 	if s.length <= minStreak {
-		s.first = g.successes
+		s.successesAtStart = g.successes
 	}
 	if j.probe && s.suspect {
 		s.probes++
@@ -97,15 +97,15 @@ func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 			w.retiring = Failing
 		}
 	}
-	m.review(g)
+	m.updateSuspects(g)
 }
 
-// review decides which slots of g are suspect, and so get only trial jobs. A slot is suspect if its failure streak is
-// improbable at the failure rate of the best slot, or if the streak already cost it a worker.
+// updateSuspects decides which slots of g are suspect, and so get only trial jobs. A slot is suspect if its failure
+// streak is improbable at the failure rate of the best slot, or if the streak already cost it a worker.
 //
 // If no trusted slot would remain, the jobs are probably at fault, so the streaks that cost no worker are reset. No
 // slot is suspect unless another can take its jobs.
-func (m *Machine) review(g *generation) {
+func (m *Machine) updateSuspects(g *generation) {
 	best := 1.0 // The lowest failure rate.
 	for i := range g.slots {
 		if s := &g.slots[i]; !s.startFailed {
@@ -160,7 +160,7 @@ func (g *generation) siblingRate(s *slot) float64 {
 // isProbeDue reports whether s is suspect, and enough jobs have succeeded elsewhere for its next job to be a probe.
 func (g *generation) isProbeDue(s *slot) bool {
 	// The distance grows by one with each probe, so that probes do not keep meeting bad jobs that come periodically.
-	return s.suspect && g.successes-s.latest >= probation[min(s.replaced, len(probation)-1)].successes+uint64(s.probes)
+	return s.suspect && g.successes-s.successesAtLatest >= probation[min(s.replaced, len(probation)-1)].successes+uint64(s.probes)
 }
 
 // retryTime returns from when the suspect slot s gets a job for which no other worker has room.
@@ -169,7 +169,7 @@ func (g *generation) isProbeDue(s *slot) bool {
 // began, because nothing shows yet that the other slots are better. A slot is suspect after an improbable streak of
 // failed jobs.
 func (g *generation) retryTime(s *slot) time.Time {
-	if g.successes == s.first {
+	if g.successes == s.successesAtStart {
 		return s.failedAt.Add(blindRetry)
 	}
 	return s.failedAt.Add(probation[min(s.replaced, len(probation)-1)].wait)

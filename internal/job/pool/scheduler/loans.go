@@ -78,7 +78,7 @@ func (m *Machine) Room() (isFull bool, o Obstacle) {
 	// Policy.Workers is the limit per owner. A worker that is held for an invited caller means that a job is coming.
 	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
 	// Slots that the idle timeout emptied count as expected, because they can wake up.
-	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expected(true) == 0)
+	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expectedPlaces(true) == 0)
 	switch s := m.countLoanCapacity(); {
 	case s.spare > 0 || m.furtherWithRoom() != nil || s.stopping > 0: // There is room, or will be when a worker has exited.
 		return isFull, NoObstacle
@@ -92,7 +92,7 @@ func (m *Machine) Room() (isFull bool, o Obstacle) {
 }
 
 // freeForQueue returns how many more jobs of the queue can begin now.
-func (m *Machine) freeForQueue() int { return m.leftForQueue(m.free()) }
+func (m *Machine) freeForQueue() int { return m.leftForQueue(m.freePlaces()) }
 
 // leftForQueue returns how many of n free places the queue may fill. A job in a further worker runs in the place of its
 // lender, the job that waits for it. If the lender has ended, that place looks free but is still in use, so it is
@@ -156,7 +156,7 @@ func (m *Machine) noteForLoans(in Input) {
 // that l stands for. The caller removes l from the list of loans.
 func (m *Machine) endLoan(l *loan, why Reason) {
 	if l.worker != nil {
-		l.worker.held--
+		l.worker.reservedPlaces--
 	}
 	m.end(l.id, why)
 }
@@ -175,7 +175,7 @@ func (m *Machine) serveLoans() {
 	m.dispatch()
 	s := m.countLoanCapacity()
 	for _, l := range m.lending.loans {
-		if l.isGranted() || m.provide(l, &s) {
+		if l.isGranted() || m.provideWorker(l, &s) {
 			m.lending.isMoving = true
 		}
 	}
@@ -194,7 +194,7 @@ func (m *Machine) settleLoan(l *loan) bool {
 		m.endLoan(l, PoolClosed)
 	case l.Job != 0 && !isQueued && m.isRunning(l.Job):
 		m.endLoan(l, Done)
-	case m.isPast(l.until), l.isGranted() && l.gen != m.current, l.worker != nil && !l.worker.serves():
+	case m.isPast(l.until), l.isGranted() && l.gen != m.current, l.worker != nil && !l.worker.takesJobs():
 		m.endLoan(l, Returned)
 	// Withdraw takes the job out of the queue. It fails while the job's caller has yet to confirm an invitation.
 	case l.isGranted() && isQueued && m.queue.Withdraw(l.Job):
@@ -253,7 +253,7 @@ func (m *Machine) countLoanCapacity() loanCapacity {
 	// Policy.Workers is the limit per owner, or 0. Under a limit, free workers are kept for the other owners.
 	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) {
 		// Workers that are held for invited callers are not spare.
-		s.spare = m.free() - m.queue.Held()
+		s.spare = m.freePlaces() - m.queue.Held()
 	}
 	for _, w := range m.workers {
 		for _, j := range w.jobs {
@@ -267,7 +267,7 @@ func (m *Machine) countLoanCapacity() loanCapacity {
 		s.workers++
 		if w.state >= stopping {
 			s.stopping++
-		} else if len(w.jobs) == 0 && !w.serves() {
+		} else if len(w.jobs) == 0 && !w.takesJobs() {
 			// The worker is starting or answering a ping, so its room is available soon.
 			s.coming += w.gen.Concurrency
 		}
@@ -290,13 +290,13 @@ func (m *Machine) takesSeat(w *worker) bool {
 	return w == nil || w.gen.isFurther || m.current.Policy.Workers > 0
 }
 
-// provide finds a worker for the loan l, and deducts it from s. It returns false if l must wait for a job to end. In
-// order, it tries a spare ordinary worker, a further worker with room, one that is starting, and a new one. If none may
-// start, a stopping worker still promises room.
+// provideWorker finds a worker for the loan l, and deducts it from s. It returns false if l must wait for a job to end.
+// In order, it tries a spare ordinary worker, a further worker with room, one that is starting, and a new one. If none
+// may start, a stopping worker still promises room.
 //
 // Unless the loan is urgent, each lender gets one further worker at a time, and the second half of them is only for the
 // deepest loan. Otherwise all trees of calls could grow to the limit, and none could finish.
-func (m *Machine) provide(l *loan, s *loanCapacity) bool {
+func (m *Machine) provideWorker(l *loan, s *loanCapacity) bool {
 	// The lender is the job that waits for the loan's work, and lends its seat, or right to run. Further workers are
 	// extra ones for loans. An urgent loan breaks a deadlock.
 	g := m.current
@@ -304,7 +304,7 @@ func (m *Machine) provide(l *loan, s *loanCapacity) bool {
 	mayUseSpare := g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]
 	if s.spare > 0 && mayUseSpare {
 		s.spare--
-		m.grant(l, m.pick())
+		m.grant(l, m.pickWorker())
 		if m.takesSeat(l.worker) {
 			s.use(l.Lender, l.depth)
 		}
@@ -344,7 +344,7 @@ func (m *Machine) grant(l *loan, w *worker) {
 	// The loan remembers the current rules, because a reload voids the reservation.
 	l.gen = m.current
 	if w != nil {
-		w.held++
+		w.reservedPlaces++
 	}
 	m.order(Order{Action: Invite, Job: l.id})
 }

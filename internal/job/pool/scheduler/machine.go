@@ -52,12 +52,12 @@ type worker struct {
 
 	keepable, pingable bool // See Input.
 
-	jobs  []job
-	held  int       // For how many loans it is held.
-	given int       // How many jobs it has got.
-	turn  uint64    // When it last got or ended a job, by Machine.turn.
-	used  time.Time // When it became ready, or last ended a job.
-	heard time.Time // When it last proved that it is responsive.
+	jobs           []job
+	reservedPlaces int       // For how many loans it is held.
+	jobsGiven      int       // How many jobs it has got.
+	turn           uint64    // When it last got or ended a job, by Machine.turn.
+	lastUsedAt     time.Time // When it became ready, or last ended a job.
+	lastHeardAt    time.Time // When it last proved that it is responsive.
 	// pinged is when it got the ping that it has not answered yet, or zero.
 	pinged time.Time
 
@@ -101,19 +101,19 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 	} else if i := slices.IndexFunc(m.workers, func(w *worker) bool { return w.id == in.Worker }); i >= 0 {
 		m.handleWorker(m.workers[i], in)
 	}
-	m.advanceTrial()
+	m.advanceReload()
 	for _, w := range m.workers {
 		m.supervise(w)
 	}
 	if m.current.Once && !m.closed && !m.isServing() {
 		m.close()
 	}
-	m.endPause()
+	m.endStartPause()
 	m.dispatch()
-	m.dispatchOthers()
+	m.dispatchToSuspects()
 	// Find workers for the work that running jobs wait for.
 	m.serveLoans()
-	m.startMissing()
+	m.startMissingWorkers()
 	m.limitQueue(in)
 	return m.orders
 }
@@ -151,9 +151,9 @@ func (m *Machine) handle(in Input) {
 		m.configure(*in.Rules)
 	// The files of a job were stored, so the disk has room.
 	case Stored:
-		m.current.stored()
+		m.current.resetStorageFailures()
 	case Aborted:
-		m.rollback()
+		m.abortReload()
 	case Closed:
 		m.close()
 	default: // A tick changes only the time.
@@ -182,24 +182,24 @@ func (m *Machine) handleWorker(w *worker, in Input) {
 func (m *Machine) handleLiveWorker(w *worker, in Input) {
 	switch {
 	case in.Event == Ready && w.state == starting:
-		m.accept(w, in)
+		m.markReady(w, in)
 	case in.Event == Answered:
 		m.answer(w, in)
 	// The worker asks to be replaced when its jobs have ended.
 	case in.Event == Retired:
 		// Retiring before the first job counts once as a failure, whose backoff prevents a loop of restarts.
-		if w.given == 0 && w.retiring == 0 {
-			m.fail(w)
+		if w.jobsGiven == 0 && w.retiring == 0 {
+			m.recordFailure(w)
 		}
 		w.retiring = Recycled
 		if i := w.find(in.Job); i >= 0 && w.jobs[i].canceled {
 			m.retireDamaged(w)
 		}
 	case in.Event == Ponged:
-		w.heard, w.pinged = m.now, time.Time{}
+		w.lastHeardAt, w.pinged = m.now, time.Time{}
 	// The worker violated the protocol or closed its pipe. No job is to blame for the stop.
 	case in.Event == Broken:
-		m.fail(w)
+		m.recordFailure(w)
 		m.stop(w, Fault, 0)
 	}
 }
@@ -215,7 +215,7 @@ func (m *Machine) answer(w *worker, in Input) {
 	if i < 0 {
 		return
 	}
-	w.heard, w.pinged = m.now, time.Time{}
+	w.lastHeardAt, w.pinged = m.now, time.Time{}
 	j := w.jobs[i]
 	switch {
 	case j.canceled && in.Dirty:
@@ -233,12 +233,12 @@ func (m *Machine) answer(w *worker, in Input) {
 		m.recordOutcome(w, in.Outcome, j)
 	}
 	w.jobs = slices.Delete(w.jobs, i, i+1)
-	w.used, w.turn = m.now, m.nextTurn()
-	w.gen.worked(w.slot)
+	w.lastUsedAt, w.turn = m.now, m.nextTurn()
+	w.gen.resetStartBackoff(w.slot)
 	if limit := w.gen.MaxMemory; limit > 0 && in.Memory > limit {
 		w.retiring = Recycled
 	}
-	m.assess(w, in, j.canceled)
+	m.assessCancelDamage(w, in, j.canceled)
 }
 
 // supervise enforces the deadlines of w after each event. A busy worker is stopped for an overdue cancel, or if it is
@@ -278,7 +278,7 @@ func (m *Machine) supervise(w *worker) {
 		w.pinged = m.now
 		m.order(Order{Action: Ping, Worker: w.id})
 	} else {
-		m.fail(w)
+		m.recordFailure(w)
 		m.stop(w, Unresponsive, 0)
 	}
 }
@@ -286,10 +286,10 @@ func (m *Machine) supervise(w *worker) {
 // idleDeadline returns when w is stopped if it gets no job. It returns the zero time if w is not ready, has a job or is
 // reserved for one, or if the pool has no idle timeout.
 func (w *worker) idleDeadline() time.Time {
-	if w.state != ready || len(w.jobs)+w.held > 0 || w.gen.IdleTimeout == 0 {
+	if w.state != ready || len(w.jobs)+w.reservedPlaces > 0 || w.gen.IdleTimeout == 0 {
 		return time.Time{}
 	}
-	return w.used.Add(w.gen.IdleTimeout)
+	return w.lastUsedAt.Add(w.gen.IdleTimeout)
 }
 
 // pingDeadline returns when w gets a ping or must have answered it, or the zero time.
@@ -300,11 +300,11 @@ func (w *worker) pingDeadline() time.Time {
 	getsPings := w.state == ready && w.pingable && w.gen.PingInterval != 0
 	isTooBusy := len(w.jobs) > 0 && !w.gen.PingBusy
 	switch {
-	case !getsPings || isTooBusy || w.held > 0:
+	case !getsPings || isTooBusy || w.reservedPlaces > 0:
 		return time.Time{}
 	// No ping is outstanding.
 	case w.pinged.IsZero():
-		return w.heard.Add(w.gen.PingInterval)
+		return w.lastHeardAt.Add(w.gen.PingInterval)
 	}
 	return w.pinged.Add(w.gen.PingTimeout)
 }
@@ -352,13 +352,13 @@ func (m *Machine) exit(w *worker, in Input) {
 // it by exiting. For any other worker, the exit is a failure.
 func (m *Machine) recordOwnExit(w *worker, outcome Outcome) {
 	if !w.gen.PerJob {
-		m.fail(w)
+		m.recordFailure(w)
 		return
 	}
 	w.reason = Done
 	// Update the average duration of jobs.
 	m.queue.Took(m.now, m.now.Sub(w.jobs[0].began))
-	w.gen.worked(w.slot)
+	w.gen.resetStartBackoff(w.slot)
 	// Only slots with their own environment variables, which may select a device, can differ in health.
 	if w.gen.Variables != nil {
 		m.recordOutcome(w, outcome, w.jobs[0])
@@ -368,8 +368,8 @@ func (m *Machine) recordOwnExit(w *worker, outcome Outcome) {
 // close drops a pending reload, ends all waiting jobs, and stops all workers that are not stopping yet.
 func (m *Machine) close() {
 	m.closed = true
-	m.rollback()
-	m.flush(PoolClosed)
+	m.abortReload()
+	m.endAllWaiting(PoolClosed)
 	for _, w := range m.workers {
 		if w.state < stopping {
 			m.stop(w, Closing, 0)
@@ -444,7 +444,7 @@ func (m *Machine) Stats() Stats {
 	}
 	// The pool is down if no worker can start. A closed pool reports no faults.
 	s.Down = !m.closed && (g.down || m.isStuck())
-	s.NoStorage = !m.closed && g.unstored >= maxFailures
+	s.NoStorage = !m.closed && g.storageFailures >= maxFailures
 	return s
 }
 

@@ -349,7 +349,7 @@ func (s *simulation) settle() error {
 			return err
 		}
 	}
-	if len(s.m.lending.loans) > 0 || slices.ContainsFunc(s.m.workers, func(w *worker) bool { return w.held != 0 }) {
+	if len(s.m.lending.loans) > 0 || slices.ContainsFunc(s.m.workers, func(w *worker) bool { return w.reservedPlaces != 0 }) {
 		return s.errorf("a loan or its hold is left")
 	}
 	if err := s.happen(Input{Event: Closed}); err != nil {

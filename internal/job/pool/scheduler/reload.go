@@ -14,7 +14,7 @@ type trial struct {
 // configure begins a reload. The new rules r stay on trial until their first worker is ready, and replace any earlier
 // trial. With PerJob and no variables, Workers may be huge, so slots are allocated only as needed.
 func (m *Machine) configure(r Rules) {
-	m.rollback()
+	m.abortReload()
 	// The jobs that wait now may exceed the queue's limit, because the trial may take a worker that they wait for.
 	m.surplus = m.queue.Waiting()
 	g := &generation{Rules: r}
@@ -32,17 +32,17 @@ func (m *Machine) configure(r Rules) {
 	g.slots = make([]slot, size)
 	switch {
 	case m.closed:
-		m.rollback()
+		m.abortReload()
 	// Processes start only with their jobs, so there is no worker to wait for.
 	case r.PerJob:
-		m.commit()
+		m.commitReload()
 	}
 }
 
-// advanceTrial drives a pending reload. It starts workers with the new rules in the vacant slots. If none is vacant, it
-// picks the slot with the fewest jobs in the way, and makes the old workers yield it. If all new workers exit before
+// advanceReload drives a pending reload. It starts workers with the new rules in the vacant slots. If none is vacant,
+// it picks the slot with the fewest jobs in the way, and makes the old workers yield it. If all new workers exit before
 // one is ready, the reload is rolled back.
-func (m *Machine) advanceTrial() {
+func (m *Machine) advanceReload() {
 	t := m.trial
 	if t == nil {
 		return
@@ -50,7 +50,7 @@ func (m *Machine) advanceTrial() {
 	if t.started {
 		// A lingering worker has exited, and only left processes behind.
 		if !slices.ContainsFunc(m.workers, func(w *worker) bool { return w.gen == t.generation && w.state != lingering }) {
-			m.rollback()
+			m.abortReload()
 		}
 		return
 	}
@@ -67,7 +67,7 @@ func (m *Machine) advanceTrial() {
 		t.target = -1
 	} else if !slices.Contains(candidates, t.target) {
 		// No slot was chosen yet, or the chosen one has begun to fail.
-		t.target = slices.MinFunc(candidates, func(a, b int) int { return m.cost(a) - m.cost(b) })
+		t.target = slices.MinFunc(candidates, func(a, b int) int { return m.jobsBlocking(a) - m.jobsBlocking(b) })
 	}
 	for _, w := range m.workers {
 		w.yielding = t.reserves(w.gen, w.slot)
@@ -91,9 +91,9 @@ func (m *Machine) candidates() []int {
 	return good
 }
 
-// cost returns how many jobs must end before the pending reload can start a worker in slot i: those of all
+// jobsBlocking returns how many jobs must end before the pending reload can start a worker in slot i: those of all
 // workers that hold that slot or its device.
-func (m *Machine) cost(i int) (jobs int) {
+func (m *Machine) jobsBlocking(i int) (jobs int) {
 	for _, w := range m.workers {
 		if conflicts(m.trial.generation, i, w.gen, w.slot) {
 			jobs += len(w.jobs)
@@ -107,9 +107,9 @@ func (t *trial) reserves(g *generation, i int) bool {
 	return t.target >= 0 && conflicts(t.generation, t.target, g, i)
 }
 
-// commit makes the rules of the pending reload (the trial) the current ones. Workers with other rules finish
+// commitReload makes the rules of the pending reload (the trial) the current ones. Workers with other rules finish
 // their jobs and stop.
-func (m *Machine) commit() {
+func (m *Machine) commitReload() {
 	m.current = m.trial.generation
 	// Jobs that already wait are not refused, even if the new limit of the queue is lower.
 	m.surplus = m.queue.Waiting()
@@ -117,8 +117,8 @@ func (m *Machine) commit() {
 	m.endTrial(Commit)
 }
 
-// rollback drops the pending reload, if there is one.
-func (m *Machine) rollback() {
+// abortReload drops the pending reload, if there is one.
+func (m *Machine) abortReload() {
 	if m.trial != nil {
 		m.endTrial(Rollback)
 	}

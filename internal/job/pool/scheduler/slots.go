@@ -24,10 +24,10 @@ type generation struct {
 	isFurther bool // It stands for one further worker; see loans.go.
 	firstSlot int  // The number by which its first slot is known outside the machine.
 
-	backoff  backoff   // It counts the failures that have left no slot able to start, and delays all slots.
-	failedAt time.Time // When backoff last counted a failure.
-	down     bool      // No worker can start, so jobs fail at once.
-	unstored int       // How many jobs in a row could not store their files.
+	backoff         backoff   // It counts the failures that have left no slot able to start, and delays all slots.
+	failedAt        time.Time // When backoff last counted a failure.
+	down            bool      // No worker can start, so jobs fail at once.
+	storageFailures int       // How many jobs in a row could not store their files.
 
 	successes uint64 // How many jobs have succeeded.
 	suspects  int    // How many slots are suspect.
@@ -76,29 +76,29 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: g.firstSlot + slot, Trial: g != m.current && !g.isFurther})
 }
 
-// accept records that w is ready for jobs. That shows that workers can start, so the pool's backoff ends. If w is the
-// first worker of a pending reload, the new rules are committed.
-func (m *Machine) accept(w *worker, in Input) {
+// markReady records that w is ready for jobs. That shows that workers can start, so the pool's backoff ends. If w is
+// the first worker of a pending reload, the new rules are committed.
+func (m *Machine) markReady(w *worker, in Input) {
 	g := w.gen
 	w.state = ready
 	// The worker says whether it can be kept after a cancel, and whether it answers pings.
 	w.keepable = in.Keepable
 	w.pingable = in.Pingable
-	w.used = m.now
-	w.heard = m.now
+	w.lastUsedAt = m.now
+	w.lastHeardAt = m.now
 	w.turn = m.nextTurn()
 	g.slots[w.slot].startFailed = false
 	g.down = false
 	g.backoff = backoff{}
 	// This slot can now take the jobs of failing slots, which may make these suspect.
-	m.review(g)
+	m.updateSuspects(g)
 	if m.trial != nil && g == m.trial.generation {
-		m.commit()
+		m.commitReload()
 	}
 }
 
-// worked records that the worker of a slot has ended a job, so that earlier failed starts are forgotten.
-func (g *generation) worked(slot int) {
+// resetStartBackoff records that the worker of a slot has ended a job, so that earlier failed starts are forgotten.
+func (g *generation) resetStartBackoff(slot int) {
 	g.slots[slot].backoff = backoff{}
 	// A process for one job never reports that it is ready, so only the end of its job resets the pool's count.
 	if g.PerJob {
@@ -106,12 +106,12 @@ func (g *generation) worked(slot int) {
 	}
 }
 
-// fail records that w has died, is broken or is unresponsive.
+// recordFailure records that w has died, is broken or is unresponsive.
 //
 // A failure without a job delays the next start in the slot; the backoff begins anew if the worker had lived for
 // stableAge. A further worker that never got a job pauses the start of all further workers. If starts fail in every
 // slot, the whole pool backs off, and after maxFailures such rounds it is down and refuses its waiting jobs.
-func (m *Machine) fail(w *worker) {
+func (m *Machine) recordFailure(w *worker) {
 	if len(w.jobs) > 0 {
 		// A job may be to blame. No pause is needed, because this cannot repeat without another job.
 		if i := slices.IndexFunc(w.jobs, func(j job) bool { return !j.canceled }); i >= 0 {
@@ -121,7 +121,7 @@ func (m *Machine) fail(w *worker) {
 	}
 	g, s := w.gen, &w.gen.slots[w.slot]
 	// A further worker is an extra one for work that running jobs wait for.
-	if g.isFurther && w.given == 0 {
+	if g.isFurther && w.jobsGiven == 0 {
 		m.lending.pausedUntil = m.now.Add(furtherPause)
 	}
 	if w.state == ready && m.now.Sub(w.born) > stableAge {
@@ -133,14 +133,14 @@ func (m *Machine) fail(w *worker) {
 	}
 	s.startFailed = true
 	// This slot can no longer take the jobs of failing slots, so these may have to serve again.
-	m.review(g)
+	m.updateSuspects(g)
 	// Workers that started together count as one failure.
 	if g.cannotStart() && (g.backoff.failures == 0 || !w.born.Before(g.failedAt)) {
 		g.backoff.add(m.now)
 		g.failedAt = m.now
 		if g.backoff.failures >= maxFailures && g == m.current {
 			g.down = true
-			m.flush(NoWorker)
+			m.endAllWaiting(NoWorker)
 		}
 	}
 }
@@ -174,15 +174,16 @@ func (m *Machine) refuse(w *worker) {
 		// A failure under other rules than the current ones must not take the pool down.
 		if g.backoff.failures++; g.backoff.failures >= maxFailures && g == m.current {
 			g.down, g.backoff.until = true, m.now.Add(retryPause)
-			m.flush(NoWorker)
+			m.endAllWaiting(NoWorker)
 		}
 	}
 	// Handle it as an exit without surviving processes, which ends the job with w.reason.
 	m.exit(w, Input{})
 }
 
-// endPause lets a pool with PerJob take jobs again after retryPause. The next job shows whether its program starts.
-func (m *Machine) endPause() {
+// endStartPause lets a pool with PerJob take jobs again after retryPause. The next job shows whether its program
+// starts.
+func (m *Machine) endStartPause() {
 	if g := m.current; g.PerJob && m.isPast(g.backoff.until) {
 		g.down, g.backoff.until = false, time.Time{}
 	}
@@ -200,8 +201,8 @@ func (m *Machine) mayStart(i int) bool {
 	return !isBackingOff && !isReservedForReload
 }
 
-// startMissing starts workers in the vacant slots. Slots whose latest start has failed try again one at a time.
-func (m *Machine) startMissing() {
+// startMissingWorkers starts workers in the vacant slots. Slots whose latest start has failed try again one at a time.
+func (m *Machine) startMissingWorkers() {
 	g := m.current
 	// Such a pool starts a process only with its job.
 	if g.PerJob {
@@ -235,14 +236,14 @@ func (m *Machine) wakeSlots() {
 	if g.IdleTimeout == 0 || m.queue.Len() == 0 {
 		return
 	}
-	free := m.free()
+	free := m.freePlaces()
 	// Some free workers are not even held for invited callers. So the jobs wait because of a limit per owner, and more
 	// workers would not help.
 	if free > m.queue.Held() {
 		return
 	}
 	// Sleeping slots do not count as expected here.
-	need := m.queue.Demand() - free - m.expected(false)
+	need := m.queue.Demand() - free - m.expectedPlaces(false)
 	for _, suspect := range []bool{false, true} { // Healthy slots wake first.
 		for i := range g.slots {
 			s := &g.slots[i]

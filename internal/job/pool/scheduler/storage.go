@@ -12,12 +12,12 @@ import "time"
 // disk is full. Only a full disk pauses new starts. A pool that is down already has a pause.
 func (m *Machine) storageFailed(w *worker, isFull bool) {
 	g := w.gen
-	g.unstored++
+	g.storageFailures++
 	if isFull {
-		g.unstored = max(g.unstored, maxFailures)
+		g.storageFailures = max(g.storageFailures, maxFailures)
 	}
 	if isFull && !g.down {
-		g.backoff.until = m.now.Add(min(retryPause, pause(g.unstored-maxFailures)))
+		g.backoff.until = m.now.Add(min(retryPause, pause(g.storageFailures-maxFailures)))
 	}
 	// Unless w was already stopped for another reason, its job ends normally, and the worker is not blamed.
 	if w.state < stopping {
@@ -27,11 +27,11 @@ func (m *Machine) storageFailed(w *worker, isFull bool) {
 	m.exit(w, Input{})
 }
 
-// stored records that the disk has room again. It resets the count of storage failures and ends their pause, unless the
-// pool is down: that pause is for programs that cannot start.
-func (g *generation) stored() {
-	if g.unstored >= maxFailures && !g.down {
+// resetStorageFailures records that the disk has room again. It resets the count of storage failures and ends their
+// pause, unless the pool is down: that pause is for programs that cannot start.
+func (g *generation) resetStorageFailures() {
+	if g.storageFailures >= maxFailures && !g.down {
 		g.backoff.until = time.Time{}
 	}
-	g.unstored = 0
+	g.storageFailures = 0
 }
