@@ -42,6 +42,7 @@ func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 			mayNeedPast = true
 		case *queue.Add:
 			r := &request.Record.Run
+			// A unique text is a deduplication key, held by one open run. Either id may be zero, which the read skips.
 			ids = append(ids, r.After, s.uniques.runs[uniqueKeyOf(r)])
 			mayNeedPast = mayNeedPast || r.After != identity.UUID{}
 		}

@@ -37,7 +37,7 @@ type retryTemplate struct {
 // mayRetry reports whether the run has a retry left. t may be nil.
 func (t *retryTemplate) mayRetry() bool { return t != nil && t.Waiting != nil }
 
-// cost returns the room that the queue keeps for the next attempt. t may be nil.
+// cost returns the bytes that the queue reserves for the run's next attempt, or zero if no retry is left. t may be nil.
 func (t *retryTemplate) cost() int64 {
 	if !t.mayRetry() {
 		return 0
@@ -74,13 +74,15 @@ func (rt *retryTable) adopt(n *store.Note) {
 	if queue.Unmarshal(n.Data, t) != nil {
 		return
 	}
+	// Moves is the version of a run, and grows with each attempt. A nil template costs zero.
 	if old := rt.templates[t.Run.ID]; old == nil || old.Run.Moves <= t.Run.Moves {
 		rt.templates[t.Run.ID] = t
 		rt.reserved += t.cost() - old.cost()
 	}
 }
 
-// remove removes the retry template of a run, and returns the parts of its request.
+// remove deletes the retry template of a run, if any, and frees the room reserved for the retry. A large request is
+// stored in separate parts; remove returns their ids, and leaves the parts to the caller.
 func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
 	t := rt.templates[run]
 	if t == nil {
@@ -89,14 +91,15 @@ func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
 	rt.round.releaseNote(t.note)
 	delete(rt.templates, run)
 	rt.reserved -= t.cost()
+	// A template without a retry has no request: its Waiting is nil.
 	if t.mayRetry() {
 		return t.Waiting.Parts
 	}
 	return nil
 }
 
-// expire removes the templates of runs that have ended between two terms. It reports whether any had a request in parts,
-// which are then left in the store.
+// expire removes the retry templates of runs that no node has, because they ended during a change of the leader. It
+// reports whether any had a large request, whose separately stored parts the caller must then clean up.
 func (rt *retryTable) expire() (hasLeftParts bool) {
 	for id := range rt.templates {
 		if !rt.assigned.has(id) && len(rt.remove(id)) > 0 {
@@ -114,17 +117,20 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 // default lease of groups, because a lost attempt is retried only if its work is known to be dead. If a retry is left,
 // prepareAttempt stores the template for it.
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
+	// The client's options (Plan) override the defaults of the function.
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
 	setRetries(r, policy.Retries)
 	if l := given.Limits; l != nil && l.IsDefault && policy.Timeout > 0 {
 		given.Limits = &queue.Limits{LostAfter: l.LostAfter, Timeout: policy.Timeout}
 	}
+	// These are the limits that the node can enforce, or nil. They apply to other runs too, so a copy is changed.
 	enforces := want.Enforces
 	if enforces != nil && r.Retries > 0 && policy.RetryOn&queue.OnLost != 0 {
 		enforces = new(*enforces)
 		enforces.LostAfter = cmp.Or(enforces.LostAfter, enforces.InGroup)
 	}
 	enforces.Apply(r, given)
+	// The template of the previous attempt is outdated.
 	rt.remove(r.ID)
 	if r.MayRetry() {
 		rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: e.Waiting, Policy: policy})))
@@ -149,6 +155,7 @@ func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 	}
 	t.Cancel = cancelFor(run, c)
 	rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
+	// The canceller contacts the node itself, so the dispatcher's copy is only a delayed fallback.
 	rt.assigned.cancelLater(run, t.Cancel)
 }
 
@@ -156,10 +163,12 @@ func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 // belongs to this attempt. The policy must cover it, or the job must have asked for a retry itself. t may be nil.
 func (t *retryTemplate) wantsRetry(end *journal.RunRecord) bool {
 	r := &end.Run
+	// Moves is the version. A node reports an attempt exactly ReportVersionStep above its assignment.
 	if !t.mayRetry() || end.NoRetry || r.Moves != t.Run.Moves+queue.ReportVersionStep {
 		return false
 	}
-	if r.State == journal.RunLost && r.Ended.IsZero() { // It is known only from a backup.
+	// A lost run without an end time is known only from a backup, and may have succeeded since.
+	if r.State == journal.RunLost && r.Ended.IsZero() {
 		return false
 	}
 	return t.Policy.Covers(r) || r.State == journal.RunFailed && end.RetryIn > 0
@@ -180,7 +189,9 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
 	r, w := t.Run, *t.Waiting
 	w.Plan = cmp.Or(w.Plan, new(queue.Plan))
-	w.Endpoint = endpointOf(&w) + planSuffix // Hides the run from dispatchers that would ignore its plan.
+	// A retry needs a plan (the scheduling options) for its delay. Dispatchers of release 0.4 ignore plans, and the
+	// suffix keeps them from finding an actor for the run.
+	w.Endpoint = endpointOf(&w) + planSuffix
 	w.Pause, w.Avoid = t.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
 	switch {
 	case end.Run.State == journal.RunLost:
@@ -189,6 +200,7 @@ func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *sto
 		w.Pause, w.Avoid = min(end.RetryIn, queue.MaxDelay), ""
 	}
 	w.IsDelayed, r.NotBefore = true, rt.round.timeAfter(w.Pause)
+	// The run lists only its last maxAttempts attempts. Clip keeps append from changing the template's list.
 	earlier := append(slices.Clip(r.Earlier()), attemptOf(end))
 	r.Attempts = new(earlier[max(0, len(earlier)-maxAttempts):])
 	r.Attempt++

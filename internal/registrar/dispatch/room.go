@@ -38,7 +38,8 @@ func costOf(r *journal.Run, w *queue.Waiting) int64 {
 	return int64(entryCost + request + attempts + len(r.Unique) + 2*len(r.Ancestors))
 }
 
-// count adds the waiting run e if sign is 1, and subtracts it if sign is -1.
+// count adds the bytes of the waiting run e to the total, to its owner and to its subqueue (the owner's runs for one
+// actor name) if sign is 1, and subtracts them if sign is -1. Counts that reach zero are deleted.
 func (u *usage) count(e *store.Entry, sign int64) {
 	subqueue, bytes := subqueueOf(&e.Record.Run), sign*costOf(&e.Record.Run, e.Waiting)
 	u.total = max(0, u.total+bytes)
@@ -64,6 +65,8 @@ func (s *queueState) memory() int {
 func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.Answer) {
 	subqueue, cost := subqueueOf(&a.Record.Run), costOf(&a.Record.Run, &a.Waiting)
 	room, _ := s.cfg.Room()
+	// An owner uses little with at most a 64th of the storage or, for the memory check, fewRuns bytes. A pool's limit
+	// of zero means no limit.
 	switch all, own := s.bytes()+cost, s.usage.byOwner[subqueue.Owner]+cost; {
 	case all > room || all > room-room/8 && own > room/64:
 		return refusal(queue.Full, "the queue is full: its runs take %d of %d bytes; wait, cancel some, or raise --history-size of the registrars", s.bytes(), room)
@@ -77,8 +80,8 @@ func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.An
 	return refused
 }
 
-// recount reads from the store how much room the waiting runs take. It also finds the parts of requests that no run
-// names, so that they expire.
+// recount reads from the store how much room the waiting runs take. It also registers the stored parts of large
+// requests again, so that those which no run uses expire.
 func (s *queueState) recount(ctx context.Context) error {
 	s.usage, s.maintenance.mustRecount = newUsage(), false
 	return s.readOpen(ctx, func(e *store.Entry) {

@@ -67,14 +67,15 @@ func (rd *round) read(ctx context.Context, ids []identity.UUID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	found, err := rd.term.Get(ctx, ids, true)
+	found, err := rd.term.Get(ctx, ids, true /* with bodies */)
 	for i, e := range found {
 		rd.entries[ids[i]] = e
 	}
 	return err
 }
 
-// runAt returns the entry of a run that the round has read, or nil.
+// runAt returns the entry of a run that the round has read, or nil. Entries without a Record, such as notes, are not
+// runs.
 func (rd *round) runAt(id identity.UUID) *store.Entry {
 	if e := rd.entries[id]; e != nil && e.Record != nil {
 		return e
@@ -100,7 +101,8 @@ func (rd *round) commit(ctx context.Context, hasAnswers bool) error {
 	return rd.term.Commit(ctx, slices.Collect(maps.Values(rd.writes)))
 }
 
-// noticeFor returns the notice that a node gets after this round.
+// noticeFor returns the message that is sent to node after this round commits, for the caller to add to. It creates the
+// message on first use.
 func (rd *round) noticeFor(node identity.NodeID) *queue.Notice {
 	if rd.notices[node.UUID] == nil {
 		rd.notices[node.UUID] = new(queue.Notice)
@@ -108,8 +110,8 @@ func (rd *round) noticeFor(node identity.NodeID) *queue.Notice {
 	return rd.notices[node.UUID]
 }
 
-// ownRun returns the run with that id if the round has read it, and it has the owner of the caller by. Otherwise it
-// returns nil.
+// ownRun returns the run id if the round read it and it belongs to the same owner as the caller by, and otherwise nil.
+// The owner of the caller "alice/bob" is "alice".
 func (rd *round) ownRun(id identity.UUID, by string) *journal.Run {
 	if e := rd.runAt(id); e != nil && spread.OwnerOf(e.Record.Run.By) == spread.OwnerOf(by) {
 		return &e.Record.Run
@@ -117,7 +119,8 @@ func (rd *round) ownRun(id identity.UUID, by string) *journal.Run {
 	return nil
 }
 
-// writeNote writes the next revision of old, or a new note if that is nil. It returns the written note.
+// writeNote adds a note, a stored piece of the dispatcher's state, to the round's commit, and returns it. Unless old is
+// nil, the note replaces old: it has the same id and a higher revision.
 func (rd *round) writeNote(old *store.Note, kind store.NoteKind, data []byte) *store.Note {
 	n := &store.Note{ID: identity.New(), Kind: kind, Data: data, Changed: rd.now}
 	if old != nil {
@@ -138,6 +141,7 @@ func (rd *round) releaseNote(n *store.Note) {
 func (rd *round) writeAging(id identity.UUID, owner string, data []byte) {
 	// The version of a note is twice its revision, and has 32 bits. Whole seconds would overflow that in 2038.
 	const secondsPerRevision = 4
+	// All such notes have the kind NoteSize, whatever their data is.
 	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: owner, Data: data, Revision: uint32(rd.now.Unix() / secondsPerRevision)}
 	if old := rd.entries[id]; old != nil && old.Note != nil {
 		n.Revision = max(n.Revision, old.Note.Revision+1)

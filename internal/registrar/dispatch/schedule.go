@@ -70,10 +70,12 @@ type scheduleData struct {
 // is dropped.
 func (st *scheduleTable) adopt(n *store.Note) {
 	var d scheduleData
+	// Past has the periods whose ticks are used up. A valid schedule has at least one, from when it was added.
 	if queue.Unmarshal(n.Data, &d) != nil || len(d.Past) == 0 {
 		return
 	}
 	c := st.all[d.ScheduleKey]
+	// The notes in st.replaced are deleted by the next round.
 	if c == nil {
 		c = new(schedule)
 		st.all[d.ScheduleKey] = c
@@ -84,6 +86,7 @@ func (st *scheduleTable) adopt(n *store.Note) {
 		}
 		st.replaced = append(st.replaced, c.note)
 	}
+	// The last failure to parse the expression or to queue a run may no longer apply.
 	c.problem = ""
 	if c.expr == nil || c.Timing != d.Timing {
 		c.readExpression(&d, st.cfg.Logger)
@@ -92,7 +95,9 @@ func (st *scheduleTable) adopt(n *store.Note) {
 	c.next = time.Time{}
 }
 
-// readExpression parses the expression of d. It warns if that meant something else when it was stored.
+// readExpression parses the cron expression of d into c. Release 0.5.0 read some expressions differently, so it sets a
+// warning if a new schedule could not use this one (Refusal), or if it now ticks on other days (Change) and the owner
+// did not accept these yet.
 func (c *schedule) readExpression(d *scheduleData, logger *slog.Logger) {
 	stored, err := cron.ParseStored(d.Cron, d.Timezone)
 	c.expr, c.warning = stored.Expr, ""
@@ -110,7 +115,8 @@ func (c *schedule) readExpression(d *scheduleData, logger *slog.Logger) {
 	}
 }
 
-// reason returns what the owner of c should know about it. A pause must not hide the warning, because resuming ends both.
+// reason returns the status text of c: why it is paused, or else why it cannot queue runs, followed by any warning
+// about its cron expression. A pause must not hide the warning, because resuming clears both.
 func (c *schedule) reason() string {
 	obstacle := cmp.Or(c.Paused, c.problem)
 	if obstacle != "" && c.warning != "" {
@@ -131,8 +137,10 @@ func (c *schedule) nextTick(now time.Time) time.Time {
 		return time.Time{}
 	}
 	if !now.Before(c.next) || now.Before(c.asOf) {
+		// Past has the periods whose ticks are used up, so no tick is returned twice.
 		c.next = c.Past.Next(c.expr, now)
-		c.asOf = now.Round(0) // The monotonic clock would hide a step back.
+		// Round(0) strips the monotonic reading, which would hide that the wall clock was set back.
+		c.asOf = now.Round(0)
 	}
 	return c.next
 }
@@ -142,8 +150,9 @@ func (c *schedule) isDue(now time.Time) bool {
 	return !tick.IsZero() && !tick.After(now)
 }
 
-// serve handles the calls that declare, change or pause schedules, and removes replaced notes. During maintenance, it
-// also follows the declarations of pools, and queues the runs of ticks.
+// serve does a round's work on schedules. It deletes the stored duplicates that newer versions replaced, and handles
+// calls: a node declares the schedules in its code, the cancel of an owner pauses that owner's schedules, or a client
+// manages one. During maintenance, it also applies the declarations and queues the runs that are due.
 func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenanceDue bool) (err error) {
 	for _, n := range st.replaced {
 		st.round.releaseNote(n)
@@ -174,6 +183,7 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 func (st *scheduleTable) tickAll(ctx context.Context) error {
 	var due []*schedule
 	for _, c := range st.all {
+		// A schedule that was added under a wrong clock may need repair before it can become due.
 		st.followClock(c)
 		if c.isDue(st.round.now) {
 			due = append(due, c)
@@ -181,6 +191,7 @@ func (st *scheduleTable) tickAll(ctx context.Context) error {
 	}
 	slices.SortFunc(due, func(a, b *schedule) int { return a.next.Compare(b.next) })
 	for some := range slices.Chunk(due, schedulePage) {
+		// A tick may be skipped while the previous run is open, so these runs are read, a page at a time.
 		last, err := st.lastRuns(ctx, some...)
 		if err != nil {
 			return err
@@ -200,6 +211,7 @@ func (st *scheduleTable) tickAll(ctx context.Context) error {
 // wait keeps a briefly wrong clock from causing ticks. If the commit is already large, a later round does the repair.
 func (st *scheduleTable) followClock(c *schedule) {
 	switch {
+	// Past has the periods whose ticks are used up. It begins when the schedule was added.
 	case !c.Past.IsAfter(st.round.now):
 		c.early = time.Time{}
 	case c.early.IsZero():
@@ -221,7 +233,7 @@ func (st *scheduleTable) lastRuns(ctx context.Context, of ...*schedule) ([]*stor
 	for i, c := range of {
 		ids[i] = c.LastRun
 	}
-	entries, err := st.round.term.Get(ctx, ids, false)
+	entries, err := st.round.term.Get(ctx, ids, false /* no bodies */)
 	for i, e := range entries {
 		entries[i] = cmp.Or(st.round.runAt(ids[i]), e, new(store.Entry))
 	}
@@ -248,6 +260,7 @@ func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 		c.problem = refused.Why
 		return
 	}
+	// This uses up the tick and all others up to now, so an outage is made up by only one run.
 	c.Past = c.Past.Tick(c.next, st.round.now)
 	st.save(c)
 }
@@ -258,6 +271,7 @@ func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time)
 	var a queue.Add
 	_ = queue.Unmarshal(queue.Marshal(c.Template), &a) // A deep copy, which cannot fail.
 	a.Checked = true
+	// The runs of a schedule form a group, and a run with Replace cancels the older ones.
 	a.Waiting.Replace = c.Overlap == cron.Replace
 	r := &a.Record.Run
 	r.ID, r.Since = id, st.round.now.UTC()
@@ -265,6 +279,7 @@ func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time)
 	answer := st.addRun(&a)
 	if answer.Refusal == 0 {
 		c.LastRun, c.LastAt = id, st.round.now
+		// Skipped counts the ticks that were skipped since the latest run.
 		c.Skipped = 0
 	}
 	return answer

@@ -23,7 +23,8 @@ const (
 // first. A repeated removal is recognized by its request id, and succeeds although the schedule is gone. An error comes
 // from the store, and ends the leader term.
 func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
-	if st.hasNewDeclarations { // The client may just have started that pool.
+	// The client may just have started the declaring pool, so the cached list of live actors is dropped.
+	if st.hasNewDeclarations {
 		st.pools.invalidateActors()
 		st.followDeclarations()
 	}
@@ -33,6 +34,7 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 	case r.Action == queue.ListSchedules:
 		return st.list(ctx, r)
 	case r.Action == queue.PutSchedule && r.Put != nil:
+		// Some actor must accept the schedule's runs. The schedule comes from a client, so isDeclared is false.
 		if refused = st.pools.checkTemplate(&r.Put.Template); refused.Refusal == 0 {
 			refused = st.put(r.Put, false)
 		}
@@ -42,6 +44,7 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 	case c == nil:
 		refused = refusal(queue.Unknown, "%.255q has no schedule %.255q", r.Key.Owner, r.Key.Name)
 	case r.Action == queue.RunSchedule:
+		// The request's id becomes that of the run. runNow needs both runs to avoid queuing a duplicate.
 		if err := st.round.read(ctx, []identity.UUID{r.ID, c.LastRun}); err != nil {
 			return refused, err
 		}
@@ -73,10 +76,13 @@ func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused que
 	if !c.isDue(st.round.now) || c.Timing != withDefaults(next.Timing) {
 		c.Past = c.Past.Start(st.round.now)
 	}
-	if c.Cron != next.Cron { // A program that adds its schedules at each start must not clear a warning that nobody has read.
+	// A new expression clears the warning that an upgrade changed the days of the old one. The same expression does
+	// not, because a program may add its schedules at each start before anyone reads the warning.
+	if c.Cron != next.Cron {
 		c.DaysAccepted = true
 	}
 	c.Schedule, c.Declared = *next, isDeclared
+	// With a nil expr, save parses the expression again.
 	c.Timing, c.expr = withDefaults(next.Timing), nil
 	st.save(c)
 	return refused
@@ -105,7 +111,8 @@ func (st *scheduleTable) checkRoom(owner string, isDeclared bool) (refused queue
 }
 
 // runNow queues a run of c outside of its ticks. If the previous run is still waiting, that run serves the purpose,
-// unless the schedule's policy is to replace it. The round must have read id and the previous run.
+// unless the schedule's policy is to replace it. The round must have read id and the previous run. It returns the zero
+// Answer if no new run is needed.
 func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 	if st.round.runAt(id) != nil { // The request is a repeat.
 		return queue.Answer{}
@@ -113,6 +120,7 @@ func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 	if last := st.round.runAt(c.LastRun); last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
 		return queue.Answer{}
 	}
+	// The zero tick marks the run as manual.
 	answer := st.queueRun(c, id, time.Time{})
 	if answer.Refusal == 0 {
 		st.save(c)
@@ -140,6 +148,7 @@ func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused 
 			return refusal(queue.Invalid, "a pool that is up declares the schedule %q; pause it, or take it out of the code", c.Name)
 		}
 		st.remove(c)
+		// Only about as many ids are kept as one round has requests.
 		ids := st.removals
 		st.removals = append(ids[max(0, len(ids)-roundCalls):], r.ID)
 	default:
@@ -175,7 +184,7 @@ func (st *scheduleTable) pauseCanceled(cancel *queue.Cancel) {
 }
 
 // list answers with the page of schedules that follows r.After, sorted by owner and name. An empty r.Key.Owner selects
-// all owners.
+// all owners. The page has at most schedulePage schedules.
 func (st *scheduleTable) list(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
 	compare := func(a, b queue.ScheduleKey) int {
 		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Name, b.Name))

@@ -52,7 +52,8 @@ func (st *scheduleTable) followDeclarations() {
 	}
 }
 
-// addDeclared stores the declared schedules that do not exist yet. A refusal is logged, because no client waits for it.
+// addDeclared stores those of a pool's schedules that do not exist yet, flagged as declared in code. A refusal is
+// logged, because no client waits for it.
 func (st *scheduleTable) addDeclared(all []queue.Schedule) {
 	for i := range all {
 		if st.all[all[i].ScheduleKey] != nil {
@@ -75,6 +76,7 @@ func (st *scheduleTable) updateDeclared(c *schedule) {
 		c.undeclared = time.Time{}
 		return
 	}
+	// This starts the timeout for nodes that sent no declaration yet, after which isUnsure is false.
 	if c.undeclared.IsZero() {
 		c.undeclared = st.round.now
 	}
@@ -82,6 +84,7 @@ func (st *scheduleTable) updateDeclared(c *schedule) {
 		return
 	}
 	switch {
+	// A node declares the schedule with another timing. The new version stays flagged as declared in code.
 	case p.changed != nil:
 		st.put(p.changed, true)
 	case c.Paused == "":

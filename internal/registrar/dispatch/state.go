@@ -81,21 +81,26 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 // unfinished.
 func (s *queueState) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
+	// The runs arrived unsorted. After an error, the caller discards the whole state.
 	s.order.Loaded()
+	// The checkpoint says how long nodes were already silent under the previous leader.
 	s.losses.loadCheckpoint()
 	s.resumeRetries()
 	s.resumeTrees()
+	// Clients that were attached to waiting runs get time to reconnect.
 	s.readers.grantGrace()
-	// A run of a group may just have been lost, and its pause is not stored (Q8).
+	// A group runs one run at a time. Its last run may just have been lost, with processes that are still dying. The
+	// store does not show that, so all idle groups pause for lostPause (Q8).
 	s.maintenance.resumeGroups = s.order.PauseGroups()
 	s.maintenance.resumeAt = s.round.now.Add(lostPause)
 	return err
 }
 
-// readOpen yields all open runs and live notes of the store. It also tells the part table which parts of requests are in
-// use, so that only orphaned ones expire.
+// readOpen yields all unfinished runs and undeleted notes of the store. Large requests are stored in separate parts;
+// readOpen also tells the part table which are in use, so that only orphaned ones expire.
 func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) error {
-	var used []identity.UUID // The parts of requests.
+	// Parts are used by waiting runs, by the templates for retries, and by this round's uncommitted runs.
+	var used []identity.UUID
 	use := func(w *queue.Waiting) {
 		if w != nil {
 			used = append(used, w.Parts...)
@@ -164,7 +169,8 @@ func (s *queueState) adoptNote(e *store.Entry) {
 }
 
 // resumeRetries restores the cancels and the ancestors of assigned runs at the start of a term. The reports of a node
-// replace the entry of its run, so only the retry template may still have them.
+// replace the entry of its run, so only the retry template may still have them. Templates of runs that no node has are
+// left to expire.
 func (s *queueState) resumeRetries() {
 	for id, t := range s.retries.all() {
 		if a := s.assigned.of(id); a != nil {
@@ -174,7 +180,8 @@ func (s *queueState) resumeRetries() {
 	}
 }
 
-// enqueue adds the waiting run e to the order, and to all tables that follow waiting runs. It does not write e.
+// enqueue registers the waiting run e in memory: its place in the dispatch order, its bytes, the timeout for a client
+// to attach, its delay or expiry, its dependency, and its deduplication key and ancestors. It does not write e.
 func (s *queueState) enqueue(e *store.Entry) {
 	s.order.Add(orderOf(e))
 	s.usage.count(e, +1)
@@ -184,8 +191,8 @@ func (s *queueState) enqueue(e *store.Entry) {
 	s.opened(&e.Record.Run)
 }
 
-// dequeue removes the run e from the order, and from all tables that follow waiting runs. It is fine if the order has
-// already handed e out.
+// dequeue unregisters the waiting run e: its place in the dispatch order, its bytes, the timeout for a client to
+// attach, its delay or expiry, and its dependency. It is fine if the order already handed e out.
 func (s *queueState) dequeue(e *store.Entry) {
 	s.order.Remove(orderOf(e))
 	s.usage.count(e, -1)
@@ -243,6 +250,7 @@ func (s *queueState) stillWaits(e *store.Entry) bool {
 // replaces e in every store.
 func revise(e *store.Entry, step int) *store.Entry {
 	next := *e
+	// Age is the time since the entry last changed.
 	next.Record, next.Age = new(*e.Record), 0
 	if e.Waiting != nil {
 		next.Waiting = new(*e.Waiting)
@@ -255,16 +263,22 @@ func revise(e *store.Entry, step int) *store.Entry {
 // starts. If a run became due later than its id says, its age counts from that time instead.
 func orderOf(e *store.Entry) *order.Run {
 	r := &e.Record.Run
+	// A run restored from a backup is on hold, because it may have run already.
 	o := &order.Run{ID: r.ID, Group: r.Group, Kind: order.Kind{Actor: r.Actor.Name, By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
 	if w := e.Waiting; w != nil {
 		o.Endpoint = endpointOf(w)
+		// Order is the position in its group, Replace cancels the group's older runs, and AtOnce limits its batch.
 		o.Order = w.Order
 		o.Replace = w.Replace
 		o.AtOnce = w.AtOnce
+		// A run that was released from a hold is exempt from the limit on waiting time.
 		o.Lasts = w.Released
 		o.Needs = order.Needs{Lease: w.Limits.NeedsLease(), Plan: w.Plan != nil, Avoid: w.Avoid}
+		// Later means not due, as during a delay or an unfinished dependency.
 		o.Later = isLater(e)
-		if !o.Later && !w.Due.IsZero() { // The runs of one minute share a lane.
+		// Ids begin with a timestamp, so the time is given as an id. Runs with equal facts share one list (lane), and
+		// rounding to the minute keeps the lists few.
+		if !o.Later && !w.Due.IsZero() {
 			o.Due = store.FirstID(w.Due.Truncate(time.Minute))
 		}
 	}

@@ -13,18 +13,23 @@ import (
 // status describes the queue, with a row for each actor name that is known or has runs. A row has an oldest time only
 // if some waiting run is due. With isSample, status skips the costly count of live actors.
 func (s *queueState) status(isSample bool) *queue.Status {
+	// CountsUnknown tells clients that runs on silent nodes are counted, which release 0.4 did not do.
 	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
+	// Lasts says that the storage is durable.
 	status.MaxBytes, status.Lasts = s.cfg.Room()
+	// unserved has, by actor name, the reasons why all live actors refuse some runs.
 	counts, unserved := s.order.Counts(), s.offers.unserved()
 	names := slices.Concat(s.pools.knownNames(), slices.Collect(maps.Keys(counts)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		c, oldest := counts[name], time.Time{}
+		// Later counts the waiting runs that are not due. Oldest is an id, which has a timestamp.
 		if c.Waiting > c.Later {
 			oldest = identity.Born(c.Oldest)
 		}
 		actors := 0
-		if !isSample { // It takes a search of the registry.
+		// Counting takes a search of the registry.
+		if !isSample {
 			actors = len(s.pools.actorsOf(name))
 		}
 		status.Queues = append(status.Queues, queue.Queue{
@@ -32,6 +37,7 @@ func (s *queueState) status(isSample bool) *queue.Status {
 			Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
 		})
 	}
+	// Unknown runs are those whose nodes do not answer.
 	s.losses.addUnknown(status)
 	return status
 }
@@ -92,6 +98,7 @@ func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	for _, id := range runs {
 		s.discover(s.round.runAt(id))
 		left, cause := s.detector.Left(id)
+		// The failure detector gives no cause for a run that it does not watch.
 		if cause == 0 {
 			left = -1
 		}

@@ -42,6 +42,7 @@ func newTreeTable(rd *round, ancestry *tree.Index, markers *markerTable) *treeTa
 // setAncestors refuses r if an ancestor was canceled, or if the index of trees is full; its last eighth is reserved for
 // small trees. Otherwise it returns the zero Answer.
 func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
+	// Ancestors are listed from the oldest to the parent. They are runs, or calls, which have no records.
 	known := namedAncestors(r)
 	r.Ancestors = ""
 	isForeign := func(id identity.UUID) bool { return tt.round.runAt(id) != nil && tt.round.ownRun(id, r.By) == nil }
@@ -49,7 +50,8 @@ func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 		r.Parent = identity.UUID{}
 		return refused
 	}
-	// Another owner may give a run the id of a call in between. That must not cut r from the trees above that call.
+	// Another owner could start a run with the id of one of these calls. Only that id is dropped, so that r stays in
+	// the trees above it.
 	known = slices.DeleteFunc(known, isForeign)
 	if isForeign(r.Parent) {
 		r.Parent = known[len(known)-1]
@@ -110,15 +112,18 @@ func (tt *treeTable) below(roots []identity.UUID, owner string) []identity.UUID 
 	return tt.ancestry.Below(func(r tree.Root) bool { return isRoot[r] })
 }
 
-// callerBatch returns the batch of the nearest run above the new run of a, if the new one ends with the job that has
-// queued it. Otherwise it returns zero. The ancestors must be set.
+// callerBatch returns the batch of the job that queues the new run of a, so that a cancel of that batch also covers
+// what the new run starts. It returns zero if the new run outlives that job. The ancestors must be set.
 func (tt *treeTable) callerBatch(a *queue.Add) (none identity.UUID) {
-	if a.Waiting.Unattended == 0 { // It outlasts the job that has queued it.
+	// Zero lets the run go on forever without an attached caller.
+	if a.Waiting.Unattended == 0 {
 		return none
 	}
 	r := &a.Record.Run
+	// The search begins at the parent, and skips ancestors that are not runs of this owner, such as calls.
 	for _, id := range slices.Backward(r.Ancestors.IDs()) {
 		if caller := tt.round.ownRun(id, r.By); caller != nil {
+			// A caller without a batch passes on that of its own caller.
 			return cmp.Or(caller.Batch, caller.CallerBatch)
 		}
 	}

@@ -34,7 +34,8 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 
 // cancelTree starts the cancel of the tree t, unless the request is only a query or repeats a cancel that is under way.
 // It stores a marker, so that the tree takes no new runs, and stops the root if that is a run of the owner. Descendants
-// on nodes get the cancel at once, and count if it is their first. Waiting descendants are left to a bulk change.
+// on nodes get the cancel at once, and count if it is their first. Waiting descendants are left to a bulk change. roots
+// has t.Root and, in a very deep tree, further ids through which distant descendants are found.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
 	owner := s.trees.ownerOf(t)
 	switch {
@@ -43,13 +44,16 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	case t.Cancel == nil || s.bulk.find(t.Cancel.ID) != nil:
 		return a
 	}
+	// With the zero id, the cancel names no single run.
 	c := cancelFor(identity.UUID{}, t.Cancel)
 	marked := *c
 	marked.Owner = owner
+	// The marker is for a tree (true), and affects only this owner's runs.
 	s.markers.add(&marked, true, roots)
 	if s.round.ownRun(t.Root, owner) != nil {
 		s.stopRun(s.round.runAt(t.Root), c)
 	}
+	// A bulk change works through its runs over several rounds, and reports their count to the client.
 	change := &bulkChange{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
 	for _, id := range s.trees.below(roots, owner) {
 		if given := s.assigned.of(id); given == nil {
@@ -62,12 +66,15 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	return a
 }
 
-// resumeTrees goes on with the cancels of trees that an earlier term has begun. Maintenance reaches the runs on nodes.
+// resumeTrees finishes the cancels of trees that a previous leader began. It finds the open runs below a stored cancel
+// marker, takes the waiting ones out of the dispatch order, and cancels them over the next rounds. Runs on nodes get
+// their cancels from the periodic maintenance instead.
 func (s *queueState) resumeTrees() {
 	ids := s.ancestry.Below(func(r tree.Root) bool { return s.markers.findTree(r.Owner, r.ID) != nil })
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
 	s.bulk.extractAndStart(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		c := s.markers.cancelOf(&e.Record.Run)
+		// The marker may have been evicted before this run's turn.
 		return c != nil && s.cancelOne(e, c)
 	}})
 }
@@ -84,6 +91,7 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 	if len(roots) > 1 {
 		state.Descendants = len(s.trees.below(roots, owner))
 	}
+	// A shared run is an existing one that a job got in place of a new run. Waiter names the asking job, if any.
 	if shared != nil && len(shared.Runs) > 0 {
 		state.Descendants = s.waits.countWithShared(roots, shared, t.Waiter)
 	}

@@ -24,15 +24,18 @@ type readerTimeout struct {
 // that may wait unattended.
 func (rt *readerTable) expect(e *store.Entry) {
 	if w := e.Waiting; w.Unattended > 0 {
+		// No client has lost a connection yet, so the clock gets no extra time for that (false).
 		rt.due[e.ID()] = &readerTimeout{clock: unattended.Start(w.Unattended, false), counted: rt.round.now, gateway: w.Gateway}
 	}
 }
 
-// grantGrace gives readers time to come back at the start of a term. Their gateways may have failed with the last
-// dispatcher.
+// grantGrace extends the timeouts after which runs without an attached client are canceled. A new leader calls it,
+// because the clients' gateways may have failed along with the previous leader.
 func (rt *readerTable) grantGrace() {
 	for _, a := range rt.due {
+		// A client behind a gateway also needs time to notice that its connection is cut.
 		a.clock = unattended.Start(a.clock.Left(), a.gateway != "")
+		// Reporting an outage, even of zero length, ensures a minimum time to reconnect.
 		a.clock.Pass(0, unattended.NoServer)
 	}
 }
@@ -41,15 +44,18 @@ func (rt *readerTable) grantGrace() {
 // timeout starts shortly after until, when the poll is answered. If the polls stop without the gateway reporting that
 // the client left, the connection counts as cut, and the client gets time to reconnect.
 func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
-	isCut := w.Gateway != "" && w.Left == 0 // That holds if this is the last request.
+	// Left is zero while the client is still there. The timeout runs only if no further poll replaces it, so it can
+	// assume a cut. A client without a gateway is a node itself.
+	isCut := w.Gateway != "" && w.Left == 0
 	rt.due[e.ID()] = &readerTimeout{
 		clock: unattended.Start(e.Waiting.Unattended, isCut), counted: until.Add(maintainEvery),
 		gateway: w.Gateway, hasVanished: w.Left == queue.Vanished,
 	}
 }
 
-// withReaderTime returns e.Waiting for the node that gets e. Its Unattended includes what an outage has added, because
-// the run may begin before its client is back.
+// withReaderTime returns a copy of e.Waiting for the node that gets the run e. Unattended, the time that the run may go
+// without an attached client, includes any extension for an outage, because the run may begin before its client is
+// back. A run that needs no client has no entry in rt.due.
 func (rt *readerTable) withReaderTime(e *store.Entry) queue.Waiting {
 	w := *e.Waiting
 	if a := rt.due[e.ID()]; a != nil {
@@ -68,7 +74,8 @@ type liveNames struct {
 // and one live instance is enough.
 func (rt *readerTable) liveNames() liveNames {
 	names := liveNames{isAlive: make(map[string]bool)}
-	nodes, _ := rt.cfg.Nodes() // A gateway that is not known yet counts as away.
+	// The error only says that nodes may be missing. These count as down, which gives their clients more time.
+	nodes, _ := rt.cfg.Nodes()
 	for node, isAlive := range nodes {
 		if names.isAlive[node.Name] {
 			continue
@@ -113,6 +120,7 @@ func (rt *readerTable) takeUnattended() (ids []identity.UUID) {
 		if !rt.round.now.After(a.counted) {
 			continue
 		}
+		// Time in which the client's gateway is down is not held against the client.
 		a.clock.Pass(rt.round.now.Sub(a.counted), a.access(names))
 		a.counted = rt.round.now
 		if a.clock.Left() == 0 {
@@ -123,18 +131,20 @@ func (rt *readerTable) takeUnattended() (ids []identity.UUID) {
 	return ids
 }
 
-// cancelUnattended cancels the runs that have been without a reader for too long. That may take several rounds, and spares
-// a run whose reader comes back meanwhile.
+// cancelUnattended cancels the waiting runs that had no attached client for too long. That may take several rounds, so
+// it spares a run that starts, or whose client comes back, in the meantime.
 func (s *queueState) cancelUnattended() {
 	ids := s.readers.takeUnattended()
 	if len(ids) == 0 {
 		return
 	}
+	// This registrar is named as the canceller.
 	by := identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}
 	s.bulk.start(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		if isQueued(e) && !s.readers.hasTimeLeft(e.ID()) {
 			s.end(e, ending{state: journal.RunCanceled, canceller: by, reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)})
 		}
+		// The result only feeds a count, which nobody reads here.
 		return true
 	}})
 }

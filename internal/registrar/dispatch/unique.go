@@ -38,8 +38,9 @@ func (u *uniques) remove(run identity.UUID) {
 	delete(u.keys, run)
 }
 
-// holderOf returns the open run that has the unique text of the new run r, or nil. The round has read it, because its node
-// may have told only the store of its end. If that run is over, holderOf frees the text.
+// holderOf returns the open run that has the same owner and deduplication key (unique text) as the new run r, or nil.
+// The round must have read that run, because its node may have reported its end only to the store. If the run is over,
+// holderOf frees the key.
 func (s *queueState) holderOf(r *journal.Run) *store.Entry {
 	id := s.uniques.runs[uniqueKeyOf(r)]
 	if e := s.round.runAt(id); e != nil && e.IsOpen() {

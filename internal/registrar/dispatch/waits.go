@@ -94,7 +94,8 @@ func targetOf(r *journal.Run, w *queue.Waiting) target {
 	return t
 }
 
-// add notes that the run e waits for its target, if it has one. A new target is due, because it may have ended already.
+// add records that the run e waits for its dependency (target), if it has an unfinished one. A new target is marked as
+// due for a check, because it may have ended already.
 func (wt *waitTable) add(e *store.Entry) {
 	if !waitsAfter(e) {
 		return
@@ -103,6 +104,7 @@ func (wt *waitTable) add(e *store.Entry) {
 	if wt.waiting[t] == nil {
 		wt.waiting[t], wt.due[t] = make(map[identity.UUID]identity.UUID), true
 	}
+	// The search for cycles needs the batch, which cannot end before this run.
 	wt.waiting[t][e.ID()] = e.Record.Run.Batch
 	wt.count++
 }
@@ -175,10 +177,12 @@ func (wt *waitTable) isAfterBatch(ctx context.Context, r *journal.Run) (bool, er
 func (wt *waitTable) check(r *journal.Run, w *queue.Waiting) (refused queue.Answer) {
 	if r.After != (identity.UUID{}) {
 		switch {
+		// The plan has the scheduling options. Without one, the dependency would be ignored.
 		case w.Plan == nil:
 			return refusal(queue.Invalid, "a run that waits for others needs a plan")
 		case w.IsAfterBatch && w.Plan.AfterTree:
 			return refusal(queue.Invalid, "after-tree needs a run, and %v is a batch; use after", r.After)
+		// A run that waits for itself is not stored yet, and is refused below as a cycle.
 		case !w.IsAfterBatch && r.After != r.ID && wt.round.ownRun(r.After, r.By) == nil:
 			return refusal(queue.Invalid, "after: %s has no run or batch %v; queue that first", spread.OwnerOf(r.By), r.After)
 		}
@@ -196,17 +200,19 @@ func (wt *waitTable) check(r *journal.Run, w *queue.Waiting) (refused queue.Answ
 // A run without a dependency can close a cycle only by waiting in a group while other runs have dependencies, so most
 // starts skip the search.
 func (wt *waitTable) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFound bool) {
+	// The runs of a group start one after another. A run with Replace cancels those ahead instead of waiting for their
+	// turns, so they cannot block it.
 	waitsInGroup := r.Group != "" && !w.Replace
 	if r.After == (identity.UUID{}) && (!waitsInGroup || wt.count == 0) {
 		return target{}, false
 	}
-	own := targetOf(r, w)
-	b := wt.newBlockedSearch(own.owner)
+	dependency := targetOf(r, w)
+	b := wt.newBlockedSearch(dependency.owner)
 	b.addRun(r.ID, r.Batch)
 	b.add(ofTree, r.Ancestors.IDs()...)
 	for t := range b.walk {
 		isAheadInGroup := waitsInGroup && t.kind == ofRun && wt.order.GroupOf(t.id) == r.Group
-		if t == own || isAheadInGroup {
+		if t == dependency || isAheadInGroup {
 			return t, true
 		}
 	}
@@ -224,13 +230,16 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 	var ids []identity.UUID
 	began := time.Now()
 	for t := range wt.due {
+		// Targets beyond the limits of one round stay due for the next.
 		if len(targets) == roundRuns || time.Since(began) > reviewFor {
 			break
 		}
+		// The end of its last run makes the target due again.
 		if wt.isOpen(t) {
 			delete(wt.due, t)
 			continue
 		}
+		// Shared runs are existing ones that the tree's jobs got in place of new runs.
 		if _, mustWait := wt.checkShared(t); mustWait {
 			delete(wt.due, t)
 			wt.polled[t] = true
@@ -241,7 +250,7 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 	if len(targets) == 0 {
 		return nil
 	}
-	entries, err := wt.round.term.Get(ctx, ids, false)
+	entries, err := wt.round.term.Get(ctx, ids, false /* no bodies */)
 	if err != nil {
 		return err
 	}
@@ -250,6 +259,7 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 	began = time.Now()
 	for i, t := range targets {
 		delete(wt.due, t)
+		// The outcome is nil if the target turns out to be unfinished.
 		if end := wt.endOf(ctx, t, entries[i]); end != nil {
 			wt.resolve(t, slices.Collect(maps.Keys(wt.waiting[t])), end)
 		}
@@ -268,6 +278,7 @@ func (wt *waitTable) isOpen(t target) bool {
 	case ofTree:
 		return wt.ancestry.Open(tree.Root{ID: t.id, Owner: t.owner}) > 0
 	}
+	// For a single run, only the store can tell.
 	return false
 }
 
@@ -300,7 +311,8 @@ func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *
 	return end
 }
 
-// resolve removes the runs ids, whose target t has ended, and hands them to the queue.
+// resolve ends the wait of the runs ids for their dependency t, whose outcome is end. The queue then releases or
+// cancels them in id order, which is the oldest first.
 func (wt *waitTable) resolve(t target, ids []identity.UUID, end *queue.Outcome) {
 	slices.SortFunc(ids, compareIDs)
 	for _, id := range ids {
@@ -314,6 +326,8 @@ func compareIDs(a, b identity.UUID) int { return slices.Compare(a[:], b[:]) }
 // noteEnd schedules a check of each dependency that may have ended with the run r: the run itself, its tree, its batch,
 // and the trees in emptied, whose last open run it was.
 func (wt *waitTable) noteEnd(r *journal.Run, emptied []tree.Root) {
+	// Other trees may wait for r as a shared run, one that their jobs got in place of a new run. They must no longer
+	// count it as open.
 	delete(wt.shared.isOpen, r.ID)
 	for _, root := range emptied {
 		wt.review(target{ofTree, root.ID, root.Owner})

@@ -25,7 +25,8 @@ func (b *blockedSearch) add(kind string, ids ...identity.UUID) {
 	}
 }
 
-// addRun notes that a run is blocked, and with it its batch and its trees.
+// addRun marks a run as blocked, along with all that cannot end before it: its batch, the tree that it is the root of,
+// and the tree of each ancestor.
 func (b *blockedSearch) addRun(run, batch identity.UUID) {
 	b.add(ofRun, run)
 	b.add(ofBatch, batch)
@@ -33,7 +34,8 @@ func (b *blockedSearch) addRun(run, batch identity.UUID) {
 	b.add(ofTree, b.waits.ancestry.Ancestors(run, b.owner)...)
 }
 
-// addWaiting notes that a run waits for something that is blocked. So do the runs behind it in its group.
+// addWaiting marks a run as blocked, unless the search saw it already. The runs behind it in its group are blocked too,
+// because a group runs them one after another.
 func (b *blockedSearch) addWaiting(run, batch identity.UUID) {
 	if !b.seen[target{ofRun, run, b.owner}] {
 		b.addRun(run, batch)
@@ -41,7 +43,8 @@ func (b *blockedSearch) addWaiting(run, batch identity.UUID) {
 	}
 }
 
-// walk yields each blocked target once, and adds the runs that wait for it. The caller may add more meanwhile.
+// walk yields each blocked run, batch or tree once, breadth first. The runs that wait for it are blocked too, and join
+// the search. The caller may add more meanwhile.
 func (b *blockedSearch) walk(yield func(target) bool) {
 	for len(b.pending) > 0 {
 		t := b.pending[0]

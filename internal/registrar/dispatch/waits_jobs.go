@@ -16,7 +16,8 @@ const jobWaitsFor = 5 * time.Second
 // these jobs (Q22). It is not stored, because the jobs also ask the next dispatcher.
 type jobWaits map[target]map[journal.Lineage]time.Time
 
-// expire forgets the jobs that no longer ask.
+// expire forgets the jobs that did not poll a tree for jobWaitsFor, and so no longer wait for it. Trees without waiting
+// jobs are deleted.
 func (w jobWaits) expire(now time.Time) {
 	for t, jobs := range w {
 		maps.DeleteFunc(jobs, func(_ journal.Lineage, asked time.Time) bool { return now.Sub(asked) > jobWaitsFor })
@@ -43,11 +44,13 @@ func (wt *waitTable) noteJobWait(job journal.Lineage, owner string, roots []iden
 	}
 }
 
-// blockedByJob returns the targets of owner that cannot end before job.
+// blockedByJob returns the runs, batches and trees of owner that cannot end before job, which is given with its
+// ancestors.
 func (wt *waitTable) blockedByJob(job journal.Lineage, owner string) map[target]bool {
 	b := wt.newBlockedSearch(owner)
 	b.addJob(job)
 	for t := range b.walk {
+		// The walk follows only queued dependents. This adds the running jobs and the other trees that wait for t.
 		b.addIndirect(t)
 	}
 	return b.seen
@@ -63,7 +66,9 @@ func (b *blockedSearch) addJob(job journal.Lineage) {
 	}
 }
 
-// addIndirect adds the jobs that wait for the blocked target t, and the awaited trees that share it.
+// addIndirect extends the search by what waits for the blocked target t without being a queued dependent: running jobs
+// that poll t, and trees that share t. A tree shares an existing run, with its descendants, if one of its jobs got that
+// run in place of a new one.
 func (b *blockedSearch) addIndirect(t target) {
 	for job := range b.waits.jobs[t] {
 		b.addJob(job)

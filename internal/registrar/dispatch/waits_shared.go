@@ -42,7 +42,8 @@ func newSharedWaits() sharedWaits {
 	}
 }
 
-// add records that the awaited tree t shares the open tree of root, and indexes that in both directions.
+// add records that the tree t cannot end before the open tree of root, a run that a job of t got in place of a new one.
+// The link is indexed in both directions, and counted for the estimate of memory.
 func (w *sharedWaits) add(t target, root identity.UUID) {
 	if w.sharers[root] == nil {
 		w.sharers[root] = make(map[target]bool)
@@ -52,7 +53,8 @@ func (w *sharedWaits) add(t target, root identity.UUID) {
 	w.count++
 }
 
-// forget removes the awaited tree t from the index, along with the shared trees that no other target needs.
+// forget removes the links from the tree t to the other trees that it waits for (shares), in both directions, and the
+// cached ancestors of t. A shared tree that no other target waits for is forgotten too.
 func (w *sharedWaits) forget(t target) {
 	for _, root := range w.roots[t] {
 		delete(w.sharers[root], t)
@@ -84,9 +86,11 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 	if err != nil {
 		return nil, err
 	}
+	// LacksRun means that a shared run is missing from the history, which affects the outcome.
 	if len(shared.Runs) == 0 && !shared.LacksRun {
 		return end, nil
 	}
+	// The shared runs are cached for checkShared. mustWait means that some can still finish by themselves.
 	wt.followShared(t, root, shared)
 	inCycle, mustWait := wt.checkShared(t)
 	if mustWait {
@@ -102,15 +106,19 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 	if !isOpen {
 		return end, nil
 	}
+	// inCycle has the dependents of t that hold up the shared runs.
 	wt.resolve(t, inCycle, end)
-	return wt.markers.outcomeOfTree(root), nil // A canceled tree does not wait for the work of others.
+	// This is nil, for unfinished, unless the tree was canceled: then it does not wait for shared runs.
+	return wt.markers.outcomeOfTree(root), nil
 }
 
 // followShared rebuilds the index of the open trees that t shares, so that later polls need no read of the store. Open
-// shared runs are tracked from now on, so that their ends are noticed.
+// shared runs are tracked from now on, so that their ends are noticed. A shared run is an existing one that a job of t
+// got in place of a new run.
 func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
 	w := &wt.shared
 	w.forget(t)
+	// The ancestors are kept because a cancel of any of their trees ends the wait.
 	w.lineage[t] = root.Ancestors
 	for _, e := range shared.Runs {
 		if e.IsOpen() {
@@ -139,6 +147,7 @@ func (wt *waitTable) openInShared(root identity.UUID, owner string) int {
 // inCycle has the runs that wait for t and thereby block the shared runs. A canceled tree never waits for shared runs.
 func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bool) {
 	w := &wt.shared
+	// roots has the open shared trees of t. findTree looks for a stored cancel of t or of an ancestor.
 	if len(w.roots[t]) == 0 || wt.markers.findTree(t.owner, append(w.lineage[t].IDs(), t.id)...) != nil {
 		return nil, false
 	}
@@ -155,11 +164,13 @@ func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bo
 func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
 	blocked = make(map[identity.UUID]int)
 	b := wt.newBlockedSearch(t.owner)
-	b.seen[t] = true // Its waiting runs are added one by one, to tell which are causes.
+	// The walk must not expand t itself. Its dependents are added one by one, to tell which of them are causes.
+	b.seen[t] = true
 	for _, waiter := range slices.SortedFunc(maps.Keys(wt.waiting[t]), compareIDs) {
 		b.addWaiting(waiter, wt.waiting[t][waiter])
 		isCause := false
 		for next := range b.walk {
+			// Running jobs and other trees that wait for next are blocked too.
 			b.addIndirect(next)
 			if next.kind != ofRun {
 				continue
@@ -176,8 +187,9 @@ func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[id
 	return causes, blocked
 }
 
-// countWithShared returns how many runs are open below roots, or in the trees of shared. It leaves out the shared runs
-// that cannot end before the job waiter, which would otherwise wait for itself.
+// countWithShared returns how many distinct runs are open below roots, or in the trees of shared: the existing runs
+// that these jobs got in place of new ones. It leaves out the shared runs that cannot end before the asking job waiter,
+// which would otherwise wait for itself.
 func (wt *waitTable) countWithShared(roots []identity.UUID, shared *Shared, waiter journal.Lineage) int {
 	open := wt.trees.below(shared.Roots, shared.Owner)
 	for _, e := range shared.Runs {

@@ -12,9 +12,11 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// wakeDue handles the runs whose alarms are due. Those that do not fit into this round stay due.
+// wakeDue handles the waiting runs whose timers (alarms) fired, such as for a delay or an expiry. Runs that no longer
+// wait are skipped, and those that do not fit into this round's commit stay due.
 func (s *queueState) wakeDue(ctx context.Context) error {
 	due := s.alarms.takeDue()
+	// read modifies its argument.
 	if err := s.round.read(ctx, slices.Clone(due)); err != nil {
 		return err
 	}
@@ -36,7 +38,8 @@ func (s *queueState) wake(e *store.Entry) {
 	case hasLostPlan(w):
 		s.end(e, planLost)
 	case s.round.hasCome(expiryOf(r)):
-		if !e.Restored { // A run on hold may have begun since the backup. Its release sets a new alarm.
+		// A run restored from a backup may have begun in time, so it stays on hold. Its release sets a new alarm.
+		if !e.Restored {
 			s.end(e, expired)
 		}
 	case w.IsDelayed && s.round.hasCome(s.alarms.endOfDelay(e)):
@@ -63,8 +66,11 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 	if how.canceller.IsZero() {
 		how.canceller = identity.ActorID{Name: t.owner, UUID: t.id}
 	}
+	// A bulk change works over several rounds. The runs stay in the dispatch order (isInOrder), where they are not due.
+	// The result of apply only feeds a count, which nobody reads here.
 	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
-		if !s.stillWaits(e) || !waitsAfter(e) || e.Restored { // The release of a run on hold lets it wait anew.
+		// A run restored from a backup is on hold. Its dependency is checked again when it is released.
+		if !s.stillWaits(e) || !waitsAfter(e) || e.Restored {
 			return true
 		}
 		if end.State == journal.RunOK || e.Waiting.Plan.AfterAny {
@@ -80,9 +86,10 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 // requeues the run. The limit on waiting time counts anew from here.
 func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
 	s.dequeue(e)
+	// The copy has the next version, so it replaces the stored entry.
 	e = revise(e, 1)
 	change(e.Waiting)
-	// A clock that is behind must not shorten the wait.
+	// If this clock is behind the run's own times, counting from now would let the run expire early.
 	e.Waiting.Due = slices.MaxFunc([]time.Time{s.round.now, e.Record.Run.NotBefore, e.Record.Run.Since}, time.Time.Compare).Truncate(time.Second)
 	s.round.write(e)
 	s.enqueue(e)

@@ -17,8 +17,8 @@ import (
 // busyAfter is how long actors must have left offered runs waiting before they count as busy. A free one asks sooner.
 const busyAfter = offerEvery
 
-// WhyWaits returns why the run e waits, if its entry shows that. Otherwise it returns the question for the dispatcher.
-// Both are nil if e does not wait in the queue, or is just changing.
+// WhyWaits returns why the run e waits, if its entry shows that. Otherwise it returns a description of the run with
+// which to ask the dispatcher. Both are nil if e does not wait in the queue, or is about to change.
 func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	if !isQueued(e) {
 		return nil, nil
@@ -31,13 +31,14 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 		return delayOf(r), nil
 	case waitsAfter(e):
 		return targetOf(r, e.Waiting).wait(), nil
+	// The run is still marked as not due, but the dispatcher is about to wake or end it.
 	case o.Later:
 		return nil, nil
 	}
 	return nil, &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted()}
 }
 
-// delayOf returns the wait of a run that is not due.
+// delayOf returns the explanation for users that the run r, or its retry, is delayed.
 func delayOf(r *journal.Run) *journal.Wait {
 	w := &journal.Wait{Cause: journal.WaitDelay, Until: r.NotBefore.UTC()}
 	w.Text = "it is delayed until " + w.Until.Format(time.RFC3339)
@@ -47,7 +48,7 @@ func delayOf(r *journal.Run) *journal.Wait {
 	return w
 }
 
-// wait returns the wait of a run for t.
+// wait returns the explanation for users that a run waits for the end of the run, batch or tree t.
 func (t target) wait() *journal.Wait {
 	w := &journal.Wait{Cause: journal.WaitAfter, Run: t.id, Text: fmt.Sprintf("it begins after %s %s", t.kind, journal.Short(t.id))}
 	switch t.kind {
@@ -82,6 +83,7 @@ func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	case o.Ahead != identity.UUID{}:
 		text := fmt.Sprintf("run %s is ahead of it in the group %.80q", journal.Short(o.Ahead), o.Group)
 		return &journal.Wait{Cause: journal.WaitGroup, Run: o.Ahead, Text: text}
+	// Limit is set only if the batch has reached it, and Group only if the group blocks the run.
 	case o.Limit > 0:
 		text := fmt.Sprintf("batch %s is at its limit of %d at once", journal.Short(run.Batch), o.Limit)
 		return &journal.Wait{Cause: journal.WaitLimit, Batch: run.Batch, Text: text}
@@ -98,6 +100,8 @@ func (s supply) wait(pool string) *journal.Wait {
 	because := func(cause, format string, args ...any) *journal.Wait {
 		return &journal.Wait{Cause: cause, Pool: pool, Text: fmt.Sprintf(format, args...)}
 	}
+	// Each actor counts once: it would take the run (willing), its node is at a limit (full), such runs failed there
+	// (avoided), its node does not answer (silent), or it rejects the endpoint or the owner (refusing).
 	switch isMissing := s.willing+s.full+s.avoided+s.silent == 0; {
 	case isMissing && s.mayLackActors:
 		return nil
@@ -107,7 +111,8 @@ func (s supply) wait(pool string) *journal.Wait {
 		return because(journal.WaitNoPool, "no machine has the pool %s", pool)
 	case !s.isBacklogged: // A free worker may be about to ask.
 		return nil
-	case s.willing == 0 && (s.full == 0 || s.silent > 0): // The limits of nodes do not explain it.
+	// Without a willing actor, limits are the cause only if some node is full and none is silent.
+	case s.willing == 0 && (s.full == 0 || s.silent > 0):
 		return nil
 	case s.willing == 0:
 		return because(journal.WaitLimit, "the machines with the pool %s are at their limit of runs", pool)
@@ -120,10 +125,12 @@ func (s supply) wait(pool string) *journal.Wait {
 // explainWaits returns, for each of runs, why it waits, or nil if the cause is unknown or the run no longer waits. The
 // supply of workers is computed once for all runs with the same requirements.
 func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
+	// An error means that this registrar may not know all nodes, and so not all actors.
 	_, incomplete := s.cfg.Nodes()
 	waits, supplies := make([]*journal.Wait, len(runs)), make(map[need]supply)
 	for i, run := range runs {
-		if s.assigned.has(run.Run) || s.order.Waiting(run.Subqueue.Actor) == 0 { // The asker is behind.
+		// The run left the queue after the asker read it.
+		if s.assigned.has(run.Run) || s.order.Waiting(run.Subqueue.Actor) == 0 {
 			continue
 		}
 		n := need{order.Subqueue(run.Subqueue), run.Wanted}
@@ -135,11 +142,13 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 	return waits
 }
 
-// supplyOf counts the actors that could do the runs of n, by what keeps them from it. mayLackActors says that some may be
-// missing.
+// supplyOf counts the live actors for the runs with the requirements n, by what keeps each from taking one.
+// mayLackActors says that the registrar may not know all actors.
 func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
+	// since is when offered runs began to wait, or zero. refused is nil unless an actor rejected them.
 	since, refused := ot.backlogSince[n.Subqueue], ot.refused[n]
 	result := supply{mayLackActors: mayLackActors, isBacklogged: !since.IsZero() && ot.round.now.Sub(since) >= busyAfter}
+	// The endpoint has the further requirements as suffixes.
 	_, needs := order.Split(n.endpoint)
 	for _, a := range ot.pools.actorsOf(n.Actor) {
 		switch {
@@ -148,8 +157,10 @@ func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
 		case refused != nil && !refused.actors[a.UUID].IsZero():
 			result.refusing++
 			result.refusal = refused.why
+		// A retry avoids the node where it failed. A suspect node fails much more often than others.
 		case needs.Avoid != "" && needs.Avoid == a.Node.Name, ot.health.IsSuspect(n.Subqueue, a.Node):
 			result.avoided++
+		// The actor's node reported that it is at its limit of runs.
 		case !ot.reportedFullAt[recipient{n.Subqueue, a.UUID}].IsZero():
 			result.full++
 		default:

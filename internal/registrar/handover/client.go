@@ -84,7 +84,8 @@ func Lookup(ctx context.Context, hostPort string) ([]string, error) {
 	return addrs, err
 }
 
-// Send copies the files to one server, unless the directory is empty. Nothing may change them meanwhile.
+// Send uploads the files of the state directory to the first server that accepts them, and retries for c.Timeout. It
+// does nothing if the directory is empty. Nothing may change the files meanwhile.
 func (c *Client) Send(ctx context.Context) error {
 	if c.isEmpty() {
 		return nil
@@ -104,14 +105,17 @@ func (c *Client) Send(ctx context.Context) error {
 // files is left alone. The error matches [ErrNoAnswer] if the server cannot be reached or vanishes during the transfer,
 // and the caller may then start without the files. After any other error, a server still has them.
 func (c *Client) Fetch(ctx context.Context) error {
+	// The directory counts as empty until its last file is complete.
 	if !c.isEmpty() {
 		return nil
 	}
-	isHeld := false
+	hasBegunTransfer := false
+	// If DNS lists no server, as in a first install, the retries end after the short nameTimeout.
 	err := c.retry(ctx, nameTimeout, func(addrs []string) (failures error) {
 		for _, addr := range addrs {
+			// A server without files answers with no body, which is no error, and the callback is not called.
 			err := c.ask(ctx, http.MethodGet, addr, nil, func(r io.Reader) error {
-				isHeld = true
+				hasBegunTransfer = true
 				return c.unpack(r)
 			})
 			if !c.isEmpty() {
@@ -121,10 +125,11 @@ func (c *Client) Fetch(ctx context.Context) error {
 		}
 		return failures
 	})
-	if err == nil && isHeld && c.isEmpty() {
+	// An earlier try began a transfer, but none of the servers that remain has the files.
+	if err == nil && hasBegunTransfer && c.isEmpty() {
 		return fmt.Errorf("%w: the transfer broke off, and its server is gone", ErrNoAnswer)
 	}
-	if err != nil && !isHeld {
+	if err != nil && !hasBegunTransfer {
 		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
 	return err
@@ -137,13 +142,14 @@ func (c *Client) Fetch(ctx context.Context) error {
 func (c *Client) Discard(ctx context.Context, disarm func(why error) error) error {
 	path := filepath.Join(c.Dir, idFile)
 	id, err := os.ReadFile(path)
+	// An empty directory has no queue to run twice, so an id left by a broken transfer is just removed.
 	if errors.Is(err, fs.ErrNotExist) || c.isEmpty() {
 		return os.RemoveAll(path)
 	}
 	if err != nil {
 		return err
 	}
-	// A stop does not end the wait, or two quick updates in a row could disarm the directory.
+	// The wait outlasts a shutdown. Otherwise two quick updates in a row could call disarm needlessly.
 	ctx = context.WithoutCancel(ctx)
 	why := c.retry(ctx, c.Timeout, func(addrs []string) error {
 		failures := errors.New("no handover server has confirmed")
@@ -172,6 +178,7 @@ func (c *Client) Sweep(ctx context.Context) {
 	for pause := retryPause; sleep.For(ctx, pause) == nil; pause = min(2*pause, 10*time.Second) {
 		addrs, failures := c.servers(ctx)
 		for _, addr := range addrs {
+			// The empty id matches no archive, so the server sets its archive aside instead of deleting it.
 			_, err := c.clear(ctx, addr, "")
 			failures = errors.Join(failures, err)
 		}
@@ -192,7 +199,7 @@ func (c *Client) Sweep(ctx context.Context) {
 // clear asks one server to delete its archive if that has the given id, and otherwise to set it aside. The outcome is
 // discarded, or the path of the archive that was set aside, or empty if the server holds none.
 func (c *Client) clear(ctx context.Context, addr, id string) (outcome string, err error) {
-	// An abandoned request could arrive late, and set the files of the next Send aside.
+	// The caller's cancel is ignored, because an abandoned request could arrive late and set the next upload aside.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), 3*dialTimeout)
 	defer stop()
 	err = c.ask(ctx, http.MethodDelete, addr, strings.NewReader(id), func(r io.Reader) (err error) {
@@ -241,7 +248,8 @@ func (c *Client) retry(ctx context.Context, limit time.Duration, try func(addrs 
 	}
 }
 
-// ask sends one request, and calls read if the answer has a body.
+// ask sends one request to the handover server at addr, over a new connection. It passes the body of a 200 answer to
+// read, which is nil if no body is expected. A 204 answer is a success too, and any other is an error.
 func (c *Client) ask(ctx context.Context, method, addr string, body io.Reader, read func(io.Reader) error) error {
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+addr+route, body)
 	if err != nil {
@@ -272,14 +280,16 @@ func (c *Client) put(ctx context.Context, addr string) error {
 	var packing sync.WaitGroup
 	packing.Go(func() { w.CloseWithError(c.pack(w)) })
 	defer packing.Wait()
+	// Closing r unblocks the packing goroutine if the request ended early.
 	return errors.Join(c.ask(ctx, http.MethodPut, addr, r, nil), r.Close())
 }
 
-// pack writes the files as a tar archive with a new id. It also saves that id in the directory, for Discard.
+// pack writes the files as a tar archive, skipping missing ones. The first entry is a new random id. It is also saved
+// in the directory, so that the server can later be told to discard exactly this archive.
 func (c *Client) pack(w io.Writer) error {
 	archive := tar.NewWriter(w)
 	id := rand.Text()
-	// This blocks until a server is connected, so the directory gets no id without one.
+	// w is a pipe, so this blocks until a server is connected. No id is saved if no server can have a copy.
 	if err := archive.WriteHeader(&tar.Header{Name: idFile, Size: int64(len(id))}); err != nil {
 		return err
 	}
@@ -294,6 +304,7 @@ func (c *Client) pack(w io.Writer) error {
 	return archive.Close()
 }
 
+// addFile appends the file at path to archive, under its base name.
 func addFile(archive *tar.Writer, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -314,6 +325,7 @@ func addFile(archive *tar.Writer, path string) error {
 // unpack saves the id and the known files of a tar archive, up to the last of c.Files.
 func (c *Client) unpack(r io.Reader) error {
 	names := append([]string{idFile}, c.Files...)
+	// The directory counts as empty until the last of c.Files exists. An archive that ends before that is an error.
 	for archive := tar.NewReader(r); c.isEmpty(); {
 		header, err := archive.Next()
 		if err != nil {

@@ -43,19 +43,20 @@ type Server struct {
 	asideAt  time.Time // When an archive was last set aside.
 }
 
-// Serve answers clients until ctx is done, and then while somebody may come for an archive, unless abort is closed.
-// It closes l.
+// Serve answers clients on l, and closes l when it returns. After ctx is done, it keeps serving while it holds an
+// archive that somebody may still fetch. Closing abort stops it at once.
 func (s *Server) Serve(ctx context.Context, l net.Listener, abort <-chan struct{}) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+route, s.get)
 	mux.HandleFunc("PUT "+route, s.put)
 	mux.HandleFunc("DELETE "+route, s.discard)
-	// Each probe of the port would be logged as a failed handshake.
+	// The error log is discarded, because each health probe of the port would appear as a failed handshake.
 	web := &http.Server{Handler: mux, ReadTimeout: transferTimeout, ReadHeaderTimeout: 5 * dialTimeout, ErrorLog: log.New(io.Discard, "", 0)}
 	failed := make(chan error, 1)
 	var serving sync.WaitGroup
 	serving.Go(func() { failed <- web.Serve(tls.NewListener(l, tlsConfig(s.Keys))) })
 	defer serving.Wait()
+	// Once ctx is done, the loop polls until no archive is left (tryClose) or the wait times out (givesUp).
 	for wait := new(stopWait); ctx.Err() == nil || !s.tryClose() && !s.givesUp(ctx, wait); {
 		select {
 		case err := <-failed:
@@ -84,6 +85,7 @@ func (s *Server) givesUp(ctx context.Context, w *stopWait) bool {
 	if w.began.IsZero() {
 		*w = stopWait{began: now, named: now}
 	}
+	// ctx is already done when the server stops, but the DNS lookup must still work.
 	if s.mayHaveName(context.WithoutCancel(ctx)) {
 		w.named = now
 	}
@@ -95,7 +97,8 @@ func (s *Server) givesUp(ctx context.Context, w *stopWait) bool {
 	return true
 }
 
-// mayHaveName reports whether a successor may still find a server. A lookup that fails does not rule that out.
+// mayHaveName reports whether the next registrar may still find a handover server in DNS. Only a successful lookup
+// without addresses rules that out; a failed lookup, or a nil lookup function, does not.
 func (s *Server) mayHaveName(ctx context.Context) bool {
 	if s.Servers == nil {
 		return true
@@ -138,14 +141,16 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.ErrServerClosed)
 		return
 	}
-	_, err := s.setAside() // An earlier archive is outdated, even if this one does not arrive.
+	// An earlier archive is outdated even if this upload fails, so it is renamed and no longer offered.
+	_, err := s.setAside()
 	if err == nil {
 		err = save(s.path(), r.Body)
 	}
 	reply(w, err)
 }
 
-// discard removes the archive if the body of r is its id, and otherwise sets it aside. The answer says which it has done.
+// discard deletes the archive if the body of r is its id. Any other archive may be the only copy of a history, so it is
+// only renamed (set aside). The answer is "discarded" or the new path, and is empty if there is no archive.
 func (s *Server) discard(w http.ResponseWriter, r *http.Request) {
 	id, err := readShort(r.Body)
 	s.mu.Lock()
@@ -183,11 +188,13 @@ func (s *Server) holds(id string) bool {
 	return err == nil && own == id
 }
 
-// setAside renames the archive, if there is one, and returns its new path.
+// setAside stops offering the archive, but keeps it under a new name for an operator to restore. It returns the new
+// path, or "" if there is no archive.
 func (s *Server) setAside() (string, error) {
 	if s.isEmpty() {
 		return "", nil
 	}
+	// A stopping server stays for a while after this time, so that the file can be copied.
 	s.asideAt = time.Now()
 	path := filepath.Join(s.Dir, "set-aside-"+s.asideAt.UTC().Format("20060102T150405.000000000")+".tar")
 	if err := os.Rename(s.path(), path); err != nil {
@@ -204,6 +211,7 @@ func logSetAside(logger *slog.Logger, path string) {
 	logger.Error("history set aside", slog.String("file", path), slog.String("hint", hint))
 }
 
+// reply answers with 503 and the text of err, or with 204 if err is nil.
 func reply(w http.ResponseWriter, err error) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)

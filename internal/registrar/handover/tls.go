@@ -31,7 +31,8 @@ func tlsConfig(ring *keys.Keyring) *tls.Config {
 	}
 }
 
-// seeds returns a secret for each key of ring. A cluster without keys has one that everybody knows.
+// seeds returns an Ed25519 seed for each key of ring. A cluster without keys has a nil ring, and uses the all-zero
+// seed, which authenticates nobody.
 func seeds(ring *keys.Keyring) [][]byte {
 	if ring == nil {
 		return [][]byte{make([]byte, ed25519.SeedSize)}

@@ -19,6 +19,7 @@ func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) error {
 // Unless owner is empty, only batches with a run of that owner count. An [*uncertain.Error] says why the store may lack
 // others.
 func (h *History) Batches(id, owner string) (batches []identity.UUID, incomplete error) {
+	// A tally counts the runs of a batch with one caller and state, so a batch may appear several times.
 	incomplete = h.Tallies(queue.TallyQuery{Digits: id}, func(t *queue.Tally) {
 		isVisible := owner == "" || journal.IsOwnedBy(t.By, owner)
 		if isVisible && len(batches) < 2 && !slices.Contains(batches, t.Batch) {
@@ -28,12 +29,14 @@ func (h *History) Batches(id, owner string) (batches []identity.UUID, incomplete
 	return batches, incomplete
 }
 
-// Counted returns the runs with these ids, in the states in which the tallies have them.
+// Counted returns the stored runs with these ids, and skips unknown ids. Each has the state under which the store
+// counts it for its batch, even if its node is silent. An error says why runs may be missing.
 func (h *History) Counted(ids []identity.UUID) (found []journal.Run, incomplete error) {
-	entries, err := h.entries.Get(h.done, ids, false)
+	entries, err := h.entries.Get(h.done, ids, false /* no bodies */)
 	for _, e := range entries {
 		if e != nil && e.Record != nil {
 			r := e.Record.Run
+			// This differs only for runs that release 0.3 marked as lost without changing their state.
 			r.State = e.State()
 			found = append(found, r)
 		}

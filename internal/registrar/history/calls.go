@@ -36,9 +36,11 @@ const (
 	callWait = 300 * time.Millisecond
 )
 
-// AddCall implements [journal.CallKeeper]. It drops a call unless its id is a uuid of version 7 with a time. Otherwise the
-// id of its entry could be that of a run or of another note (C4).
+// AddCall buffers the record of a failed call from source for storing. It implements [journal.CallKeeper]. The id of
+// the stored entry is derived from that of the call, which must be a UUIDv7 with a timestamp. Any other call is
+// dropped, because its entry could collide with a run or another note (C4).
 func (h *History) AddCall(source string, r *journal.RunRecord) {
+	// The high four bits of byte 6 are the version, and the first six bytes are the timestamp.
 	if id := r.Run.ID; id[6]>>4 != 7 || [6]byte(id[:]) == [6]byte{} {
 		h.CountDroppedCalls(1)
 		return
@@ -56,33 +58,37 @@ func (h *History) droppedCalls() uint64 { return h.calls.Dropped() + h.droppedBy
 // that a flood of failures cannot crowd out runs. Dropped calls are logged at most once a minute.
 func (h *History) writeCalls() {
 	var logged uint64 // How many dropped calls the log has.
-	var mayLog <-chan time.Time
+	// logPause is nil while a warning may be logged.
+	var logPause <-chan time.Time
 	for h.done.Err() == nil {
-		if dropped := h.droppedCalls(); dropped > logged && mayLog == nil {
+		if dropped := h.droppedCalls(); dropped > logged && logPause == nil {
 			// Log: Calls fail faster than the history takes them, or it was down. It lacks `count` more of them, whose
 			// callers have still got their errors.
 			h.log.Warn("failed calls are not kept", slog.Uint64("count", dropped-logged))
-			logged, mayLog = dropped, time.After(time.Minute)
+			logged, logPause = dropped, time.After(time.Minute)
 		}
 		records := h.calls.Take(callsPerRound, roundBytes)
-		var next <-chan time.Time
+		var writePause <-chan time.Time
 		woken := h.calls.Woken()
 		if len(records) > 0 {
 			h.storeCalls(records)
+			// None of the records that were taken counts as dropped.
 			h.calls.Done(0)
-			next, woken = time.After(time.Duration(len(records))*time.Second/callsPerSecond), nil
+			// With a nil woken, new calls cannot cut the pause short.
+			writePause, woken = time.After(time.Duration(len(records))*time.Second/callsPerSecond), nil
 		}
 		select {
-		case <-next:
+		case <-writePause:
 		case <-woken:
-		case <-mayLog:
-			mayLog = nil
+		case <-logPause:
+			logPause = nil
 		case <-h.done.Done():
 		}
 	}
 }
 
-// storeCalls completes the records of calls, and writes them. It tries until the history closes.
+// storeCalls removes private details from the records of failed calls, completes their ancestors, and writes them.
+// After an error, it pauses and retries until the history closes.
 func (h *History) storeCalls(records []*journal.RunRecord) {
 	h.hidePrivate(records)
 	for {
@@ -109,8 +115,10 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 	for _, r := range records {
 		a := r.Run.Actor
 		n, isAlive := c.nodes[a.Node]
+		// A node that an incomplete snapshot lacks may still be alive.
 		mayBeAlive := isAlive || c.incomplete != nil
-		mayAnswer := !n.isSilent || r.Run.State == journal.RunFailed // The node itself has just sent that failure.
+		// Unlike a timeout or a loss, the state failed came from the node itself, so the node just answered.
+		mayAnswer := !n.isSilent || r.Run.State == journal.RunFailed
 		if a.Node != (identity.NodeID{}) && mayBeAlive && mayAnswer {
 			actors[a.Node] = append(actors[a.Node], a)
 		}
@@ -146,11 +154,13 @@ func (h *History) addAncestors(records []*journal.RunRecord) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	found, err := h.entries.Get(h.done, ids, false)
+	found, err := h.entries.Get(h.done, ids, false /* no bodies */)
 	if err != nil {
 		return err
 	}
 	for _, r := range records {
+		// found begins with one entry for each ancestor of r, the parent last. Ancestors that are calls have no run
+		// record.
 		known := r.Run.Ancestors.IDs()
 		for i, e := range slices.Backward(found[:len(known)]) {
 			if e != nil && e.Record != nil && spread.OwnerOf(e.Record.Run.By) == spread.OwnerOf(r.Run.By) {
@@ -170,16 +180,20 @@ func (h *History) awaitCalls() {
 	h.calls.Await(ctx, roundBytes)
 }
 
-// withCalls returns the failed calls that q selects, merged with the runs from find.
+// withCalls returns the failed calls that q selects, merged with the runs from find. The result has the newest q.Limit
+// of both. Summaries of arguments are left out unless q may see private data.
 func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) journal.RunList) journal.RunList {
+	// If q can match calls at all, those that are still buffered get a moment to reach the store.
 	if _, maySelect := store.SearchCalls(&q); maySelect {
 		h.awaitCalls()
 	}
 	calls, more, err := h.entries.Calls(h.done, q)
-	// The id is meant for a call, so no node need be asked for a run that the store lacks.
+	// If the id matches a call, or q asks for exactly the states of failed calls, the caller means a call. Scan reads
+	// only the store, which saves asking all nodes for a run with that id.
 	if q.ID != "" && (len(calls) > 0 || q.States == runs.CallStates) {
 		find = h.Scan
 	}
+	// Otherwise find would call withCalls again.
 	q.Calls = false
 	list := find(q)
 	for _, call := range calls {
@@ -192,6 +206,7 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 	slices.SortStableFunc(list.Runs, func(a, b journal.Run) int { return slices.Compare(b.ID[:], a.ID[:]) })
 	list.More = list.More || more || len(list.Runs) > q.Limit
 	list.Runs = list.Runs[:min(len(list.Runs), q.Limit)]
+	// Doubt says why the list may be incomplete, and HasCalls that calls were searched too.
 	list.Doubt, list.HasCalls = cmp.Or(list.Doubt, uncertain.Reason(h.uncertainAfter(err))), true
 	return list
 }

@@ -30,8 +30,10 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 	if h.checkCompared() != nil {
 		return
 	}
-	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1} // It speaks for the store.
+	// All registrars share the store, so this one receipt is a majority.
+	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1}
 	entries := entriesOf(r)
+	// The dispatcher must learn of runs that bypassed the queue, but only once they are stored.
 	defer h.flagForDispatcher(from, r)
 	if !r.Quick {
 		h.entries.Put(entries, func(err error) {
@@ -41,13 +43,16 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 		})
 		return
 	}
+	// A quick report does not wait for the disk. Reading the entries back shows whether the store took them.
 	h.entries.Put(entries, nil)
 	stored, err := h.heads(entries)
 	if err != nil {
 		return
 	}
 	for i, e := range entries {
-		if stored[i] == nil || stored[i].Version() < e.Version() && !stored[i].IsVerdict() { // The store had no room.
+		// A missing or older entry means that the store had no room. The exception is a run that was declared lost (a
+		// verdict), which no report reopens. Its node gets a cancel instead.
+		if stored[i] == nil || stored[i].Version() < e.Version() && !stored[i].IsVerdict() {
 			return
 		}
 		h.cancelIfLost(from, stored[i])
@@ -59,8 +64,8 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 	}
 }
 
-// cancelIfLost is called for a run that is not over at its node. If the history has called it lost,
-// the node gets a cancel. e may be nil.
+// cancelIfLost stores a cancel for a run that node still works on, if the registrars declared it lost: either the whole
+// run (a verdict), or the attempt on that node. e is the stored run, or nil. It does not wait for the write.
 func (h *History) cancelIfLost(node identity.NodeID, e *store.Entry) {
 	if e != nil && (e.IsVerdict() || isLostOn(node, e)) {
 		c := &journal.KeptCancel{ID: identity.New(), Node: node, Run: e.ID(), Reason: store.VerdictCancel}
@@ -70,13 +75,15 @@ func (h *History) cancelIfLost(node identity.NodeID, e *store.Entry) {
 
 // isLostOn reports whether an earlier attempt of the run e was lost on node, and a later one has gone to another node.
 func isLostOn(node identity.NodeID, e *store.Entry) bool {
+	// A retry that still waits has not gone to any node yet.
 	if e.Record == nil || e.Record.Run.Node == node || e.IsWaiting() {
 		return false
 	}
 	return slices.ContainsFunc(e.Record.Run.Earlier(), func(a journal.Attempt) bool { return a.Node == node && a.State == journal.RunLost })
 }
 
-// deliverCancels gives a node the cancels that were kept for it.
+// deliverCancels sends a node the cancels that were stored while it was unreachable. They are deleted once the node
+// answers, even if it is too old to apply them. After an error, they stay for the next try.
 func (h *History) deliverCancels(node identity.NodeID) {
 	h.releaseCancels(node.UUID, func(cancels []journal.KeptCancel) bool {
 		ctx, stop := context.WithTimeout(h.done, watchEvery)

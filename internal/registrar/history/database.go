@@ -39,8 +39,9 @@ func (h *History) subject(registrar identity.UUID) string {
 	return namespace.Of(cmp.Or(h.cfg.Realm, identity.DefaultRealm)) + "reg.history." + registrar.String()
 }
 
-// serveOrigin tells other registrars which store this one has: the origin of its database as a text, or an empty map for a
-// file. They also ask to see whether this registrar is alive.
+// serveOrigin subscribes to the requests in which other registrars ask which store this one uses. The answer is the
+// identity (origin) of its database as a text, or an empty map for a file. The requests also serve as pings. Messages
+// without a reply subject are ignored, and Close ends the subscription.
 func (h *History) serveOrigin() error {
 	empty := store.Marshal(struct{}{})
 	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", func(_, reply string, question []byte) {
@@ -82,12 +83,14 @@ func (h *History) checkCompared() error {
 // databases must differ maxMismatches times in a row, because registrars do not all notice at once that theirs was
 // replaced by a copy.
 func (h *History) compareStores() {
-	var alike Registrar
+	var lastMatch Registrar
 	for mismatches, pause := 0, comparePause; ; {
 		group := h.cfg.Group()
-		switch err := h.compareWithOldest(group, &alike); {
+		switch err := h.compareWithOldest(group, &lastMatch); {
 		case err == nil:
 			mismatches = 0
+			// Until this registrar has joined the others, it may not know the oldest one. After that, slower checks
+			// suffice.
 			if group.IsReady {
 				h.isCompared.Store(true)
 				pause = watchEvery
@@ -108,6 +111,7 @@ func (h *History) compareStores() {
 // registrars are asked, so that a mismatch stops the newcomer. alike remembers the last registrar that matched, which
 // is not asked again.
 func (h *History) compareWithOldest(group Group, alike *Registrar) error {
+	// Ids begin with a timestamp, so a lower id is an older registrar.
 	older := slices.DeleteFunc(slices.Clone(group.Others), func(r Registrar) bool { return slices.Compare(r.ID[:], h.cfg.Self.ID[:]) >= 0 })
 	slices.SortFunc(older, func(a, b Registrar) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	for _, r := range older {
@@ -118,13 +122,15 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 		if err != nil {
 			continue
 		}
+		// A registrar answers with the identity (origin) of its database as a text, or with a map if it uses a file.
 		var origin string
 		switch hasDatabase := store.Unmarshal(answer, &origin) == nil; {
 		case hasDatabase && h.cfg.Database == nil:
 			return fmt.Errorf("registrar %s has a database, and this one has none", r.Name)
 		case !hasDatabase && h.cfg.Database != nil:
 			return fmt.Errorf("this registrar has a database, and registrar %s has none", r.Name)
-		case hasDatabase && (origin == "" || h.cfg.Database.Origin() == ""): // One of the two has not reached it yet.
+		// An empty origin means that the database cannot be reached, so there is nothing to compare.
+		case hasDatabase && (origin == "" || h.cfg.Database.Origin() == ""):
 			continue
 		case hasDatabase && origin != h.cfg.Database.Origin():
 			return fmt.Errorf("registrar %s has %w", r.Name, errOtherDatabase)
@@ -146,7 +152,8 @@ func (h *History) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	return h.entries.Lead(ctx)
 }
 
-// checkFileMoved returns an error if a registrar with a database still has a file, whose runs and keys nobody sees.
+// checkFileMoved returns an error if a registrar that uses a database still has a history file in its state directory.
+// That file is not read, so its runs and idempotency keys would be ignored silently.
 func (h *History) checkFileMoved() error {
 	path := filepath.Join(h.cfg.Store.Dir, store.FileName)
 	if h.cfg.Database == nil || h.cfg.Store.Dir == "" {

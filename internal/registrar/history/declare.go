@@ -19,6 +19,7 @@ var (
 // node's name or uuid. A node that still answers is refused with [ErrAlive], and a name of several silent nodes with a
 // [*journal.AmbiguousError]. If the node comes back, its runs are canceled.
 func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lost int, err error) {
+	// A restarted node keeps its name, so several instances with open runs may match. Exactly one must be silent.
 	named, err := h.busyNodes(name)
 	if err != nil {
 		return node, 0, err
@@ -50,6 +51,7 @@ func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lo
 func (h *History) busyNodes(name string) (named []identity.NodeID, err error) {
 	busy, err := h.entries.BusyNodes(h.done)
 	for id := range busy {
+		// The store lists only the uuids of nodes. Any one of a node's runs has its name.
 		open, err := h.entries.OpenOn(h.done, id, 1)
 		if err != nil {
 			return nil, err

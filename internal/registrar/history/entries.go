@@ -57,7 +57,7 @@ type Database interface {
 
 // heads returns what the store now has of each of the entries, without the bodies of records.
 func (h *History) heads(entries []*store.Entry) ([]*store.Entry, error) {
-	return h.entries.Get(h.done, idsOf(entries), false)
+	return h.entries.Get(h.done, idsOf(entries), false /* no bodies */)
 }
 
 func idsOf(entries []*store.Entry) []identity.UUID {
@@ -77,7 +77,8 @@ func (h *History) uncertainAfter(err error) error {
 	return uncertain.Because("registrar " + h.cfg.Self.Name + ": " + err.Error())
 }
 
-// get returns the entry with that id, or nil.
+// get returns the entry with that id, or nil. The record of a run includes its body, such as arguments and result, only
+// if whole is set. After an error, the entry may be outdated.
 func (h *History) get(id identity.UUID, whole bool) (*store.Entry, error) {
 	entries, err := h.entries.Get(h.done, []identity.UUID{id}, whole)
 	if len(entries) == 0 {
@@ -96,11 +97,14 @@ type found struct {
 }
 
 // stored reads the runs that q selects from the store, along with how far back the store reaches. err reports only a
-// failure to read the runs. f.Incomplete also covers other reasons to distrust the result.
+// failure to read the runs. f.Incomplete also covers other reasons to distrust the result. c tells which nodes are
+// silent, because their runs match the state unknown.
 func (h *History) stored(q journal.RunQuery, c nodeSnapshot) (f found, err error) {
+	// A query for a tree also finds the existing runs that its jobs got in place of new ones.
 	f.Entries, f.More, err = past{h.entries}.runsWithShared(h.done, q, c)
 	failure := err
 	if err == nil {
+		// Trimmed says that a limit on age or size removed the runs before Oldest.
 		f.Oldest, f.Trimmed, failure = h.entries.Covers(h.done, q.By)
 	}
 	f.Incomplete = h.uncertainAfter(cmp.Or(failure, h.checkCompared()))

@@ -29,6 +29,7 @@ func (h *History) Page(q journal.RunQuery) journal.RunList {
 	if q.Limit = min(q.Limit, journal.MaxPage); q.Limit <= 0 {
 		return journal.RunList{}
 	}
+	// The query wants failed calls too. withCalls clears the flag, and calls Page again for the runs.
 	if q.Calls {
 		return h.withCalls(q, h.Page)
 	}
@@ -74,15 +75,17 @@ func (s *search) list() {
 	}
 }
 
-// lookUp finds the runs of a query with an id. If the store has none, or one whose node lacks it, a report may be on its
-// way. Then it asks the nodes.
+// lookUp finds the runs of a query with an id. If the store has none, or one whose node lacks it, a report may still be
+// on its way, so lookUp asks all nodes that may have runs. Answers of nodes go into the store, which is then read
+// again.
 func (s *search) lookUp() {
 	s.read()
 	isChanged := s.refresh()
 	if len(s.Entries) == 0 || slices.ContainsFunc(s.Entries, s.isMissing) {
+		// From here on, any silent node makes the result uncertain.
 		s.askedNodes = true
 		nodes := s.nodeSnapshot.where(node.mayKeep)
-		// The id is that of a running job. If the job is a run, the node that has started it keeps it.
+		// If events show running work with this id, only the nodes that run it or started it need to be asked.
 		if seen := s.collector.NodesOf(s.q.ID); len(seen) > 0 && len(s.Entries) == 0 {
 			nodes = slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return !slices.Contains(seen, id.UUID) })
 		}
@@ -104,16 +107,19 @@ func (s *search) read() {
 	if s.failure == nil {
 		return
 	}
+	// The store may miss the ends of runs now, so runs on silent nodes are shown as unconfirmed, not as unknown.
 	s.nodeSnapshot.mayLackEnds = true
 	named := make(map[identity.UUID]*store.Entry)
 	for _, e := range s.Entries {
 		named[e.ID()] = e
 	}
 	for _, r := range s.said {
+		// A nil answer means that the node does not have the run.
 		if r != nil && s.q.ID != "" && s.q.Selects(r) {
 			named[r.ID] = store.Merge(named[r.ID], partial(*r, store.FromList))
 		}
 	}
+	// Descending ids put the newest run first.
 	s.Entries = slices.SortedFunc(maps.Values(named), func(a, b *store.Entry) int { return slices.Compare(b.Record.Run.ID[:], a.Record.Run.ID[:]) })
 	s.Entries, s.More = s.Entries[:min(len(named), s.q.Limit)], s.More || len(named) > s.q.Limit
 }
@@ -136,7 +142,8 @@ func (s *search) isDenied(e *store.Entry) bool {
 	return isSaid && r == nil
 }
 
-// askAll asks nodes for the runs of the query, unless they are known to be silent.
+// askAll asks nodes in parallel for the runs of the query, and records their answers. Nodes that are known to be silent
+// are skipped. Nodes get only the basic filters and no list of ids; the full query applies when the store is read.
 func (s *search) askAll(nodes []identity.NodeID) {
 	q := journal.RunQuery{ID: s.q.ID, By: s.q.By, Active: s.q.Active, Before: s.q.Before, Limit: s.q.Limit}
 	each(slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return s.nodeSnapshot.nodes[id].isSilent }), func(id identity.NodeID) {
@@ -144,14 +151,16 @@ func (s *search) askAll(nodes []identity.NodeID) {
 	})
 }
 
-// askNode asks one node about runs, and records its answer in s.said and its liveness in the snapshot. A requested run
-// counts as missing at the node only if the answer is complete.
+// askNode asks one node for the runs of q, or only for runs if that is not nil. It records the answer in s.nodeAnswers,
+// where nil means that the node lacks a requested run. Only a complete answer proves that.
 func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity.UUID, wait time.Duration) {
-	ctx, stop := context.WithTimeout(s.done, maxWait) // Even if the answer makes progress.
+	// The timeout wait is extended for a slow node, but never beyond maxWait.
+	ctx, stop := context.WithTimeout(s.done, maxWait)
 	defer stop()
 	page, ok := s.ask(ctx, id, q, runs, wait)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// The request updated whether the node is silent, so the snapshot gets a fresh copy.
 	s.nodes.change(id, func(n *node) { s.nodeSnapshot.nodes[id] = *n })
 	if ok && !page.More {
 		for _, run := range runs {
@@ -173,6 +182,7 @@ func (s *search) refresh() (isChanged bool) {
 		r := &e.Record.Run
 		n, isAlive := s.nodeSnapshot.nodes[r.Node]
 		isWorthAsking := isAlive && (!n.isSilent || s.q.ID != "") // A list does not wait for a node that is known to be silent.
+		// A run that its node already described in this search is not asked for again.
 		if !isWorthAsking || s.said[onNode(r)] != nil {
 			continue
 		}
@@ -187,6 +197,7 @@ func (s *search) refresh() (isChanged bool) {
 	})
 	return slices.ContainsFunc(s.Entries, func(e *store.Entry) bool {
 		r, isSaid := s.said[onNode(&e.Record.Run)]
+		// A recorded nil means that the node lacks the run, which is a change if the store has it as open.
 		if r == nil {
 			return isSaid && e.IsOpen()
 		}
@@ -203,6 +214,7 @@ func (c nodeSnapshot) judge(e *store.Entry) journal.Run {
 	n, isAlive := c.nodes[r.Node]
 	nodeAnswers := isAlive && !n.isSilent
 	switch {
+	// A queued run from a backup is on hold, because it may have run already.
 	case e.IsWaiting() && e.Restored:
 		r.Reason = onHold
 	case r.IsOver() || e.IsWaiting() || nodeAnswers:
@@ -211,7 +223,7 @@ func (c nodeSnapshot) judge(e *store.Entry) journal.Run {
 		r.Unconfirmed, r.Reason = true, fmt.Sprintf("its node %v does not answer, and it may have ended", r.Node)
 	case isAlive || e.Verdict != store.Lost:
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
-	// An earlier release has judged the other runs. They have no time of their end.
+	// From here on, the node is gone and release 0.3 marked the run as lost (store.Lost).
 	case e.Restored:
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off%s", r.Node, store.AfterBackup)
 	case r.State == journal.RunQueued:
@@ -228,25 +240,32 @@ func (c nodeSnapshot) judge(e *store.Entry) journal.Run {
 // out unless the query may see private data. If the store works, the dispatcher adds when unknown runs will be settled
 // and why queued ones wait.
 func (s *search) result() journal.RunList {
+	// Keepers names some nodes that can manage runs for the client.
 	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: s.nodeSnapshot.managerNodes()}
-	if list.Oldest.IsZero() { // A list without it is from a registrar that keeps no history.
+	// Clients take a zero Oldest to mean that the registrar keeps no history.
+	if list.Oldest.IsZero() {
 		list.Oldest = time.Now().UTC()
 	}
 	for _, e := range s.Entries {
 		r := s.nodeSnapshot.judge(e)
 		r.InUTC()
-		switch now, isSaid := s.said[onNode(&r)]; {
-		case now != nil && now.Moves < r.Moves && r.Attempts != nil: // The node speaks of an earlier attempt.
+		// atNode is nil if the node lacks the run or gave no answer. Kept tells clients that the output can be
+		// followed.
+		switch atNode, hasAnswered := s.said[onNode(&r)]; {
+		// The node's version (Moves) of a retried run is older, so it describes an earlier attempt.
+		case atNode != nil && atNode.Moves < r.Moves && r.Attempts != nil:
 			r.Kept = !r.IsOver()
-		case now != nil && now.IsOver() && !r.IsOver():
+		case atNode != nil && atNode.IsOver() && !r.IsOver():
+			// The lists of nodes have no summaries.
 			summary := r.Summary
-			r, r.Summary = *now, summary
-		case now != nil:
-			r.Kept, r.Attached = now.Kept, now.Attached
-			r.Progress = cmp.Or(now.Progress, r.Progress)
-		case r.Stored && r.State == journal.RunQueued: // If its node lacks it, it is on its way there or back.
+			r, r.Summary = *atNode, summary
+		case atNode != nil:
+			r.Kept, r.Attached = atNode.Kept, atNode.Attached
+			r.Progress = cmp.Or(atNode.Progress, r.Progress)
+		// A run from the queue that its node lacks is on its way there or back.
+		case r.Stored && r.State == journal.RunQueued:
 			r.Kept = true
-		case isSaid && !r.IsOver():
+		case hasAnswered && !r.IsOver():
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
 			r.SettlesAt = s.forgotten.note(r.ID).UTC().Round(time.Second)
 		default:
@@ -260,6 +279,7 @@ func (s *search) result() journal.RunList {
 		if r.Ancestors == "" && r.ID != s.q.Tree {
 			r.Ancestors = r.Ancestors.With(s.q.Tree)
 		}
+		// Records of earlier releases may have type tags and the job's input in their summaries.
 		showSummary(&r)
 		r.HideStdin()
 		list.Runs = append(list.Runs, r)
@@ -270,6 +290,7 @@ func (s *search) result() journal.RunList {
 	if s.failure == nil && s.q.Waits {
 		s.explainWaits(list.Runs, s.Entries)
 	}
+	// Doubt says why the list may be incomplete.
 	list.Doubt = uncertain.Reason(cmp.Or(s.nodeSnapshot.incomplete, s.Incomplete))
 	if id, ok := s.silent(list.Runs); ok && list.Doubt == "" {
 		list.Doubt, list.Silent = fmt.Sprintf("node %v does not answer", id), id
@@ -281,7 +302,8 @@ func (s *search) result() journal.RunList {
 // searched, that is any node that may have runs. Otherwise only the nodes of the runs found matter.
 func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 	mayHideRuns := func(n node) bool {
-		if s.q.Batch != (identity.UUID{}) && n.confirms { // Such a node has no run of a batch that the registrars lack.
+		// Such a node stores each run of a batch with the registrars first, so its silence hides none.
+		if s.q.Batch != (identity.UUID{}) && n.confirms {
 			return false
 		}
 		return n.isSilent && n.mayKeep()
@@ -291,6 +313,7 @@ func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 			return id, true
 		}
 	}
+	// A run is unconfirmed if its node does not answer shortly after an outage.
 	if i := slices.IndexFunc(runs, func(r journal.Run) bool { return r.Unconfirmed }); i >= 0 {
 		return runs[i].Node, true
 	}
@@ -307,10 +330,12 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 // ReadRecord returns the record of a run, a failed call or an earlier attempt. If there is none, it returns nil, with an
 // [*uncertain.Error] if the record may exist nevertheless.
 func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
-	e, err := h.get(id, true)
-	if err != nil && (e == nil || e.IsOpen()) { // An end is final.
+	e, err := h.get(id, true /* with bodies */)
+	// A failed read may still return an outdated entry. That is good enough for a finished run.
+	if err != nil && (e == nil || e.IsOpen()) {
 		return nil, h.uncertainAfter(err)
 	}
+	// Failed calls and earlier attempts are encoded in notes. IsCall accepts nil.
 	if e.IsCall() {
 		call, err := recordOfCall(e)
 		return call, h.uncertainAfter(err)
@@ -323,13 +348,16 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 		e = &store.Entry{Record: &attempt}
 	}
 	if e == nil || e.Record == nil {
-		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, nodeSnapshot{}) // f.Incomplete has the error.
+		// This query only finds out whether the store may be incomplete, which f.Incomplete says.
+		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, nodeSnapshot{})
 		return nil, f.Incomplete
 	}
 	record := *e.Record
+	// A run on a silent node is shown as unknown, with a forecast of when it will be declared lost.
 	judged := []journal.Run{h.nodeSnapshot().judge(e)}
 	h.forecast(judged)
 	record.Run = judged[0]
+	// Records of earlier releases may have type tags in the summary, and the job's input.
 	showSummary(&record.Run)
 	record.HideStdin()
 	return &record, nil
@@ -338,7 +366,8 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 // showSummary removes the tags that earlier releases have left in the summary of a Python function's run.
 func showSummary(r *journal.Run) { r.Summary = string(tagged.Summary([]byte(r.Summary))) }
 
-// Output returns the end of the output of r: from its node if that has it, and otherwise from its record.
+// Output returns the tail of the output of r, a run or a failed call. It asks the node if that still has the output
+// (r.Kept), and otherwise reads the stored record. Without a record, the output is nil.
 func (h *History) Output(ctx context.Context, r journal.Run) ([]byte, error) {
 	if r.Kept {
 		return (&journal.RunIndex{Collector: h.collector}).Output(ctx, r)
@@ -358,8 +387,8 @@ const (
 	maxContexts   = 128  // How many contexts of a cancel show the steps that ended their processes.
 )
 
-// Events returns the stored events that explain an id, or the end of one. Some may appear twice. An [*uncertain.Error]
-// says why some may be missing.
+// Events returns the stored events that explain what happened to the work with that id, or id suffix. Some may appear
+// twice. An [*uncertain.Error] says why some may be missing.
 func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 	entries, err := h.readEvents(id)
 	if err != nil {
@@ -368,6 +397,7 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 	for _, e := range entries {
 		if e.Event != nil {
 			event := *e.Event
+			// The encoding of an event omits its node, so the entry carries it.
 			event.Node, event.Time = e.Node, event.Time.UTC()
 			events = append(events, event)
 		}
@@ -379,10 +409,12 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 // and then those of the contexts involved. Each step is bounded, because one cancel may reach very many contexts.
 func (h *History) readEvents(id string) ([]*store.Entry, error) {
 	all, err := h.entries.Events(h.done, id, maxOwnEvents)
-	follow := func(most, limit int, of func(*journal.Event) identity.UUID) {
+	// follow appends up to limit events for each of the first maxIDs distinct ids in the events found so far.
+	follow := func(maxIDs, limit int, idOf func(*journal.Event) identity.UUID) {
+		// The zero id means that an event has no such id, and is never followed.
 		seen := map[identity.UUID]bool{{}: true}
 		for _, e := range all { // The range ends with the entries that were there before.
-			if next := of(e.Event); err == nil && !seen[next] && len(seen) <= most {
+			if next := idOf(e.Event); err == nil && !seen[next] && len(seen) <= maxIDs {
 				seen[next] = true
 				var more []*store.Entry
 				more, err = h.entries.Events(h.done, next.String(), limit)

@@ -30,7 +30,8 @@ type forgottenTable struct {
 	due map[identity.UUID]time.Time
 }
 
-// note adds a run, and returns when it will be lost. That is zero if the table is full.
+// note records that a node lacks a run that the store has as open, and returns when the run will be declared lost. A
+// repeat keeps the first deadline. The result is zero if the table is full.
 func (t *forgottenTable) note(run identity.UUID) time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -40,7 +41,8 @@ func (t *forgottenTable) note(run identity.UUID) time.Time {
 	return t.due[run]
 }
 
-// takeDue removes a page of the runs that are due, and returns them.
+// takeDue removes and returns up to a page of the runs that have been missing at their nodes for long enough to be
+// declared lost.
 func (t *forgottenTable) takeDue() (runs []identity.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -59,6 +61,7 @@ func (t *forgottenTable) takeDue() (runs []identity.UUID) {
 func (h *History) watchForgotten() {
 	audited, auditedAll := time.Now(), time.Now()
 	for sleep.For(h.done, watchEvery) == nil {
+		// Queries also find missing runs, so every registrar marks those as lost whose grace period is over.
 		h.settleForgotten()
 		if time.Since(audited) < auditEvery || !h.isLeader() {
 			continue
@@ -98,13 +101,15 @@ func (h *History) settleForgotten() {
 	if len(ids) == 0 {
 		return
 	}
-	due, err := h.entries.Get(h.done, ids, false)
+	due, err := h.entries.Get(h.done, ids, false /* no bodies */)
 	if err != nil {
 		return
 	}
+	// A search without a query serves to ask the nodes. A run is denied if its node answers that it lacks the run.
 	s := h.newSearch(journal.RunQuery{}, h.nodeSnapshot())
 	s.Entries = slices.DeleteFunc(due, func(e *store.Entry) bool { return e == nil || !e.IsOpen() || e.IsUnbegun() })
 	s.refresh()
 	denied := slices.DeleteFunc(s.Entries, func(e *store.Entry) bool { return !s.isDenied(e) })
+	// The run may have succeeded. Without an end time, commands do not repeat its job by themselves.
 	_, _ = h.lose(denied, time.Time{}, "no longer has it, and has not said how it ended")
 }

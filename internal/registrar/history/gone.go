@@ -59,21 +59,25 @@ func (t *goneTable) how(node identity.UUID) string {
 // with their number. A node is believed about itself. A notice from its successor is refused while the node still
 // answers, because the two may wrongly share a state directory (H3). Without an answer, the sender repeats the notice.
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
+	// A worker runs the function. If the backlog is full, the notice is dropped.
 	chans.TrySend(h.deathNotices, func() {
 		how := "has died"
-		isRepeat := h.gone.how(g.Node.UUID) != "" // It was checked before, but the answer came too late.
+		// A notice that was accepted before, but answered too late, needs no second check.
+		isRepeat := h.gone.how(g.Node.UUID) != ""
 		switch {
 		case g.Node.UUID == identity.UUID{} || g.By.UUID == identity.UUID{}:
 			answer(queue.Answer{Refusal: queue.Invalid, Why: "the word that a node has ended needs that node and its sender"})
 			return
 		case g.By == g.Node:
 			how = "has stopped"
-		case !isRepeat && h.nodeSnapshot().incomplete != nil: // The node may be alive, and not connected yet.
+		// This registrar does not know all nodes yet, so the node may be alive and merely not connected.
+		case !isRepeat && h.nodeSnapshot().incomplete != nil:
 			return
 		case !isRepeat && h.answers(g.Node):
 			answer(queue.Answer{Refusal: queue.StillAnswers, Why: fmt.Sprintf("node %v still answers, so %v cannot speak for it; give each node its own state directory", g.Node, g.By)})
 			return
 		}
+		// The notice is remembered for runs that reach the store later.
 		h.gone.add(g.Node.UUID, how)
 		if lost, err := h.loseRunsOf(g.Node.UUID, how); err == nil { // Otherwise the sender repeats it.
 			answer(queue.Answer{Count: lost})
@@ -81,10 +85,11 @@ func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 	})
 }
 
-// answers reports whether a node answers a question now.
+// answers pings a node, and reports whether it replies in time.
 func (h *History) answers(node identity.NodeID) bool {
 	ctx, stop := h.withAnswerTimeout(h.done, node, longWait)
 	defer stop()
+	// No run has the zero id, so the reply is empty and cheap.
 	_, err := h.collector.RunsOf(ctx, node.UUID, journal.RunQuery{}, []identity.UUID{{}})
 	return err == nil
 }
@@ -94,6 +99,7 @@ func (h *History) answers(node identity.NodeID) bool {
 // node's name in the reason of each run.
 func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err error) {
 	for {
+		// Each pass ends or requeues some runs, so the next read returns the remaining ones.
 		open, err := h.entries.OpenOn(h.done, node, journal.MaxPage)
 		if err != nil {
 			return lost, err
@@ -116,7 +122,8 @@ func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err erro
 var errNoRetries = errors.New("no run may be retried")
 
 // loseAttempts reports the runs with retries left to the dispatcher as lost, and returns how many it settled. runs must
-// belong to one node, and not be empty. The error is errNoRetries if none may be retried.
+// belong to one node, and not be empty. The error is errNoRetries if none may be retried. how describes the node's end,
+// such as "has died".
 func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err error) {
 	node := runs[0].Record.Run.Node
 	loss := queue.Loss{Node: node.UUID, How: how}
@@ -129,12 +136,14 @@ func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err e
 		return 0, errNoRetries
 	}
 	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Ask(h.done, &loss)
+	// If the node is alive after all, fetching its runs again cancels the lost attempts.
 	h.recheck(node)
 	return a.Count, err
 }
 
 // lose marks runs as lost, and returns how many really are: the node's own report of an end wins, so the runs are read
-// back. An unchanged run is an error, because a caller that loops over open runs would never finish.
+// back. An unchanged run is an error, because a caller that loops over open runs would never finish. ended is the time
+// of their end, or zero if unknown. how follows the node's name in the reason, such as "has died".
 func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost int, err error) {
 	if err := h.checkCompared(); err != nil {
 		return 0, err
@@ -152,6 +161,7 @@ func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost i
 			continue
 		}
 		switch {
+		// The mark (verdict) was stored. If the node still has the run, fetching its runs again cancels it.
 		case e.IsVerdict():
 			lost++
 			h.recheck(e.Record.Run.Node)

@@ -80,6 +80,7 @@ type History struct {
 func Open(cfg Config) *History {
 	h := &History{cfg: cfg, claims: make(chan func(), maxClaims)}
 	h.log = cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
+	// Without a database, each registrar has a file, and Raft replicates them.
 	if cfg.Database == nil {
 		files := replica.Open(replica.Config{File: cfg.Store, Bus: cfg.Bus, Realm: cfg.Realm, Self: cfg.Self, Group: cfg.Group})
 		h.entries = files
@@ -88,7 +89,9 @@ func Open(cfg Config) *History {
 		h.entries = cfg.Database
 		h.storeReady = h.checkCompared
 	}
-	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil) // A file decides nothing without a majority of files.
+	// A registrar with a database must first check that the others use the same one, unless a nil Fail turns that check
+	// off. Files need no such wait, because they decide nothing without a majority.
+	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil)
 	h.receipts = make(chan func(), maxReceipts)
 	h.calls = fairbox.New[*journal.RunRecord](maxCallBytes)
 	h.deathNotices = make(chan func(), maxDeathNotices)
@@ -102,18 +105,23 @@ func Open(cfg Config) *History {
 // workers is how many claims, receipts and notices about ended nodes each wait for the store at a time.
 const workers = 32
 
-// Serve makes the history answer nodes and other registrars. c is the collector that feeds it.
+// Serve makes the history answer nodes and other registrars. c is the collector that feeds it. Serve starts the
+// background goroutines and returns.
 func (h *History) Serve(c *journal.Collector) error {
 	h.collector = c
+	// Unlike a database, replicated files must talk to the other registrars.
 	if files, ok := h.entries.(*replica.Store); ok {
 		if err := files.Serve(); err != nil {
 			return err
 		}
 	}
+	// Other registrars ask which store this one uses.
 	if err := h.serveOrigin(); err != nil {
 		return err
 	}
-	if h.cfg.Actors != nil { // First, because a registrar that lists runs and ignores the queue counts as old.
+	// Without Actors, there is no queue. The queue starts first, because clients take a registrar that lists runs but
+	// ignores the queue for an old release.
+	if h.cfg.Actors != nil {
 		if err := h.serveQueue(); err != nil {
 			return err
 		}
@@ -128,6 +136,7 @@ func (h *History) Serve(c *journal.Collector) error {
 	h.running.Go(h.watchLiveness)
 	h.running.Go(h.watchForgotten)
 	h.running.Go(h.writeCalls)
+	// Fail stops a registrar whose store differs from the cluster's. Without it, stores are not compared.
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
 	}
@@ -153,19 +162,23 @@ func (h *History) work(tasks <-chan func()) {
 
 // Close stops the history, and writes what has arrived.
 func (h *History) Close() error {
+	// Buffered records of failed calls get a moment to reach the store.
 	h.awaitCalls()
 	h.stop()
 	for _, stop := range h.serving {
 		stop()
 	}
-	if d := h.dispatcher.Load(); d != nil { // After the lists, because clients take lists without a queue for an earlier release.
+	// The dispatcher, if any, stops after the subscriptions, because clients take a registrar that lists runs but
+	// ignores the queue for an old release.
+	if d := h.dispatcher.Load(); d != nil {
 		d.Close()
 	}
 	h.running.Wait()
 	return h.entries.Close()
 }
 
-// Status describes the store.
+// Status describes the store, and adds how many records of failed calls were dropped. A history file that was left
+// behind after a switch to a database is reported as a fault.
 func (h *History) Status() store.Status {
 	status := h.entries.Status()
 	status.AddFault(h.checkFileMoved())
@@ -186,7 +199,9 @@ func (h *History) AddRun(r journal.Run) {
 	h.entries.Put([]*store.Entry{partial(r, store.FromEvent)}, nil)
 }
 
-// partial returns the entry for a run whose record is missing.
+// partialEntry returns the entry for a run that is known only from an event or a list, without its arguments and their
+// summary. It clears Kept (the node has the output) and Attached (the number of readers), which would go stale in the
+// store.
 func partial(r journal.Run, source store.Source) *store.Entry {
 	r.Kept = false
 	r.Attached = 0
@@ -194,10 +209,12 @@ func partial(r journal.Run, source store.Source) *store.Entry {
 	return &store.Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: source}
 }
 
-// entriesOf returns the entries of a report.
+// entriesOf converts a node's report to entries for the store: full records, ends of runs without details, released
+// claims of idempotency keys, and cancels to keep for other nodes.
 func entriesOf(r *journal.Report) (entries []*store.Entry) {
 	for _, record := range r.Records {
-		record.Run.Kept, record.Run.Attached = false, 0 // Only a current answer of the node can show these two.
+		// Whether the node has the output, and how many clients read it, would go stale in the store.
+		record.Run.Kept, record.Run.Attached = false, 0
 		entries = append(entries, &store.Entry{Record: &record, Source: store.FromReport})
 	}
 	for _, end := range r.Ends {
@@ -216,15 +233,18 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 // already declared lost, the node gets a cancel for it. Only reports about the sender's own runs, and empty ones,
 // update what is known about the node.
 func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
-	// Gateways and commands pass ends on, and keep no runs. A report of only keys or cancels may leave out Takes.
+	// Ends are relayed by gateways and commands, which have no runs of their own. A report of only released keys or
+	// cancels may omit whether the node takes queued runs.
 	if len(r.Ends) == 0 && (len(r.Records) > 0 || len(r.Released)+len(r.Cancels) == 0) {
 		h.reported(from, r)
 	}
 	lost := func(e *store.Entry) { h.cancelIfLost(from, e) }
+	// A quick report may be confirmed before it is on disk.
 	h.entries.PutReport(entriesOf(r), r.Quick, lost, func(err error) {
 		if err == nil { // Otherwise another registrar confirms the report, or the node repeats it.
 			confirm()
 		}
 	})
+	// The dispatcher must learn of runs that bypassed the queue.
 	h.flagForDispatcher(from, r)
 }

@@ -34,21 +34,25 @@ func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vot
 		return
 	}
 	v := journal.Vote{Attempt: c.Attempt, Registrar: h.cfg.Self.ID, Voters: 1}
-	err := h.entries.Write(ctx, nil) // The node may just have released the key.
+	// An empty write flushes pending entries, among which may be the node's release of this key.
+	err := h.entries.Write(ctx, nil)
 	if err == nil {
+		// Holder is the competing claim, or nil if c gets the key.
 		v.Holder, err = (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Claim(ctx, c)
 	}
 	switch {
 	case queue.IsRefused(err, queue.NoRoomForKey):
 		v.Why = err.Error()
-	case errors.Is(err, store.ErrNotSaved): // Only a lone registrar says that.
+	// Only a lone registrar reports an unwritable disk, so its own copy of the keys is current.
+	case errors.Is(err, store.ErrNotSaved):
 		if v.Holder = h.Holder(c.Key); v.Holder == nil || v.Holder.Run == c.Run {
 			v.Holder, v.Why = nil, h.uncertainAfter(store.ErrNotSaved).Error()
 		}
 	case err != nil:
 		return
 	}
-	if v.Why != "" { // No node may take it for a vote in favor.
+	// A vote with an Attempt and no Holder means yes, so a refusal names the attempt in another field.
+	if v.Why != "" {
 		v.Refuses, v.Attempt = v.Attempt, identity.UUID{}
 	}
 	send(v)

@@ -35,7 +35,9 @@ type livenessMonitor struct {
 func (h *History) watchLiveness() {
 	s := livenessMonitor{h, make(map[identity.UUID]time.Time), make(map[identity.UUID]bool), make(map[identity.UUID]time.Time)}
 	for sleep.For(h.done, watchEvery) == nil {
-		if s.checkNodes() != nil { // The next round tries again. This registrar may be the one that is cut off.
+		// An error means that the store is unreachable, so ends of runs may arrive late. Until backWait after the
+		// outage, runs on silent nodes are not shown as unknown.
+		if s.checkNodes() != nil {
 			h.outage.prolong(backWait)
 		}
 	}
@@ -45,6 +47,7 @@ func (h *History) watchLiveness() {
 // such runs can reach the store after that report. Then it tells the dispatcher which nodes are silent, and drops
 // cancels that cannot be delivered.
 func (s *livenessMonitor) checkNodes() error {
+	// Busy nodes are those with open runs.
 	busy, err := s.entries.BusyNodes(s.done)
 	if err != nil {
 		return err
@@ -60,6 +63,7 @@ func (s *livenessMonitor) checkNodes() error {
 		}
 	}
 	for id := range busy {
+		// how describes the node's reported end, and is empty without such a report.
 		how := s.gone.how(id)
 		if _, answers := answering[id]; how != "" && !answers {
 			_, _ = s.loseRunsOf(id, how) // After an error, the next round tries again.
@@ -80,13 +84,15 @@ func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identi
 	}
 	maps.DeleteFunc(s.read, func(id identity.UUID, _ time.Time) bool { return !busy[id] })
 	maps.DeleteFunc(s.wasSilent, func(id identity.UUID, _ bool) bool { return !busy[id] })
-	var v dispatch.NodeReport
-	now, isSilent := time.Now(), make(map[identity.UUID]bool) // For the nodes that are read.
+	var report dispatch.NodeReport
+	// isSilent has an entry for each node whose runs this call reads. Beyond maxReread, nodes wait for the next call.
+	now, isSilent := time.Now(), make(map[identity.UUID]bool)
 	for id := range busy {
 		n, answers := answering[id]
+		// A node is flagged when it reports a run that the dispatcher must track.
 		isDue := !n.limited.IsZero() && !n.limited.Before(s.read[id])
 		if !answers {
-			v.Silent = append(v.Silent, id)
+			report.Silent = append(report.Silent, id)
 			isDue = !s.wasSilent[id] || now.Sub(s.read[id]) >= rereadAfter
 		}
 		if !isDue || len(isSilent) == maxReread {
@@ -96,10 +102,10 @@ func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identi
 		if err != nil {
 			return err
 		}
-		v.Open = append(v.Open, open...)
+		report.Open = append(report.Open, open...)
 		isSilent[id] = !answers
 	}
-	if s.dispatcher.Load().Tell(v) {
+	if s.dispatcher.Load().Tell(report) {
 		for id := range isSilent {
 			s.read[id], s.wasSilent[id] = now, isSilent[id]
 		}
@@ -107,7 +113,8 @@ func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identi
 	return nil
 }
 
-// expireCancels stops keeping the cancels for nodes that have been silent for as long as any run stays unknown.
+// expireCancels drops the stored cancels for nodes that have been silent for MaxSilence, by when all of their runs are
+// lost anyway. The time counts from the first call that finds a node silent, and restarts if the node answers.
 func (s *livenessMonitor) expireCancels(answering map[identity.UUID]node) error {
 	silent, err := s.entries.NodesWithCancels(s.done)
 	if err != nil {
@@ -137,6 +144,7 @@ func (h *History) forecast(runs []journal.Run) {
 			silent, ids = append(silent, r), append(ids, r.ID)
 		}
 	}
+	// A registrar without a queue has no dispatcher.
 	if len(ids) == 0 || h.dispatcher.Load() == nil {
 		return
 	}
@@ -144,6 +152,7 @@ func (h *History) forecast(runs []journal.Run) {
 	defer stop()
 	a, _ := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Forecast(ids))
 	for i, left := range a.SettlesIn[:min(len(a.SettlesIn), len(silent))] {
+		// A negative duration means that the dispatcher does not know the run.
 		if left >= 0 {
 			silent[i].SettlesAt = time.Now().Add(left).UTC().Round(time.Second)
 		}

@@ -17,10 +17,11 @@ type MachineNote struct {
 	Data     []byte // It is nil if the store has none. A write without data removes the note.
 }
 
-// MachineNotes returns the note for each id.
+// MachineNotes returns the stored record of each machine in ids, in the same order. For an id without one, the note has
+// no revision and no data.
 func (h *History) MachineNotes(ctx context.Context, ids []identity.UUID) (notes []MachineNote, err error) {
 	for page := range slices.Chunk(ids, journal.MaxPage) {
-		entries, err := h.entries.Get(ctx, page, true)
+		entries, err := h.entries.Get(ctx, page, true /* with bodies */)
 		if err != nil {
 			return nil, err
 		}
@@ -35,7 +36,8 @@ func (h *History) MachineNotes(ctx context.Context, ids []identity.UUID) (notes 
 	return notes, nil
 }
 
-// WriteMachineNotes stores the next revision of each note.
+// WriteMachineNotes stores the next revision of each note. A note with nil Data is deleted (released). After an error,
+// earlier pages stay written.
 func (h *History) WriteMachineNotes(ctx context.Context, notes []MachineNote) error {
 	for page := range slices.Chunk(notes, journal.MaxPage) {
 		var entries []*store.Entry

@@ -57,7 +57,7 @@ type nodeTable struct {
 	all map[identity.NodeID]*node
 }
 
-// change calls f with a node, which it adds if necessary.
+// change calls f with the state of the node id, under the table's lock. An unknown node is added first.
 func (t *nodeTable) change(id identity.NodeID, f func(*node)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -67,7 +67,8 @@ func (t *nodeTable) change(id identity.NodeID, f func(*node)) {
 	f(t.all[id])
 }
 
-// reported records a report of a node.
+// noteReport records what the arrival of the report r proves: the node is alive, manages runs, and reports them by
+// itself. r also says whether the node takes runs from the queue.
 func (h *History) reported(id identity.NodeID, r *journal.Report) {
 	h.nodes.change(id, func(n *node) {
 		n.reported = time.Now()
@@ -85,6 +86,7 @@ func (h *History) reported(id identity.NodeID, r *journal.Report) {
 func (h *History) flagForDispatcher(from identity.NodeID, r *journal.Report) {
 	for i := range r.Records {
 		run := &r.Records[i].Run
+		// LostAfter is the lease, and KilledAfter the timeout. Stored is set for runs from the queue.
 		needsDispatcher := max(run.LostAfter, run.KilledAfter) > 0 || run.Ancestors != ""
 		if !run.Stored && !run.IsOver() && needsDispatcher {
 			h.nodes.change(from, func(n *node) { n.limited = time.Now() })
@@ -101,10 +103,12 @@ type nodeSnapshot struct {
 	mayLackEnds bool
 }
 
-// nodeSnapshot brings the table up to date with the registry, and returns a copy.
+// nodeSnapshot updates the table of live nodes from the registry, and returns a copy.
 func (h *History) nodeSnapshot() nodeSnapshot {
 	isAlive, incomplete := h.cfg.Nodes()
-	if incomplete != nil { // The registrar has just started, or is cut off.
+	// The registrar just started or is cut off, so ends of runs may reach the store late. Snapshots say so until
+	// backWait after that.
+	if incomplete != nil {
 		h.outage.prolong(backWait)
 	}
 	c := nodeSnapshot{make(map[identity.NodeID]node, len(isAlive)), incomplete, h.outage.lasts()}
@@ -155,17 +159,21 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 	isSilent := err != nil && (ctx.Err() == nil || !h.isOnlySlow(id))
 	h.nodes.change(id, func(n *node) {
 		n.waiting, n.isSilent = max(n.waiting-1, 0), isSilent
-		n.isCopied = n.isCopied && err == nil // Its runs may get verdicts while it is silent.
+		// The runs of a silent node may be declared lost, so all must be fetched and checked again when it is back.
+		n.isCopied = n.isCopied && err == nil
 		if err == nil {
+			// The latency extends later timeouts. With true, even a single slow answer counts.
 			n.gauge.Add(time.Now(), time.Since(began), true)
 			n.awaited = time.Now()
 			n.answered = true
 			n.keeps = n.keeps || answer.Keeps
 			n.reports = answer.Reports
+			// An answer without Keeps does not say whether the node takes queued runs, so the old value stays.
 			n.confirms, n.takes = answer.Confirms, answer.Takes || n.takes && !answer.Keeps
 		}
 	})
 	if err == nil {
+		// The answer disproves any notice that the node died.
 		h.gone.remove(id.UUID)
 	}
 	entries := make([]*store.Entry, len(answer.Runs))
@@ -178,7 +186,7 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 	return answer.RunList, err == nil
 }
 
-// each calls f for all nodes or registrars, several at a time.
+// forEachParallel calls f for each element of all, up to maxAsks at a time, and waits for all calls.
 func each[T any](all []T, f func(T)) {
 	var asking errgroup.Group
 	asking.SetLimit(maxAsks)
@@ -188,24 +196,27 @@ func each[T any](all []T, f func(T)) {
 	_ = asking.Wait() // Nothing fails.
 }
 
-// watchNodes fetches the runs of new nodes and delivers kept cancels, until the history closes. It also notices when a
-// silent node answers again.
+// watchNodes polls the live nodes until the history closes. It delivers the cancels that were stored while a node was
+// unreachable, and fetches the runs of new nodes. Silent nodes are asked too, to notice when they are back.
 func (h *History) watchNodes() {
 	for sleep.For(h.done, watchEvery) == nil {
 		c := h.nodeSnapshot()
 		hasCancels, err := h.entries.NodesWithCancels(h.done)
+		// Cancels from the store count only if it is known to be the cluster's. Otherwise the next pass tries again.
 		if err == nil && h.checkCompared() == nil {
 			each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		}
 		each(c.where(func(n node) bool {
+			// A young node that says it manages no runs may not have started that service yet.
 			mayBeStarting := !n.keeps && !n.reports && time.Since(n.since) < youngFor
 			return !n.isCopied || n.isSilent || mayBeStarting
 		}), h.copyRuns)
 	}
 }
 
-// copyRuns fetches all runs of a node, whose reports may have gone to other registrars only. Those that are open there but
-// were called lost get a cancel.
+// copyRuns fetches all runs of a node into the store, page by page, because its reports may have gone only to other
+// registrars. Runs that are open there but were declared lost get a cancel. After a failure, the node is not marked as
+// fetched, so the next poll tries again.
 func (h *History) copyRuns(id identity.NodeID) {
 	for q := (journal.RunQuery{Limit: journal.MaxPage}); ; {
 		page, ok := h.ask(h.done, id, q, nil, watchEvery)
@@ -218,7 +229,7 @@ func (h *History) copyRuns(id identity.NodeID) {
 				open = append(open, r.ID)
 			}
 		}
-		stored, err := h.entries.Get(h.done, open, false)
+		stored, err := h.entries.Get(h.done, open, false /* no bodies */)
 		if err != nil {
 			return
 		}
@@ -230,10 +241,12 @@ func (h *History) copyRuns(id identity.NodeID) {
 			return
 		}
 		last := page.Runs[len(page.Runs)-1].ID
-		if !q.Selects(&journal.Run{ID: last}) { // A faulty node must not keep this loop going.
+		// The page must end before the cursor q.Before, or a faulty node could keep this loop going.
+		if !q.Selects(&journal.Run{ID: last}) {
 			return
 		}
 		q.Before = last
-		_ = h.entries.Write(h.done, nil) // This only keeps pace with the disk.
+		// An empty write waits for the pending entries, so that fetching does not outrun the disk.
+		_ = h.entries.Write(h.done, nil)
 	}
 }

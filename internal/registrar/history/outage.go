@@ -21,6 +21,7 @@ type outage struct{ until atomic.Pointer[time.Time] }
 // prolong makes o last for at least d from now.
 func (o *outage) prolong(d time.Duration) {
 	next := time.Now().Add(d)
+	// The swap is retried until it succeeds, or the stored end is late enough. That is nil before the first outage.
 	for old := o.until.Load(); (old == nil || old.Before(next)) && !o.until.CompareAndSwap(old, &next); {
 		old = o.until.Load()
 	}
@@ -31,12 +32,14 @@ func (o *outage) lasts() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// watchRegistrars notes when a registrar falls silent, until the history closes. The nodes and gateways at its broker may
-// go on without the store. Gossip is too slow for that, and does not use the brokers.
+// watchRegistrars pings the other registrars until the history closes, and records an outage when fewer answer than
+// before. Nodes connected to the message broker of a silent registrar may finish runs without reaching the store, so
+// for awayWait their runs are not shown as unknown. Gossip would notice too late, and does not test the brokers.
 func (h *History) watchRegistrars() {
 	for before := int32(0); sleep.For(h.done, shortWait) == nil; {
 		var answers atomic.Int32
 		each(h.cfg.Group().Others, func(r Registrar) {
+			// The question which store a registrar uses serves as the ping.
 			if _, err := h.askOrigin(r, shortWait); err == nil {
 				answers.Add(1)
 			}

@@ -45,16 +45,20 @@ func (p past) newest(ctx context.Context, q journal.RunQuery, except map[identit
 // than maxRoots ids, Roots fails.
 func (p past) Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error) {
 	roots := []identity.UUID{root}
-	e, err := p.newest(ctx, journal.RunQuery{Tree: root}, map[identity.UUID]bool{root: true})
-	if err != nil || e == nil || tree.IsKept(root, e.Record.Run.Ancestors) {
+	// Any descendant shows how deep root is in its tree. The map excludes root itself from the search.
+	descendant, err := p.newest(ctx, journal.RunQuery{Tree: root}, map[identity.UUID]bool{root: true})
+	// IsKept reports whether root is among the first ancestors, which no list omits.
+	if err != nil || descendant == nil || tree.IsKept(root, descendant.Record.Run.Ancestors) {
 		return roots, err
 	}
 	for i := 0; i < len(roots); i++ {
-		_, _, err := p.entries.Runs(ctx, journal.RunQuery{Tree: roots[i]}, func(e *store.Entry) bool {
-			if next, ok := tree.NextRoot(roots[i], e.Record.Run.Ancestors); ok && !slices.Contains(roots, next) {
+		// The filter serves to visit each descendant. NextRoot picks its ancestor some generations below roots[i].
+		_, _, err := p.entries.Runs(ctx, journal.RunQuery{Tree: roots[i]}, func(descendant *store.Entry) bool {
+			if next, ok := tree.NextRoot(roots[i], descendant.Record.Run.Ancestors); ok && !slices.Contains(roots, next) {
 				roots = append(roots, next)
 			}
-			return len(roots) > maxRoots // That ends the search.
+			// The query's limit is zero, so the first true ends the scan.
+			return len(roots) > maxRoots
 		})
 		if err != nil {
 			return nil, err
@@ -67,7 +71,8 @@ func (p past) Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, e
 }
 
 // runs returns the runs that q selects. A very deep tree takes a search under several roots, because its distant
-// descendants may not list q.Tree among their ancestors.
+// descendants may not list q.Tree among their ancestors. c tells which nodes are silent, because their runs match the
+// state unknown.
 func (p past) runs(ctx context.Context, q journal.RunQuery, c nodeSnapshot) (all []*store.Entry, more bool, err error) {
 	if q.Tree == (identity.UUID{}) {
 		return p.entries.Runs(ctx, q, c.selector(&q))
@@ -82,18 +87,21 @@ func (p past) runs(ctx context.Context, q journal.RunQuery, c nodeSnapshot) (all
 	return p.runsOfTrees(ctx, roots, q, c)
 }
 
-// runsOfTrees returns the runs that q selects in the trees of roots, which take the place of q.Tree.
+// runsOfTrees returns the newest q.Limit runs that q selects in the trees of roots, which replace q.Tree, and whether
+// there are more. c tells which nodes are silent, because their runs match the state unknown.
 func (p past) runsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, c nodeSnapshot) (all []*store.Entry, more bool, _ error) {
 	q.Tree = identity.UUID{}
 	selects := c.selector(&q)
 	for some := range slices.Chunk(roots, maxRoots) {
 		isRoot := func(id identity.UUID) bool { return slices.Contains(some, id) }
 		found, hasMore, err := p.entries.RunsOfTrees(ctx, some, q, func(e *store.Entry) bool {
+			// The store's index yields only candidates, so each is checked to be a root or to descend from one.
 			return selects(e) && slices.ContainsFunc(append(e.Record.Run.Ancestors.IDs(), e.ID()), isRoot)
 		})
 		if err != nil {
 			return nil, false, err
 		}
+		// Trees may overlap, so this also removes duplicates.
 		all = newestFirst(append(all, found...))
 		more = more || hasMore || len(all) > q.Limit
 		all = all[:min(len(all), q.Limit)]
@@ -109,9 +117,10 @@ func newestFirst(all []*store.Entry) []*store.Entry {
 
 // TreeEnd returns the outcome of root and its descendants, or nil while any is open. A failure of root comes first, and
 // then that of the newest failed descendant. The tree counts as lost if it is too deep to search, or if the history may
-// have removed a failed run.
+// have removed a failed run. root itself must be over.
 func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error) {
 	owner := spread.OwnerOf(root.By)
+	// The snapshot of nodes can be empty, because it does not matter here whether an open run's node answers.
 	open, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, Active: true, Limit: 1}, nodeSnapshot{})
 	switch {
 	case errors.Is(err, errTooDeep):
@@ -132,7 +141,7 @@ func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, e
 }
 
 // startOfTree returns a time before which root had no descendants. That is when root started, unless it never did, or
-// an earlier attempt may have started children.
+// an earlier attempt may have started children. In these cases, it is when root was requested (Since).
 func startOfTree(root *journal.Run) time.Time {
 	if root.Attempts != nil || root.Begun.IsZero() {
 		return root.Since
@@ -140,8 +149,9 @@ func startOfTree(root *journal.Run) time.Time {
 	return root.Begun
 }
 
-// success returns the outcome of runs among which the store has no failure. None of them has ended before since. They
-// count as lost if a limit has removed runs of that time, because one of those may have failed.
+// successUnlessTrimmed returns the outcome of a set of finished runs in which the store shows no failure. None of them
+// ended before since. The outcome is lost if a limit on the history's age or size removed runs of owner after that
+// time, because one of those may have failed.
 func (p past) success(ctx context.Context, owner string, since time.Time) (*queue.Outcome, error) {
 	oldest, isTrimmed, err := p.entries.Covers(ctx, owner)
 	if isTrimmed && since.Before(oldest) {
@@ -155,10 +165,13 @@ func (p past) HasBatch(ctx context.Context, batch identity.UUID, owner string) (
 	return e != nil, err
 }
 
-// BatchEnd returns nil while a run of the batch is open, or more are being added. Then it returns the newest failure that
-// no run repeats. Without one, the batch has succeeded, or is lost if the history lacks some of its runs.
+// BatchEnd returns the outcome of owner's batch, or nil while a run is open or more are being added. The newest failure
+// decides, unless a later run repeated that job. Without one, the batch succeeded, or is lost if the history lacks some
+// of its runs.
 func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (*queue.Outcome, error) {
-	var jobs queue.Tally // The runs that repeat none.
+	// A tally counts similar runs, and its Repeats names the run that they redo. jobs sums only first runs, so that
+	// each job counts once.
+	var jobs queue.Tally
 	open, repeated := 0, make(map[identity.UUID]bool)
 	err := p.entries.Tallies(ctx, queue.TallyQuery{Batch: batch}, func(t *queue.Tally) {
 		if !journal.IsOwnedBy(t.By, owner) {
@@ -175,8 +188,11 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	if err != nil || open > 0 {
 		return nil, err
 	}
+	// The client may have announced the number of jobs, age ago. Otherwise size.Jobs is zero.
 	size, age, err := p.size(ctx, batch, owner)
 	missing := size.Jobs - jobs.Runs
+	// Missing jobs may still come if the client did not stop, and announced the size or added a run recently. The time
+	// in a run's id is from another clock, and may be in the future.
 	isGrowing := missing > 0 && !size.Stopped && min(age, time.Since(identity.Born(jobs.Newest)).Abs()) < addPause
 	if err != nil || isGrowing {
 		return nil, err
@@ -191,12 +207,14 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	case size.Jobs > 0:
 		return &queue.Outcome{State: journal.RunOK}, nil
 	}
+	// Without an announced size, only the reach of the history tells whether runs may be missing.
 	return p.success(ctx, owner, jobs.Since)
 }
 
-// size returns the size that owner has given a batch, if any, and how long ago that was.
+// size returns the number of jobs that owner announced for a batch, and how long ago that was. Both are zero without an
+// announcement, which is stored as a note.
 func (p past) size(ctx context.Context, batch identity.UUID, owner string) (size queue.Size, age time.Duration, err error) {
-	found, err := p.entries.Get(ctx, []identity.UUID{queue.SizeID(batch, owner)}, false)
+	found, err := p.entries.Get(ctx, []identity.UUID{queue.SizeID(batch, owner)}, false /* no bodies */)
 	if err == nil && found[0] != nil && found[0].Note != nil {
 		age, err = found[0].Age, queue.Unmarshal(found[0].Note.Data, &size)
 	}

@@ -25,11 +25,12 @@ var errTooManyShared = fmt.Errorf("%w: it has asked for too many runs that other
 // is shared when a job asks to start it and gets an existing one; the store records that as a link. If owner is empty,
 // the owner of root is used.
 func (p past) Shared(ctx context.Context, root identity.UUID, owner string) (*dispatch.Shared, error) {
-	found, err := p.entries.Get(ctx, []identity.UUID{root}, false)
+	found, err := p.entries.Get(ctx, []identity.UUID{root}, false /* no bodies */)
 	if err != nil {
 		return nil, err
 	}
 	w := linkWalk{past: p, result: dispatch.Shared{Owner: owner}, seen: map[identity.UUID]bool{root: true}}
+	// root may be a call, which has no record. Then run stays zero.
 	var run journal.Run
 	if e := found[0]; e != nil && e.Record != nil {
 		run = e.Record.Run
@@ -37,9 +38,12 @@ func (p past) Shared(ctx context.Context, root identity.UUID, owner string) (*di
 	if owner == "" {
 		w.result.Owner = spread.OwnerOf(run.By)
 	}
-	for _, id := range run.Ancestors.IDs() { // The job of an ancestor may wait for this tree.
+	// Ancestors never count as shared: their jobs may wait for this tree, which would be a deadlock.
+	for _, id := range run.Ancestors.IDs() {
 		w.seen[id] = true
 	}
+	// A very deep tree is indexed under several roots. Each pass follows the links of the trees that the last one
+	// found.
 	roots, err := w.rootsOf(ctx, root, run.Ancestors)
 	for err == nil && len(roots) > 0 {
 		roots, err = w.follow(ctx, roots)
@@ -58,13 +62,14 @@ type linkWalk struct {
 }
 
 // follow does one step of the search: it adds the unseen runs that the trees of roots share, and returns the roots for
-// the next step. A run that is gone or has another owner sets LacksRun, because its outcome cannot be used.
+// the next step. A run that is gone or has another owner sets LacksRun, because its outcome cannot be used. A shared
+// run is an existing one that a job got in place of a new run.
 func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []identity.UUID, _ error) {
 	ids, err := w.newLinks(ctx, roots)
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
-	found, err := w.past.entries.Get(ctx, ids, false)
+	found, err := w.past.entries.Get(ctx, ids, false /* no bodies */)
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +78,7 @@ func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []id
 			w.result.LacksRun = true
 			continue
 		}
+		// That is the run's own id, and further ids if its tree is very deep.
 		more, err := w.rootsOf(ctx, e.ID(), e.Record.Run.Ancestors)
 		if err != nil {
 			return nil, err
@@ -100,7 +106,8 @@ func (w *linkWalk) rootsOf(ctx context.Context, run identity.UUID, ancestors jou
 	return roots, err
 }
 
-// newLinks returns the runs to which the trees of roots have links, and that w has not seen yet.
+// newLinks returns the unseen runs that the trees of roots link to, and marks them as seen. A link records that a job
+// got an existing run in place of a new one. newLinks fails if the whole search exceeds maxShared runs.
 func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []identity.UUID, _ error) {
 	pages, err := w.readPages(ctx, roots)
 	if err != nil {
@@ -108,7 +115,8 @@ func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []
 	}
 	for _, page := range pages {
 		links := page.Links()
-		if len(links) >= store.BucketLinks { // Further links were not stored.
+		// A full page drops further links, so the result could be incomplete.
+		if len(links) >= store.BucketLinks {
 			return nil, errTooManyShared
 		}
 		for _, id := range links {
@@ -125,13 +133,14 @@ func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []
 	return runs, nil
 }
 
-// readPages returns the first page of links for each root, and its buckets if that page is full. Empty pages are nil.
+// readPages returns the stored pages that list the existing runs which the trees of roots share. Each tree has page 0,
+// and overflows into LinkBuckets further pages once that is full. Empty pages are nil.
 func (w *linkWalk) readPages(ctx context.Context, roots []identity.UUID) ([]*store.Entry, error) {
 	var firstIDs, bucketIDs []identity.UUID
 	for _, root := range roots {
 		firstIDs = append(firstIDs, store.LinksID(root, w.result.Owner, 0))
 	}
-	first, err := w.past.entries.Get(ctx, firstIDs, true)
+	first, err := w.past.entries.Get(ctx, firstIDs, true /* with bodies */)
 	if err != nil {
 		return nil, err
 	}
@@ -139,6 +148,7 @@ func (w *linkWalk) readPages(ctx context.Context, roots []identity.UUID) ([]*sto
 		if len(page.Links()) < store.FirstLinks {
 			continue
 		}
+		// Reading all buckets is expensive, so one search may do it only so often.
 		w.costly++
 		if w.costly > maxRoots {
 			return nil, errTooManyShared
@@ -150,14 +160,15 @@ func (w *linkWalk) readPages(ctx context.Context, roots []identity.UUID) ([]*sto
 	if len(bucketIDs) == 0 {
 		return first, nil
 	}
-	buckets, err := w.past.entries.Get(ctx, bucketIDs, true)
+	buckets, err := w.past.entries.Get(ctx, bucketIDs, true /* with bodies */)
 	return append(first, buckets...), err
 }
 
 // SharedEnd returns the outcome so far of the shared runs and their descendants, and whether any is still open. The
 // newest failure decides. Without one, the outcome is lost if the history may have removed a run, because that run may
-// have failed.
+// have failed. Shared runs are existing ones that a tree's jobs got in place of new runs.
 func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.Outcome, isOpen bool, _ error) {
+	// The snapshot of nodes can be empty, because it does not matter here whether an open run's node answers.
 	open, _, err := p.runsOfTrees(ctx, shared.Roots, journal.RunQuery{By: shared.Owner, Active: true, Limit: 1}, nodeSnapshot{})
 	if err != nil {
 		return nil, false, err
@@ -172,6 +183,7 @@ func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.
 	case shared.LacksRun:
 		return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has a run that it has asked for"}, isOpen, nil
 	}
+	// The history must reach back to the earliest start. The current time keeps the list from being empty.
 	starts := []time.Time{time.Now()}
 	for _, e := range shared.Runs {
 		starts = append(starts, startOfTree(&e.Record.Run))
@@ -180,8 +192,9 @@ func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.
 	return end, isOpen, err
 }
 
-// runsWithShared returns the runs that q selects. A tree includes the runs that it shares with others. After an error,
-// the result may still have its own runs.
+// runsWithShared returns the newest q.Limit runs that q selects, and whether there are more. A query for a tree
+// includes its shared runs, the existing ones that its jobs got in place of new runs, with their descendants. After an
+// error, the result may still have the tree's own runs.
 func (p past) runsWithShared(ctx context.Context, q journal.RunQuery, c nodeSnapshot) ([]*store.Entry, bool, error) {
 	own, more, err := p.runs(ctx, q, c)
 	if err != nil || q.Tree == (identity.UUID{}) {

@@ -48,7 +48,8 @@ func (h *History) HasUnbegun() bool {
 	return ok && files.HasUnbegun()
 }
 
-// takers returns whether each node that answers takes runs from the queue.
+// takers returns whether each node that answers takes runs from the queue. Nodes that never answered, or missed the
+// last request, are left out.
 func (h *History) takers() map[identity.NodeID]bool {
 	takes := make(map[identity.NodeID]bool)
 	for id, n := range h.nodeSnapshot().nodes {
@@ -59,8 +60,8 @@ func (h *History) takers() map[identity.NodeID]bool {
 	return takes
 }
 
-// managerNodes returns some nodes that keep runs and answer. The first one takes runs from the queue if any does, and is
-// the same at all registrars.
+// managerNodes returns up to maxManagerNodes nodes that manage runs and answer. Of those that take runs from the queue,
+// the one with the lowest uuid comes first, so that all registrars choose the same node.
 func (c nodeSnapshot) managerNodes() []identity.NodeID {
 	all := c.where(func(n node) bool { return n.keeps && !n.isSilent })
 	first := -1
@@ -75,7 +76,8 @@ func (c nodeSnapshot) managerNodes() []identity.NodeID {
 	return all[:min(len(all), maxManagerNodes)]
 }
 
-// serversIn returns the nodes of servers, also draining ones, in the same order at all registrars.
+// serversIn returns the nodes in c that manage runs, answer, and belong to servers rather than worker machines.
+// Draining ones are included. They are sorted by uuid, so that all registrars choose the same node.
 func (h *History) serversIn(c nodeSnapshot) []identity.NodeID {
 	all := c.where(func(n node) bool { return n.keeps && !n.isSilent })
 	all = slices.DeleteFunc(all, func(id identity.NodeID) bool { return !h.cfg.IsServer(id) })
@@ -90,22 +92,27 @@ const standInWait = time.Second
 // run yet, so StandIn asks one to open a placeholder request, through which the run can be canceled. The error says why
 // the search may miss queued runs.
 func (h *History) StandIn(id, owner string) error {
+	// Without a dispatcher, there is no queue.
 	if h.dispatcher.Load() == nil {
 		return nil
 	}
 	q := journal.RunQuery{ID: id, By: owner, States: journal.RunQueued, Limit: 1}
-	reading, stopReading := context.WithTimeout(h.done, standInWait) // The search for running work goes on without it.
+	// A slow store must not hold up the caller's search for running work.
+	reading, stopReading := context.WithTimeout(h.done, standInWait)
 	defer stopReading()
+	// Stored marks the runs of the registrars' queue. One match is enough, because one placeholder covers all runs of
+	// an owner.
 	found, _, err := h.entries.Runs(reading, q, func(e *store.Entry) bool { return e.IsOpen() && e.Record.Run.Stored && q.Selects(&e.Record.Run) })
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	of, c := queue.Selection{Owner: owner}, h.nodeSnapshot()
+	selection, c := queue.Selection{Owner: owner}, h.nodeSnapshot()
 	if id != "" {
-		of = queue.Selection{Run: found[0].ID(), Owner: found[0].Record.Run.By}
+		selection = queue.Selection{Run: found[0].ID(), Owner: found[0].Record.Run.By}
 	}
 	managerNodes := slices.DeleteFunc(c.managerNodes(), func(n identity.NodeID) bool { return !c.nodes[n].takes })
-	if id == "" && h.cfg.IsServer != nil { // A machine may not cancel the runs of an owner.
+	// Only servers may cancel all runs of an owner. IsServer is nil if every node has that right.
+	if id == "" && h.cfg.IsServer != nil {
 		managerNodes = h.serversIn(c)
 	}
 	if len(managerNodes) == 0 {
@@ -113,7 +120,7 @@ func (h *History) StandIn(id, owner string) error {
 	}
 	ctx, stop := context.WithTimeout(h.done, standInWait)
 	defer stop()
-	if _, err := h.cfg.Bus.Request(ctx, queue.NoticeSubject(h.cfg.Realm, managerNodes[0].UUID), queue.Marshal(queue.Notice{StandIn: &of})); err != nil {
+	if _, err := h.cfg.Bus.Request(ctx, queue.NoticeSubject(h.cfg.Realm, managerNodes[0].UUID), queue.Marshal(queue.Notice{StandIn: &selection})); err != nil {
 		return fmt.Errorf("node %v does not answer", managerNodes[0])
 	}
 	return nil

@@ -20,15 +20,19 @@ const (
 // other data.
 func (h *History) withAnswerTimeout(ctx context.Context, id identity.NodeID, wait time.Duration) (context.Context, context.CancelFunc) {
 	began := time.Now()
+	// The callback returns how much to add to wait. HeardAt, if set, gives the time of the node's last heartbeat.
 	return lag.WithSlack(ctx, wait, func() time.Duration {
 		if h.cfg.HeardAt == nil {
 			return 0
 		}
 		heard := h.cfg.HeardAt(id)
+		// The request waits until the next heartbeat is due. A heartbeat that overtook the answer suggests a congested
+		// link, where the next one takes longer.
 		until := heard.Add(nextBeat)
 		if heard.After(began) {
 			until = heard.Add(slowBeat)
 		}
+		// A node whose recent answers were slow gets more slack.
 		h.nodes.change(id, func(n *node) { until = until.Add(n.gauge.Slack(began)) })
 		return max(min(until.Sub(began), maxWait), wait) - wait
 	})

@@ -27,10 +27,12 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 			continue
 		}
 		var waiter *queue.Waiter
+		// A waiter is returned if only the dispatcher can know the cause.
 		if r.Waits, waiter = dispatch.WhyWaits(e, now); waiter != nil {
 			asked, waiters = append(asked, r), append(waiters, *waiter)
 		}
 	}
+	// A registrar without a queue has no dispatcher.
 	if len(waiters) == 0 || h.dispatcher.Load() == nil {
 		return
 	}

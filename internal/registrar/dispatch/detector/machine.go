@@ -109,6 +109,7 @@ func (m *Machine) Renew(node, run identity.UUID) {
 		return
 	}
 	w.renewed = m.now
+	// BeginsWithin is zero once the run has started. Until then, begun is its latest possible start.
 	if w.BeginsWithin > 0 {
 		w.begun = m.now + w.BeginsWithin
 	}
@@ -151,13 +152,16 @@ func (m *Machine) Left(run identity.UUID) (time.Duration, Cause) {
 	silentFor, _ := m.SilentFor(w.Node)
 	since := m.now - silentFor
 	due, cause := since+MaxSilence, Silence
+	// LostAfter is the lease, and KilledAfter the timeout. Zero means none.
 	if at := w.renewed + withMargin(w.LostAfter); w.LostAfter > 0 && at < due {
 		due, cause = at, Lease
 	}
 	if at := max(w.begun+withMargin(w.KilledAfter), since+Margin); w.KilledAfter > 0 && at < due {
 		due, cause = at, Timeout
 	}
-	return max(due, Margin, m.now) - m.now, cause // Nodes get the margin to find a new dispatcher, too.
+	// Times count from the start of this leader's term. No run is lost within its first Margin, so that nodes can find
+	// the new leader.
+	return max(due, Margin, m.now) - m.now, cause
 }
 
 // withMargin returns limit with Margin, and with a thousandth more for a clock that is slow (V3).
@@ -198,6 +202,7 @@ func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 			if isSilent != wantsSilent {
 				continue
 			}
+			// KilledAfter is the timeout, if any. BeginsWithin is zero once the run has started.
 			isTimeoutRunning := w.KilledAfter > 0 && w.BeginsWithin == 0
 			if isTimeoutRunning && m.now-w.begun >= least && len(p.Worked) < limit {
 				p.Worked[id] = m.now - w.begun
@@ -205,6 +210,7 @@ func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 			}
 		}
 	}
+	// Retries says which attempt a time belongs to. A missing entry reads as zero, so zeros need not be stored.
 	maps.DeleteFunc(p.Retries, func(_ identity.UUID, retry int) bool { return retry == 0 })
 	maps.Copy(p.Silent, m.earlier)
 	for node, since := range m.silent {
@@ -219,9 +225,11 @@ func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 // SetSilent. An elapsed time applies only to a started run that is still in the same attempt.
 func (m *Machine) Resume(p Checkpoint) {
 	for id, worked := range p.Worked {
+		// BeginsWithin is zero once the run has started.
 		if w := m.runs[id]; w != nil && w.BeginsWithin == 0 && w.Retry == p.Retries[id] {
 			w.begun = m.now - worked
 		}
 	}
+	// The next SetSilent credits these times to the nodes that are still silent.
 	m.earlier = p.Silent
 }

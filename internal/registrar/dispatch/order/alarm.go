@@ -46,7 +46,7 @@ func (a *Alarms) Remove(run identity.UUID) {
 	}
 }
 
-// MoveAll sets all alarms to one time.
+// MoveAll sets all alarms to one time. The heap is rebuilt, because ties are ordered by run id.
 func (a *Alarms) MoveAll(at time.Time) {
 	for i := range a.heap {
 		a.heap[i].at = at.UnixMicro()

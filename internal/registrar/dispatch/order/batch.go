@@ -40,7 +40,7 @@ func (b *batch) limit() int {
 }
 
 // room returns how many more runs of b may start now. Exempt runs, whose nodes have long been silent, do not count
-// against the limit.
+// against the limit. A limit of zero means no limit.
 func (b *batch) room() int {
 	switch {
 	case b.setting.Paused:
@@ -51,7 +51,9 @@ func (b *batch) room() int {
 	return max(0, b.limit()-b.working+b.exempt)
 }
 
-// batchOf returns the batch of k, which it adds if necessary, or nil if k has none.
+// batchOf returns the batch of the runs of kind k, creating it if necessary, or nil if they are in no batch. Clients
+// choose batch ids, so each owner has a separate batch for an id. A pause or a limit that was set earlier applies at
+// once.
 func (m *Machine) batchOf(k Kind) *batch {
 	if k.Batch == (identity.UUID{}) {
 		return nil
@@ -68,12 +70,13 @@ func (m *Machine) batchOf(k Kind) *batch {
 
 // reviewBatch must follow each change to the counts or settings of b. If b switched between having room and being
 // blocked, its lanes enter or leave the heaps of startable runs. A batch without runs is forgotten, unless a nested
-// call already did that.
+// call already did that. A lane is a list of waiting runs that differ only in their ids.
 func (m *Machine) reviewBatch(b *batch) {
 	if isOpen := b.room() > 0; isOpen != b.isOpen {
 		b.isOpen = isOpen
 		for l := range b.lanes {
-			if l.len() > 0 { // Otherwise it is just getting its first run.
+			// An empty lane is just getting its first run, and reindexing would delete it.
+			if l.len() > 0 {
 				m.review(l)
 			}
 		}
@@ -86,7 +89,8 @@ func (m *Machine) reviewBatch(b *batch) {
 	}
 }
 
-// Set gives a batch a setting, which also applies to runs that are added later. The zero Setting removes it.
+// Set pauses a batch or sets its limit, which may block or unblock its waiting runs. The setting also applies to runs
+// that are added later. The zero Setting removes it.
 func (m *Machine) Set(key BatchKey, s Setting) {
 	m.settings[key] = s
 	if s == (Setting{}) {
@@ -112,7 +116,8 @@ func (m *Machine) HasBatch(id identity.UUID) bool { return m.owners[id] > 0 }
 // IsOpen reports whether the owner in key has a waiting or running run in that batch.
 func (m *Machine) IsOpen(key BatchKey) bool { return m.batches[key] != nil }
 
-// Batches describes the batches with that id, one for each owner.
+// Batches describes the batches with that id, one for each owner. Waiting includes the runs on hold. Both are summed
+// over the batch's lanes, its lists of waiting runs.
 func (m *Machine) Batches(id identity.UUID) (found []Batch) {
 	for key, b := range m.batches {
 		if key.ID != id {

@@ -52,16 +52,18 @@ func (m *Machine) GroupOf(id identity.UUID) string {
 	return ""
 }
 
-// Following calls yield for each run that waits behind the run id in its group. If id works, all of them do.
+// Following calls yield for each run that waits behind the run id in its group, if it has one.
 func (m *Machine) Following(id identity.UUID, yield func(run, batch identity.UUID)) {
 	if g := cmp.Or(m.grouped[id], m.working[id].group); g != nil {
+		// members has only waiting runs. For a running run, indexOf returns -1, so all of them follow.
 		for _, x := range g.members[g.indexOf(id)+1:] {
 			yield(x.id, x.lane.Batch)
 		}
 	}
 }
 
-// NextOrder returns an Order for r that is at least now, and above those of the waiting runs of its group.
+// NextOrder returns the sort key that puts the new run r last in its group. That is the timestamp now, unless the
+// group's last waiting run already has that key or a higher one.
 func (m *Machine) NextOrder(r *Run, now int64) int64 {
 	if g := m.groups[groupKey{r.Owner(), r.Group}]; g != nil && len(g.members) > 0 {
 		return max(now, g.members[len(g.members)-1].order+1)
@@ -69,9 +71,9 @@ func (m *Machine) NextOrder(r *Run, now int64) int64 {
 	return now
 }
 
-// join inserts r, which is parked in l, into its group by order of arrival. While loading, it only appends, and sorting
-// follows later. A new first member takes the turn from the previous one. The group is flagged for a check if r
-// replaces older runs, or stands before a run that may replace it. A run on hold replaces nothing.
+// joinGroup inserts r into its group, whose runs start one at a time by order of arrival. r must be parked (not
+// startable) in its lane l. While loading, it only appends, and sorting follows later. A new first member takes the
+// turn from the previous one. A run on hold replaces nothing.
 func (m *Machine) join(r *Run, l *lane) {
 	g, next := m.groupOf(r), member{r.ID, l, r.Order, r.Replace && !r.Held}
 	m.grouped[r.ID] = g
@@ -80,7 +82,9 @@ func (m *Machine) join(r *Run, l *lane) {
 	if !m.isLoading {
 		i, _ = slices.BinarySearchFunc(g.members, next, compareMembers)
 	}
-	if next.replace || i < len(g.members) { // A run that a node has returned may have been replaced meanwhile.
+	// The group must be checked for superseded runs if r replaces older ones, or if r is not last: a node returned r,
+	// and a newer run may replace it.
+	if next.replace || i < len(g.members) {
 		m.replacing[g] = true
 	}
 	if i == 0 {
@@ -90,7 +94,8 @@ func (m *Machine) join(r *Run, l *lane) {
 	m.promote(g)
 }
 
-// leave removes a member from g. Its lane no longer has it.
+// leaveGroup removes the waiting run id from its group g, which may make the next run startable. The caller must first
+// remove the run from its lane.
 func (m *Machine) leave(g *group, id identity.UUID) {
 	delete(m.grouped, id)
 	m.size -= memberCost + len(g.key.name)
@@ -108,8 +113,9 @@ func (m *Machine) promote(g *group) {
 	case len(g.members) == 0:
 		delete(m.groups, g.key)
 		delete(m.replacing, g)
+	// The run moves from its lane's parked list to the ready list. remove reports false if it moved before.
 	case g.members[0].lane.parked.remove(g.members[0].id):
-		g.members[0].lane.ready.add(g.members[0].id, false)
+		g.members[0].lane.ready.add(g.members[0].id, false /* isSortedLater */)
 		m.review(g.members[0].lane)
 	}
 }
@@ -118,7 +124,7 @@ func (m *Machine) promote(g *group) {
 // the machine loads, all members are parked anyway.
 func (m *Machine) demote(g *group) {
 	if !m.isLoading && len(g.members) > 0 && g.members[0].lane.ready.remove(g.members[0].id) {
-		g.members[0].lane.parked.add(g.members[0].id, false)
+		g.members[0].lane.parked.add(g.members[0].id, false /* isSortedLater */)
 		m.review(g.members[0].lane)
 	}
 }
@@ -150,6 +156,7 @@ func (m *Machine) Replacements() (all []Replacement) {
 		for last >= 0 && !g.members[last].replace {
 			last--
 		}
+		// Either no run has Replace, or nothing waits or runs ahead of that run.
 		if last < 0 || last == 0 && len(g.working) == 0 {
 			continue
 		}
@@ -158,6 +165,7 @@ func (m *Machine) Replacements() (all []Replacement) {
 			m.demote(g)
 			g.ending++
 		}
+		// Each removal also takes the run out of g.members.
 		for range last {
 			r.Waiting = append(r.Waiting, g.members[0].id)
 			m.remove(g.members[0].lane, g.members[0].id)

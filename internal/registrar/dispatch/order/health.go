@@ -93,6 +93,7 @@ func (h *Health) useRecord(now time.Time, subqueue Subqueue, node identity.NodeI
 	}
 	r := n.owners[subqueue.Owner]
 	if r == nil {
+		// Until runs end there, a node is assumed to fail at firstRate.
 		r = &record{node: n, rate: firstRate}
 		n.owners[subqueue.Owner] = r
 	}
@@ -123,13 +124,15 @@ func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o
 		return
 	}
 	r.rate += 1.0 / rateWindow
-	if r.failures > 0 && o.FailedOn == node { // One input counts once.
+	// A repeated failure of one run may be due to its input, and says nothing new about the node.
+	if r.failures > 0 && o.FailedOn == node {
 		return
 	}
 	if r.failures == 0 {
 		r.since = now
 	}
 	r.failures++
+	// A run that later lasts much longer than this failure took shows that the node works again.
 	r.took = now.Sub(o.Began)
 	r.worked = 0
 }
@@ -139,7 +142,8 @@ func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o
 // nothing.
 func (h *Health) Works(now time.Time, subqueue Subqueue, node identity.NodeID, began time.Time) {
 	r := h.useRecord(now, subqueue, node)
-	if began.Before(r.since) { // The node may have broken since.
+	// since is the time of the streak's first failure.
+	if began.Before(r.since) {
 		return
 	}
 	age := now.Sub(began)
@@ -148,6 +152,7 @@ func (h *Health) Works(now time.Time, subqueue Subqueue, node identity.NodeID, b
 		return
 	}
 	r.streak = streak{}
+	// wentWell is when the node was last known to be healthy for any owner. This run proves that only for its start.
 	if began.After(r.node.wentWell) {
 		r.node.wentWell = began
 	}
@@ -172,6 +177,7 @@ func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 	if r.failures < minFailures {
 		return false, false
 	}
+	// The only remaining node of an actor cannot be worse than another.
 	if r.proofs >= minFailures && len(h.actors[subqueue.Actor]) > 1 {
 		return true, true
 	}
@@ -197,7 +203,8 @@ func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 // that fails much more than others gets single trial runs with exponential backoff. The backoff grows longest if the
 // node is proven to be at fault, and stays short while its earlier successes speak for it.
 func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, wanted int) (n int, isFree bool) {
-	if wanted == 0 { // It cannot do these runs, so it must not count as a node that would do better.
+	// A node that takes none of these runs must get no statistics, or it would look healthier than the others.
+	if wanted == 0 {
 		return 0, true
 	}
 	r := h.useRecord(now, subqueue, node)
@@ -213,12 +220,14 @@ func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, w
 	case r.isTrusted():
 		longest = firstPause
 	}
+	// The cap on the shift prevents an overflow.
 	r.next = now.Add(min(firstPause<<min(r.trials, 8), longest))
 	r.trials++
 	return 1, false
 }
 
-// IsSuspect reports whether a node gets only trials of the runs of a subqueue.
+// IsSuspect reports whether the runs of a subqueue fail so much more on node than elsewhere that it gets only
+// occasional trial runs. A node without statistics is not suspect.
 func (h *Health) IsSuspect(subqueue Subqueue, node identity.NodeID) bool {
 	r := h.findRecord(subqueue, node)
 	if r == nil {
@@ -228,7 +237,8 @@ func (h *Health) IsSuspect(subqueue Subqueue, node identity.NodeID) bool {
 	return isWorse
 }
 
-// Trials returns how many trials Allow has given a node since its runs last went well.
+// Trials returns how many trial runs, which test whether a failing node recovered, node got during its current streak
+// of failures.
 func (h *Health) Trials(subqueue Subqueue, node identity.NodeID) int {
 	if r := h.findRecord(subqueue, node); r != nil {
 		return r.trials
@@ -252,7 +262,8 @@ func (h *Health) Failing(actor string) (names []string) {
 	return names
 }
 
-// Retain forgets the nodes that no longer have the actor, and the owners that have long had no runs.
+// Retain drops the failure statistics of the nodes for which has reports that they no longer have the actor, and those
+// of owners without runs for forgetAfter.
 func (h *Health) Retain(has func(actor string, node identity.NodeID) bool) {
 	for actor, nodes := range h.actors {
 		maps.DeleteFunc(nodes, func(node identity.NodeID, _ *nodeHealth) bool { return !has(actor, node) })

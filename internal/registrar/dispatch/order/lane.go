@@ -47,7 +47,8 @@ func (l *lane) oldest() identity.UUID {
 // since returns an id with the time since which the oldest run of l has waited.
 func (l *lane) since() identity.UUID { return cmp.Or(l.Due, l.oldest()) }
 
-// before reports whether the first run of l begins before that of other.
+// before reports whether the first run of l begins before that of other. The higher priority wins, and then the lower
+// id, which is the older run. Both lanes must have a ready run.
 func (l *lane) before(other *lane) bool {
 	if l.Priority != other.Priority {
 		return l.Priority > other.Priority
@@ -113,6 +114,7 @@ func without[T any](s []T, i int) []T {
 		return slices.Delete(s, i, i+1)
 	}
 	copy(s[1:], s[:i])
+	// The unused slot must not keep a pointer alive.
 	clear(s[:1])
 	return s[1:]
 }

@@ -92,8 +92,8 @@ const (
 	memberCost = 512
 )
 
-// New returns an empty machine. It takes runs in any order at little cost, but is good for nothing else until Loaded is
-// called.
+// New returns an empty machine in its loading phase, in which runs can be added cheaply in any order. Call
+// [Machine.Loaded] before any other use.
 func New() *Machine {
 	return &Machine{
 		lanes: make(map[Kind]*lane), subqueues: make(map[Subqueue]map[string]*laneHeap), batches: make(map[BatchKey]*batch),
@@ -106,6 +106,7 @@ func New() *Machine {
 // Loaded ends the loading phase. It sorts the runs, which were added in any order, and determines which can start.
 func (m *Machine) Loaded() {
 	m.isLoading = false
+	// A lane has the runs that differ only in their ids. Its parked runs wait for their turn in a group.
 	for _, l := range m.lanes {
 		slices.SortFunc(l.ready, compare)
 		slices.SortFunc(l.parked, compare)
@@ -132,6 +133,7 @@ func (m *Machine) Has(r *Run) bool {
 // Add queues a run that the machine does not have. The newest run with AtOnce sets the limit of its batch. A run in a
 // group is parked until it is first in line.
 func (m *Machine) Add(r *Run) {
+	// A lane has the runs that differ only in their ids. While loading, ids are appended, and sorted later.
 	l := m.laneOf(r.Kind)
 	if r.AtOnce > 0 && l.batch != nil && compare(r.ID, l.batch.newest) > 0 {
 		l.batch.atOnce, l.batch.newest = r.AtOnce, r.ID
@@ -176,7 +178,8 @@ func (m *Machine) RemoveAll(ids []identity.UUID) {
 	}
 }
 
-// RemoveHeld removes the run with that id if it is on hold, and reports whether it was.
+// RemoveHeld removes the run with that id if it is on hold, and reports whether it was. It searches each lane (list of
+// similar runs) that is on hold, including the runs parked behind others of their group.
 func (m *Machine) RemoveHeld(id identity.UUID) bool {
 	for _, l := range m.lanes {
 		if l.Held && (l.ready.has(id) || l.parked.has(id)) {
@@ -187,7 +190,8 @@ func (m *Machine) RemoveHeld(id identity.UUID) bool {
 	return false
 }
 
-// remove removes a run that waits in l.
+// remove removes the waiting run id from its lane l, and from its group if it has one. The run is either ready, or
+// parked until its turn in the group.
 func (m *Machine) remove(l *lane, id identity.UUID) {
 	if !l.ready.remove(id) {
 		l.parked.remove(id)
@@ -198,7 +202,8 @@ func (m *Machine) remove(l *lane, id identity.UUID) {
 	}
 }
 
-// shrink records that l has lost n runs.
+// noteRemoved updates the counts after n runs were removed from the lane l, and then the lane's place in the dispatch
+// order.
 func (m *Machine) shrink(l *lane, n int) {
 	m.size -= n * runCost
 	if m.waiting[l.Actor] -= n; m.waiting[l.Actor] == 0 {
@@ -207,19 +212,22 @@ func (m *Machine) shrink(l *lane, n int) {
 	m.review(l)
 }
 
-// Take removes the next startable run of a subqueue for one of the endpoints, and marks it as running.
+// Take removes the next startable run of a subqueue for one of the endpoints, and marks it as running. ok is false if
+// there is none.
 func (m *Machine) Take(subqueue Subqueue, endpoints []string) (id identity.UUID, ok bool) {
 	first := m.firstLane(subqueue, endpoints)
 	if first == nil {
 		return id, false
 	}
 	id = first.ready[0]
+	// This comes first, or the removal would let the group's next run start, and forget an empty batch.
 	m.work(id, worker{kind: first.Kind, batch: first.batch, group: m.grouped[id]})
 	m.remove(first, id)
 	return id, true
 }
 
-// Next returns up to n runs that Take will probably return soon.
+// Next returns up to n runs that Take will probably return soon, for prefetching. It looks only at the best lane (list
+// of similar runs), although runs of other lanes may come in between.
 func (m *Machine) Next(subqueue Subqueue, endpoints []string, n int) []identity.UUID {
 	first := m.firstLane(subqueue, endpoints)
 	if first == nil {
@@ -228,7 +236,8 @@ func (m *Machine) Next(subqueue Subqueue, endpoints []string, n int) []identity.
 	return slices.Clone(first.ready[:min(n, len(first.ready))])
 }
 
-// firstLane returns the lane of the run that Take would return, or nil.
+// firstLane returns the lane (list of similar runs) with the next run to start for any of endpoints, or nil. Each
+// endpoint with startable runs has a non-empty heap of lanes, so only the tops are compared.
 func (m *Machine) firstLane(subqueue Subqueue, endpoints []string) (first *lane) {
 	for _, endpoint := range endpoints {
 		if s := m.subqueues[subqueue][endpoint]; s != nil && (first == nil || s.lanes[0].before(first)) {
@@ -242,12 +251,14 @@ func (m *Machine) firstLane(subqueue Subqueue, endpoints []string) (first *lane)
 // and belongs to the subqueue and one of the endpoints.
 func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUID) bool {
 	for _, endpoint := range endpoints {
+		// This heap has the lanes (lists of similar runs) that can start a run. It is nil if there are none.
 		s := m.subqueues[subqueue][endpoint]
 		if s == nil {
 			continue
 		}
 		for _, l := range s.lanes {
 			if l.ready.has(id) {
+				// This comes first, or the removal would let the group's next run start, and forget an empty batch.
 				m.work(id, worker{kind: l.Kind, batch: l.batch, group: m.grouped[id]})
 				m.remove(l, id)
 				return true
@@ -281,6 +292,7 @@ func (m *Machine) work(id identity.UUID, w worker) {
 
 // End removes a running run, and frees its place in its batch and its group. It ignores an unknown id.
 func (m *Machine) End(id identity.UUID) {
+	// A run on a long-silent node may be exempt from its batch's limit, and must leave that count too.
 	m.Exempt(id, false)
 	w := m.working[id]
 	delete(m.working, id)
@@ -294,7 +306,8 @@ func (m *Machine) End(id identity.UUID) {
 	}
 }
 
-// List returns the ids of the waiting runs of the kinds that selects accepts.
+// List returns the ids of the waiting runs of the kinds that selects accepts. That includes parked runs, which wait for
+// their turn in a group.
 func (m *Machine) List(selects func(*Kind) bool) (all []identity.UUID) {
 	for _, l := range m.lanes {
 		if selects(&l.Kind) {
@@ -304,12 +317,14 @@ func (m *Machine) List(selects func(*Kind) bool) (all []identity.UUID) {
 	return all
 }
 
-// Extract removes the waiting runs of the kinds that selects accepts, and returns their ids.
+// Extract removes the waiting runs of the kinds that selects accepts, and returns their ids. That includes parked runs,
+// which wait for their turn in a group.
 func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 	for _, l := range m.lanes {
 		if !selects(&l.Kind) {
 			continue
 		}
+		// The loop below ranges over the copied ids, because remove changes the lane's lists.
 		first := len(all)
 		all = append(append(all, l.ready...), l.parked...)
 		for _, id := range all[first:] {
@@ -319,10 +334,13 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 	return all
 }
 
-// ExtractOlder removes and returns the runs that have waited for a worker since before the timestamp in limit.
+// ExtractOlder removes and returns the runs that have waited for a worker since before the timestamp in limit. Ids
+// begin with a timestamp, so they compare by time.
 func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 	for _, l := range m.lanes {
-		if l.Held || l.Later || l.Lasts { // These wait, or have waited, for something other than a worker.
+		// Runs that are on hold, not due (Later) or released from a hold (Lasts) did not spend their time waiting for a
+		// worker.
+		if l.Held || l.Later || l.Lasts {
 			continue
 		}
 		for l.len() > 0 && compare(l.since(), limit) < 0 {
@@ -342,7 +360,9 @@ func (m *Machine) HasReady(subqueue Subqueue) bool { return m.subqueues[subqueue
 
 // Ready returns roughly how many runs of a subqueue could begin now, for each endpoint that has some.
 func (m *Machine) Ready(subqueue Subqueue) map[string]int {
-	const lanes = 64 // More are not needed to keep the workers of a node busy.
+	// A lane is a list of similar runs, of which at least one can start. Counting this many is enough to keep the
+	// workers of a node busy.
+	const lanes = 64
 	ready := make(map[string]int)
 	for endpoint, s := range m.subqueues[subqueue] {
 		for _, l := range s.lanes[:min(len(s.lanes), lanes)] {
@@ -353,7 +373,8 @@ func (m *Machine) Ready(subqueue Subqueue) map[string]int {
 }
 
 // Subqueues returns the subqueues of which a run could begin now. With onlyChanged, it returns those that may have got
-// more such runs since the last call.
+// more such runs since the last call. A subqueue has the runs of one owner for one actor name, and is in m.subqueues
+// only while one of them can start.
 func (m *Machine) Subqueues(onlyChanged bool) (subqueues []Subqueue) {
 	if onlyChanged {
 		for subqueue := range m.changed {
@@ -376,12 +397,13 @@ type Count struct {
 	Oldest                               identity.UUID // Of the waiting runs that are due.
 }
 
-// Counts returns the counts for each actor name that has runs. Oldest covers only due runs; while Waiting equals Later,
-// no due lane was seen yet.
+// Counts returns the numbers of waiting and running runs for each actor name that has any. Later counts the waiting
+// runs that are not due, which Oldest ignores.
 func (m *Machine) Counts() map[string]Count {
 	counts := make(map[string]Count)
 	for _, l := range m.lanes {
 		c := counts[l.Actor]
+		// While Waiting equals Later, no due run was seen yet, so Oldest is still unset.
 		if l.Later {
 			c.Later += l.len()
 		} else if c.Waiting == c.Later || compare(l.since(), c.Oldest) < 0 {
@@ -402,7 +424,8 @@ func (m *Machine) Counts() map[string]Count {
 	return counts
 }
 
-// laneOf returns the lane of k, which it adds if necessary.
+// laneOf returns the lane of k, the list of the waiting runs of that kind. A missing lane is created, and registered
+// with its batch if it has one.
 func (m *Machine) laneOf(k Kind) *lane {
 	l := m.lanes[k]
 	if l == nil {
@@ -418,7 +441,8 @@ func (m *Machine) laneOf(k Kind) *lane {
 
 // review must follow each change to the lane l. A lane is in its endpoint's heap exactly while one of its runs can
 // start, so review adds, moves or removes it, and flags the subqueue for new offers. Empty heaps and lanes are deleted,
-// unless a nested call already did that. While loading, the lanes are unsorted and review does nothing.
+// unless a nested call already did that. While loading, the lanes are unsorted and review does nothing. A lane has the
+// waiting runs that differ only in their ids, and Wanted is their endpoint with any further requirements.
 func (m *Machine) review(l *lane) {
 	if m.isLoading {
 		return

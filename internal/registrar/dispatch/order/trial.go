@@ -24,7 +24,10 @@ func (m *Machine) TakeTrial(subqueue Subqueue, endpoints []string, trial int) (i
 	for _, l := range lanes {
 		total += len(l.ready)
 	}
+	// Lanes are lists of similar runs. Sorted by their newest ids, they form one sequence that ends with the newest
+	// run.
 	slices.SortFunc(lanes, func(a, b *lane) int { return compare(a.ready[len(a.ready)-1], b.ready[len(b.ready)-1]) })
+	// trialPositions are in quarters of that sequence, so 4 is its end.
 	position := (total - 1) * trialPositions[trial%len(trialPositions)] / 4
 	for _, l := range lanes {
 		if position < len(l.ready) {

@@ -19,8 +19,9 @@ func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
 	m.reviewBatch(w.batch)
 }
 
-// Behind returns for each name how many runs cannot begin, because those working runs occupy their group, or a part of
-// the limit of their batch. It leaves out runs that are on hold, paused or not due.
+// Behind returns, by actor name, how many waiting runs the running runs in working block, by occupying their group or
+// the limit of their batch. It leaves out runs that are on hold, paused or not due (Later), which could not start
+// anyway.
 func (m *Machine) Behind(working []identity.UUID) map[string]int {
 	behind := make(map[string]int)
 	count := func(l *lane, runs int) {
@@ -35,6 +36,7 @@ func (m *Machine) Behind(working []identity.UUID) map[string]int {
 		if w.group != nil {
 			groups[w.group] = true
 		}
+		// An exempt run, whose node has long been silent, does not count against the limit.
 		if w.batch != nil && !w.isExempt {
 			batches[w.batch] = true
 		}
@@ -46,6 +48,7 @@ func (m *Machine) Behind(working []identity.UUID) map[string]int {
 	}
 	for b := range batches {
 		for l := range b.lanes {
+			// These runs are ready, but exceed what the batch's limit allows.
 			count(l, len(l.ready)-l.room())
 		}
 	}

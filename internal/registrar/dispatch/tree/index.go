@@ -75,7 +75,8 @@ func (x *Index) Add(run identity.UUID, owner string, ancestors journal.Lineage) 
 	x.count(fam, +1)
 }
 
-// Remove removes a run, and returns the roots whose last open descendant it was.
+// Remove removes a run, and returns the roots whose last open descendant it was. Siblings share one family, which is
+// deleted with the last of them. A run without ancestors is not in the index.
 func (x *Index) Remove(run identity.UUID) (emptied []Root) {
 	fam := x.runs[run]
 	if fam == nil {
@@ -90,7 +91,8 @@ func (x *Index) Remove(run identity.UUID) (emptied []Root) {
 	return emptied
 }
 
-// countFamily adds fam to the counts of x if sign is 1, and subtracts it if sign is -1.
+// countFamily accounts for fam, the list of ancestors that siblings share, when it is created (sign 1) or deleted (sign
+// -1). It updates the estimate of memory, and how many families name each ancestor.
 func (x *Index) countFamily(fam *family, sign int) {
 	x.size += sign * (familyCost + ancestorCost*len(fam.ids))
 	for _, id := range fam.ids {
@@ -121,7 +123,8 @@ func (x *Index) count(fam *family, sign int) (emptied []Root) {
 	return emptied
 }
 
-// Ancestors returns the ancestors of a run of that owner, or nil. The caller must not modify them.
+// Ancestors returns the ancestors of a run of that owner, or nil. The caller must not modify them. The index has only
+// open runs that have a parent.
 func (x *Index) Ancestors(run identity.UUID, owner string) []identity.UUID {
 	if fam := x.runs[run]; fam != nil && fam.owner == owner {
 		return fam.ids
@@ -138,7 +141,8 @@ func (x *Index) IsAncestor(id identity.UUID) bool { return x.named[id] > 0 }
 // IsDeep reports whether a tree may need more than one root.
 func (x *Index) IsDeep() bool { return x.deep > 0 }
 
-// Below returns the runs that have an ancestor for which isRoot returns true. It looks at every run.
+// Below returns the open runs that have an ancestor for which isRoot returns true. Siblings share one list of ancestors
+// (family), so each list is tested once. If any matches, Below scans all runs.
 func (x *Index) Below(isRoot func(Root) bool) (runs []identity.UUID) {
 	selected := make(map[*family]bool)
 	for _, fam := range x.families {

@@ -37,7 +37,8 @@ func New(limit int) *Box {
 	return &Box{Wake: make(chan struct{}, 1), Urgent: make(chan struct{}, 1), limit: limit, waiting: make(map[identity.UUID]*store.Entry)}
 }
 
-// Put adds entries. Unless done is nil, it gets [store.ErrBusy], or the result of a round that begins after the call.
+// Put adds entries and wakes the goroutine that delivers them; isUrgent asks it to deliver at once. Unless done is nil,
+// it gets [store.ErrBusy] if the box is full, or else the result of a delivery that begins after the call.
 func (b *Box) Put(entries []*store.Entry, isUrgent bool, done func(error)) {
 	if !b.add(entries, done) && done != nil {
 		done(store.ErrBusy)
@@ -63,9 +64,11 @@ func (b *Box) add(entries []*store.Entry, done func(error)) (fits bool) {
 		switch {
 		case b.usage.Bytes >= b.limit || e.Event != nil && b.usage.Bytes >= maxEvents:
 			fits = false
-			if done == nil { // Otherwise the caller is told.
+			// Dropped counts only silent losses. A caller with done gets an error instead.
+			if done == nil {
 				b.usage.Dropped++
 			}
+			// Until its node repeats a refused run, reads of the store may be incomplete.
 			if e.Record != nil {
 				b.usage.RefusedAt = time.Now()
 			}
@@ -101,14 +104,15 @@ func (b *Box) Await(ctx context.Context, entries []*store.Entry) error {
 	}
 }
 
-// Round returns the entries, which stay until they are removed. finish gives the result of the round to those who wait
-// now. If it is not called, they get that of a later round.
+// Round begins a delivery, and returns the waiting entries. They stay in the box until [Box.Remove]. finish passes the
+// result to the callers that were waiting when Round was called. Without finish, they get that of a later delivery.
 func (b *Box) Round() (entries []*store.Entry, finish func(error)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	waiters := slices.Clone(b.waiters)
 	return slices.Collect(maps.Values(b.waiting)), func(err error) {
 		b.mu.Lock()
+		// New waiters are appended, and only one goroutine delivers, so these are still the first.
 		b.waiters = slices.Delete(b.waiters, 0, len(waiters))
 		b.mu.Unlock()
 		for _, done := range waiters {

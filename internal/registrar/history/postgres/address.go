@@ -62,13 +62,15 @@ func parseAddress(text, password string) (*Address, error) {
 	if scheme != "postgres" && scheme != "postgresql" {
 		return nil, errMalformed
 	}
+	// The last @ ends the credentials. Earlier ones belong to them, and are escaped.
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
 		if strings.ContainsAny(rest[:at], "/?#") { // The rest of a password would be taken for a host or a database.
 			return nil, errMalformed
 		}
 		rest = strings.ReplaceAll(rest[:at], "@", "%40") + rest[at:]
 	}
-	if password != "" { // It overrides the file of passwords.
+	// An empty passfile parameter keeps pgx from reading ~/.pgpass, over which password takes precedence.
+	if password != "" {
 		path, query, _ := strings.Cut(rest, "?")
 		rest = path + "?" + strings.TrimLeft(strings.TrimRight(query, "&")+"&passfile=", "&")
 	}
@@ -79,11 +81,13 @@ func parseAddress(text, password string) (*Address, error) {
 	if err != nil {
 		return nil, errMalformed
 	}
+	// RuntimeParams has the parameters that pgx does not know, and would send to the server.
 	for name, value := range cfg.RuntimeParams {
 		if slices.Contains(passed, name) {
 			continue
 		}
 		switch {
+		// GSS encryption is not supported, so only the modes that work without it are harmless.
 		case slices.Contains(ignored, name), name == "gssencmode" && (value == "disable" || value == "prefer"):
 			delete(cfg.RuntimeParams, name)
 		case slices.Contains(unsupported, name):
@@ -98,13 +102,14 @@ func parseAddress(text, password string) (*Address, error) {
 	return a, nil
 }
 
-// fresh reads the files of passwords and certificates again. While one is missing or half written, the last good
-// contents count.
+// fresh returns a copy of the connection settings, after parsing the URL again to reread its files of passwords and
+// certificates. While a file is missing or half written, the last good contents count.
 func (a *Address) fresh() *pgx.ConnConfig {
 	last := a.url.Load()
 	if again, err := parseAddress(last.text, a.password); err == nil {
 		next := again.url.Load()
 		next.cfg.Password = cmp.Or(next.cfg.Password, last.cfg.Password)
+		// If another goroutine stored a URL meanwhile, that one wins.
 		a.url.CompareAndSwap(last, next)
 	}
 	return a.url.Load().cfg.Copy()

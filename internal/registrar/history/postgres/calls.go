@@ -15,14 +15,18 @@ const callAccount = "/calls/"
 // Calls returns the newest failed calls that q selects, at most q.Limit, and whether there are more. The index yields
 // only candidates, so pages are read and filtered until enough match.
 func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error) {
+	// within has a range of ids and lists of index words. ok is false if no failed call can match q.
 	within, ok := store.SearchCalls(&q)
 	if !ok {
 		return nil, false, nil
 	}
+	// One extra row shows whether there are more, and maxWrites caps the rows of a statement. If the first page is not
+	// enough, full pages follow.
 	for size := min(q.Limit, maxWrites) + 1; ; size = max(size, journal.MaxPage) {
 		f := &filter{args: []any{size}}
 		f.add(`id >= ?`, uuid(within.From))
 		f.add(`id < ?`, uuid(within.To))
+		// A candidate needs one word of each list; && tests whether arrays overlap.
 		for _, words := range within.Words {
 			f.add(`string_to_array(call_words, ' ') && ?::text[]`, words)
 		}
@@ -31,6 +35,7 @@ func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.
 			return nil, false, err
 		}
 		for _, e := range page {
+			// The next page continues below this id.
 			within.To = e.ID()
 			call := e.Call()
 			if !q.Selects(&call) {
@@ -50,12 +55,14 @@ func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.
 // isOfCalls reports whether u counts the failed calls of an owner.
 func (u *usage) isOfCalls() bool { return strings.HasPrefix(u.Account, callAccount) }
 
-// evictCalls removes the failed calls that exceed their share, from the account that uses most.
+// evictCalls deletes records of failed calls until they fit into their share of the history's size. usages has the
+// bytes of each account; the failed calls of an owner have an account of their own.
 func (s *Store) evictCalls(ctx context.Context, usages []*usage) error {
 	usages = slices.DeleteFunc(slices.Clone(usages), func(u *usage) bool { return !u.isOfCalls() })
 	excess := -store.CallShare(s.cfg.Size)
 	for _, u := range usages {
 		excess += u.Total
 	}
+	// Each step takes up to a 16th of the share from the largest account. Without an excess, nothing is removed.
 	return s.remove(ctx, usages, excess, store.CallShare(s.cfg.Size)/16)
 }

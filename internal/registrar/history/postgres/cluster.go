@@ -30,12 +30,15 @@ type member struct {
 // yields to a leader that it does not know. Gossip may lag, so such a leader is recorded in m.stranger only after
 // strangerTime.
 func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) error {
+	// holder is the latest leader, and isHeld says that it still leads.
 	isKnown := slices.Contains(registrars, sum.holder)
-	isStrange := sum.isHeld && !isKnown
+	hasUnknownLeader := sum.isHeld && !isKnown
 	stranger := fmt.Errorf("registrar %s dispatches its queue, and this registrar does not know it; if it is of another cluster, %s", sum.name, ownDatabase)
 	switch {
-	case !isStrange:
+	case !hasUnknownLeader:
 		m.strangeSince = time.Time{}
+		// A newcomer remembers a foreign leader after its term ends, so that it does not take the tables during a
+		// restart of that cluster.
 		if isKnown || m.isAdmitted {
 			m.stranger = nil
 		}
@@ -44,20 +47,23 @@ func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) 
 	case now.Sub(m.strangeSince) > strangerTime:
 		m.stranger = stranger
 	}
+	// m.fingerprints has the current keys first, and then those from before a rotation.
 	matches := slices.ContainsFunc(m.fingerprints, func(f string) bool { return slices.Contains(sum.cluster, f) })
 	isServedByOurs := isKnown && sum.isHeld
 	hasOurKeys := matches && m.fingerprints[0] != NoKeys
+	// Without any fingerprint configured, there is nothing to check.
 	if len(m.fingerprints) == 0 || isServedByOurs || hasOurKeys {
 		m.isAdmitted = true
 		return nil
 	}
 	switch {
+	// Tables without stored fingerprints belong to no cluster yet.
 	case !matches && len(sum.cluster) > 0:
 		return fmt.Errorf("it belongs to another cluster, whose keys differ; %s, or, if that cluster is gone for good, "+
 			"run the registrar's command: database assign %s", ownDatabase, m.fingerprints[0])
 	case m.isAdmitted: // From here on no key proves anything, so the cluster that uses the tables keeps them.
 		return nil
-	case isStrange:
+	case hasUnknownLeader:
 		return stranger
 	case m.stranger != nil:
 		return fmt.Errorf("registrar %s of another cluster has used it; %s, or restart this registrar if that cluster is gone for good", sum.name, ownDatabase)
@@ -77,6 +83,7 @@ func checkRealm(has, wanted string) error {
 // Assign transfers an unused database to the cluster with the given key fingerprint. It puts the queued runs on hold
 // until an operator releases them, and returns their number.
 func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, err error) {
+	// The tables must exist already. transact would create them, even in a database that was named by mistake.
 	if err := a.visit(ctx, commandTimeout, func(db executor) error { return needTables(ctx, db) }); err != nil {
 		return 0, err
 	}
@@ -84,6 +91,7 @@ func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, er
 		if _, err := tx.Exec(ctx, `UPDATE tandem_meta SET cluster = ARRAY[$1::text]`, fingerprint); err != nil {
 			return err
 		}
+		// The argument is a lower bound for the sequence number of this commit, and none is needed.
 		return tx.Query(ctx, holdAll, 0).Scan(&queued)
 	})
 	return queued, err

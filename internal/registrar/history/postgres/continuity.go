@@ -56,7 +56,8 @@ func (m *memory) add(server string, stamp int64) error {
 	return nil
 }
 
-// enter notes the server that has answered.
+// enter records which instance of PostgreSQL answered; each restart or failover makes a new one. It returns when that
+// instance was first seen, and whether this call is the first to see it.
 func (m *memory) enter(server string) (since time.Time, isNew bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -66,7 +67,9 @@ func (m *memory) enter(server string) (since time.Time, isNew bool) {
 	return m.since, isNew
 }
 
-// loadStamp reads the stamp of the registrar's last start.
+// loadStamp reads the sequence number (stamp) of the last commit that this registrar saw before it restarted, so that
+// it can notice a database that lost commits. Without a state directory (a nil Stamp) or a saved number, the stamp
+// stays zero.
 func (s *Store) loadStamp() error {
 	if s.cfg.Stamp == nil {
 		return nil
@@ -79,7 +82,7 @@ func (s *Store) loadStamp() error {
 }
 
 // saveStamp writes the number of the last commit seen to the state directory, if it changed. The next start uses it to
-// notice lost commits. After a failure, the next health check tries again.
+// notice lost commits. After a failure, the next health check tries again. Stamp is nil without a state directory.
 func (s *Store) saveStamp() {
 	stamp := s.seen.last()
 	if s.cfg.Stamp != nil && stamp != s.savedStamp && s.cfg.Stamp.Save(strconv.AppendInt(nil, stamp, 10)) == nil {
@@ -98,19 +101,22 @@ func (l location) witness(id identity.UUID) string { return id.String() + "@" + 
 // server, each registrar compares its own stamp and signs as a witness; mustWait says that one of awaited has yet to
 // sign. After a failover, the last leader and all of known must sign, because they may have seen later commits.
 func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (holdReason string, mustWait bool) {
-	isSilent := func(id identity.UUID) bool { return !slices.Contains(sum.witnesses, sum.witness(id)) }
+	hasNotSigned := func(id identity.UUID) bool { return !slices.Contains(sum.witnesses, sum.witness(id)) }
+	// accepted is where the tables were last used, and is empty for new ones. The origin changes when a dump is
+	// restored, the server with each restart, and the timeline with a failover.
 	switch was := sum.accepted; {
 	case was.origin != "" && was.origin != sum.origin:
 		return "it is a copy", false
+	// The queue was imported from the files of a minority of the registrars, which may have been behind.
 	case sum.lacksFiles:
 		return "it was filled from too few registrars", false
 	case sum.stamp < seen:
 		return "it has lost commits", false
 	case was.server == "" || was.server == sum.server: // Only a change of the server can lose commits unnoticed.
 		return "", false
-	case slices.ContainsFunc(awaited, isSilent):
+	case slices.ContainsFunc(awaited, hasNotSigned):
 		return "", true
-	case was.timeline != sum.timeline && (isSilent(sum.holder) || slices.ContainsFunc(known, isSilent)):
+	case was.timeline != sum.timeline && (hasNotSigned(sum.holder) || slices.ContainsFunc(known, hasNotSigned)):
 		return "it has failed over or was recovered, and a registrar that knew its last commits has not confirmed them", false
 	}
 	return "", false
@@ -126,13 +132,16 @@ WITH meta AS (
 	WHERE xmin::text = $8 AND ` + thisServer + ` = $4 RETURNING epoch
 ), term AS (` + endLeaderTerm + ` FROM meta WHERE $2) ` + addStamp + ` FROM meta WHERE $2`
 
-// settle reports whether the tables can be used as sum describes them. Otherwise it takes a step toward that, and the
-// caller reads them again: it signs as a witness of a new server, or records the location and the cluster. If commits may
-// be lost, that puts the open runs on hold. seen is the stamp from before sum was read.
+// settle reports whether the tables can be used as sum describes them. Otherwise it takes one step toward that, and the
+// caller reads them again. After a restart or failover of PostgreSQL, each registrar signs as a witness that the new
+// server has the commits it saw. Then settle records the new location and the cluster's key fingerprints, and puts the
+// open runs on hold if commits may be lost. seen is the number of the last commit seen before sum was read.
 func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []identity.UUID) (isSettled bool, err error) {
 	since, isNew := s.seen.enter(sum.server)
 	if isNew {
-		seen = s.seen.last() // No leader term of an earlier server raises it any more.
+		// Commits on the old server are rejected from now on, so this number is final. Pooled connections may still
+		// lead there.
+		seen = s.seen.last()
 		s.reconnect()
 	}
 	awaited := []identity.UUID{s.cfg.ID}
@@ -141,6 +150,7 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	}
 	holdReason, mustWait := sum.judge(seen, awaited, s.known)
 	cluster := union(sum.cluster, s.member.fingerprints)
+	// These writes need not wait for the disk, because the leader's next commit flushes them.
 	db := s.own.with(noDisk)
 	switch {
 	case mustWait && slices.Contains(sum.witnesses, sum.witness(s.cfg.ID)):
@@ -148,10 +158,13 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	case mustWait:
 		_, err := db.Exec(ctx, `UPDATE tandem_meta SET witnesses = witnesses || $1::text`, sum.witness(s.cfg.ID))
 		return false, err
+	// Nothing is left to record. The present registrars are the ones that must sign after the next failover.
 	case holdReason == "" && sum.accepted == sum.location && len(cluster) == len(sum.cluster):
 		s.known = others
 		return true, s.seen.add(sum.server, sum.stamp)
 	}
+	// The statement does nothing if the metadata changed since sum.revision. It reports a row only if it put runs on
+	// hold.
 	held, err := db.Exec(ctx, accept, seen, holdReason != "", sum.origin, sum.server, sum.timeline, s.cfg.Realm, cluster, sum.revision)
 	if err == nil && held.RowsAffected() > 0 {
 		// Log: The [database](postgresql.md) may have gone back in time, and `reason` says why. Cancel the runs that
@@ -162,10 +175,12 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	return false, err
 }
 
-// locate completes l, which has its server. The origin tells the tables from a dump: only a copy of the server's files
-// has the same. The timeline changes with a failover or a point-in-time recovery.
+// locate sets the origin and the timeline of l, and fails if another server than l.server answers. The origin
+// identifies the tables: a physical replica has the same, and a restored dump has another. The timeline changes with a
+// failover or a point-in-time recovery.
 func (l *location) locate(ctx context.Context, db executor) error {
 	const from = ` FROM pg_database WHERE datname = current_database() AND ` + thisServer + ` = $1`
+	// read evaluates the SQL expression value, or otherwise if the server forbids or cannot run that.
 	read := func(to *string, value, otherwise string) error {
 		err := db.Query(ctx, `SELECT `+value+from, l.server).Scan(to)
 		if code := codeOf(err); code == codeNoPrivilege || code == codeUnsupported || code == codeWrongState {
@@ -177,7 +192,8 @@ func (l *location) locate(ctx context.Context, db executor) error {
 	if err := read(&l.origin, `(pg_control_system()).system_identifier || '/' || `+table, table); err != nil {
 		return err
 	}
-	// The control file has a new timeline only after a checkpoint. Without one to read, each start counts as a failover.
+	// The name of the current WAL file begins with the timeline, which the control file shows only after a checkpoint.
+	// The fallback changes with each start of the server, so each start then counts as a failover.
 	return read(&l.timeline, `left(pg_walfile_name(pg_current_wal_lsn()), 8)`, thisServer)
 }
 
