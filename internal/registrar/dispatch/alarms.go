@@ -51,7 +51,7 @@ func endpointOf(w *queue.Waiting) string { return strings.TrimSuffix(w.Endpoint,
 // isLater reports whether the waiting run e must not start yet: it is delayed, depends on unfinished work, or is about
 // to fail because its stored options were lost.
 func isLater(e *store.Entry) bool {
-	return e.Waiting.IsDelayed || waitsAfter(e) || hasLostPlan(e.Waiting)
+	return e.Waiting.IsDelayed || hasOpenDependency(e) || hasLostPlan(e.Waiting)
 }
 
 // hasLostPlan reports whether the stored run has had a plan, which a registrar of release 0.4 has dropped. Such a run

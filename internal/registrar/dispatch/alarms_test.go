@@ -102,10 +102,10 @@ func TestMemory_Q1IsKeptForOwnersWithFewRuns(t *testing.T) {
 		for range fewRuns / entryCost {
 			w.add()
 		}
-		w.queueState.waits.count = maxMemory / afterCost
+		w.queueState.waits.dependents = maxMemory / afterCost
 		w.expect(queue.Full, start())
 		w.add(by("bob"))
-		w.queueState.waits.count += maxMemory / 8 / afterCost
+		w.queueState.waits.dependents += maxMemory / 8 / afterCost
 		w.expect(queue.Full, start(by("bob")))
 	})
 }

@@ -117,7 +117,7 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
 	// Free the run's unique text, and wake whatever waits for the run.
-	s.closed(&a.run)
+	s.unindexEndedRun(&a.run)
 	if a.run.Stored && r.State == journal.RunLost && a.run.Group != "" {
 		if a.freeGroupAt.IsZero() {
 			a.freeGroupAt = s.round.now.Add(lostPause)

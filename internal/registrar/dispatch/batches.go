@@ -122,7 +122,7 @@ func (bt *batchTable) expire() {
 			n.lastActive = bt.round.now
 		} else if bt.round.now.Sub(n.lastActive) > keepSetting {
 			// Delete the stored setting. The zero Setting lifts the pause and the limit in memory.
-			bt.round.releaseNote(n.note)
+			bt.round.deleteNote(n.note)
 			bt.order.Set(key, order.Setting{})
 			delete(bt.settings, key)
 		}

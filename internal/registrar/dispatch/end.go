@@ -37,7 +37,7 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	// A run from a backup is on hold only while it is open.
 	e.Restored = false
 	s.round.write(e)
-	s.closed(r)
+	s.unindexEndedRun(r)
 }
 
 // endAll starts a bulk change that ends the runs ids over the next rounds, and returns it, or nil if ids is empty. The

@@ -117,7 +117,7 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 			if e != nil && !e.IsWaiting() {
 				s.adopt(e)
 			} else {
-				s.closed(&journal.Run{ID: id, By: picked.exchange.Wants[picked.want].Subqueue.Owner})
+				s.unindexEndedRun(&journal.Run{ID: id, By: picked.exchange.Wants[picked.want].Subqueue.Owner})
 			}
 			continue
 		}

@@ -195,6 +195,6 @@ func (lm *lossMonitor) saveCheckpoint() {
 		lm.adopt(lm.round.writeNote(old, store.NoteCheckpoint, queue.Marshal(checkpoint)))
 	}
 	for _, n := range obsolete {
-		lm.round.releaseNote(n)
+		lm.round.deleteNote(n)
 	}
 }

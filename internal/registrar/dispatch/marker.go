@@ -133,7 +133,7 @@ func (mt *markerTable) adopt(n *store.Note) {
 
 // remove deletes m from the store and from the indexes.
 func (mt *markerTable) remove(m *cancelMarker) {
-	mt.round.releaseNote(m.note)
+	mt.round.deleteNote(m.note)
 	delete(mt.byCancel, m.Cancel.ID)
 	for _, key := range m.keys() {
 		mt.byKey[key] = slices.DeleteFunc(mt.byKey[key], func(other *cancelMarker) bool { return other == m })

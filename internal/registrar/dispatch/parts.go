@@ -76,7 +76,7 @@ func (pt *partTable) fetch(id identity.UUID) queue.Answer {
 // release removes the parts of a request.
 func (pt *partTable) release(ids []identity.UUID) {
 	for _, id := range ids {
-		pt.round.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
+		pt.round.deleteNote(&store.Note{ID: id, Kind: store.NotePart})
 	}
 }
 
@@ -85,7 +85,7 @@ func (pt *partTable) release(ids []identity.UUID) {
 func (pt *partTable) releaseLoose(ids ...identity.UUID) {
 	for _, id := range ids {
 		if _, isLoose := pt.loose[id]; isLoose {
-			pt.round.releaseNote(&store.Note{ID: id, Kind: store.NotePart})
+			pt.round.deleteNote(&store.Note{ID: id, Kind: store.NotePart})
 			delete(pt.loose, id)
 		}
 	}

@@ -226,7 +226,7 @@ func (pt *poolTable) expire() {
 		case pt.order.Waiting(name) > 0 || len(pt.actorsOf(name)) > 0:
 			pt.adopt(pt.round.writeNote(n.note, store.NotePool, n.note.Data))
 		case age > keepName:
-			pt.round.releaseNote(n.note)
+			pt.round.deleteNote(n.note)
 			delete(pt.names, name)
 		}
 	}

@@ -88,7 +88,7 @@ func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
 	if t == nil {
 		return nil
 	}
-	rt.round.releaseNote(t.note)
+	rt.round.deleteNote(t.note)
 	delete(rt.templates, run)
 	rt.reserved -= t.cost()
 	// A template without a retry has no request: its Waiting is nil.

@@ -31,17 +31,17 @@ type round struct {
 	ahead      prefetchCache // It outlasts the round.
 	senderTime time.Time     // When the latest request was sent, by the clock of its sender.
 
-	now     time.Time                      // When the round began.
-	entries map[identity.UUID]*store.Entry // Those that were read or written; nil for an id that has none.
-	writes  map[identity.UUID]*store.Entry
-	written int                             // Bytes of the writes.
-	notices map[identity.UUID]*queue.Notice // By node.
+	now          time.Time                      // When the round began.
+	entries      map[identity.UUID]*store.Entry // Those that were read or written; nil for an id that has none.
+	writes       map[identity.UUID]*store.Entry
+	writtenBytes int                             // Bytes of the writes.
+	notices      map[identity.UUID]*queue.Notice // By node.
 }
 
 // begin starts a new round at now. It forgets the reads, writes and notices of the previous round, and drops the
 // prefetched runs if they are old.
 func (rd *round) begin(now time.Time) {
-	rd.now, rd.written = now, 0
+	rd.now, rd.writtenBytes = now, 0
 	rd.entries = make(map[identity.UUID]*store.Entry)
 	rd.writes = make(map[identity.UUID]*store.Entry)
 	rd.notices = make(map[identity.UUID]*queue.Notice)
@@ -49,10 +49,10 @@ func (rd *round) begin(now time.Time) {
 }
 
 // isFull reports whether the commit is so large that work which can wait should be left to the next round.
-func (rd *round) isFull() bool { return rd.written >= roundWritten }
+func (rd *round) isFull() bool { return rd.writtenBytes >= roundWritten }
 
-// confirmedTime returns the latest time that both this clock and that of another process have reached. So one clock that
-// is far ahead cannot make everything look old.
+// confirmedTime returns the latest time that both this clock and that of another process have reached. So one clock
+// that is far ahead cannot make everything look old.
 func (rd *round) confirmedTime() time.Time {
 	return slices.MinFunc([]time.Time{rd.now, rd.senderTime}, time.Time.Compare)
 }
@@ -88,7 +88,7 @@ func (rd *round) runAt(id identity.UUID) *store.Entry {
 func (rd *round) write(e *store.Entry) {
 	rd.entries[e.ID()] = e
 	rd.writes[e.ID()] = e
-	rd.written += e.Size()
+	rd.writtenBytes += e.Size()
 	delete(rd.ahead.entries, e.ID())
 }
 
@@ -130,8 +130,8 @@ func (rd *round) writeNote(old *store.Note, kind store.NoteKind, data []byte) *s
 	return n
 }
 
-// releaseNote deletes a note from the store, by writing a tombstone for it.
-func (rd *round) releaseNote(n *store.Note) {
+// deleteNote deletes a note from the store, by writing a tombstone for it.
+func (rd *round) deleteNote(n *store.Note) {
 	rd.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
 }
 

@@ -43,13 +43,13 @@ func newScheduleTable(cfg *Config, rd *round, pools *poolTable, addRun func(*que
 // A schedule is a stored schedule, with what follows from it.
 type schedule struct {
 	scheduleData
-	note       *store.Note
-	expr       *cron.Expr // Nil if this registrar cannot read it.
-	next, asOf time.Time  // The last result of nextTick, and its argument.
-	problem    string     // Why it cannot queue a run.
-	warning    string     // What an upgrade has changed about its expression.
-	undeclared time.Time  // Since when its pool is up, and no node is known to declare it.
-	early      time.Time  // Since when the clock is before the time at which it was added.
+	note             *store.Note
+	expr             *cron.Expr // Nil if this registrar cannot read it.
+	next, asOf       time.Time  // The last result of nextTick, and its argument.
+	problem          string     // Why it cannot queue a run.
+	warning          string     // What an upgrade has changed about its expression.
+	unconfirmedSince time.Time  // Since when its pool is up, and no node is known to declare it.
+	clockBehindSince time.Time  // Since when the clock is before the time at which it was added.
 }
 
 // A scheduleData is the data of the note of a schedule.
@@ -155,7 +155,7 @@ func (c *schedule) isDue(now time.Time) bool {
 // manages one. During maintenance, it also applies the declarations and queues the runs that are due.
 func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenanceDue bool) (err error) {
 	for _, n := range st.replaced {
-		st.round.releaseNote(n)
+		st.round.deleteNote(n)
 	}
 	st.replaced = nil
 	for _, c := range calls {
@@ -197,7 +197,7 @@ func (st *scheduleTable) tickAll(ctx context.Context) error {
 			return err
 		}
 		for i, c := range some {
-			if st.round.written >= roundBytes {
+			if st.round.writtenBytes >= roundBytes {
 				return nil
 			}
 			st.tick(c, last[i])
@@ -213,12 +213,12 @@ func (st *scheduleTable) followClock(c *schedule) {
 	switch {
 	// Past has the periods whose ticks are used up. It begins when the schedule was added.
 	case !c.Past.IsAfter(st.round.now):
-		c.early = time.Time{}
-	case c.early.IsZero():
-		c.early = st.round.now
-	case st.round.now.Sub(c.early) >= trustClockAfter && st.round.written < roundBytes:
-		c.Past = c.Past.Start(c.early)
-		c.early = time.Time{}
+		c.clockBehindSince = time.Time{}
+	case c.clockBehindSince.IsZero():
+		c.clockBehindSince = st.round.now
+	case st.round.now.Sub(c.clockBehindSince) >= trustClockAfter && st.round.writtenBytes < roundBytes:
+		c.Past = c.Past.Start(c.clockBehindSince)
+		c.clockBehindSince = time.Time{}
 		st.save(c)
 	}
 }

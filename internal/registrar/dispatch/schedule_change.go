@@ -166,7 +166,7 @@ func (st *scheduleTable) pause(c *schedule, reason string) {
 }
 
 func (st *scheduleTable) remove(c *schedule) {
-	st.round.releaseNote(c.note)
+	st.round.deleteNote(c.note)
 	delete(st.all, c.ScheduleKey)
 	c.expr = nil // The answer names no next tick.
 }

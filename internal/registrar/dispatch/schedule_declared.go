@@ -15,9 +15,9 @@ const declareWithin = 4 * queue.RedeclareEvery
 
 // A declaration is what a node has last said about the schedules of its pools.
 type declaration struct {
-	pools   map[string][]queue.Schedule
-	pending map[string][]queue.Schedule // Those of pools that have not been seen up since. The store may lack them.
-	heard   time.Time
+	pools      map[string][]queue.Schedule
+	pending    map[string][]queue.Schedule // Those of pools that have not been seen up since. The store may lack them.
+	receivedAt time.Time
 }
 
 // noteDeclared remembers which schedules the pools of a node declare. They stay pending, and are stored only once their
@@ -25,7 +25,7 @@ type declaration struct {
 func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
-	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, heard: st.round.now}
+	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, receivedAt: st.round.now}
 	st.hasNewDeclarations = true
 }
 
@@ -35,18 +35,18 @@ func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 func (st *scheduleTable) followDeclarations() {
 	st.hasNewDeclarations = false
 	for node, d := range st.declared {
-		if st.round.now.Sub(d.heard) > declareWithin {
+		if st.round.now.Sub(d.receivedAt) > declareWithin {
 			delete(st.declared, node)
 		}
 		for pool, all := range d.pending {
-			if st.round.written < roundBytes && slices.ContainsFunc(st.pools.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node }) {
+			if st.round.writtenBytes < roundBytes && slices.ContainsFunc(st.pools.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node }) {
 				st.addDeclared(all)
 				delete(d.pending, pool)
 			}
 		}
 	}
 	for _, c := range st.all {
-		if c.Declared && st.round.written < roundBytes {
+		if c.Declared && st.round.writtenBytes < roundBytes {
 			st.updateDeclared(c)
 		}
 	}
@@ -73,12 +73,12 @@ func (st *scheduleTable) addDeclared(all []queue.Schedule) {
 func (st *scheduleTable) updateDeclared(c *schedule) {
 	p := st.compareDeclarations(c)
 	if !p.isUp || p.isConfirmed {
-		c.undeclared = time.Time{}
+		c.unconfirmedSince = time.Time{}
 		return
 	}
 	// This starts the timeout for nodes that sent no declaration yet, after which isUnsure is false.
-	if c.undeclared.IsZero() {
-		c.undeclared = st.round.now
+	if c.unconfirmedSince.IsZero() {
+		c.unconfirmedSince = st.round.now
 	}
 	if p.isUnsure {
 		return
@@ -115,7 +115,7 @@ func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 		}
 		all, hasSaid := pools[pool]
 		if !hasSaid {
-			p.isUnsure = c.undeclared.IsZero() || st.round.now.Sub(c.undeclared) < declareWithin
+			p.isUnsure = c.unconfirmedSince.IsZero() || st.round.now.Sub(c.unconfirmedSince) < declareWithin
 		}
 		for i := range all {
 			if all[i].Name != c.Name {

@@ -133,7 +133,7 @@ func (s *queueState) adopt(e *store.Entry) {
 	}
 	switch {
 	case !e.IsOpen():
-		s.closed(&e.Record.Run)
+		s.unindexEndedRun(&e.Record.Run)
 	case !e.Record.Run.Stored:
 		s.track(e)
 	case !e.IsWaiting():
@@ -175,7 +175,7 @@ func (s *queueState) resumeRetries() {
 	for id, t := range s.retries.all() {
 		if a := s.assigned.of(id); a != nil {
 			a.cancel = cmp.Or(a.cancel, t.Cancel)
-			s.opened(&t.Run)
+			s.indexOpenRun(&t.Run)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (s *queueState) enqueue(e *store.Entry) {
 	s.readers.expect(e)
 	s.alarms.set(e)
 	s.waits.add(e)
-	s.opened(&e.Record.Run)
+	s.indexOpenRun(&e.Record.Run)
 }
 
 // dequeue unregisters the waiting run e: its place in the dispatch order, its bytes, the timeout for a client to
@@ -205,7 +205,7 @@ func (s *queueState) dequeue(e *store.Entry) {
 func (s *queueState) track(e *store.Entry) {
 	s.assigned.add(e)
 	s.losses.watch(&e.Record.Run)
-	s.opened(&e.Record.Run)
+	s.indexOpenRun(&e.Record.Run)
 }
 
 // untrack forgets that a node has the run, so that the silence of that node can no longer make it lost.
@@ -225,15 +225,15 @@ func (s *queueState) discover(e *store.Entry) {
 	}
 }
 
-// opened lets the open run r hold its unique text, and count for the trees of its ancestors. It may be repeated.
-func (s *queueState) opened(r *journal.Run) {
+// indexOpenRun lets the open run r hold its unique text, and count for the trees of its ancestors. It may be repeated.
+func (s *queueState) indexOpenRun(r *journal.Run) {
 	s.uniques.add(r)
 	s.ancestry.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
 }
 
-// closed frees the unique text of the ended run r, and removes r from its trees. Runs that wait for it are looked at in
-// the next round. r needs only its id, owner and batch.
-func (s *queueState) closed(r *journal.Run) {
+// unindexEndedRun frees the unique text of the ended run r, and removes r from its trees. Runs that wait for it are
+// looked at in the next round. r needs only its id, owner and batch.
+func (s *queueState) unindexEndedRun(r *journal.Run) {
 	s.uniques.remove(r.ID)
 	s.waits.noteEnd(r, s.ancestry.Remove(r.ID))
 }

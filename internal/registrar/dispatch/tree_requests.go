@@ -27,7 +27,7 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 	if r.Ancestors != "" && s.round.entries[r.ID] == nil && !s.assigned.has(r.ID) {
 		run := journal.Run{ID: r.ID, By: r.By, Batch: r.Batch, Node: r.Node, State: journal.RunRunning, Ancestors: r.Ancestors}
 		s.assigned.addJoined(&run)
-		s.opened(&run)
+		s.indexOpenRun(&run)
 	}
 	return queue.Answer{Run: r}
 }

@@ -14,10 +14,10 @@ import (
 
 // A readerTimeout is what the dispatcher knows about the client of a waiting run that needs a reader.
 type readerTimeout struct {
-	clock       unattended.Clock
-	counted     time.Time // The clock has got the time up to here.
-	gateway     string
-	hasVanished bool
+	clock        unattended.Clock
+	countedUntil time.Time // The clock has got the time up to here.
+	gateway      string
+	hasVanished  bool
 }
 
 // expect starts the timeout after which the waiting run e is canceled if no client attaches. It does nothing for a run
@@ -25,7 +25,7 @@ type readerTimeout struct {
 func (rt *readerTable) expect(e *store.Entry) {
 	if w := e.Waiting; w.Unattended > 0 {
 		// No client has lost a connection yet, so the clock gets no extra time for that (false).
-		rt.due[e.ID()] = &readerTimeout{clock: unattended.Start(w.Unattended, false), counted: rt.round.now, gateway: w.Gateway}
+		rt.due[e.ID()] = &readerTimeout{clock: unattended.Start(w.Unattended, false), countedUntil: rt.round.now, gateway: w.Gateway}
 	}
 }
 
@@ -48,7 +48,7 @@ func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
 	// assume a cut. A client without a gateway is a node itself.
 	isCut := w.Gateway != "" && w.Left == 0
 	rt.due[e.ID()] = &readerTimeout{
-		clock: unattended.Start(e.Waiting.Unattended, isCut), counted: until.Add(maintainEvery),
+		clock: unattended.Start(e.Waiting.Unattended, isCut), countedUntil: until.Add(maintainEvery),
 		gateway: w.Gateway, hasVanished: w.Left == queue.Vanished,
 	}
 }
@@ -117,12 +117,12 @@ func (rt *readerTable) memory() int { return timerCost * len(rt.due) }
 func (rt *readerTable) takeUnattended() (ids []identity.UUID) {
 	names := sync.OnceValue(rt.liveNames)
 	for id, a := range rt.due {
-		if !rt.round.now.After(a.counted) {
+		if !rt.round.now.After(a.countedUntil) {
 			continue
 		}
 		// Time in which the client's gateway is down is not held against the client.
-		a.clock.Pass(rt.round.now.Sub(a.counted), a.access(names))
-		a.counted = rt.round.now
+		a.clock.Pass(rt.round.now.Sub(a.countedUntil), a.access(names))
+		a.countedUntil = rt.round.now
 		if a.clock.Left() == 0 {
 			ids = append(ids, id)
 			delete(rt.due, id)

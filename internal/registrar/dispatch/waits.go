@@ -56,12 +56,12 @@ type waitTable struct {
 	trees    *treeTable
 	queue    waitQueue
 
-	waiting map[target]map[identity.UUID]identity.UUID // The batch of each run.
-	count   int
-	due     map[target]bool // These may have ended.
-	polled  map[target]bool // These may end without a word to the dispatcher. They are due with the next maintenance.
-	shared  sharedWaits
-	jobs    jobWaits
+	waiting    map[target]map[identity.UUID]identity.UUID // The batch of each run.
+	dependents int
+	due        map[target]bool // These may have ended.
+	polled     map[target]bool // These may end without a word to the dispatcher. They are due with the next maintenance.
+	shared     sharedWaits
+	jobs       jobWaits
 }
 
 func newWaitTable(
@@ -78,8 +78,8 @@ func newWaitTable(
 	}
 }
 
-// waitsAfter reports whether the waiting run e has a target that has not ended.
-func waitsAfter(e *store.Entry) bool {
+// hasOpenDependency reports whether the waiting run e has a target that has not ended.
+func hasOpenDependency(e *store.Entry) bool {
 	return e.Waiting.Plan != nil && e.Record.Run.After != identity.UUID{} && e.Waiting.AfterEnd == nil
 }
 
@@ -97,7 +97,7 @@ func targetOf(r *journal.Run, w *queue.Waiting) target {
 // add records that the run e waits for its dependency (target), if it has an unfinished one. A new target is marked as
 // due for a check, because it may have ended already.
 func (wt *waitTable) add(e *store.Entry) {
-	if !waitsAfter(e) {
+	if !hasOpenDependency(e) {
 		return
 	}
 	t := targetOf(&e.Record.Run, e.Waiting)
@@ -106,12 +106,12 @@ func (wt *waitTable) add(e *store.Entry) {
 	}
 	// The search for cycles needs the batch, which cannot end before this run.
 	wt.waiting[t][e.ID()] = e.Record.Run.Batch
-	wt.count++
+	wt.dependents++
 }
 
 // remove stops tracking the dependency of the run e, if it has an unfinished one.
 func (wt *waitTable) remove(e *store.Entry) {
-	if !waitsAfter(e) {
+	if !hasOpenDependency(e) {
 		return
 	}
 	wt.removeRun(targetOf(&e.Record.Run, e.Waiting), e.ID())
@@ -121,7 +121,7 @@ func (wt *waitTable) remove(e *store.Entry) {
 func (wt *waitTable) removeRun(t target, run identity.UUID) {
 	if _, ok := wt.waiting[t][run]; ok {
 		delete(wt.waiting[t], run)
-		wt.count--
+		wt.dependents--
 	}
 	if len(wt.waiting[t]) == 0 {
 		wt.forget(t)
@@ -136,8 +136,8 @@ func (wt *waitTable) forget(t target) {
 	delete(wt.polled, t)
 }
 
-// review marks the dependency t to be checked in the next round, if any run waits for it.
-func (wt *waitTable) review(t target) {
+// markDue marks the dependency t to be checked in the next round, if any run waits for it.
+func (wt *waitTable) markDue(t target) {
 	if wt.waiting[t] != nil {
 		wt.due[t] = true
 	}
@@ -147,13 +147,13 @@ func (wt *waitTable) review(t target) {
 func (wt *waitTable) hasDue() bool { return len(wt.due) > 0 }
 
 // memory returns roughly how many bytes the table takes.
-func (wt *waitTable) memory() int { return afterCost * (wt.count + wt.shared.count) }
+func (wt *waitTable) memory() int { return afterCost * (wt.dependents + wt.shared.count) }
 
 // poll runs during maintenance. It schedules a check of the dependencies that can end without the dispatcher noticing,
 // and forgets the jobs that stopped polling for their trees.
 func (wt *waitTable) poll() {
 	for t := range wt.polled {
-		wt.review(t)
+		wt.markDue(t)
 	}
 	clear(wt.polled)
 	wt.jobs.expire(wt.round.now)
@@ -203,7 +203,7 @@ func (wt *waitTable) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFo
 	// The runs of a group start one after another. A run with Replace cancels those ahead instead of waiting for their
 	// turns, so they cannot block it.
 	waitsInGroup := r.Group != "" && !w.Replace
-	if r.After == (identity.UUID{}) && (!waitsInGroup || wt.count == 0) {
+	if r.After == (identity.UUID{}) && (!waitsInGroup || wt.dependents == 0) {
 		return target{}, false
 	}
 	dependency := targetOf(r, w)
@@ -328,12 +328,12 @@ func compareIDs(a, b identity.UUID) int { return slices.Compare(a[:], b[:]) }
 func (wt *waitTable) noteEnd(r *journal.Run, emptied []tree.Root) {
 	// Other trees may wait for r as a shared run, one that their jobs got in place of a new run. They must no longer
 	// count it as open.
-	delete(wt.shared.isOpen, r.ID)
+	delete(wt.shared.isRootOpen, r.ID)
 	for _, root := range emptied {
-		wt.review(target{ofTree, root.ID, root.Owner})
+		wt.markDue(target{ofTree, root.ID, root.Owner})
 	}
 	owner := spread.OwnerOf(r.By)
-	wt.review(target{ofRun, r.ID, owner})
-	wt.review(target{ofTree, r.ID, owner})
-	wt.review(target{ofBatch, r.Batch, owner})
+	wt.markDue(target{ofRun, r.ID, owner})
+	wt.markDue(target{ofTree, r.ID, owner})
+	wt.markDue(target{ofBatch, r.Batch, owner})
 }

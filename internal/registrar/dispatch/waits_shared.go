@@ -28,17 +28,17 @@ var ErrTooLarge = errors.New("the tree is too large to follow")
 // sharedWaits has the awaited trees whose own runs have ended, while shared trees are open. These targets are polled,
 // because any start may close a cycle. With this index, a poll takes no read of the store.
 type sharedWaits struct {
-	roots   map[target][]identity.UUID        // The open shared trees of each target.
-	lineage map[target]journal.Lineage        // The ancestors of its root, whose cancel ends the wait.
-	sharers map[identity.UUID]map[target]bool // The inverse of roots.
-	isOpen  map[identity.UUID]bool            // Those of the roots that are open runs themselves.
-	count   int                               // The sum of the lengths of roots.
+	roots      map[target][]identity.UUID        // The open shared trees of each target.
+	lineage    map[target]journal.Lineage        // The ancestors of its root, whose cancel ends the wait.
+	sharers    map[identity.UUID]map[target]bool // The inverse of roots.
+	isRootOpen map[identity.UUID]bool            // Those of the roots that are open runs themselves.
+	count      int                               // The sum of the lengths of roots.
 }
 
 func newSharedWaits() sharedWaits {
 	return sharedWaits{
 		roots: make(map[target][]identity.UUID), lineage: make(map[target]journal.Lineage),
-		sharers: make(map[identity.UUID]map[target]bool), isOpen: make(map[identity.UUID]bool),
+		sharers: make(map[identity.UUID]map[target]bool), isRootOpen: make(map[identity.UUID]bool),
 	}
 }
 
@@ -60,7 +60,7 @@ func (w *sharedWaits) forget(t target) {
 		delete(w.sharers[root], t)
 		if len(w.sharers[root]) == 0 {
 			delete(w.sharers, root)
-			delete(w.isOpen, root)
+			delete(w.isRootOpen, root)
 		}
 	}
 	w.count -= len(w.roots[t])
@@ -123,7 +123,7 @@ func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
 	for _, e := range shared.Runs {
 		if e.IsOpen() {
 			wt.queue.discover(e)
-			w.isOpen[e.ID()] = true
+			w.isRootOpen[e.ID()] = true
 		}
 	}
 	for _, id := range shared.Roots {
@@ -136,7 +136,7 @@ func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
 // openInShared returns how many runs of a followed tree are open, including its root.
 func (wt *waitTable) openInShared(root identity.UUID, owner string) int {
 	open := wt.ancestry.Open(tree.Root{ID: root, Owner: owner})
-	if wt.shared.isOpen[root] {
+	if wt.shared.isRootOpen[root] {
 		open++
 	}
 	return open

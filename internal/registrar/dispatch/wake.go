@@ -70,7 +70,7 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 	// The result of apply only feeds a count, which nobody reads here.
 	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
 		// A run restored from a backup is on hold. Its dependency is checked again when it is released.
-		if !s.stillWaits(e) || !waitsAfter(e) || e.Restored {
+		if !s.stillWaits(e) || !hasOpenDependency(e) || e.Restored {
 			return true
 		}
 		if end.State == journal.RunOK || e.Waiting.Plan.AfterAny {

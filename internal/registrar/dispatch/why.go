@@ -29,7 +29,7 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 		return &journal.Wait{Cause: journal.WaitHold, Text: "it is on hold until an operator releases it, because it may have run already"}, nil
 	case e.Waiting.IsDelayed && r.NotBefore.After(now):
 		return delayOf(r), nil
-	case waitsAfter(e):
+	case hasOpenDependency(e):
 		return targetOf(r, e.Waiting).wait(), nil
 	// The run is still marked as not due, but the dispatcher is about to wake or end it.
 	case o.Later:

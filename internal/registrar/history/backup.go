@@ -12,7 +12,7 @@ import (
 // CheckComplete returns an [*uncertain.Error] if a backup made now may be incomplete: records were lost, a trial read
 // fails, or the registrar uses a temporary file in place of the one in its state directory.
 func (h *History) CheckComplete() error {
-	f, _ := h.stored(journal.RunQuery{Limit: 1}, nodeSnapshot{}) // f.Incomplete has the error.
+	f, _ := h.readRuns(journal.RunQuery{Limit: 1}, nodeSnapshot{}) // f.Incomplete has the error.
 	switch status := h.entries.Status(); {
 	case status.Lost > 0:
 		return uncertain.Errorf("registrar %s has lost records, and no copy has replaced them", h.cfg.Self.Name)
@@ -23,8 +23,8 @@ func (h *History) CheckComplete() error {
 	return f.Incomplete
 }
 
-// Backup writes a backup of the history, as [store.Store.Backup] does. It records incomplete, which says why the backup may
-// lack something, or is nil.
+// Backup writes a backup of the history, as [store.Store.Backup] does. It records incomplete, which says why the backup
+// may lack something, or is nil.
 func (h *History) Backup(ctx context.Context, w io.Writer, incomplete error) error {
 	return h.entries.Backup(ctx, w, store.Backup{Registrar: h.cfg.Self.Name, Realm: h.cfg.Realm, Doubt: uncertain.Reason(incomplete)})
 }

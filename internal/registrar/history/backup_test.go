@@ -30,7 +30,7 @@ func TestRestore_registrarsCopyInBothDirections(t *testing.T) {
 	inWorld(t, func(w *world) {
 		began, k := w.named("r1").Status().Oldest, w.node("n")
 		// Only the backup has this run.
-		saved := partial(journal.Run{ID: identity.New(), State: journal.RunOK, Ended: time.Now()}, store.FromReport)
+		saved := partialEntry(journal.Run{ID: identity.New(), State: journal.RunOK, Ended: time.Now()}, store.FromReport)
 		k.run(journal.RunOK)
 		w.pass(3 * time.Second)
 		dir := w.restored(w.named("r0"))

@@ -12,7 +12,7 @@ import (
 
 // Tallies calls yield for the tallies that q selects. An [*uncertain.Error] says why they may be wrong.
 func (h *History) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) error {
-	return h.uncertainAfter(cmp.Or(h.checkCompared(), h.entries.Tallies(h.done, q, yield)))
+	return h.uncertainAfter(cmp.Or(h.checkSameStore(), h.entries.Tallies(h.lifetime, q, yield)))
 }
 
 // Batches returns the batches whose ids end with id. It stops at two, which are enough to show that id is ambiguous.
@@ -32,7 +32,7 @@ func (h *History) Batches(id, owner string) (batches []identity.UUID, incomplete
 // Counted returns the stored runs with these ids, and skips unknown ids. Each has the state under which the store
 // counts it for its batch, even if its node is silent. An error says why runs may be missing.
 func (h *History) Counted(ids []identity.UUID) (found []journal.Run, incomplete error) {
-	entries, err := h.entries.Get(h.done, ids, false /* no bodies */)
+	entries, err := h.entries.Get(h.lifetime, ids, false /* no bodies */)
 	for _, e := range entries {
 		if e != nil && e.Record != nil {
 			r := e.Record.Run
@@ -46,6 +46,6 @@ func (h *History) Counted(ids []identity.UUID) (found []journal.Run, incomplete 
 
 // Size returns the size that owner has given a batch, if any, and how long ago that was.
 func (h *History) Size(batch identity.UUID, owner string) (size queue.Size, age time.Duration, incomplete error) {
-	size, age, err := past{h.entries}.size(h.done, batch, owner)
+	size, age, err := past{h.entries}.size(h.lifetime, batch, owner)
 	return size, age, h.uncertainAfter(err)
 }

@@ -60,7 +60,7 @@ func (h *History) writeCalls() {
 	var logged uint64 // How many dropped calls the log has.
 	// logPause is nil while a warning may be logged.
 	var logPause <-chan time.Time
-	for h.done.Err() == nil {
+	for h.lifetime.Err() == nil {
 		if dropped := h.droppedCalls(); dropped > logged && logPause == nil {
 			// Log: Calls fail faster than the history takes them, or it was down. It lacks `count` more of them, whose
 			// callers have still got their errors.
@@ -82,7 +82,7 @@ func (h *History) writeCalls() {
 		case <-woken:
 		case <-logPause:
 			logPause = nil
-		case <-h.done.Done():
+		case <-h.lifetime.Done():
 		}
 	}
 }
@@ -98,9 +98,9 @@ func (h *History) storeCalls(records []*journal.RunRecord) {
 			for _, r := range records {
 				entries = append(entries, store.CallEntry(r))
 			}
-			err = h.entries.Write(h.done, entries)
+			err = h.entries.Write(h.lifetime, entries)
 		}
-		if err == nil || sleep.For(h.done, watchEvery) != nil {
+		if err == nil || sleep.For(h.lifetime, watchEvery) != nil {
 			return
 		}
 	}
@@ -124,8 +124,8 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 		}
 	}
 	var isPublic sync.Map
-	each(slices.Collect(maps.Keys(actors)), func(node identity.NodeID) {
-		ctx, stop := h.withAnswerTimeout(h.done, node, publicWait)
+	forEachParallel(slices.Collect(maps.Keys(actors)), func(node identity.NodeID) {
+		ctx, stop := h.withAnswerTimeout(h.lifetime, node, publicWait)
 		defer stop()
 		public, err := h.collector.PublicActors(ctx, node.UUID, actors[node])
 		for _, a := range actors[node] {
@@ -154,7 +154,7 @@ func (h *History) addAncestors(records []*journal.RunRecord) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	found, err := h.entries.Get(h.done, ids, false /* no bodies */)
+	found, err := h.entries.Get(h.lifetime, ids, false /* no bodies */)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (h *History) addAncestors(records []*journal.RunRecord) error {
 
 // awaitCalls waits briefly for the store to get the calls that have arrived, unless they are many.
 func (h *History) awaitCalls() {
-	ctx, stop := context.WithTimeout(h.done, callWait)
+	ctx, stop := context.WithTimeout(h.lifetime, callWait)
 	defer stop()
 	h.calls.Await(ctx, roundBytes)
 }
@@ -187,7 +187,7 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 	if _, maySelect := store.SearchCalls(&q); maySelect {
 		h.awaitCalls()
 	}
-	calls, more, err := h.entries.Calls(h.done, q)
+	calls, more, err := h.entries.Calls(h.lifetime, q)
 	// If the id matches a call, or q asks for exactly the states of failed calls, the caller means a call. Scan reads
 	// only the store, which saves asking all nodes for a run with that id.
 	if q.ID != "" && (len(calls) > 0 || q.States == runs.CallStates) {

@@ -27,7 +27,7 @@ func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func
 // once they are committed. If anything fails or the cancels do not fit, nothing is sent, and the node repeats the
 // report.
 func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
-	if h.checkCompared() != nil {
+	if h.checkSameStore() != nil {
 		return
 	}
 	// All registrars share the store, so this one receipt is a majority.
@@ -45,7 +45,7 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 	}
 	// A quick report does not wait for the disk. Reading the entries back shows whether the store took them.
 	h.entries.Put(entries, nil)
-	stored, err := h.heads(entries)
+	stored, err := h.readBack(entries)
 	if err != nil {
 		return
 	}
@@ -58,7 +58,7 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 		h.cancelIfLost(from, stored[i])
 	}
 	var more bool
-	receipt.Cancels, more, err = h.entries.CancelsFor(h.done, from.UUID, journal.MaxCancels)
+	receipt.Cancels, more, err = h.entries.CancelsFor(h.lifetime, from.UUID, journal.MaxCancels)
 	if err == nil && !more {
 		send(receipt)
 	}
@@ -86,7 +86,7 @@ func isLostOn(node identity.NodeID, e *store.Entry) bool {
 // answers, even if it is too old to apply them. After an error, they stay for the next try.
 func (h *History) deliverCancels(node identity.NodeID) {
 	h.releaseCancels(node.UUID, func(cancels []journal.KeptCancel) bool {
-		ctx, stop := context.WithTimeout(h.done, watchEvery)
+		ctx, stop := context.WithTimeout(h.lifetime, watchEvery)
 		defer stop()
 		isTaken, err := h.collector.DeliverCancels(ctx, node.UUID, cancels)
 		if err == nil && !isTaken {
@@ -106,7 +106,7 @@ func (h *History) dropCancels(node identity.UUID) {
 // if isDone returns true. It stops at the first failure, which leaves the rest pending.
 func (h *History) releaseCancels(node identity.UUID, isDone func([]journal.KeptCancel) bool) {
 	for {
-		cancels, more, err := h.entries.CancelsFor(h.done, node, journal.MaxCancels)
+		cancels, more, err := h.entries.CancelsFor(h.lifetime, node, journal.MaxCancels)
 		if err != nil || len(cancels) == 0 || !isDone(cancels) {
 			return
 		}
@@ -114,7 +114,7 @@ func (h *History) releaseCancels(node identity.UUID, isDone func([]journal.KeptC
 		for _, c := range cancels {
 			entries = append(entries, &store.Entry{Cancel: &c, Released: true})
 		}
-		if h.entries.Write(h.done, entries) != nil || !more {
+		if h.entries.Write(h.lifetime, entries) != nil || !more {
 			return
 		}
 	}

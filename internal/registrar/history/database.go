@@ -57,21 +57,21 @@ func (h *History) serveOrigin() error {
 		_ = h.cfg.Bus.Publish(reply, "", answer) // If it is lost, the registrar asks again.
 	})
 	if err == nil {
-		h.serving = append(h.serving, stop)
+		h.unsubscribes = append(h.unsubscribes, stop)
 	}
 	return err
 }
 
 // askOrigin asks a registrar which store it has.
 func (h *History) askOrigin(r Registrar, wait time.Duration) ([]byte, error) {
-	ctx, stop := context.WithTimeout(h.done, wait)
+	ctx, stop := context.WithTimeout(h.lifetime, wait)
 	defer stop()
 	return h.cfg.Bus.Request(ctx, h.subject(r.ID), store.Marshal(struct{}{}))
 }
 
-// checkCompared returns an error until this registrar has verified that the others use the same database. Until then it
-// must not decide keys, acknowledge reports or lead, because two databases would mean two queues (B2).
-func (h *History) checkCompared() error {
+// checkSameStore returns an error until this registrar has verified that the others use the same database. Until then
+// it must not decide keys, acknowledge reports or lead, because two databases would mean two queues (B2).
+func (h *History) checkSameStore() error {
 	if h.isCompared.Load() {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (h *History) compareStores() {
 			h.cfg.Fail(fmt.Errorf("%w: %w", ErrOtherStore, err))
 			return
 		}
-		if sleep.For(h.done, pause) != nil {
+		if sleep.For(h.lifetime, pause) != nil {
 			return
 		}
 	}
@@ -144,7 +144,7 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 // Lead waits until this registrar may serve the queue, and returns its leader term. It first waits for the check that
 // all registrars use the same database, because two databases would each have a leader.
 func (h *History) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
-	for h.checkCompared() != nil {
+	for h.checkSameStore() != nil {
 		if err := sleep.For(ctx, comparePause/4); err != nil {
 			return nil, err
 		}

@@ -29,7 +29,7 @@ func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lo
 	}
 	var mu sync.Mutex // Guards node and silent.
 	var silent []string
-	each(named, func(n identity.NodeID) {
+	forEachParallel(named, func(n identity.NodeID) {
 		if !h.answers(n) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -49,10 +49,10 @@ func (h *History) DeclareDead(name, by, reason string) (node identity.NodeID, lo
 
 // busyNodes returns the nodes with that name or uuid that have open runs.
 func (h *History) busyNodes(name string) (named []identity.NodeID, err error) {
-	busy, err := h.entries.BusyNodes(h.done)
+	busy, err := h.entries.BusyNodes(h.lifetime)
 	for id := range busy {
 		// The store lists only the uuids of nodes. Any one of a node's runs has its name.
-		open, err := h.entries.OpenOn(h.done, id, 1)
+		open, err := h.entries.OpenOn(h.lifetime, id, 1)
 		if err != nil {
 			return nil, err
 		}

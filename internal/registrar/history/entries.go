@@ -55,9 +55,9 @@ type Database interface {
 	Origin() string
 }
 
-// heads returns what the store now has of each of the entries, without the bodies of records.
-func (h *History) heads(entries []*store.Entry) ([]*store.Entry, error) {
-	return h.entries.Get(h.done, idsOf(entries), false /* no bodies */)
+// readBack returns what the store now has of each of the entries, without the bodies of records.
+func (h *History) readBack(entries []*store.Entry) ([]*store.Entry, error) {
+	return h.entries.Get(h.lifetime, idsOf(entries), false /* no bodies */)
 }
 
 func idsOf(entries []*store.Entry) []identity.UUID {
@@ -68,8 +68,8 @@ func idsOf(entries []*store.Entry) []identity.UUID {
 	return ids
 }
 
-// uncertainAfter converts the error of a read to an [*uncertain.Error] that names this registrar. It returns nil for nil.
-// Only the text is kept, so that callers do not mistake a timeout of the store for their own.
+// uncertainAfter converts the error of a read to an [*uncertain.Error] that names this registrar. It returns nil for
+// nil. Only the text is kept, so that callers do not mistake a timeout of the store for their own.
 func (h *History) uncertainAfter(err error) error {
 	if err == nil {
 		return nil
@@ -80,7 +80,7 @@ func (h *History) uncertainAfter(err error) error {
 // get returns the entry with that id, or nil. The record of a run includes its body, such as arguments and result, only
 // if whole is set. After an error, the entry may be outdated.
 func (h *History) get(id identity.UUID, whole bool) (*store.Entry, error) {
-	entries, err := h.entries.Get(h.done, []identity.UUID{id}, whole)
+	entries, err := h.entries.Get(h.lifetime, []identity.UUID{id}, whole)
 	if len(entries) == 0 {
 		return nil, err
 	}
@@ -96,17 +96,17 @@ type found struct {
 	Incomplete error     // Why it may lack something.
 }
 
-// stored reads the runs that q selects from the store, along with how far back the store reaches. err reports only a
+// readRuns reads the runs that q selects from the store, along with how far back the store reaches. err reports only a
 // failure to read the runs. f.Incomplete also covers other reasons to distrust the result. c tells which nodes are
 // silent, because their runs match the state unknown.
-func (h *History) stored(q journal.RunQuery, c nodeSnapshot) (f found, err error) {
+func (h *History) readRuns(q journal.RunQuery, c nodeSnapshot) (f found, err error) {
 	// A query for a tree also finds the existing runs that its jobs got in place of new ones.
-	f.Entries, f.More, err = past{h.entries}.runsWithShared(h.done, q, c)
+	f.Entries, f.More, err = past{h.entries}.runsWithShared(h.lifetime, q, c)
 	failure := err
 	if err == nil {
 		// Trimmed says that a limit on age or size removed the runs before Oldest.
-		f.Oldest, f.Trimmed, failure = h.entries.Covers(h.done, q.By)
+		f.Oldest, f.Trimmed, failure = h.entries.Covers(h.lifetime, q.By)
 	}
-	f.Incomplete = h.uncertainAfter(cmp.Or(failure, h.checkCompared()))
+	f.Incomplete = h.uncertainAfter(cmp.Or(failure, h.checkSameStore()))
 	return f, err
 }

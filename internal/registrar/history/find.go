@@ -50,14 +50,14 @@ type search struct {
 	found
 	failure error // Of reading the store.
 
-	mu sync.Mutex // Guards said and nodeSnapshot.nodes while several nodes are asked.
-	// said has what nodes have just said about runs. It has nil for a run that its node does not have.
-	said       map[runOnNode]*journal.Run
-	askedNodes bool // Nodes that keep runs were needed for the answer, not only for the state of its runs.
+	mu sync.Mutex // Guards nodeAnswers and nodeSnapshot.nodes while several nodes are asked.
+	// nodeAnswers has what nodes have just said about runs. It has nil for a run that its node does not have.
+	nodeAnswers map[runOnNode]*journal.Run
+	askedNodes  bool // Nodes that keep runs were needed for the answer, not only for the state of its runs.
 }
 
 func (h *History) newSearch(q journal.RunQuery, c nodeSnapshot) *search {
-	return &search{History: h, q: q, nodeSnapshot: c, said: make(map[runOnNode]*journal.Run)}
+	return &search{History: h, q: q, nodeSnapshot: c, nodeAnswers: make(map[runOnNode]*journal.Run)}
 }
 
 // A runOnNode identifies what one node says about one run.
@@ -69,9 +69,9 @@ func onNode(r *journal.Run) runOnNode { return runOnNode{r.ID, r.Node.UUID} }
 // a node then reveals a newer state, the store is read again, because the query may now select other runs.
 func (s *search) list() {
 	s.askAll(s.nodeSnapshot.where(node.mustBeAsked))
-	s.read()
-	if s.refresh() {
-		s.read()
+	s.readStore()
+	if s.refreshFromNodes() {
+		s.readStore()
 	}
 }
 
@@ -79,12 +79,12 @@ func (s *search) list() {
 // on its way, so lookUp asks all nodes that may have runs. Answers of nodes go into the store, which is then read
 // again.
 func (s *search) lookUp() {
-	s.read()
-	isChanged := s.refresh()
+	s.readStore()
+	isChanged := s.refreshFromNodes()
 	if len(s.Entries) == 0 || slices.ContainsFunc(s.Entries, s.isMissing) {
 		// From here on, any silent node makes the result uncertain.
 		s.askedNodes = true
-		nodes := s.nodeSnapshot.where(node.mayKeep)
+		nodes := s.nodeSnapshot.where(node.mayHaveRuns)
 		// If events show running work with this id, only the nodes that run it or started it need to be asked.
 		if seen := s.collector.NodesOf(s.q.ID); len(seen) > 0 && len(s.Entries) == 0 {
 			nodes = slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return !slices.Contains(seen, id.UUID) })
@@ -93,16 +93,16 @@ func (s *search) lookUp() {
 		isChanged = true
 	}
 	if isChanged {
-		s.read()
+		s.readStore()
 	}
 }
 
-// read loads the matching runs from the store. After one failure, the store is not tried again, and the answer counts
-// as incomplete. A query by id then falls back on what nodes said, so that running work can be followed and canceled
-// during an outage.
-func (s *search) read() {
+// readStore loads the matching runs from the store. After one failure, the store is not tried again, and the answer
+// counts as incomplete. A query by id then falls back on what nodes said, so that running work can be followed and
+// canceled during an outage.
+func (s *search) readStore() {
 	if s.failure == nil {
-		s.found, s.failure = s.stored(s.q, s.nodeSnapshot)
+		s.found, s.failure = s.readRuns(s.q, s.nodeSnapshot)
 	}
 	if s.failure == nil {
 		return
@@ -113,10 +113,10 @@ func (s *search) read() {
 	for _, e := range s.Entries {
 		named[e.ID()] = e
 	}
-	for _, r := range s.said {
+	for _, r := range s.nodeAnswers {
 		// A nil answer means that the node does not have the run.
 		if r != nil && s.q.ID != "" && s.q.Selects(r) {
-			named[r.ID] = store.Merge(named[r.ID], partial(*r, store.FromList))
+			named[r.ID] = store.Merge(named[r.ID], partialEntry(*r, store.FromList))
 		}
 	}
 	// Descending ids put the newest run first.
@@ -126,7 +126,7 @@ func (s *search) read() {
 
 // selector returns the function that reports whether q selects the run of an entry.
 func (c nodeSnapshot) selector(q *journal.RunQuery) func(*store.Entry) bool {
-	return func(e *store.Entry) bool { return q.Selects(new(c.judge(e))) }
+	return func(e *store.Entry) bool { return q.Selects(new(c.displayedRun(e))) }
 }
 
 // isMissing reports whether e is an open run that its node does not have, because it has moved or the node is gone.
@@ -138,7 +138,7 @@ func (s *search) isMissing(e *store.Entry) bool {
 
 // isDenied reports whether the node of the run e has said that it does not have it.
 func (s *search) isDenied(e *store.Entry) bool {
-	r, isSaid := s.said[onNode(&e.Record.Run)]
+	r, isSaid := s.nodeAnswers[onNode(&e.Record.Run)]
 	return isSaid && r == nil
 }
 
@@ -146,7 +146,7 @@ func (s *search) isDenied(e *store.Entry) bool {
 // are skipped. Nodes get only the basic filters and no list of ids; the full query applies when the store is read.
 func (s *search) askAll(nodes []identity.NodeID) {
 	q := journal.RunQuery{ID: s.q.ID, By: s.q.By, Active: s.q.Active, Before: s.q.Before, Limit: s.q.Limit}
-	each(slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return s.nodeSnapshot.nodes[id].isSilent }), func(id identity.NodeID) {
+	forEachParallel(slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return s.nodeSnapshot.nodes[id].isSilent }), func(id identity.NodeID) {
 		s.askNode(id, q, nil, shortWait)
 	})
 }
@@ -155,7 +155,7 @@ func (s *search) askAll(nodes []identity.NodeID) {
 // where nil means that the node lacks a requested run. Only a complete answer proves that.
 func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity.UUID, wait time.Duration) {
 	// The timeout wait is extended for a slow node, but never beyond maxWait.
-	ctx, stop := context.WithTimeout(s.done, maxWait)
+	ctx, stop := context.WithTimeout(s.lifetime, maxWait)
 	defer stop()
 	page, ok := s.ask(ctx, id, q, runs, wait)
 	s.mu.Lock()
@@ -164,18 +164,18 @@ func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity
 	s.nodes.change(id, func(n *node) { s.nodeSnapshot.nodes[id] = *n })
 	if ok && !page.More {
 		for _, run := range runs {
-			s.said[runOnNode{run, id.UUID}] = nil
+			s.nodeAnswers[runOnNode{run, id.UUID}] = nil
 		}
 	}
 	for _, r := range page.Runs {
-		s.said[onNode(&r)] = &r
+		s.nodeAnswers[onNode(&r)] = &r
 	}
 }
 
-// refresh asks the nodes of the runs that were found about these runs. Only they know whether they still have the
-// output, and who reads it. It reports whether the state of a run has changed. A query by id waits longer than a list,
-// because its answer depends on that node.
-func (s *search) refresh() (isChanged bool) {
+// refreshFromNodes asks the nodes of the runs that were found about these runs. Only they know whether they still have
+// the output, and who reads it. It reports whether the state of a run has changed. A query by id waits longer than a
+// list, because its answer depends on that node.
+func (s *search) refreshFromNodes() (isChanged bool) {
 	ids := make(map[identity.NodeID][]identity.UUID) // The newest first.
 	wait := shortWait
 	for _, e := range s.Entries {
@@ -183,7 +183,7 @@ func (s *search) refresh() (isChanged bool) {
 		n, isAlive := s.nodeSnapshot.nodes[r.Node]
 		isWorthAsking := isAlive && (!n.isSilent || s.q.ID != "") // A list does not wait for a node that is known to be silent.
 		// A run that its node already described in this search is not asked for again.
-		if !isWorthAsking || s.said[onNode(r)] != nil {
+		if !isWorthAsking || s.nodeAnswers[onNode(r)] != nil {
 			continue
 		}
 		if s.q.ID != "" && !n.isSilent {
@@ -191,12 +191,12 @@ func (s *search) refresh() (isChanged bool) {
 		}
 		ids[r.Node] = append(ids[r.Node], r.ID)
 	}
-	each(slices.Collect(maps.Keys(ids)), func(id identity.NodeID) {
+	forEachParallel(slices.Collect(maps.Keys(ids)), func(id identity.NodeID) {
 		// Nodes of earlier releases ignore the ids, so the query must include these runs.
 		s.askNode(id, journal.RunQuery{ID: s.q.ID, Before: s.q.Before, Limit: journal.MaxPage}, ids[id], wait)
 	})
 	return slices.ContainsFunc(s.Entries, func(e *store.Entry) bool {
-		r, isSaid := s.said[onNode(&e.Record.Run)]
+		r, isSaid := s.nodeAnswers[onNode(&e.Record.Run)]
 		// A recorded nil means that the node lacks the run, which is a change if the store has it as open.
 		if r == nil {
 			return isSaid && e.IsOpen()
@@ -205,11 +205,11 @@ func (s *search) refresh() (isChanged bool) {
 	})
 }
 
-// judge returns the run of e as users should see it. The stored state holds if the run is over, waits in the queue, or
-// is on a node that answers. Otherwise the run is unknown. Shortly after an outage it is only flagged as unconfirmed,
-// because its end may still be on its way to the store. The last cases are for records that release 0.3 marked as lost
-// without changing their state.
-func (c nodeSnapshot) judge(e *store.Entry) journal.Run {
+// displayedRun returns the run of e as users should see it. The stored state holds if the run is over, waits in the
+// queue, or is on a node that answers. Otherwise the run is unknown. Shortly after an outage it is only flagged as
+// unconfirmed, because its end may still be on its way to the store. The last cases are for records that release 0.3
+// marked as lost without changing their state.
+func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	r := e.Record.Run
 	n, isAlive := c.nodes[r.Node]
 	nodeAnswers := isAlive && !n.isSilent
@@ -247,11 +247,11 @@ func (s *search) result() journal.RunList {
 		list.Oldest = time.Now().UTC()
 	}
 	for _, e := range s.Entries {
-		r := s.nodeSnapshot.judge(e)
+		r := s.nodeSnapshot.displayedRun(e)
 		r.InUTC()
 		// atNode is nil if the node lacks the run or gave no answer. Kept tells clients that the output can be
 		// followed.
-		switch atNode, hasAnswered := s.said[onNode(&r)]; {
+		switch atNode, hasAnswered := s.nodeAnswers[onNode(&r)]; {
 		// The node's version (Moves) of a retried run is older, so it describes an earlier attempt.
 		case atNode != nil && atNode.Moves < r.Moves && r.Attempts != nil:
 			r.Kept = !r.IsOver()
@@ -280,7 +280,7 @@ func (s *search) result() journal.RunList {
 			r.Ancestors = r.Ancestors.With(s.q.Tree)
 		}
 		// Records of earlier releases may have type tags and the job's input in their summaries.
-		showSummary(&r)
+		untagSummary(&r)
 		r.HideStdin()
 		list.Runs = append(list.Runs, r)
 	}
@@ -303,10 +303,10 @@ func (s *search) result() journal.RunList {
 func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 	mayHideRuns := func(n node) bool {
 		// Such a node stores each run of a batch with the registrars first, so its silence hides none.
-		if s.q.Batch != (identity.UUID{}) && n.confirms {
+		if s.q.Batch != (identity.UUID{}) && n.confirmsBatchRuns {
 			return false
 		}
-		return n.isSilent && n.mayKeep()
+		return n.isSilent && n.mayHaveRuns()
 	}
 	for _, id := range s.nodeSnapshot.where(mayHideRuns) {
 		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
@@ -327,8 +327,8 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 	return record, uncertain.Reason(err)
 }
 
-// ReadRecord returns the record of a run, a failed call or an earlier attempt. If there is none, it returns nil, with an
-// [*uncertain.Error] if the record may exist nevertheless.
+// ReadRecord returns the record of a run, a failed call or an earlier attempt. If there is none, it returns nil, with
+// an [*uncertain.Error] if the record may exist nevertheless.
 func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	e, err := h.get(id, true /* with bodies */)
 	// A failed read may still return an outdated entry. That is good enough for a finished run.
@@ -349,22 +349,22 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	}
 	if e == nil || e.Record == nil {
 		// This query only finds out whether the store may be incomplete, which f.Incomplete says.
-		f, _ := h.stored(journal.RunQuery{ID: id.String(), Limit: 1}, nodeSnapshot{})
+		f, _ := h.readRuns(journal.RunQuery{ID: id.String(), Limit: 1}, nodeSnapshot{})
 		return nil, f.Incomplete
 	}
 	record := *e.Record
 	// A run on a silent node is shown as unknown, with a forecast of when it will be declared lost.
-	judged := []journal.Run{h.nodeSnapshot().judge(e)}
+	judged := []journal.Run{h.nodeSnapshot().displayedRun(e)}
 	h.forecast(judged)
 	record.Run = judged[0]
 	// Records of earlier releases may have type tags in the summary, and the job's input.
-	showSummary(&record.Run)
+	untagSummary(&record.Run)
 	record.HideStdin()
 	return &record, nil
 }
 
-// showSummary removes the tags that earlier releases have left in the summary of a Python function's run.
-func showSummary(r *journal.Run) { r.Summary = string(tagged.Summary([]byte(r.Summary))) }
+// untagSummary removes the tags that earlier releases have left in the summary of a Python function's run.
+func untagSummary(r *journal.Run) { r.Summary = string(tagged.Summary([]byte(r.Summary))) }
 
 // Output returns the tail of the output of r, a run or a failed call. It asks the node if that still has the output
 // (r.Kept), and otherwise reads the stored record. Without a record, the output is nil.
@@ -408,7 +408,7 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 // readEvents returns the events that name id, then the other events of the cancels among them (a wave is one cancel),
 // and then those of the contexts involved. Each step is bounded, because one cancel may reach very many contexts.
 func (h *History) readEvents(id string) ([]*store.Entry, error) {
-	all, err := h.entries.Events(h.done, id, maxOwnEvents)
+	all, err := h.entries.Events(h.lifetime, id, maxOwnEvents)
 	// follow appends up to limit events for each of the first maxIDs distinct ids in the events found so far.
 	follow := func(maxIDs, limit int, idOf func(*journal.Event) identity.UUID) {
 		// The zero id means that an event has no such id, and is never followed.
@@ -417,7 +417,7 @@ func (h *History) readEvents(id string) ([]*store.Entry, error) {
 			if next := idOf(e.Event); err == nil && !seen[next] && len(seen) <= maxIDs {
 				seen[next] = true
 				var more []*store.Entry
-				more, err = h.entries.Events(h.done, next.String(), limit)
+				more, err = h.entries.Events(h.lifetime, next.String(), limit)
 				all = append(all, more...)
 			}
 		}

@@ -60,7 +60,7 @@ func (t *forgottenTable) takeDue() (runs []identity.UUID) {
 // every auditAllEvery.
 func (h *History) watchForgotten() {
 	audited, auditedAll := time.Now(), time.Now()
-	for sleep.For(h.done, watchEvery) == nil {
+	for sleep.For(h.lifetime, watchEvery) == nil {
 		// Queries also find missing runs, so every registrar marks those as lost whose grace period is over.
 		h.settleForgotten()
 		if time.Since(audited) < auditEvery || !h.isLeader() {
@@ -71,21 +71,21 @@ func (h *History) watchForgotten() {
 		if asksAll {
 			auditedAll = audited
 		}
-		busy, _ := h.entries.BusyNodes(h.done) // After an error, the next audit tries again.
+		busy, _ := h.entries.BusyNodes(h.lifetime) // After an error, the next audit tries again.
 		due := h.nodeSnapshot().where(func(n node) bool { return !n.isSilent && (asksAll || time.Since(n.reported) >= auditEvery) })
-		each(slices.DeleteFunc(due, func(id identity.NodeID) bool { return !busy[id.UUID] }), h.audit)
+		forEachParallel(slices.DeleteFunc(due, func(id identity.NodeID) bool { return !busy[id.UUID] }), h.audit)
 	}
 }
 
 // audit asks a node about the runs that the store has as open there, and schedules the missing ones to be marked as
 // lost. Only a complete answer proves that a run is missing.
 func (h *History) audit(id identity.NodeID) {
-	open, err := h.entries.OpenOn(h.done, id.UUID, journal.MaxPage)
+	open, err := h.entries.OpenOn(h.lifetime, id.UUID, journal.MaxPage)
 	if err != nil || len(open) == 0 {
 		return
 	}
 	ids := idsOf(open)
-	page, ok := h.ask(h.done, id, journal.RunQuery{Limit: journal.MaxPage}, ids, auditWait)
+	page, ok := h.ask(h.lifetime, id, journal.RunQuery{Limit: journal.MaxPage}, ids, auditWait)
 	for _, run := range ids {
 		if ok && !page.More && !slices.ContainsFunc(page.Runs, func(r journal.Run) bool { return r.ID == run }) {
 			h.forgotten.note(run)
@@ -101,14 +101,14 @@ func (h *History) settleForgotten() {
 	if len(ids) == 0 {
 		return
 	}
-	due, err := h.entries.Get(h.done, ids, false /* no bodies */)
+	due, err := h.entries.Get(h.lifetime, ids, false /* no bodies */)
 	if err != nil {
 		return
 	}
 	// A search without a query serves to ask the nodes. A run is denied if its node answers that it lacks the run.
 	s := h.newSearch(journal.RunQuery{}, h.nodeSnapshot())
 	s.Entries = slices.DeleteFunc(due, func(e *store.Entry) bool { return e == nil || !e.IsOpen() || e.IsUnbegun() })
-	s.refresh()
+	s.refreshFromNodes()
 	denied := slices.DeleteFunc(s.Entries, func(e *store.Entry) bool { return !s.isDenied(e) })
 	// The run may have succeeded. Without an end time, commands do not repeat its job by themselves.
 	_, _ = h.lose(denied, time.Time{}, "no longer has it, and has not said how it ended")

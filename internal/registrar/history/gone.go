@@ -87,7 +87,7 @@ func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 
 // answers pings a node, and reports whether it replies in time.
 func (h *History) answers(node identity.NodeID) bool {
-	ctx, stop := h.withAnswerTimeout(h.done, node, longWait)
+	ctx, stop := h.withAnswerTimeout(h.lifetime, node, longWait)
 	defer stop()
 	// No run has the zero id, so the reply is empty and cheap.
 	_, err := h.collector.RunsOf(ctx, node.UUID, journal.RunQuery{}, []identity.UUID{{}})
@@ -100,7 +100,7 @@ func (h *History) answers(node identity.NodeID) bool {
 func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err error) {
 	for {
 		// Each pass ends or requeues some runs, so the next read returns the remaining ones.
-		open, err := h.entries.OpenOn(h.done, node, journal.MaxPage)
+		open, err := h.entries.OpenOn(h.lifetime, node, journal.MaxPage)
 		if err != nil {
 			return lost, err
 		}
@@ -135,9 +135,9 @@ func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err e
 	if len(loss.Runs) == 0 {
 		return 0, errNoRetries
 	}
-	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Ask(h.done, &loss)
+	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Ask(h.lifetime, &loss)
 	// If the node is alive after all, fetching its runs again cancels the lost attempts.
-	h.recheck(node)
+	h.scheduleRefetch(node)
 	return a.Count, err
 }
 
@@ -145,17 +145,17 @@ func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err e
 // back. An unchanged run is an error, because a caller that loops over open runs would never finish. ended is the time
 // of their end, or zero if unknown. how follows the node's name in the reason, such as "has died".
 func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost int, err error) {
-	if err := h.checkCompared(); err != nil {
+	if err := h.checkSameStore(); err != nil {
 		return 0, err
 	}
 	verdicts := make([]*store.Entry, len(runs))
 	for i, e := range runs {
 		verdicts[i] = e.Lose(ended, how)
 	}
-	if err := h.entries.Write(h.done, verdicts); err != nil {
+	if err := h.entries.Write(h.lifetime, verdicts); err != nil {
 		return 0, err
 	}
-	stored, err := h.heads(runs)
+	stored, err := h.readBack(runs)
 	for i, e := range stored {
 		if e == nil {
 			continue
@@ -164,7 +164,7 @@ func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost i
 		// The mark (verdict) was stored. If the node still has the run, fetching its runs again cancels it.
 		case e.IsVerdict():
 			lost++
-			h.recheck(e.Record.Run.Node)
+			h.scheduleRefetch(e.Record.Run.Node)
 		case e.Version() == runs[i].Version():
 			return lost, fmt.Errorf("the store has not taken the end of run %v; try again", e.ID())
 		}
@@ -172,8 +172,8 @@ func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost i
 	return lost, err
 }
 
-// recheck schedules a new fetch of a node's runs after one was marked as lost. If the node still has that run, the
-// fetch cancels it.
-func (h *History) recheck(id identity.NodeID) {
-	h.nodes.change(id, func(n *node) { n.isCopied = false })
+// scheduleRefetch schedules a new fetch of a node's runs after one was marked as lost. If the node still has that run,
+// the fetch cancels it.
+func (h *History) scheduleRefetch(id identity.NodeID) {
+	h.nodes.change(id, func(n *node) { n.areRunsFetched = false })
 }

@@ -66,14 +66,14 @@ type History struct {
 	droppedByNodes atomic.Uint64
 
 	storeReady func() error
-	isCompared atomic.Bool // See [History.checkCompared].
+	isCompared atomic.Bool // See [History.checkSameStore].
 
-	done       context.Context
-	stop       context.CancelFunc
-	running    sync.WaitGroup
-	serving    []func()                            // Each ends a subscription.
-	dispatcher atomic.Pointer[dispatch.Dispatcher] // Nil without a queue.
-	unanswered atomic.Pointer[time.Time]           // When the dispatcher has last failed to say why runs wait.
+	lifetime     context.Context
+	stop         context.CancelFunc
+	running      sync.WaitGroup
+	unsubscribes []func()                            // Each ends a subscription.
+	dispatcher   atomic.Pointer[dispatch.Dispatcher] // Nil without a queue.
+	unanswered   atomic.Pointer[time.Time]           // When the dispatcher has last failed to say why runs wait.
 }
 
 // Open opens the history, which then takes events and reports. The caller must close it.
@@ -87,7 +87,7 @@ func Open(cfg Config) *History {
 		h.storeReady = files.Ready
 	} else {
 		h.entries = cfg.Database
-		h.storeReady = h.checkCompared
+		h.storeReady = h.checkSameStore
 	}
 	// A registrar with a database must first check that the others use the same one, unless a nil Fail turns that check
 	// off. Files need no such wait, because they decide nothing without a majority.
@@ -98,7 +98,7 @@ func Open(cfg Config) *History {
 	h.gone.all = make(map[identity.UUID]string)
 	h.forgotten.due = make(map[identity.UUID]time.Time)
 	h.nodes.all = make(map[identity.NodeID]*node)
-	h.done, h.stop = context.WithCancel(context.Background())
+	h.lifetime, h.stop = context.WithCancel(context.Background())
 	return h
 }
 
@@ -130,7 +130,7 @@ func (h *History) Serve(c *journal.Collector) error {
 	if err != nil {
 		return err
 	}
-	h.serving = append(h.serving, stop)
+	h.unsubscribes = append(h.unsubscribes, stop)
 	h.running.Go(h.watchRegistrars)
 	h.running.Go(h.watchNodes)
 	h.running.Go(h.watchLiveness)
@@ -154,7 +154,7 @@ func (h *History) work(tasks <-chan func()) {
 		select {
 		case do := <-tasks:
 			do()
-		case <-h.done.Done():
+		case <-h.lifetime.Done():
 			return
 		}
 	}
@@ -165,7 +165,7 @@ func (h *History) Close() error {
 	// Buffered records of failed calls get a moment to reach the store.
 	h.awaitCalls()
 	h.stop()
-	for _, stop := range h.serving {
+	for _, stop := range h.unsubscribes {
 		stop()
 	}
 	// The dispatcher, if any, stops after the subscriptions, because clients take a registrar that lists runs but
@@ -186,7 +186,8 @@ func (h *History) Status() store.Status {
 	return status
 }
 
-// Ready returns an error while a rolling update must wait for this registrar. It does not wait for a store that is down.
+// Ready returns an error while a rolling update must wait for this registrar. It does not wait for a store that is
+// down.
 func (h *History) Ready() error { return h.storeReady() }
 
 // AddEvent implements [journal.History].
@@ -196,13 +197,13 @@ func (h *History) AddEvent(e *journal.Event) {
 
 // AddRun implements [journal.History].
 func (h *History) AddRun(r journal.Run) {
-	h.entries.Put([]*store.Entry{partial(r, store.FromEvent)}, nil)
+	h.entries.Put([]*store.Entry{partialEntry(r, store.FromEvent)}, nil)
 }
 
 // partialEntry returns the entry for a run that is known only from an event or a list, without its arguments and their
 // summary. It clears Kept (the node has the output) and Attached (the number of readers), which would go stale in the
 // store.
-func partial(r journal.Run, source store.Source) *store.Entry {
+func partialEntry(r journal.Run, source store.Source) *store.Entry {
 	r.Kept = false
 	r.Attached = 0
 	r.Summary = ""
@@ -218,7 +219,7 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 		entries = append(entries, &store.Entry{Record: &record, Source: store.FromReport})
 	}
 	for _, end := range r.Ends {
-		entries = append(entries, partial(end, store.FromList))
+		entries = append(entries, partialEntry(end, store.FromList))
 	}
 	for _, c := range r.Released {
 		entries = append(entries, &store.Entry{Claim: &c, Released: true})
@@ -236,7 +237,7 @@ func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm fun
 	// Ends are relayed by gateways and commands, which have no runs of their own. A report of only released keys or
 	// cancels may omit whether the node takes queued runs.
 	if len(r.Ends) == 0 && (len(r.Records) > 0 || len(r.Released)+len(r.Cancels) == 0) {
-		h.reported(from, r)
+		h.noteReport(from, r)
 	}
 	lost := func(e *store.Entry) { h.cancelIfLost(from, e) }
 	// A quick report may be confirmed before it is on disk.

@@ -28,9 +28,9 @@ func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
 // the disk cannot be written, vote can still name another run that holds the key, but must refuse a new claim. After
 // other failures it sends nothing, and the node repeats the claim.
 func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vote)) {
-	ctx, stop := context.WithDeadline(h.done, expires)
+	ctx, stop := context.WithDeadline(h.lifetime, expires)
 	defer stop()
-	if h.checkCompared() != nil || ctx.Err() != nil {
+	if h.checkSameStore() != nil || ctx.Err() != nil {
 		return
 	}
 	v := journal.Vote{Attempt: c.Attempt, Registrar: h.cfg.Self.ID, Voters: 1}
@@ -66,5 +66,5 @@ func (h *History) Holder(key journal.Hash) *journal.Claim {
 
 // ReadHolder returns the claim that holds an idempotency key, or nil if there is none.
 func (h *History) ReadHolder(key journal.Hash) (*journal.Claim, error) {
-	return h.entries.Holder(h.done, key)
+	return h.entries.Holder(h.lifetime, key)
 }

@@ -171,8 +171,8 @@ func (w *world) isInFavor(c journal.Claim, votes <-chan journal.Vote) bool {
 func TestVote_K6_holdsAKeyForItsTime(t *testing.T) {
 	inWorld(t, func(w *world) {
 		gateway, almost := w.node("gateway"), store.KeyAge-20*time.Second
-		run := partial(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromReport)
-		open := partial(journal.Run{ID: identity.New(), Node: gateway.id, State: journal.RunQueued}, store.FromList)
+		run := partialEntry(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromReport)
+		open := partialEntry(journal.Run{ID: identity.New(), Node: gateway.id, State: journal.RunQueued}, store.FromList)
 		ofOpen := newClaim(3)
 		run.Record.Key = journal.Hash{2}
 		run.Age = almost

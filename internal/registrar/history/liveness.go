@@ -34,7 +34,7 @@ type livenessMonitor struct {
 // watchLiveness checks the nodes once a second, until the history closes.
 func (h *History) watchLiveness() {
 	s := livenessMonitor{h, make(map[identity.UUID]time.Time), make(map[identity.UUID]bool), make(map[identity.UUID]time.Time)}
-	for sleep.For(h.done, watchEvery) == nil {
+	for sleep.For(h.lifetime, watchEvery) == nil {
 		// An error means that the store is unreachable, so ends of runs may arrive late. Until backWait after the
 		// outage, runs on silent nodes are not shown as unknown.
 		if s.checkNodes() != nil {
@@ -48,7 +48,7 @@ func (h *History) watchLiveness() {
 // cancels that cannot be delivered.
 func (s *livenessMonitor) checkNodes() error {
 	// Busy nodes are those with open runs.
-	busy, err := s.entries.BusyNodes(s.done)
+	busy, err := s.entries.BusyNodes(s.lifetime)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identi
 	for id := range busy {
 		n, answers := answering[id]
 		// A node is flagged when it reports a run that the dispatcher must track.
-		isDue := !n.limited.IsZero() && !n.limited.Before(s.read[id])
+		isDue := !n.flaggedAt.IsZero() && !n.flaggedAt.Before(s.read[id])
 		if !answers {
 			report.Silent = append(report.Silent, id)
 			isDue = !s.wasSilent[id] || now.Sub(s.read[id]) >= rereadAfter
@@ -98,7 +98,7 @@ func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identi
 		if !isDue || len(isSilent) == maxReread {
 			continue
 		}
-		open, err := s.entries.OpenOn(s.done, id, maxRunsPerNode)
+		open, err := s.entries.OpenOn(s.lifetime, id, maxRunsPerNode)
 		if err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identi
 // expireCancels drops the stored cancels for nodes that have been silent for MaxSilence, by when all of their runs are
 // lost anyway. The time counts from the first call that finds a node silent, and restarts if the node answers.
 func (s *livenessMonitor) expireCancels(answering map[identity.UUID]node) error {
-	silent, err := s.entries.NodesWithCancels(s.done)
+	silent, err := s.entries.NodesWithCancels(s.lifetime)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (h *History) forecast(runs []journal.Run) {
 	if len(ids) == 0 || h.dispatcher.Load() == nil {
 		return
 	}
-	ctx, stop := context.WithTimeout(h.done, shortWait)
+	ctx, stop := context.WithTimeout(h.lifetime, shortWait)
 	defer stop()
 	a, _ := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Forecast(ids))
 	for i, left := range a.SettlesIn[:min(len(a.SettlesIn), len(silent))] {

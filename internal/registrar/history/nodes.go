@@ -30,26 +30,26 @@ const (
 
 // A node is what a history knows about a node that is alive.
 type node struct {
-	since    time.Time // When the history learned of it.
-	reported time.Time // When its last report arrived.
-	answered bool      // keeps and reports are known.
-	keeps    bool
-	reports  bool
-	confirms bool      // See [journal.NodeRuns].
-	takes    bool      // It takes runs from the queue.
-	limited  time.Time // See [History.flagForDispatcher].
-	isSilent bool      // It has left the last question unanswered.
-	isCopied bool      // All of its runs have been fetched.
-	waiting  int       // How many questions wait for it.
-	awaited  time.Time // Since when they have waited without any answer.
-	gauge    lag.Gauge // Of its answers.
+	since             time.Time // When the history learned of it.
+	reported          time.Time // When its last report arrived.
+	answered          bool      // managesRuns and reports are known.
+	managesRuns       bool
+	reportsRuns       bool
+	confirmsBatchRuns bool      // See [journal.NodeRuns].
+	takesQueued       bool      // It takes runs from the queue.
+	flaggedAt         time.Time // See [History.flagForDispatcher].
+	isSilent          bool      // It has left the last question unanswered.
+	areRunsFetched    bool      // All of its runs have been fetched.
+	pendingRequests   int       // How many questions wait for it.
+	unansweredSince   time.Time // Since when they have waited without any answer.
+	gauge             lag.Gauge // Of its answers.
 }
 
 // mustBeAsked reports whether the node may have runs that are not in the store, even if nothing has failed.
-func (n node) mustBeAsked() bool { return !n.answered || n.keeps && !n.reports }
+func (n node) mustBeAsked() bool { return !n.answered || n.managesRuns && !n.reportsRuns }
 
-// mayKeep reports whether the node may have runs.
-func (n node) mayKeep() bool { return !n.answered || n.keeps }
+// mayHaveRuns reports whether the node may have runs.
+func (n node) mayHaveRuns() bool { return !n.answered || n.managesRuns }
 
 // A nodeTable holds the nodes that are alive.
 type nodeTable struct {
@@ -69,14 +69,14 @@ func (t *nodeTable) change(id identity.NodeID, f func(*node)) {
 
 // noteReport records what the arrival of the report r proves: the node is alive, manages runs, and reports them by
 // itself. r also says whether the node takes runs from the queue.
-func (h *History) reported(id identity.NodeID, r *journal.Report) {
+func (h *History) noteReport(id identity.NodeID, r *journal.Report) {
 	h.nodes.change(id, func(n *node) {
 		n.reported = time.Now()
 		n.answered = true
-		n.keeps = true
-		n.reports = true
+		n.managesRuns = true
+		n.reportsRuns = true
 		n.isSilent = false
-		n.takes = r.Takes
+		n.takesQueued = r.Takes
 	})
 }
 
@@ -89,7 +89,7 @@ func (h *History) flagForDispatcher(from identity.NodeID, r *journal.Report) {
 		// LostAfter is the lease, and KilledAfter the timeout. Stored is set for runs from the queue.
 		needsDispatcher := max(run.LostAfter, run.KilledAfter) > 0 || run.Ancestors != ""
 		if !run.Stored && !run.IsOver() && needsDispatcher {
-			h.nodes.change(from, func(n *node) { n.limited = time.Now() })
+			h.nodes.change(from, func(n *node) { n.flaggedAt = time.Now() })
 			return
 		}
 	}
@@ -142,11 +142,11 @@ func (c nodeSnapshot) where(is func(node) bool) []identity.NodeID {
 func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuery, ids []identity.UUID, wait time.Duration) (journal.RunList, bool) {
 	isCrowded := false
 	h.nodes.change(id, func(n *node) {
-		if n.waiting == 0 {
-			n.awaited = time.Now()
+		if n.pendingRequests == 0 {
+			n.unansweredSince = time.Now()
 		}
-		if isCrowded = n.waiting >= maxWaiting && time.Since(n.awaited) > stalledAfter; !isCrowded {
-			n.waiting++
+		if isCrowded = n.pendingRequests >= maxWaiting && time.Since(n.unansweredSince) > stalledAfter; !isCrowded {
+			n.pendingRequests++
 		}
 	})
 	if isCrowded {
@@ -158,18 +158,18 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 	answer, err := h.collector.RunsOf(ctx, id.UUID, q, ids)
 	isSilent := err != nil && (ctx.Err() == nil || !h.isOnlySlow(id))
 	h.nodes.change(id, func(n *node) {
-		n.waiting, n.isSilent = max(n.waiting-1, 0), isSilent
+		n.pendingRequests, n.isSilent = max(n.pendingRequests-1, 0), isSilent
 		// The runs of a silent node may be declared lost, so all must be fetched and checked again when it is back.
-		n.isCopied = n.isCopied && err == nil
+		n.areRunsFetched = n.areRunsFetched && err == nil
 		if err == nil {
 			// The latency extends later timeouts. With true, even a single slow answer counts.
 			n.gauge.Add(time.Now(), time.Since(began), true)
-			n.awaited = time.Now()
+			n.unansweredSince = time.Now()
 			n.answered = true
-			n.keeps = n.keeps || answer.Keeps
-			n.reports = answer.Reports
+			n.managesRuns = n.managesRuns || answer.Keeps
+			n.reportsRuns = answer.Reports
 			// An answer without Keeps does not say whether the node takes queued runs, so the old value stays.
-			n.confirms, n.takes = answer.Confirms, answer.Takes || n.takes && !answer.Keeps
+			n.confirmsBatchRuns, n.takesQueued = answer.Confirms, answer.Takes || n.takesQueued && !answer.Keeps
 		}
 	})
 	if err == nil {
@@ -178,7 +178,7 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 	}
 	entries := make([]*store.Entry, len(answer.Runs))
 	for i, r := range answer.Runs {
-		entries[i] = partial(r, store.FromList)
+		entries[i] = partialEntry(r, store.FromList)
 	}
 	if len(entries) > 0 {
 		h.entries.Put(entries, nil)
@@ -187,7 +187,7 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 }
 
 // forEachParallel calls f for each element of all, up to maxAsks at a time, and waits for all calls.
-func each[T any](all []T, f func(T)) {
+func forEachParallel[T any](all []T, f func(T)) {
 	var asking errgroup.Group
 	asking.SetLimit(maxAsks)
 	for _, one := range all {
@@ -199,17 +199,17 @@ func each[T any](all []T, f func(T)) {
 // watchNodes polls the live nodes until the history closes. It delivers the cancels that were stored while a node was
 // unreachable, and fetches the runs of new nodes. Silent nodes are asked too, to notice when they are back.
 func (h *History) watchNodes() {
-	for sleep.For(h.done, watchEvery) == nil {
+	for sleep.For(h.lifetime, watchEvery) == nil {
 		c := h.nodeSnapshot()
-		hasCancels, err := h.entries.NodesWithCancels(h.done)
+		hasCancels, err := h.entries.NodesWithCancels(h.lifetime)
 		// Cancels from the store count only if it is known to be the cluster's. Otherwise the next pass tries again.
-		if err == nil && h.checkCompared() == nil {
-			each(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
+		if err == nil && h.checkSameStore() == nil {
+			forEachParallel(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		}
-		each(c.where(func(n node) bool {
+		forEachParallel(c.where(func(n node) bool {
 			// A young node that says it manages no runs may not have started that service yet.
-			mayBeStarting := !n.keeps && !n.reports && time.Since(n.since) < youngFor
-			return !n.isCopied || n.isSilent || mayBeStarting
+			mayBeStarting := !n.managesRuns && !n.reportsRuns && time.Since(n.since) < youngFor
+			return !n.areRunsFetched || n.isSilent || mayBeStarting
 		}), h.copyRuns)
 	}
 }
@@ -219,7 +219,7 @@ func (h *History) watchNodes() {
 // fetched, so the next poll tries again.
 func (h *History) copyRuns(id identity.NodeID) {
 	for q := (journal.RunQuery{Limit: journal.MaxPage}); ; {
-		page, ok := h.ask(h.done, id, q, nil, watchEvery)
+		page, ok := h.ask(h.lifetime, id, q, nil, watchEvery)
 		if !ok {
 			return
 		}
@@ -229,7 +229,7 @@ func (h *History) copyRuns(id identity.NodeID) {
 				open = append(open, r.ID)
 			}
 		}
-		stored, err := h.entries.Get(h.done, open, false /* no bodies */)
+		stored, err := h.entries.Get(h.lifetime, open, false /* no bodies */)
 		if err != nil {
 			return
 		}
@@ -237,7 +237,7 @@ func (h *History) copyRuns(id identity.NodeID) {
 			h.cancelIfLost(id, e)
 		}
 		if !page.More || len(page.Runs) == 0 {
-			h.nodes.change(id, func(n *node) { n.isCopied = true })
+			h.nodes.change(id, func(n *node) { n.areRunsFetched = true })
 			return
 		}
 		last := page.Runs[len(page.Runs)-1].ID
@@ -247,6 +247,6 @@ func (h *History) copyRuns(id identity.NodeID) {
 		}
 		q.Before = last
 		// An empty write waits for the pending entries, so that fetching does not outrun the disk.
-		_ = h.entries.Write(h.done, nil)
+		_ = h.entries.Write(h.lifetime, nil)
 	}
 }

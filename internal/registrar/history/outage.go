@@ -36,9 +36,9 @@ func (o *outage) lasts() bool {
 // before. Nodes connected to the message broker of a silent registrar may finish runs without reaching the store, so
 // for awayWait their runs are not shown as unknown. Gossip would notice too late, and does not test the brokers.
 func (h *History) watchRegistrars() {
-	for before := int32(0); sleep.For(h.done, shortWait) == nil; {
+	for before := int32(0); sleep.For(h.lifetime, shortWait) == nil; {
 		var answers atomic.Int32
-		each(h.cfg.Group().Others, func(r Registrar) {
+		forEachParallel(h.cfg.Group().Others, func(r Registrar) {
 			// The question which store a registrar uses serves as the ping.
 			if _, err := h.askOrigin(r, shortWait); err == nil {
 				answers.Add(1)

@@ -86,7 +86,7 @@ func TestOutage_makesNoKeeperOfAGatewayWithManyEnds(t *testing.T) {
 		wg.Go(func() { gateway.Publish(ctx) })
 		w.pass(100 * time.Millisecond)
 		w.named("r0").nodes.change(id, func(n *node) {
-			if n.keeps {
+			if n.managesRuns {
 				w.Error("the gateway counts as a node that keeps runs")
 			}
 		})

@@ -137,7 +137,7 @@ func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, e
 	if len(failed) > 0 {
 		return failed[0].Outcome(), nil
 	}
-	return p.success(ctx, owner, startOfTree(root))
+	return p.successUnlessTrimmed(ctx, owner, startOfTree(root))
 }
 
 // startOfTree returns a time before which root had no descendants. That is when root started, unless it never did, or
@@ -152,7 +152,7 @@ func startOfTree(root *journal.Run) time.Time {
 // successUnlessTrimmed returns the outcome of a set of finished runs in which the store shows no failure. None of them
 // ended before since. The outcome is lost if a limit on the history's age or size removed runs of owner after that
 // time, because one of those may have failed.
-func (p past) success(ctx context.Context, owner string, since time.Time) (*queue.Outcome, error) {
+func (p past) successUnlessTrimmed(ctx context.Context, owner string, since time.Time) (*queue.Outcome, error) {
 	oldest, isTrimmed, err := p.entries.Covers(ctx, owner)
 	if isTrimmed && since.Before(oldest) {
 		return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has all of its runs"}, err
@@ -208,7 +208,7 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 		return &queue.Outcome{State: journal.RunOK}, nil
 	}
 	// Without an announced size, only the reach of the history tells whether runs may be missing.
-	return p.success(ctx, owner, jobs.Since)
+	return p.successUnlessTrimmed(ctx, owner, jobs.Since)
 }
 
 // size returns the number of jobs that owner announced for a batch, and how long ago that was. Both are zero without an

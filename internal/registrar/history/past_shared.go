@@ -188,7 +188,7 @@ func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.
 	for _, e := range shared.Runs {
 		starts = append(starts, startOfTree(&e.Record.Run))
 	}
-	end, err := p.success(ctx, shared.Owner, slices.MinFunc(starts, time.Time.Compare))
+	end, err := p.successUnlessTrimmed(ctx, shared.Owner, slices.MinFunc(starts, time.Time.Compare))
 	return end, isOpen, err
 }
 

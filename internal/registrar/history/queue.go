@@ -54,7 +54,7 @@ func (h *History) takers() map[identity.NodeID]bool {
 	takes := make(map[identity.NodeID]bool)
 	for id, n := range h.nodeSnapshot().nodes {
 		if n.answered && !n.isSilent {
-			takes[id] = n.takes
+			takes[id] = n.takesQueued
 		}
 	}
 	return takes
@@ -63,10 +63,10 @@ func (h *History) takers() map[identity.NodeID]bool {
 // managerNodes returns up to maxManagerNodes nodes that manage runs and answer. Of those that take runs from the queue,
 // the one with the lowest uuid comes first, so that all registrars choose the same node.
 func (c nodeSnapshot) managerNodes() []identity.NodeID {
-	all := c.where(func(n node) bool { return n.keeps && !n.isSilent })
+	all := c.where(func(n node) bool { return n.managesRuns && !n.isSilent })
 	first := -1
 	for i, id := range all {
-		if c.nodes[id].takes && (first < 0 || bytes.Compare(id.UUID[:], all[first].UUID[:]) < 0) {
+		if c.nodes[id].takesQueued && (first < 0 || bytes.Compare(id.UUID[:], all[first].UUID[:]) < 0) {
 			first = i
 		}
 	}
@@ -79,7 +79,7 @@ func (c nodeSnapshot) managerNodes() []identity.NodeID {
 // serversIn returns the nodes in c that manage runs, answer, and belong to servers rather than worker machines.
 // Draining ones are included. They are sorted by uuid, so that all registrars choose the same node.
 func (h *History) serversIn(c nodeSnapshot) []identity.NodeID {
-	all := c.where(func(n node) bool { return n.keeps && !n.isSilent })
+	all := c.where(func(n node) bool { return n.managesRuns && !n.isSilent })
 	all = slices.DeleteFunc(all, func(id identity.NodeID) bool { return !h.cfg.IsServer(id) })
 	slices.SortFunc(all, func(a, b identity.NodeID) int { return bytes.Compare(a.UUID[:], b.UUID[:]) })
 	return all
@@ -98,7 +98,7 @@ func (h *History) StandIn(id, owner string) error {
 	}
 	q := journal.RunQuery{ID: id, By: owner, States: journal.RunQueued, Limit: 1}
 	// A slow store must not hold up the caller's search for running work.
-	reading, stopReading := context.WithTimeout(h.done, standInWait)
+	reading, stopReading := context.WithTimeout(h.lifetime, standInWait)
 	defer stopReading()
 	// Stored marks the runs of the registrars' queue. One match is enough, because one placeholder covers all runs of
 	// an owner.
@@ -110,7 +110,7 @@ func (h *History) StandIn(id, owner string) error {
 	if id != "" {
 		selection = queue.Selection{Run: found[0].ID(), Owner: found[0].Record.Run.By}
 	}
-	managerNodes := slices.DeleteFunc(c.managerNodes(), func(n identity.NodeID) bool { return !c.nodes[n].takes })
+	managerNodes := slices.DeleteFunc(c.managerNodes(), func(n identity.NodeID) bool { return !c.nodes[n].takesQueued })
 	// Only servers may cancel all runs of an owner. IsServer is nil if every node has that right.
 	if id == "" && h.cfg.IsServer != nil {
 		managerNodes = h.serversIn(c)
@@ -118,7 +118,7 @@ func (h *History) StandIn(id, owner string) error {
 	if len(managerNodes) == 0 {
 		return fmt.Errorf("run %s waits in the queue, and no node is up to stand for it; cancel it as a run", journal.Short(found[0].ID()))
 	}
-	ctx, stop := context.WithTimeout(h.done, standInWait)
+	ctx, stop := context.WithTimeout(h.lifetime, standInWait)
 	defer stop()
 	if _, err := h.cfg.Bus.Request(ctx, queue.NoticeSubject(h.cfg.Realm, managerNodes[0].UUID), queue.Marshal(queue.Notice{StandIn: &selection})); err != nil {
 		return fmt.Errorf("node %v does not answer", managerNodes[0])

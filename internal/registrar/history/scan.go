@@ -13,11 +13,11 @@ func (h *History) Scan(q journal.RunQuery) journal.RunList {
 		return h.withCalls(q, h.Scan)
 	}
 	c := h.nodeSnapshot()
-	f, _ := h.stored(q, c) // f.Incomplete has the error.
+	f, _ := h.readRuns(q, c) // f.Incomplete has the error.
 	list := journal.RunList{Runs: make([]journal.Run, len(f.Entries)), More: f.More, Doubt: uncertain.Reason(f.Incomplete), Oldest: f.Oldest.UTC(), Trimmed: f.Trimmed}
 	for i, e := range f.Entries {
 		// A run whose node does not answer is shown as unknown.
-		list.Runs[i] = c.judge(e)
+		list.Runs[i] = c.displayedRun(e)
 		if !q.Private {
 			list.Runs[i].Summary = ""
 		}

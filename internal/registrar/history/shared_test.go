@@ -114,7 +114,7 @@ func TestLeaderTerm_undoesNoLaterEntry(t *testing.T) {
 		lost, taken := waitingRun(), moved(waitingRun(), "a")
 		verdict := lost.Record.Run
 		verdict.State = journal.RunLost
-		w.check(leaderTerm.Commit(w.Context(), entries(partial(verdict, store.Declared), taken)))
+		w.check(leaderTerm.Commit(w.Context(), entries(partialEntry(verdict, store.Declared), taken)))
 		usurper := moved(taken, "b") // Only a further move lets another node speak for a run.
 		usurper.Record.Run.Moves, usurper.Record.Run.State = taken.Record.Run.Moves, journal.RunOK
 		w.check(leaderTerm.Commit(w.Context(), entries(usurper, moved(lost, "a"))))

@@ -113,7 +113,7 @@ func TestStore_endsWithTheLastReportInAnyOrder(t *testing.T) {
 				if source == store.FromReport {
 					return reportOf(r)
 				}
-				return partial(r, source)
+				return partialEntry(r, source)
 			}
 			all := []*store.Entry{
 				on(nodeA, 0, journal.RunQueued, store.FromEvent), on(nodeA, 0, journal.RunQueued, store.FromReport), on(nodeA, 0, journal.RunLost, store.FromReport),
@@ -142,7 +142,7 @@ func TestStore_keepsWhatOnlyAnEarlierEntryHas(t *testing.T) {
 		first := reportOf(run)
 		first.Record.Key = journal.Hash{1}
 		s.write(first)
-		s.write(partial(journal.Run{ID: run.ID, Node: nodeA, State: journal.RunOK}, store.FromEvent))
+		s.write(partialEntry(journal.Run{ID: run.ID, Node: nodeA, State: journal.RunOK}, store.FromEvent))
 		if r := s.whole(run.ID).Record; r.Run.State != journal.RunOK || r.Run.Label != "night" || string(r.Args) != `"argument"` {
 			s.Errorf("after the event it has %+v", r)
 		}
@@ -265,7 +265,7 @@ func TestStore_K6_holdsAKeyForItsTime(t *testing.T) {
 			claim := journal.Claim{Key: journal.Hash{byte(i + 1)}, Run: identity.New(), Attempt: identity.New(), Node: nodeA}
 			s.write(&store.Entry{Claim: &claim, Released: c.isReleased, Age: c.claimAge})
 			if c.state != "" {
-				e := partial(journal.Run{ID: claim.Run, Node: nodeA, State: c.state}, store.FromList)
+				e := partialEntry(journal.Run{ID: claim.Run, Node: nodeA, State: c.state}, store.FromList)
 				e.Age = c.runAge
 				s.write(e)
 			}
@@ -280,7 +280,7 @@ func TestStore_K6_holdsAKeyForItsTime(t *testing.T) {
 func TestStore_H4_tellsOfARunThatWasDeclaredLost(t *testing.T) {
 	eachStore(t, func(s subject) {
 		run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunLost}
-		s.write(partial(run, store.Declared))
+		s.write(partialEntry(run, store.Declared))
 		run.State, run.Moves = journal.RunRunning, 3
 		var lost []identity.UUID
 		var storing sync.WaitGroup

@@ -194,7 +194,7 @@ func TestStore_S24_onlyATrueEndReplacesAVerdict(t *testing.T) {
 				run.Moves += queue.CancelVersionStep
 				given.Waiting = &queue.Waiting{Cancel: new(journal.KeptCancel)}
 			}
-			all["verdict"], all["listed"] = given.Lose(time.Now(), "is silent"), partial(all["ok"].Record.Run, store.FromList)
+			all["verdict"], all["listed"] = given.Lose(time.Now(), "is silent"), partialEntry(all["ok"].Record.Run, store.FromList)
 			s.write(given)
 			for step := range strings.FieldsSeq(steps) {
 				s.write(all[step])

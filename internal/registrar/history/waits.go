@@ -39,7 +39,7 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 	if failed := h.unanswered.Load(); failed != nil && now.Sub(*failed) < waitsPause {
 		return
 	}
-	ctx, stop := context.WithTimeout(h.done, shortWait)
+	ctx, stop := context.WithTimeout(h.lifetime, shortWait)
 	defer stop()
 	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Waiters(waiters))
 	if err != nil {

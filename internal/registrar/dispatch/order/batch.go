@@ -27,7 +27,7 @@ type batch struct {
 	lanes   map[*lane]bool
 	working int
 	exempt  int  // How many of these do not count for the limit.
-	isOpen  bool // It had room when its lanes were last reviewed.
+	hadRoom bool // It had room when its lanes were last reviewed.
 }
 
 // limit returns how many runs of b may run at once, or zero for no limit. An explicit setting overrides the limit that
@@ -61,30 +61,30 @@ func (m *Machine) batchOf(k Kind) *batch {
 	key := BatchKey{k.Batch, k.Owner()}
 	if m.batches[key] == nil {
 		b := &batch{key: key, setting: m.settings[key], lanes: make(map[*lane]bool)}
-		b.isOpen = b.room() > 0
+		b.hadRoom = b.room() > 0
 		m.batches[key] = b
-		m.owners[key.ID]++
+		m.batchesWithID[key.ID]++
 	}
 	return m.batches[key]
 }
 
-// reviewBatch must follow each change to the counts or settings of b. If b switched between having room and being
+// reindexBatch must follow each change to the counts or settings of b. If b switched between having room and being
 // blocked, its lanes enter or leave the heaps of startable runs. A batch without runs is forgotten, unless a nested
 // call already did that. A lane is a list of waiting runs that differ only in their ids.
-func (m *Machine) reviewBatch(b *batch) {
-	if isOpen := b.room() > 0; isOpen != b.isOpen {
-		b.isOpen = isOpen
+func (m *Machine) reindexBatch(b *batch) {
+	if isOpen := b.room() > 0; isOpen != b.hadRoom {
+		b.hadRoom = isOpen
 		for l := range b.lanes {
 			// An empty lane is just getting its first run, and reindexing would delete it.
 			if l.len() > 0 {
-				m.review(l)
+				m.reindexLane(l)
 			}
 		}
 	}
 	if len(b.lanes) == 0 && b.working == 0 && m.batches[b.key] == b {
 		delete(m.batches, b.key)
-		if m.owners[b.key.ID]--; m.owners[b.key.ID] == 0 {
-			delete(m.owners, b.key.ID)
+		if m.batchesWithID[b.key.ID]--; m.batchesWithID[b.key.ID] == 0 {
+			delete(m.batchesWithID, b.key.ID)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func (m *Machine) Set(key BatchKey, s Setting) {
 	}
 	if b := m.batches[key]; b != nil {
 		b.setting = s
-		m.reviewBatch(b)
+		m.reindexBatch(b)
 	}
 }
 
@@ -111,7 +111,7 @@ type Batch struct {
 }
 
 // HasBatch reports whether a run of a batch with that id waits or works.
-func (m *Machine) HasBatch(id identity.UUID) bool { return m.owners[id] > 0 }
+func (m *Machine) HasBatch(id identity.UUID) bool { return m.batchesWithID[id] > 0 }
 
 // IsOpen reports whether the owner in key has a waiting or running run in that batch.
 func (m *Machine) IsOpen(key BatchKey) bool { return m.batches[key] != nil }

@@ -13,10 +13,10 @@ type groupKey struct{ owner, name string }
 // A group has runs of which one works at a time. Its members are parked in their lanes, except for the first one while
 // none works.
 type group struct {
-	key     groupKey
-	members []member // Those that wait, in the order of their arrival.
-	working []identity.UUID
-	ending  int // Replacements whose waiting runs have not ended yet, and pauses.
+	key      groupKey
+	members  []member // Those that wait, in the order of their arrival.
+	working  []identity.UUID
+	blockers int // Replacements whose waiting runs have not ended yet, and pauses.
 }
 
 // A member is a waiting run of a group.
@@ -74,10 +74,10 @@ func (m *Machine) NextOrder(r *Run, now int64) int64 {
 // joinGroup inserts r into its group, whose runs start one at a time by order of arrival. r must be parked (not
 // startable) in its lane l. While loading, it only appends, and sorting follows later. A new first member takes the
 // turn from the previous one. A run on hold replaces nothing.
-func (m *Machine) join(r *Run, l *lane) {
+func (m *Machine) joinGroup(r *Run, l *lane) {
 	g, next := m.groupOf(r), member{r.ID, l, r.Order, r.Replace && !r.Held}
 	m.grouped[r.ID] = g
-	m.size += memberCost + len(r.Group)
+	m.memoryBytes += memberCost + len(r.Group)
 	i := len(g.members)
 	if !m.isLoading {
 		i, _ = slices.BinarySearchFunc(g.members, next, compareMembers)
@@ -88,25 +88,26 @@ func (m *Machine) join(r *Run, l *lane) {
 		m.replacing[g] = true
 	}
 	if i == 0 {
-		m.demote(g)
+		m.blockFirstInGroup(g)
 	}
 	g.members = slices.Insert(g.members, i, next)
-	m.promote(g)
+	m.unblockFirstInGroup(g)
 }
 
 // leaveGroup removes the waiting run id from its group g, which may make the next run startable. The caller must first
 // remove the run from its lane.
-func (m *Machine) leave(g *group, id identity.UUID) {
+func (m *Machine) leaveGroup(g *group, id identity.UUID) {
 	delete(m.grouped, id)
-	m.size -= memberCost + len(g.key.name)
+	m.memoryBytes -= memberCost + len(g.key.name)
 	g.members = without(g.members, g.indexOf(id))
-	m.promote(g)
+	m.unblockFirstInGroup(g)
 }
 
-// promote makes the first waiting run of g startable, if it is still parked, or forgets g if it is empty. It does
-// nothing while the machine loads, a run of g is running, or g is blocked by a pause or an unfinished replacement.
-func (m *Machine) promote(g *group) {
-	if m.isLoading || len(g.working)+g.ending > 0 {
+// unblockFirstInGroup makes the first waiting run of g startable, if it is still parked, or forgets g if it is empty.
+// It does nothing while the machine loads, a run of g is running, or g is blocked by a pause or an unfinished
+// replacement.
+func (m *Machine) unblockFirstInGroup(g *group) {
+	if m.isLoading || len(g.working)+g.blockers > 0 {
 		return
 	}
 	switch {
@@ -116,16 +117,16 @@ func (m *Machine) promote(g *group) {
 	// The run moves from its lane's parked list to the ready list. remove reports false if it moved before.
 	case g.members[0].lane.parked.remove(g.members[0].id):
 		g.members[0].lane.ready.add(g.members[0].id, false /* isSortedLater */)
-		m.review(g.members[0].lane)
+		m.reindexLane(g.members[0].lane)
 	}
 }
 
-// demote parks the first waiting run of g again, if it was startable, because it is no longer that run's turn. While
-// the machine loads, all members are parked anyway.
-func (m *Machine) demote(g *group) {
+// blockFirstInGroup parks the first waiting run of g again, if it was startable, because it is no longer that run's
+// turn. While the machine loads, all members are parked anyway.
+func (m *Machine) blockFirstInGroup(g *group) {
 	if !m.isLoading && len(g.members) > 0 && g.members[0].lane.ready.remove(g.members[0].id) {
 		g.members[0].lane.parked.add(g.members[0].id, false /* isSortedLater */)
-		m.review(g.members[0].lane)
+		m.reindexLane(g.members[0].lane)
 	}
 }
 
@@ -141,8 +142,8 @@ type Replacement struct {
 
 // Replaced says that the waiting runs of r have ended. If the newer run began before that, they could outlast it.
 func (m *Machine) Replaced(r Replacement) {
-	r.group.ending--
-	m.promote(r.group)
+	r.group.blockers--
+	m.unblockFirstInGroup(r.group)
 }
 
 // Replacements returns the runs that newer runs of their groups supersede since the last call. Call it between Add and
@@ -162,8 +163,8 @@ func (m *Machine) Replacements() (all []Replacement) {
 		}
 		r := Replacement{Run: g.members[last].id, By: g.members[last].lane.By, Working: slices.Clone(g.working), group: g}
 		if last > 0 {
-			m.demote(g)
-			g.ending++
+			m.blockFirstInGroup(g)
+			g.blockers++
 		}
 		// Each removal also takes the run out of g.members.
 		for range last {
@@ -181,13 +182,13 @@ func (m *Machine) Replacements() (all []Replacement) {
 func (m *Machine) PauseGroups() (resume func()) {
 	idle := slices.DeleteFunc(slices.Collect(maps.Values(m.groups)), func(g *group) bool { return len(g.working) > 0 })
 	for _, g := range idle {
-		m.demote(g)
-		g.ending++
+		m.blockFirstInGroup(g)
+		g.blockers++
 	}
 	return func() {
 		for _, g := range idle {
-			g.ending--
-			m.promote(g)
+			g.blockers--
+			m.unblockFirstInGroup(g)
 		}
 		idle = nil
 	}

@@ -50,20 +50,20 @@ type nodeHealth struct {
 type record struct {
 	streak
 	node         *nodeHealth
-	rate         float64 // Of failures.
+	failureRate  float64 // Of failures.
 	hasSucceeded bool
-	worked       time.Duration // The longest that a run was seen to work since the last failure.
+	longestRun   time.Duration // The longest that a run was seen to work since the last failure.
 	used         time.Time
 }
 
 // A streak is a row of failures.
 type streak struct {
-	failures int
-	proofs   int           // How many of the runs have then succeeded on another node.
-	since    time.Time     // Of the first failure.
-	took     time.Duration // How long the latest failure took.
-	trials   int
-	next     time.Time // When the node may get another trial.
+	failures           int
+	successesElsewhere int           // How many of the runs have then succeeded on another node.
+	since              time.Time     // Of the first failure.
+	took               time.Duration // How long the latest failure took.
+	trials             int
+	nextTrial          time.Time // When the node may get another trial.
 }
 
 // longEnough returns how long a run must keep running to count as healthy: much longer than the latest failure took.
@@ -94,7 +94,7 @@ func (h *Health) useRecord(now time.Time, subqueue Subqueue, node identity.NodeI
 	r := n.owners[subqueue.Owner]
 	if r == nil {
 		// Until runs end there, a node is assumed to fail at firstRate.
-		r = &record{node: n, rate: firstRate}
+		r = &record{node: n, failureRate: firstRate}
 		n.owners[subqueue.Owner] = r
 	}
 	h.now, r.used = now, now
@@ -113,17 +113,17 @@ type Outcome struct {
 // proof against that node. A failure extends the streak, unless the same run already failed here.
 func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o Outcome) {
 	r := h.useRecord(now, subqueue, node)
-	r.rate -= r.rate / rateWindow
+	r.failureRate -= r.failureRate / rateWindow
 	if !o.HasFailed {
 		r.streak = streak{}
 		r.hasSucceeded, r.node.hasSucceeded = true, true
 		r.node.wentWell = now
 		if earlier := h.findRecord(subqueue, o.FailedOn); earlier != nil && earlier.failures > 0 {
-			earlier.proofs++
+			earlier.successesElsewhere++
 		}
 		return
 	}
-	r.rate += 1.0 / rateWindow
+	r.failureRate += 1.0 / rateWindow
 	// A repeated failure of one run may be due to its input, and says nothing new about the node.
 	if r.failures > 0 && o.FailedOn == node {
 		return
@@ -134,7 +134,7 @@ func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o
 	r.failures++
 	// A run that later lasts much longer than this failure took shows that the node works again.
 	r.took = now.Sub(o.Began)
-	r.worked = 0
+	r.longestRun = 0
 }
 
 // Works records that a run is still running on node. A run that lasts much longer than the failures took ends the
@@ -147,7 +147,7 @@ func (h *Health) Works(now time.Time, subqueue Subqueue, node identity.NodeID, b
 		return
 	}
 	age := now.Sub(began)
-	r.worked = max(r.worked, age)
+	r.longestRun = max(r.longestRun, age)
 	if age < r.longEnough() {
 		return
 	}
@@ -163,7 +163,7 @@ func (r *record) servesOthers() bool { return r.node.wentWell.After(r.since) }
 
 // isTrusted reports whether the earlier successes of the node still outweigh the streak of r.
 func (r *record) isTrusted() bool {
-	return r.node.hasSucceeded && r.trials < quickTrials && r.proofs < minFailures
+	return r.node.hasSucceeded && r.trials < quickTrials && r.successesElsewhere < minFailures
 }
 
 // assess decides whether the failure streak of r is the node's fault rather than that of the inputs. Short streaks are
@@ -178,13 +178,13 @@ func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 		return false, false
 	}
 	// The only remaining node of an actor cannot be worse than another.
-	if r.proofs >= minFailures && len(h.actors[subqueue.Actor]) > 1 {
+	if r.successesElsewhere >= minFailures && len(h.actors[subqueue.Actor]) > 1 {
 		return true, true
 	}
 	compareWith := func(other *record) {
-		if other.failures < minFailures && math.Pow(other.rate, float64(r.failures)) < unlikely {
+		if other.failures < minFailures && math.Pow(other.failureRate, float64(r.failures)) < unlikely {
 			isWorse = true
-			isProven = isProven || other.hasSucceeded || other.worked >= r.longEnough()
+			isProven = isProven || other.hasSucceeded || other.longestRun >= r.longEnough()
 		}
 	}
 	for _, n := range h.actors[subqueue.Actor] {
@@ -213,7 +213,7 @@ func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, w
 	switch {
 	case !isWorse:
 		return wanted, true
-	case now.Before(r.next):
+	case now.Before(r.nextTrial):
 		return 0, false
 	case isProven:
 		longest = maxPause
@@ -221,7 +221,7 @@ func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, w
 		longest = firstPause
 	}
 	// The cap on the shift prevents an overflow.
-	r.next = now.Add(min(firstPause<<min(r.trials, 8), longest))
+	r.nextTrial = now.Add(min(firstPause<<min(r.trials, 8), longest))
 	r.trials++
 	return 1, false
 }
@@ -252,7 +252,7 @@ func (h *Health) Failing(actor string) (names []string) {
 	for node, n := range h.actors[actor] {
 		for owner, r := range n.owners {
 			_, isProven := h.assess(Subqueue{actor, owner}, r)
-			if isProven && (r.proofs >= minFailures || !r.servesOthers()) {
+			if isProven && (r.successesElsewhere >= minFailures || !r.servesOthers()) {
 				names = append(names, node.Name)
 				break
 			}

@@ -23,9 +23,9 @@ func (l *lane) len() int { return len(l.ready) + len(l.parked) }
 
 func (l *lane) cost() int { return laneCost + len(l.Actor) + len(l.Endpoint) + len(l.By) }
 
-// room returns how many runs of l could start now: none if they are on hold or not due, and no more than their batch
-// allows.
-func (l *lane) room() int {
+// startable returns how many runs of l could start now: none if they are on hold or not due, and no more than their
+// batch allows.
+func (l *lane) startable() int {
 	switch {
 	case l.Held || l.Later:
 		return 0
@@ -44,8 +44,8 @@ func (l *lane) oldest() identity.UUID {
 	return l.ready[0]
 }
 
-// since returns an id with the time since which the oldest run of l has waited.
-func (l *lane) since() identity.UUID { return cmp.Or(l.Due, l.oldest()) }
+// waitingSince returns an id with the time since which the oldest run of l has waited.
+func (l *lane) waitingSince() identity.UUID { return cmp.Or(l.Due, l.oldest()) }
 
 // before reports whether the first run of l begins before that of other. The higher priority wins, and then the lower
 // id, which is the older run. Both lanes must have a ready run.

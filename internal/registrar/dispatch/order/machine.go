@@ -61,24 +61,24 @@ type Subqueue struct{ Actor, Owner string }
 
 // A Machine holds the runs that wait or work. Use [New] to make one.
 type Machine struct {
-	lanes     map[Kind]*lane
-	subqueues map[Subqueue]map[string]*laneHeap // By endpoint. It has only heaps with lanes.
-	batches   map[BatchKey]*batch
-	owners    map[identity.UUID]int // How many batches have each id.
-	settings  map[BatchKey]Setting
-	groups    map[groupKey]*group
-	grouped   map[identity.UUID]*group // The groups of waiting runs.
-	working   map[identity.UUID]worker
-	waiting   map[string]int // By actor.
+	lanes         map[Kind]*lane
+	subqueues     map[Subqueue]map[string]*laneHeap // By endpoint. It has only heaps with lanes.
+	batches       map[BatchKey]*batch
+	batchesWithID map[identity.UUID]int // How many batches have each id.
+	settings      map[BatchKey]Setting
+	groups        map[groupKey]*group
+	grouped       map[identity.UUID]*group // The groups of waiting runs.
+	working       map[identity.UUID]runningRun
+	waiting       map[string]int // By actor.
 
-	changed   map[Subqueue]bool // Subqueues of which more runs may be able to begin.
-	replacing map[*group]bool   // Groups in which a run may have others to replace.
-	size      int
-	isLoading bool
+	changed     map[Subqueue]bool // Subqueues of which more runs may be able to begin.
+	replacing   map[*group]bool   // Groups in which a run may have others to replace.
+	memoryBytes int
+	isLoading   bool
 }
 
-// A worker is a run that a node has.
-type worker struct {
+// A runningRun is a run that a node has.
+type runningRun struct {
 	kind     Kind
 	batch    *batch // Nil without one.
 	group    *group // Likewise.
@@ -98,8 +98,8 @@ func New() *Machine {
 	return &Machine{
 		lanes: make(map[Kind]*lane), subqueues: make(map[Subqueue]map[string]*laneHeap), batches: make(map[BatchKey]*batch),
 		settings: make(map[BatchKey]Setting), groups: make(map[groupKey]*group), grouped: make(map[identity.UUID]*group),
-		working: make(map[identity.UUID]worker), waiting: make(map[string]int), changed: make(map[Subqueue]bool),
-		replacing: make(map[*group]bool), owners: make(map[identity.UUID]int), isLoading: true,
+		working: make(map[identity.UUID]runningRun), waiting: make(map[string]int), changed: make(map[Subqueue]bool),
+		replacing: make(map[*group]bool), batchesWithID: make(map[identity.UUID]int), isLoading: true,
 	}
 }
 
@@ -110,16 +110,16 @@ func (m *Machine) Loaded() {
 	for _, l := range m.lanes {
 		slices.SortFunc(l.ready, compare)
 		slices.SortFunc(l.parked, compare)
-		m.review(l)
+		m.reindexLane(l)
 	}
 	for _, g := range m.groups {
 		slices.SortFunc(g.members, compareMembers)
-		m.promote(g)
+		m.unblockFirstInGroup(g)
 	}
 }
 
 // Size returns roughly how many bytes of memory the waiting runs take.
-func (m *Machine) Size() int { return m.size }
+func (m *Machine) Size() int { return m.memoryBytes }
 
 // Waiting returns how many runs wait for actors with that name.
 func (m *Machine) Waiting(actor string) int { return m.waiting[actor] }
@@ -137,17 +137,17 @@ func (m *Machine) Add(r *Run) {
 	l := m.laneOf(r.Kind)
 	if r.AtOnce > 0 && l.batch != nil && compare(r.ID, l.batch.newest) > 0 {
 		l.batch.atOnce, l.batch.newest = r.AtOnce, r.ID
-		m.reviewBatch(l.batch)
+		m.reindexBatch(l.batch)
 	}
 	m.waiting[r.Actor]++
-	m.size += runCost
+	m.memoryBytes += runCost
 	if r.Group != "" {
 		l.parked.add(r.ID, m.isLoading)
-		m.join(r, l)
+		m.joinGroup(r, l)
 		return
 	}
 	l.ready.add(r.ID, m.isLoading)
-	m.review(l)
+	m.reindexLane(l)
 }
 
 // Remove removes r if it waits.
@@ -168,7 +168,7 @@ func (m *Machine) RemoveAll(ids []identity.UUID) {
 		before := len(l.ready)
 		l.ready = slices.DeleteFunc(l.ready, func(id identity.UUID) bool { return gone.has(id) && m.grouped[id] == nil })
 		if len(l.ready) < before {
-			m.shrink(l, before-len(l.ready))
+			m.noteRemoved(l, before-len(l.ready))
 		}
 	}
 	for _, id := range ids {
@@ -196,20 +196,20 @@ func (m *Machine) remove(l *lane, id identity.UUID) {
 	if !l.ready.remove(id) {
 		l.parked.remove(id)
 	}
-	m.shrink(l, 1)
+	m.noteRemoved(l, 1)
 	if g := m.grouped[id]; g != nil {
-		m.leave(g, id)
+		m.leaveGroup(g, id)
 	}
 }
 
 // noteRemoved updates the counts after n runs were removed from the lane l, and then the lane's place in the dispatch
 // order.
-func (m *Machine) shrink(l *lane, n int) {
-	m.size -= n * runCost
+func (m *Machine) noteRemoved(l *lane, n int) {
+	m.memoryBytes -= n * runCost
 	if m.waiting[l.Actor] -= n; m.waiting[l.Actor] == 0 {
 		delete(m.waiting, l.Actor)
 	}
-	m.review(l)
+	m.reindexLane(l)
 }
 
 // Take removes the next startable run of a subqueue for one of the endpoints, and marks it as running. ok is false if
@@ -221,7 +221,7 @@ func (m *Machine) Take(subqueue Subqueue, endpoints []string) (id identity.UUID,
 	}
 	id = first.ready[0]
 	// This comes first, or the removal would let the group's next run start, and forget an empty batch.
-	m.work(id, worker{kind: first.Kind, batch: first.batch, group: m.grouped[id]})
+	m.markRunning(id, runningRun{kind: first.Kind, batch: first.batch, group: m.grouped[id]})
 	m.remove(first, id)
 	return id, true
 }
@@ -259,7 +259,7 @@ func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUI
 		for _, l := range s.lanes {
 			if l.ready.has(id) {
 				// This comes first, or the removal would let the group's next run start, and forget an empty batch.
-				m.work(id, worker{kind: l.Kind, batch: l.batch, group: m.grouped[id]})
+				m.markRunning(id, runningRun{kind: l.Kind, batch: l.batch, group: m.grouped[id]})
 				m.remove(l, id)
 				return true
 			}
@@ -270,22 +270,22 @@ func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUI
 
 // Work adds a run that is already on a node, so that it occupies its batch and its group.
 func (m *Machine) Work(r *Run) {
-	w := worker{kind: r.Kind, batch: m.batchOf(r.Kind)}
+	w := runningRun{kind: r.Kind, batch: m.batchOf(r.Kind)}
 	if r.Group != "" {
 		w.group = m.groupOf(r)
 	}
-	m.work(r.ID, w)
+	m.markRunning(r.ID, w)
 }
 
-// work marks a run as running. It then counts against the limit of its batch, and blocks its group.
-func (m *Machine) work(id identity.UUID, w worker) {
+// markRunning marks a run as running. It then counts against the limit of its batch, and blocks its group.
+func (m *Machine) markRunning(id identity.UUID, w runningRun) {
 	m.working[id] = w
 	if w.batch != nil {
 		w.batch.working++
-		m.reviewBatch(w.batch)
+		m.reindexBatch(w.batch)
 	}
 	if g := w.group; g != nil {
-		m.demote(g)
+		m.blockFirstInGroup(g)
 		g.working = append(g.working, id)
 	}
 }
@@ -298,11 +298,11 @@ func (m *Machine) End(id identity.UUID) {
 	delete(m.working, id)
 	if w.batch != nil {
 		w.batch.working--
-		m.reviewBatch(w.batch)
+		m.reindexBatch(w.batch)
 	}
 	if g := w.group; g != nil {
 		g.working = slices.DeleteFunc(g.working, func(other identity.UUID) bool { return other == id })
-		m.promote(g)
+		m.unblockFirstInGroup(g)
 	}
 }
 
@@ -343,7 +343,7 @@ func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 		if l.Held || l.Later || l.Lasts {
 			continue
 		}
-		for l.len() > 0 && compare(l.since(), limit) < 0 {
+		for l.len() > 0 && compare(l.waitingSince(), limit) < 0 {
 			id := l.oldest()
 			all = append(all, id)
 			m.remove(l, id)
@@ -366,7 +366,7 @@ func (m *Machine) Ready(subqueue Subqueue) map[string]int {
 	ready := make(map[string]int)
 	for endpoint, s := range m.subqueues[subqueue] {
 		for _, l := range s.lanes[:min(len(s.lanes), lanes)] {
-			ready[endpoint] += l.room()
+			ready[endpoint] += l.startable()
 		}
 	}
 	return ready
@@ -406,11 +406,11 @@ func (m *Machine) Counts() map[string]Count {
 		// While Waiting equals Later, no due run was seen yet, so Oldest is still unset.
 		if l.Later {
 			c.Later += l.len()
-		} else if c.Waiting == c.Later || compare(l.since(), c.Oldest) < 0 {
-			c.Oldest = l.since()
+		} else if c.Waiting == c.Later || compare(l.waitingSince(), c.Oldest) < 0 {
+			c.Oldest = l.waitingSince()
 		}
 		c.Waiting += l.len()
-		c.Ready += l.room()
+		c.Ready += l.startable()
 		if l.Held {
 			c.Held += l.len()
 		}
@@ -431,7 +431,7 @@ func (m *Machine) laneOf(k Kind) *lane {
 	if l == nil {
 		l = &lane{Kind: k, batch: m.batchOf(k)}
 		m.lanes[k] = l
-		m.size += l.cost()
+		m.memoryBytes += l.cost()
 		if l.batch != nil {
 			l.batch.lanes[l] = true
 		}
@@ -439,16 +439,16 @@ func (m *Machine) laneOf(k Kind) *lane {
 	return l
 }
 
-// review must follow each change to the lane l. A lane is in its endpoint's heap exactly while one of its runs can
-// start, so review adds, moves or removes it, and flags the subqueue for new offers. Empty heaps and lanes are deleted,
-// unless a nested call already did that. While loading, the lanes are unsorted and review does nothing. A lane has the
+// reindexLane must follow each change to the lane l. A lane is in its endpoint's heap exactly while one of its runs can
+// start, so it adds, moves or removes it, and flags the subqueue for new offers. Empty heaps and lanes are deleted,
+// unless a nested call already did that. While loading, the lanes are unsorted and it does nothing. A lane has the
 // waiting runs that differ only in their ids, and Wanted is their endpoint with any further requirements.
-func (m *Machine) review(l *lane) {
+func (m *Machine) reindexLane(l *lane) {
 	if m.isLoading {
 		return
 	}
 	subqueue := Subqueue{l.Actor, l.Owner()}
-	switch isReady := l.room() > 0; {
+	switch isReady := l.startable() > 0; {
 	case isReady && l.heap != nil:
 		heap.Fix(l.heap, l.index)
 		m.changed[subqueue] = true
@@ -468,10 +468,10 @@ func (m *Machine) review(l *lane) {
 	}
 	if l.len() == 0 && m.lanes[l.Kind] == l {
 		delete(m.lanes, l.Kind)
-		m.size -= l.cost()
+		m.memoryBytes -= l.cost()
 		if l.batch != nil {
 			delete(l.batch.lanes, l)
-			m.reviewBatch(l.batch)
+			m.reindexBatch(l.batch)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (m *Machine) Obstacles(id identity.UUID, batch BatchKey) (o Obstacles) {
 		o.Group, o.Ahead = g.key.name, g.working[0]
 	case g.members[0].id != id:
 		o.Group, o.Ahead = g.key.name, g.members[0].id
-	case g.ending > 0:
+	case g.blockers > 0:
 		o.Group = g.key.name
 	}
 	return o

@@ -16,7 +16,7 @@ func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
 	} else {
 		w.batch.exempt--
 	}
-	m.reviewBatch(w.batch)
+	m.reindexBatch(w.batch)
 }
 
 // Behind returns, by actor name, how many waiting runs the running runs in working block, by occupying their group or
@@ -49,7 +49,7 @@ func (m *Machine) Behind(working []identity.UUID) map[string]int {
 	for b := range batches {
 		for l := range b.lanes {
 			// These runs are ready, but exceed what the batch's limit allows.
-			count(l, len(l.ready)-l.room())
+			count(l, len(l.ready)-l.startable())
 		}
 	}
 	return behind
