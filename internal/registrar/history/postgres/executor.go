@@ -70,7 +70,7 @@ func (e executor) with(more string) executor {
 	return e
 }
 
-// use calls f with an executor that has one connection.
+// use calls f with an executor that is bound to one connection: that of e, or else one borrowed from e's pool.
 func (e executor) use(ctx context.Context, f func(executor) error) error {
 	if e.conn != nil {
 		return f(e)
@@ -90,10 +90,12 @@ func (e executor) transact(ctx context.Context, f func(executor) error) error {
 // process.
 func (e executor) send(ctx context.Context, add func(*pgx.Batch)) error {
 	var b pgx.Batch
-	b.Queue(`SET transaction_isolation = 'read committed'`) // It ends with the transaction.
+	// This overrides the server's default, for this transaction only.
+	b.Queue(`SET transaction_isolation = 'read committed'`)
 	b.Queue(settings + e.more)
 	add(&b)
 	return e.use(ctx, func(e executor) error {
+		// Only a direct connection has this set of the statements that it has prepared.
 		prepared, isDirect := e.conn.PgConn().CustomData()[preparedKey].(map[string]bool)
 		for _, q := range b.QueuedQueries {
 			if isDirect && !prepared[q.SQL] && len(prepared) < maxPrepared {
@@ -144,12 +146,14 @@ func (p pending) Scan(targets ...any) error {
 
 // config returns the settings for a new connection, with freshly read credentials. By default, only a writable server
 // is accepted. After connecting, a query detects whether there is no pooler in between, which allows prepared
-// statements. The socket is closed when life ends, so that an unresponsive database cannot block a shutdown.
+// statements. The socket is closed when life ends, so that an unresponsive database cannot block a shutdown. name
+// identifies a direct connection in pg_stat_activity.
 func (a *Address) config(life context.Context, name string, timeout time.Duration) *pgx.ConnConfig {
 	cfg := a.fresh()
 	delete(cfg.RuntimeParams, "application_name") // pgbouncer would pass it on to clients that have none.
 	cfg.RuntimeParams["client_encoding"] = "UTF8"
-	cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe // It names no statements.
+	// This mode uses no named prepared statements, so it works behind a pooler.
+	cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	cfg.DescriptionCacheCapacity = maxPrepared
 	cfg.ConnectTimeout = cmp.Or(cfg.ConnectTimeout, timeout)
 	if cfg.ValidateConnect == nil {
@@ -159,6 +163,8 @@ func (a *Address) config(life context.Context, name string, timeout time.Duratio
 		ctx, stop := context.WithTimeout(ctx, timeout)
 		defer stop()
 		results, err := conn.Exec(ctx, fmt.Sprintf(directSettings, name, conn.PID())).ReadAll()
+		// The query returns a row only if the PID is the server's own, and not one made up by a pooler. The empty set
+		// of prepared statements marks the connection as direct.
 		if err == nil && len(results[0].Rows) > 0 {
 			conn.CustomData()[preparedKey] = make(map[string]bool)
 		}
@@ -190,9 +196,12 @@ func (c *boundConn) Close() error {
 	return c.Conn.Close()
 }
 
-// newPool returns a pool of at most size connections. It connects when they are needed.
+// newPool returns a pool of at most size connections. It connects when they are needed. Each new connection calls
+// config, and so gets the current URL and password.
 func newPool(config func() *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
-	pool, err := pgxpool.ParseConfig("") // Only this makes a usable configuration.
+	// pgxpool accepts only a configuration from ParseConfig. With an empty URL, that reads the PG* environment
+	// variables.
+	pool, err := pgxpool.ParseConfig("")
 	if err != nil {
 		return nil, errors.New("the variables that begin with PG do not describe a connection")
 	}
@@ -246,7 +255,7 @@ func despiteLocks(ctx context.Context, db executor, statement func() error) erro
 		if code := codeOf(err); code != codeLockTimedOut && code != codeDeadlock {
 			return err
 		}
-		// Without the privilege for that, the PostgreSQL session ends when its connection does.
+		// Retry even without the privilege to terminate sessions: a frozen one also ends when its connection does.
 		if _, failure := db.Exec(ctx, endFrozen); failure != nil && codeOf(failure) != codeNoPrivilege {
 			return err
 		}

@@ -22,6 +22,7 @@ import (
 func (s *Store) read(ctx context.Context, query func(context.Context) error) error {
 	return s.ask(ctx, func(ctx context.Context) error {
 		if s.outbox.Usage().Bytes > 0 {
+			// A write without entries waits until all earlier ones are committed.
 			if err := s.Write(ctx, nil); err != nil {
 				return err
 			}
@@ -64,7 +65,7 @@ func collect(ctx context.Context, db executor, sql string, args ...any) (found [
 	return found, nil
 }
 
-// heads returns the entries of a query that begins with its WHERE clause, without their bodies.
+// heads returns the entries that a WHERE clause selects, without their bodies (arguments, results and output).
 func (s *Store) heads(ctx context.Context, where string, args ...any) (found []*store.Entry, err error) {
 	err = s.read(ctx, func(ctx context.Context) (err error) {
 		found, err = collect(ctx, s.readers, `SELECT `+headColumns+` FROM tandem_entries e `+where, args...)
@@ -73,7 +74,7 @@ func (s *Store) heads(ctx context.Context, where string, args ...any) (found []*
 	return found, err
 }
 
-// Get returns the entry for each id, or nil. The record of a run has its body only if whole is set.
+// Get returns the entry for each id, or nil. A run includes its arguments, result and output only if whole is set.
 func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) (found []*store.Entry, err error) {
 	err = s.read(ctx, func(ctx context.Context) (err error) {
 		found, err = get(ctx, s.readers, ids, whole)
@@ -116,10 +117,12 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 // are roots, only they and their descendants count. SQL yields only candidates, so pages are read until enough pass
 // selects. A zero id ends the search, because as q.Before it would mean no bound.
 func (s *Store) RunsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
+	// A text that is neither an id nor the end of one matches no run.
 	if q.ID != "" && !journal.IsID(q.ID) {
 		return nil, false, nil
 	}
 	err = s.read(ctx, func(ctx context.Context) error {
+		// One extra row shows whether there are more. If selects rejects some, the following pages have the full size.
 		for size := q.Limit + 1; ; size = max(size, journal.MaxPage) {
 			sql, args := candidates(&q, size, roots...)
 			page, err := collect(ctx, s.readers, sql, args...)
@@ -170,6 +173,7 @@ func (f *filter) addTrees(roots []identity.UUID) {
 	}
 	f.args = append(f.args, uuids(roots))
 	isRoot := fmt.Sprintf(`id = ANY ($%d) AND kind = 'run'`, len(f.args))
+	// The column ancestors holds ids without dashes, separated by spaces. && tests whether two arrays overlap.
 	f.add(`(ancestors IS NOT NULL AND string_to_array(rtrim(ancestors), ' ') && ?::text[] OR `+isRoot+`)`, texts)
 }
 
@@ -179,6 +183,7 @@ func (f *filter) addTrees(roots []identity.UUID) {
 func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql string, args []any) {
 	f := &filter{args: []any{limit}}
 	f.addTrees(roots)
+	// Owners are indexed by the first part of their name (account, alice) and the first two (subaccount, alice/bob).
 	if sub := subaccountOf(q.By); sub != nil {
 		f.add(`subaccount = ?`, sub)
 	} else if q.By != "" {
@@ -194,10 +199,13 @@ func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql str
 		const isBelow = `ancestors IS NOT NULL AND string_to_array(rtrim(ancestors), ' ') @> ARRAY[?::text]`
 		f.add(`(`+isBelow+` OR id = ?::text::uuid AND kind = 'run')`, idtext.Digits(q.Tree.String()))
 	}
+	// q.ID may be just the end of an id. An index has the last six digits of all rows with requested set, that is,
+	// runs.
 	if q.ID != "" {
 		f.add(`requested IS NOT NULL AND right(id::text, 6) = right(?, 6) AND replace(id::text, '-', '') LIKE '%' || ?`, idtext.Digits(q.ID))
 	}
 	hasIndex := len(f.conditions) > 0
+	// Ids begin with their time in milliseconds, so a range of times is a range of ids.
 	if q.Before != (identity.UUID{}) {
 		f.add(`id < ?`, uuid(q.Before))
 	}
@@ -207,10 +215,12 @@ func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql str
 	if !q.Until.IsZero() {
 		f.add(`id <= ?`, uuid(store.FirstID(q.Until.Add(time.Millisecond))))
 	}
+	// onNodes are the states in which only runs that are assigned to a node can match.
 	states, onNodes := statesOf(q)
 	from := `SELECT ` + headColumns + ` FROM `
 	switch {
-	case q.ID != "": // The few rows with this tail are sorted. The planner must not go through all ids in order.
+	// OFFSET 0 makes the planner find the few matches first and sort them, instead of scanning all ids in order.
+	case q.ID != "":
 		return from + `(SELECT * FROM tandem_entries WHERE ` + f.String() + ` OFFSET 0) e ORDER BY id DESC LIMIT $1`, f.args
 	case hasIndex && q.States == "" && !q.Active:
 		return from + `tandem_entries e WHERE ` + f.String() + ` ORDER BY id DESC LIMIT $1`, f.args
@@ -218,11 +228,13 @@ func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql str
 	var parts []string // The index has the runs of each state in order.
 	for _, state := range states {
 		is := `state = '` + state + `'`
-		if slices.Contains(onNodes, state) { // Their index has no waiting runs.
+		// This matches the partial index of open (pinned) runs on nodes, and so skips the runs in the queue.
+		if slices.Contains(onNodes, state) {
 			is += ` AND pinned AND node IS NOT NULL`
 		}
 		parts = append(parts, `(SELECT * FROM tandem_entries WHERE `+is+` AND `+f.String()+` ORDER BY id DESC LIMIT $1)`)
 	}
+	// No state can match. The query must still be valid, and use all its arguments.
 	if len(parts) == 0 {
 		parts = append(parts, `SELECT * FROM tandem_entries WHERE false AND `+f.String())
 	}
@@ -236,7 +248,7 @@ func (f *filter) String() string {
 
 // statesOf returns the stored states that q must search. An open run is shown as unknown while its node is silent, so a
 // query for unknown runs needs all open states. Those that are needed only for this reason are also in onNodes, because
-// they apply only to runs that have a node.
+// they apply only to runs that have a node. q.Active excludes the states of finished runs.
 func statesOf(q *journal.RunQuery) (states, onNodes []string) {
 	wanted := journal.RunStates
 	if q.States != "" {
@@ -253,11 +265,14 @@ func statesOf(q *journal.RunQuery) (states, onNodes []string) {
 	return states, onNodes
 }
 
-// Covers returns how far back the database has all runs of an owner, or of all owners, and whether a limit has set that.
+// Covers returns how far back the database has all runs of owner, or of all owners if that is "". trimmed says that the
+// age or size limit removed entries.
 func (s *Store) Covers(ctx context.Context, owner string) (oldest time.Time, trimmed bool, err error) {
-	if time.Since(s.outbox.Usage().RefusedAt) < settleTime { // Its node may not have repeated the run.
+	// The full write buffer recently refused a run, and its node may not have repeated the report yet.
+	if time.Since(s.outbox.Usage().RefusedAt) < settleTime {
 		return oldest, false, errors.New("the database of the history has not got all reports yet")
 	}
+	// The history is complete after the latest of its start, the expiry cutoff, and the newest evicted entry.
 	const sql = `
 		SELECT greatest(since, expired, interval '1ms' + CASE WHEN $1 THEN evicted ELSE (SELECT evicted FROM tandem_accounts WHERE account = $2) END),
 			` + isTrimmed + ` FROM tandem_meta`
@@ -272,7 +287,8 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 	if !journal.IsID(id) {
 		return nil, nil
 	}
-	// Only the ids are sorted, because a cancel may have very many events.
+	// subjects lists the ids that an event is about, each followed by a space, and tails indexes their last six digits.
+	// OFFSET 0 makes the planner use that index first. Only ids are sorted, because a cancel may have very many events.
 	return s.heads(ctx, `WHERE id = ANY (ARRAY (
 		SELECT id FROM (SELECT id FROM tandem_entries WHERE tails @> ARRAY[right($1, 6)] AND strpos(subjects, $1 || ' ') > 0 OFFSET 0) m
 		ORDER BY id DESC LIMIT $2)) ORDER BY id DESC`, idtext.Digits(id), limit)
@@ -290,9 +306,11 @@ func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*que
 	if q.Batch != (identity.UUID{}) {
 		f.add(`batch = ?`, uuid(q.Batch))
 	}
+	// Digits is the end of a batch id. Its last six digits are indexed.
 	if q.Digits != "" {
 		f.add(`right(batch::text, 6) = right(?, 6) AND replace(batch::text, '-', '') LIKE '%' || ?`, idtext.Digits(q.Digits))
 	}
+	// A count may be spread over several rows, which cancel out when no run is left. The year 1 is Go's zero time.
 	sql := `SELECT batch, label, repeats, owner, actor, state, sum(runs), max(newest)::uuid, min(since), coalesce(max(ended), '0001-01-01Z')
 		FROM tandem_tallies WHERE ` + f.String() + ` GROUP BY 1, 2, 3, 4, 5, 6 HAVING sum(runs) <> 0`
 	var t queue.Tally
@@ -322,6 +340,7 @@ func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*s
 // CancelsFor returns the newest undelivered cancels for a node, at most limit, and whether there are more. They are
 // sorted oldest first, so that a run names its first canceller.
 func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
+	// A cancel is pinned until it is delivered. One extra row shows whether there are more.
 	found, err := s.heads(ctx, `WHERE pinned AND kind = 'cancel' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit+1)
 	for _, e := range slices.Backward(found[:min(len(found), limit)]) {
 		cancels = append(cancels, *e.Cancel)
@@ -339,7 +358,8 @@ func (s *Store) NodesWithCancels(ctx context.Context) (map[identity.UUID]bool, e
 	return s.nodesWith(ctx, "cancel")
 }
 
-// nodesWith returns the nodes that have pinned entries of a kind.
+// nodesWith returns the nodes that have pinned entries of a kind. Pinned entries of the kind "run" are unfinished runs,
+// and those of the kind "cancel" are undelivered cancels.
 func (s *Store) nodesWith(ctx context.Context, kind string) (map[identity.UUID]bool, error) {
 	ids, err := s.ids(ctx, `SELECT DISTINCT node FROM tandem_entries WHERE pinned AND node IS NOT NULL AND kind = $1`, kind)
 	nodes := make(map[identity.UUID]bool, len(ids))

@@ -31,6 +31,7 @@ var holderQuery = `
 func scanHolder(r pgx.Row) (*journal.Claim, error) {
 	var found stored
 	var isStarted bool
+	// The third column, the id of the run, is skipped because the decoded entry has it.
 	switch err := r.Scan(&found.head, &isStarted, nil); {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil, nil
@@ -48,7 +49,7 @@ func scanHolder(r pgx.Row) (*journal.Claim, error) {
 	return e.Claim, nil
 }
 
-// Holder returns a claim of key, or nil. It prefers one whose run has started.
+// Holder returns the claim that holds an idempotency key, or nil. It prefers one whose run has started.
 func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.Claim, err error) {
 	err = s.read(ctx, func(ctx context.Context) (err error) {
 		holder, err = scanHolder(s.readers.Query(ctx, holderQuery, key[:]))
@@ -65,6 +66,7 @@ func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journ
 		for i, key := range keys {
 			b.Queue(holderQuery, key[:]).QueryRow(func(r pgx.Row) (err error) {
 				holders[i], err = scanHolder(r)
+				// The zero id records that the key was free.
 				t.holders[key] = cmp.Or(holders[i], new(journal.Claim)).Run
 				return err
 			})
@@ -84,7 +86,9 @@ func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
 	} else if e.Claim != nil && !e.Released {
 		c = *e.Claim
 	}
+	// Only keys that Holders read since the last commit are checked. An entry without a key leaves c.Key zero.
 	if holder, isRead := t.holders[c.Key]; isRead {
+		// The lock's number is the first 63 bits of the key.
 		b.Queue(`SELECT pg_advisory_xact_lock($1)`, int64(binary.BigEndian.Uint64(c.Key[:])>>1))
 		b.Queue(endLeaderTerm+` WHERE id = $2 AND (SELECT run FROM (`+holderQuery+`) h) NOT IN ($3::uuid, $4::uuid)`,
 			c.Key[:], uuid(t.id), uuid(holder), uuid(c.Run))
@@ -99,6 +103,7 @@ func (t *leaderTerm) AdmitsKey(ctx context.Context, owner string) error {
 	s.health.mu.Lock()
 	all := s.health.summary.keyBytes
 	s.health.mu.Unlock()
+	// Assume the worst case first: that all keys belong to owner.
 	if store.HasRoomForKey(s.cfg.Size, all, all) {
 		return nil
 	}

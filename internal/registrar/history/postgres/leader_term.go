@@ -67,11 +67,14 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 			return t, nil
 		}
 		t.hangUp()
-		if errors.Is(err, errOtherServer) { // The watcher may still be connected to the earlier one.
+		// The database restarted or failed over. The health check must inspect the new server before anyone leads, and
+		// may still be connected to the old one.
+		if errors.Is(err, errOtherServer) {
 			s.reconnect()
 			chans.Signal(s.health.wake)
 		}
-		if ctx.Err() == nil && s.usable(ctx) == nil { // Otherwise the watcher reports it.
+		// A cancel is no failure, and the health check already reports a database that is down.
+		if ctx.Err() == nil && s.usable(ctx) == nil {
 			s.note(&s.health.unled, err)
 		}
 		if err := sleep.For(ctx, retryPause); err != nil {
@@ -88,6 +91,8 @@ func (t *leaderTerm) seek(ctx context.Context) (err error) {
 	if err := s.usable(ctx); err != nil {
 		return err
 	}
+	// The lease need not wait for the disk, because the term's next commit flushes it. The work connection looks rows
+	// up by id, so one query plan fits all arguments.
 	t.lease.more, t.work.more = noDisk, planOnce
 	if t.lease.conn, err = pgx.ConnectConfig(ctx, s.connection()); err != nil {
 		return err
@@ -98,12 +103,13 @@ func (t *leaderTerm) seek(ctx context.Context) (err error) {
 		} else if isTaken {
 			break
 		}
+		// Another registrar leads, which is no failure.
 		s.note(&s.health.unled, nil)
 		if err := sleep.For(ctx, seekEvery); err != nil {
 			return err
 		}
 	}
-	// The database may have gone back in time since the watcher last looked. Then this ends the leader term.
+	// The database may have lost commits since the last health check. If so, this check revokes the new lease.
 	if err := s.check(ctx); err != nil {
 		return err
 	}
@@ -112,10 +118,11 @@ func (t *leaderTerm) seek(ctx context.Context) (err error) {
 	}
 	waiting, stop := context.WithTimeout(ctx, 2*s.cfg.Timeout)
 	defer stop()
-	// The leader term confirms what it finds, and this waits until the synchronous standbys have that.
+	// The leader will rely on all that it reads. A first write waits until the synchronous standbys have that, too.
 	if err := t.work.send(waiting, t.addStamp); err != nil {
 		return err
 	}
+	// The steps above may have used up much of the lease.
 	return t.extend(ctx)
 }
 
@@ -129,15 +136,18 @@ func (t *leaderTerm) take(ctx context.Context) (isTaken bool, err error) {
 		return false, err
 	}
 	t.server = t.store.location().server
+	// The list of live registrars lets a better connected one take over. By the PID, others see at once when the
+	// leader's connection is gone.
 	query := t.lease.Query(ctx, takeLeaderTerm, uuid(t.id), uuid(cfg.ID), clean(cfg.Name, maxText), uuids(cfg.Others()), t.lease.conn.PgConn().PID(), t.server)
 	err = despiteLocks(ctx, t.lease, func() error { return query.Scan(&isTaken) })
+	// The query returns a row only on the expected server.
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, errOtherServer
 	}
 	return isTaken, err
 }
 
-// renew renews t until it ends.
+// renew extends the leader's lease periodically until the term ends. A failure ends the term, and with it the loop.
 func (t *leaderTerm) renew() {
 	for sleep.For(t.life, renewEvery) == nil {
 		if err := t.extend(t.life); err != nil {
@@ -148,12 +158,15 @@ func (t *leaderTerm) renew() {
 
 // extend renews the leader's lease once. It fails if the database server changed, or another term began.
 func (t *leaderTerm) extend(ctx context.Context) error {
+	// Adding the stamp 0 changes nothing. It only fails if the registrar now uses another server.
 	if err := t.store.seen.add(t.server, 0); err != nil {
 		return err
 	}
 	ctx, stop := context.WithTimeout(ctx, t.store.cfg.Timeout)
 	defer stop()
 	return despiteLocks(ctx, t.lease, func() error {
+		// sees is how many other registrars this one can reach. One that is cut off from it and sees more may take
+		// over.
 		const sql = `UPDATE tandem_term SET renewed = clock_timestamp(), sees = $2 WHERE id = $1`
 		result, err := t.lease.Exec(ctx, sql, uuid(t.id), len(t.store.cfg.Others()))
 		if err == nil && result.RowsAffected() == 0 {
@@ -179,7 +192,8 @@ func (t *leaderTerm) do(ctx context.Context, timeout time.Duration, statements f
 	return context.Cause(t.life)
 }
 
-// Open calls yield for each unfinished run and each note that the queue still needs, as the rows arrive.
+// Open calls yield for each unfinished run and each note that the queue still needs, as the rows arrive. Notes are the
+// queue's other records, such as schedules, and have the state keptState while they are needed.
 func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
 	const sql = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE state IN ('` + keptState + `', 'queued', 'running', 'unknown') ORDER BY state, id`
 	return t.do(ctx, maintenanceTimeout, func(ctx context.Context) error {
@@ -200,11 +214,13 @@ func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (
 // only checks that. It remembers the commit's stamp, by which a later loss of the commit is noticed. An error ends the
 // term.
 func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
+	// One statement can write each id only once, so changes to the same entry are merged first.
 	entries := make(batch, len(changes))
 	for _, e := range changes {
 		outbox.Merge(entries, e)
 	}
 	return t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
+		// The holders of idempotency keys that were read for this commit do not apply to the next.
 		defer clear(t.holders)
 		var err error
 		if len(entries) == 0 {
@@ -226,7 +242,7 @@ func (t *leaderTerm) addStamp(b *pgx.Batch) {
 	b.Queue(sql, t.store.seen.last(), uuid(t.id), t.server).QueryRow(func(r pgx.Row) error { return asDeposed(r.Scan(&t.stamp)) })
 }
 
-// asDeposed explains the error of a query that ends with whileLeader.
+// asDeposed turns "no rows" into errDeposed. It is for queries that return a row only while this term is the leader's.
 func asDeposed(err error) error {
 	if errors.Is(err, pgx.ErrNoRows) {
 		return errDeposed
@@ -243,10 +259,12 @@ func (t *leaderTerm) Close() {
 	t.renewing.Wait()
 	ctx, stop := context.WithTimeout(t.store.life, renewEvery)
 	defer stop()
-	_, _ = t.lease.Exec(ctx, endLeaderTerm+` WHERE id = $1`, uuid(t.id)) // Otherwise it expires.
+	// If this fails, the lease expires by itself.
+	_, _ = t.lease.Exec(ctx, endLeaderTerm+` WHERE id = $1`, uuid(t.id))
 	t.hangUp()
 }
 
+// hangUp closes the term's two connections. Either is nil if the term failed before it connected.
 func (t *leaderTerm) hangUp() {
 	for _, conn := range []*pgx.Conn{t.work.conn, t.lease.conn} {
 		if conn != nil {

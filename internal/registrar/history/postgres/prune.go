@@ -42,7 +42,8 @@ type usage struct {
 	Plain   int64 // Entries that may go, without their bodies.
 }
 
-// keepPruning applies the limits, in turns with the other registrars, until the store closes.
+// keepPruning applies the history's age and size limits, in turns with the other registrars, until the store closes. It
+// skips rounds while the database is down, and shows each result in the status.
 func (s *Store) keepPruning() {
 	for sleep.For(s.life, pruneEvery) == nil {
 		if s.usable(s.life) != nil {
@@ -59,19 +60,23 @@ func (s *Store) keepPruning() {
 // table.
 func (s *Store) pruneIfDue(ctx context.Context) error {
 	const schedule = `UPDATE tandem_meta SET tidy_at = now() + $1::interval`
-	// A time far ahead is from a clock that was wrong.
+	// No round is scheduled more than an hour ahead. A later time comes from a wrong clock, and so counts as due.
 	result, err := s.own.Exec(ctx, schedule+` WHERE tidy_at NOT BETWEEN now() AND now() + interval '1 hour'`, maintenanceTimeout)
+	// Without an updated row, pruning is not due, or another registrar is doing it.
 	if err != nil || result.RowsAffected() == 0 {
-		return nil // The watcher reports a database that is down.
+		return nil // The health check reports a database that is down.
 	}
 	counting, err := s.prune(ctx)
 	_, failure := s.own.Exec(ctx, schedule, min(counting*pauseRatio, time.Hour))
 	return cmp.Or(err, failure)
 }
 
-// prune applies the limits, and records what the entries use. It returns how long counting has taken.
+// prune measures the bytes of each account (top-level owner), applies the age and size limits, and stores the totals.
+// It returns how long measuring took.
 func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 	start := time.Now()
+	// The four sums are: everything, entries that hold an idempotency key, removable bodies, and removable entries
+	// without their bodies. Pinned entries, such as open runs, are never removed. 512 is the overhead of a row.
 	query := s.own.Query(ctx, `
 		SELECT account, sum(`+entrySize+`),
 			coalesce(sum(512 + octet_length(head)) FILTER (WHERE keyed AND `+isYoung("e")+`), 0),
@@ -101,6 +106,8 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 			accounts, keys = append(accounts, u.Account), append(keys, u.Keys)
 		}
 	}
+	// Besides storing the totals, this deletes all commit stamps but the last, and the accounts that have neither keys
+	// nor an eviction within the age limit.
 	_, err = s.own.Exec(ctx, `
 		WITH n AS (SELECT * FROM unnest($2::text[], $3::bigint[]) n (account, key_bytes)),
 		keyed AS (INSERT INTO tandem_accounts TABLE n ON CONFLICT (account) DO UPDATE SET key_bytes = excluded.key_bytes),
@@ -108,11 +115,13 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 		others AS (UPDATE tandem_accounts SET key_bytes = 0 WHERE key_bytes > 0 AND account <> ALL ($2)),
 		gone AS (DELETE FROM tandem_accounts WHERE key_bytes = 0 AND account <> ALL ($2) AND (evicted IS NULL OR evicted < (SELECT expired FROM tandem_meta)))
 		UPDATE tandem_meta SET bytes = $1, key_bytes = (SELECT coalesce(sum(key_bytes), 0) FROM n)`, total, accounts, keys)
+	// The next health check brings the new totals into the status.
 	chans.Signal(s.health.wake)
 	return counting, err
 }
 
-// expire removes the entries that have not changed for too long.
+// expire removes the entries that did not change within the age limit, and subtracts them from usages. It records the
+// cutoff first, so that the history never claims to reach back further than it does.
 func (s *Store) expire(ctx context.Context, usages []*usage) error {
 	var before time.Time
 	const begin = `UPDATE tandem_meta SET expired = greatest(expired, now() - $1::interval) RETURNING now() - $1::interval`
@@ -125,6 +134,7 @@ func (s *Store) expire(ctx context.Context, usages []*usage) error {
 			RETURNING ` + entrySize + ` AS size, ` + bodySize + ` AS body
 		) SELECT coalesce(sum(size), 0), coalesce(sum(body), 0) FROM gone`
 	for _, u := range usages {
+		// Plain is the size of the account's removable entries. Each statement deletes a limited number of them.
 		for u.Plain > 0 {
 			var size, bodies int64
 			if err := s.own.Query(ctx, sql, u.Account, before).Scan(&size, &bodies); err != nil {
@@ -141,7 +151,8 @@ func (s *Store) expire(ctx context.Context, usages []*usage) error {
 	return nil
 }
 
-// firstBytes returns a query for the ids and sizes of the oldest rows with a condition that have $2 bytes together.
+// firstBytes returns a query for the ids and sizes of the oldest rows that meet condition, just enough to total $2
+// bytes. size is the SQL expression for the bytes of a row.
 func firstBytes(size, condition string) string {
 	return `SELECT id, size FROM (
 		SELECT id, size, sum(size) OVER (ORDER BY changed, id) - size AS before
@@ -166,17 +177,19 @@ var (
 		) SELECT coalesce(sum(size), 0), count(*) FROM first`
 )
 
-// evict removes what exceeds the limit on the size, in the order that package store has: routine ends, and then the
-// bodies and the entries of the account that uses most.
+// evict removes what exceeds the size limit: first the events of routine ends (contexts that ended normally), and then
+// the bodies and entries of the largest account. Failed calls have a limit of their own, and are left out.
 func (s *Store) evict(ctx context.Context, usages []*usage) error {
 	usages = slices.DeleteFunc(slices.Clone(usages), (*usage).isOfCalls)
 	var total, removable, routine int64
+	// Bodies and Plain are the removable bytes in the bodies of runs, and in the entries themselves.
 	for _, u := range usages {
 		total, removable = total+u.Total, removable+u.Bodies+u.Plain
 		if u.Account == routineAccount {
 			routine = u.Plain
 		}
 	}
+	// Small steps spread the loss over accounts of similar size.
 	return s.remove(ctx, usages, store.Excess(s.cfg.Size, total, removable, routine), s.cfg.Size/128)
 }
 
@@ -186,25 +199,27 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64) error {
 	for excess > 0 {
 		u := slices.MaxFunc(usages, byWeight)
-		sql, class := evictEntries, &u.Plain
+		sql, removable := evictEntries, &u.Plain
 		if u.Bodies > 0 {
-			sql, class = evictBodies, &u.Bodies
+			sql, removable = evictBodies, &u.Bodies
 		}
-		if *class <= 0 {
+		// Accounts with nothing to remove rank last, so no other account has anything either.
+		if *removable <= 0 {
 			return nil
 		}
 		var size, rows int64
 		if err := s.own.Query(ctx, sql, u.Account, min(excess, step)).Scan(&size, &rows); err != nil {
 			return err
 		}
+		// The status counts evicted failed calls separately.
 		if u.isOfCalls() {
 			s.evictedCalls.Add(uint64(rows))
 		}
 		excess -= size
 		u.Total -= size
-		*class -= size
+		*removable -= size
 		if size == 0 {
-			*class = 0
+			*removable = 0
 		}
 	}
 	return nil

@@ -66,7 +66,8 @@ var columns = [...]struct{ name, typ string }{
 	{"body", "bytea"},
 }
 
-// values returns the values of the columns.
+// values returns the values that store r in tandem_entries, in the order of columns. The last two, head and body,
+// encode the entry. The others serve indexes and people, and are NULL where they do not apply to its kind.
 func (r row) values() [len(columns)]any {
 	var kind, state, subjects, words string
 	var run journal.Run
@@ -79,7 +80,8 @@ func (r row) values() [len(columns)]any {
 		state = r.State()
 		run = r.Record.Run
 		requested, priority = moment(identity.Born(run.ID)), int64(run.Priority)
-		if requested == nil { // The index of tails has the rows that have this column.
+		// The id has no valid time. The column must be set anyway, or the index of id suffixes would omit the run.
+		if requested == nil {
 			requested = time.Unix(0, 0)
 		}
 		if run.Exit != nil {
@@ -95,6 +97,7 @@ func (r row) values() [len(columns)]any {
 		}
 	case r.Claim != nil:
 		kind = "claim"
+		// A released claim no longer holds its idempotency key, and must not be found by it.
 		if !r.Released {
 			key, claimed = r.Claim.Key[:], r.Claim.Run
 		}
@@ -102,14 +105,17 @@ func (r row) values() [len(columns)]any {
 		kind, run.Node = "cancel", r.Cancel.Node
 	default:
 		kind = "note"
+		// By this state, a new leader finds the notes that the queue still needs.
 		if r.IsPinned() {
 			state = keptState
 		}
+		// A failed call is stored as a note, and is found by its search terms.
 		if r.IsCall() {
 			words = strings.Join(r.CallWords(), " ")
 		}
 	}
 	head, body := encode(r.Entry)
+	// The constant false is the column offered, which only release 0.4 sets.
 	return [...]any{
 		uuid(r.ID()), int64(r.Version()), r.follows, r.IsPinned(), r.HasKey(), false, r.Restored,
 		kind, text(state, maxIndexed), accountOf(r.Entry), subaccountOf(run.By), text(run.Label, maxIndexed),
@@ -133,7 +139,7 @@ func text(s string, size int) any {
 	return clean(s, size)
 }
 
-// moment returns t, or nil if that is zero or no real time.
+// moment returns t for a timestamp column, or nil (NULL) if t is zero or implausible.
 func moment(t time.Time) any {
 	if t.Year() < 1970 || t.Year() > 9999 {
 		return nil
@@ -148,6 +154,7 @@ func optional(id identity.UUID) pgtype.UUID {
 	return pgtype.UUID{Bytes: id, Valid: id != identity.UUID{}}
 }
 
+// uuids converts ids for use as a uuid[] argument.
 func uuids(ids []identity.UUID) []pgtype.UUID {
 	all := make([]pgtype.UUID, len(ids))
 	for i, id := range ids {
@@ -174,7 +181,8 @@ func accountOf(e *store.Entry) string {
 	return account(e.Owner())
 }
 
-// subaccountOf returns the first two parts of the name of an owner, or nil if it has only one.
+// subaccountOf returns the first two parts of an owner's name, such as alice/bob for alice/bob/x. It returns nil (NULL)
+// if the name has only one part.
 func subaccountOf(owner string) any {
 	parts := strings.SplitN(owner, "/", 3)
 	if len(parts) < 2 {
@@ -206,6 +214,7 @@ type body struct {
 func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
 	lean := *e
 	h := head{Entry: &lean}
+	// The age is derived from the column changed on each read.
 	lean.Age = 0
 	switch {
 	case e.Record != nil:
@@ -220,6 +229,7 @@ func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
 		lean.Record = &r
 		h.NoArgs = stripped.NoArgs
 		h.NoResult = stripped.NoResult
+	// A part is a piece of a large request. Other notes keep their data in the head.
 	case e.Note != nil && e.Note.Kind == store.NotePart && len(e.Note.Data) > 0:
 		n := *e.Note
 		encodedBody = store.Marshal(body{Data: n.Data})
@@ -262,17 +272,21 @@ func (s *stored) entry() (*store.Entry, error) {
 		return nil, fmt.Errorf("the row %v of tandem_entries is damaged", identity.UUID(s.id.Bytes))
 	}
 	e := h.Entry
+	// The cap of about 30 years keeps the Duration from overflowing.
 	e.Age = time.Duration(min(s.seconds, 1e9) * float64(time.Second))
 	switch r := e.Record; {
 	case r != nil:
+		// A restore or a loss of commits marks all open runs at once, outside their encoding.
 		e.Restored = e.Restored || s.isRestored
 		r.Args = b.Args
 		r.Result = b.Result
 		r.Details = b.Details
 		r.Output = b.Output
+		// hasBody describes the table; s.body is also nil if the query just did not ask for it.
 		if !s.hasBody {
 			r.NoArgs = h.NoArgs
 			r.NoResult = h.NoResult
+			// Cut says that the output lacks its beginning, and there is no output left.
 			r.Cut = false
 		}
 	case e.Note != nil && b.Data != nil:

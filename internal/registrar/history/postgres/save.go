@@ -29,7 +29,8 @@ type saver struct {
 
 // save stores entries, whose ids differ. It reads the table first, so entries that are there already cost no write.
 func (s saver) save(ctx context.Context, entries []*store.Entry) error {
-	for len(entries) > 0 { // Each further round follows a write of another registrar.
+	// write returns the entries whose rows another registrar changed in between. These are merged again.
+	for len(entries) > 0 {
 		rows, err := s.merge(ctx, entries)
 		if err != nil || len(rows) == 0 {
 			return err
@@ -75,15 +76,15 @@ FROM unnest($1::uuid[], $2::bigint[], $3::boolean[]) n (id, version, needs) JOIN
 func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row, err error) {
 	ids := make([]pgtype.UUID, len(entries))
 	versions := make([]int64, len(entries))
-	needs := make([]bool, len(entries))
+	needsBody := make([]bool, len(entries))
 	for i, e := range entries {
 		ids[i] = uuid(e.ID())
 		versions[i] = int64(e.Version())
-		needs[i] = needsEarlier(e)
+		needsBody[i] = needsEarlier(e)
 	}
 	earlier := make(map[identity.UUID]stored)
 	var found stored
-	query := s.db.Query(ctx, readEarlier, ids, versions, needs)
+	query := s.db.Query(ctx, readEarlier, ids, versions, needsBody)
 	if err := query.each(found.targets(), func() error { earlier[found.id.Bytes] = found; return nil }); err != nil {
 		return nil, err
 	}
@@ -92,11 +93,15 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 		if exists && was.head == nil {
 			continue
 		}
-		old, _ := was.entry() // The new entry replaces a damaged one.
+		// old is nil if the row is absent or damaged. The new entry then takes its place.
+		old, _ := was.entry()
+		// A caller that does not care about lost runs leaves the map nil.
 		if old != nil && old.IsVerdict() && s.declared != nil {
 			s.declared[old.ID()] = old
 		}
+		// Merge returns old itself if next adds nothing.
 		if e := store.Merge(old, next); e != old {
+			// An imported queued run may have run elsewhere, so it waits for an operator.
 			if s.holds && e.IsUnbegun() {
 				e = e.Held()
 			}
@@ -145,23 +150,26 @@ var upsert = sync.OnceValue(func() string {
 // merged again. With a leader term, the same transaction checks that the term lasts and that no idempotency key changed
 // hands.
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
+	// The statement takes one array for each column.
 	ages := make([]pgtype.Interval, len(rows))
 	var arrays [len(columns)][]any
 	for c := range arrays {
 		arrays[c] = make([]any, len(rows))
 	}
 	for i, r := range rows {
+		// The request of a started run and the data of a released note are no longer needed.
 		r.Entry = r.WithoutSpent()
 		ages[i] = pgtype.Interval{Microseconds: max(r.age, 0).Microseconds(), Valid: true}
 		for c, value := range r.values() {
 			arrays[c][i] = value
 		}
 	}
+	// The first argument is the id of the leader term. NULL writes without checking one.
 	args := []any{nil, ages}
 	for _, array := range arrays {
 		args = append(args, array)
 	}
-	var ids [][16]byte
+	var conflicts [][16]byte
 	statements := func(b *pgx.Batch) {
 		if s.leaderTerm != nil {
 			for _, r := range rows {
@@ -170,16 +178,16 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 			s.leaderTerm.addStamp(b)
 			args[0] = uuid(s.leaderTerm.id)
 		}
-		b.Queue(upsert(), args...).QueryRow(func(r pgx.Row) error { return r.Scan(&ids) })
+		b.Queue(upsert(), args...).QueryRow(func(r pgx.Row) error { return r.Scan(&conflicts) })
 	}
 	if err := despiteLocks(ctx, s.db, func() error { return s.db.send(ctx, statements) }); err != nil {
 		return nil, err
 	}
-	isLeft := make(map[identity.UUID]bool, len(ids))
-	for _, id := range ids {
+	isLeft := make(map[identity.UUID]bool, len(conflicts))
+	for _, id := range conflicts {
 		isLeft[id] = true
 	}
-	return slices.DeleteFunc(slices.Clone(entries), func(e *store.Entry) bool { return len(ids) == 0 || !isLeft[e.ID()] }), nil
+	return slices.DeleteFunc(slices.Clone(entries), func(e *store.Entry) bool { return len(conflicts) == 0 || !isLeft[e.ID()] }), nil
 }
 
 // A batch has at most one entry for each id.

@@ -30,9 +30,11 @@ func migrate(ctx context.Context, db executor, timeout time.Duration) error {
 	}
 	ctx, stop := context.WithTimeout(ctx, maintenanceTimeout)
 	defer stop()
-	// Other registrars wait behind a migration that waits for a table. So it gives up before they do.
+	// While a migration waits for a table lock, the other registrars' statements queue behind it. The short timeout
+	// makes the migration fail before they do.
 	return db.with(setting("lock_timeout", "300ms")).transact(ctx, func(tx executor) error {
 		const lock = `SELECT pg_advisory_xact_lock(hashtext('tandem schema'), hashtext(current_schema()))`
+		// Waiting for the advisory lock blocks nobody, so it has no timeout ("0").
 		if _, err := tx.with(setting("lock_timeout", "0")).Exec(ctx, lock); err != nil {
 			return err
 		}
@@ -49,12 +51,15 @@ func migrate(ctx context.Context, db executor, timeout time.Duration) error {
 				return fmt.Errorf("create or update the tables (%s): %w", name, err)
 			}
 		}
+		// migration counts the applied migrations. version is the last one that a registrar must know, and stays low so
+		// that earlier releases can still use the tables.
 		_, err = tx.Exec(ctx, `UPDATE tandem_meta SET version = greatest(version, 1), migration = $1`, len(names))
 		return err
 	})
 }
 
-// versionOf returns the number of the last migration, which is zero without tables. It fails if they cannot be used (P7).
+// versionOf returns the number of the last applied migration, or zero without tables. newest is the last one that this
+// release knows. It fails if the encoding cannot hold UTF-8, or the tables need a later release (P7).
 func versionOf(ctx context.Context, db executor, newest int) (version int, err error) {
 	var exists bool
 	var encoding string
@@ -69,6 +74,7 @@ func versionOf(ctx context.Context, db executor, newest int) (version int, err e
 		return 0, nil
 	}
 	var needed int // The last migration that a registrar must know.
+	// Old tables lack the column migration. Through to_jsonb, it reads as NULL instead of failing the query.
 	const versions = `SELECT version, coalesce((to_jsonb(m) ->> 'migration')::int, version) FROM tandem_meta m`
 	switch err := db.Query(ctx, versions).Scan(&needed, &version); {
 	case errors.Is(err, pgx.ErrNoRows):
@@ -83,6 +89,7 @@ func versionOf(ctx context.Context, db executor, newest int) (version int, err e
 
 // needTables fails if the database has no tables of a history, and otherwise brings them up to date.
 func needTables(ctx context.Context, db executor) error {
+	// Any other error is left for migrate to report.
 	if _, err := db.Exec(ctx, `SELECT FROM tandem_meta`); codeOf(err) == codeNoTable {
 		return errors.New("it has no history; check the name of the database and its schema")
 	}
@@ -104,16 +111,20 @@ func Hold(ctx context.Context, a *Address) (queued int, err error) {
 		if err := needTables(ctx, db); err != nil {
 			return err
 		}
+		// The 0 sets no lower bound for the stamp (sequence number) of this commit.
 		return despiteLocks(ctx, db, func() error { return db.Query(ctx, holdAll, 0).Scan(&queued) })
 	})
 	return queued, err
 }
 
-// visit calls use with an executor for a command. timeout is for connecting to each host.
+// visit opens a connection for a one-off task such as a command, calls use with it, and closes it. timeout is for
+// connecting to each host. Errors get the name of the database.
 func (a *Address) visit(ctx context.Context, timeout time.Duration, use func(executor) error) error {
 	conn, err := pgx.ConnectConfig(ctx, a.config(ctx, commandName, timeout))
 	if err == nil {
 		defer hangUp(conn)
+		// The name keeps registrars from terminating the session as a frozen registrar's. The idle timeout is long,
+		// because an import reads its input within a transaction.
 		more := planOnce + setting("application_name", commandName) + setting("idle_in_transaction_session_timeout", "10min")
 		err = use(executor{conn: conn, more: more})
 	}

@@ -104,25 +104,29 @@ func (s *Store) check(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	// Fingerprints of the cluster's earlier keys are kept, because the database may have missed a key rotation.
 	s.member.fingerprints = union(s.cfg.Cluster(), s.member.fingerprints)
 	sum, err := s.look(ctx)
+	// With the number of the last commit on disk, the next start can notice lost commits.
 	s.saveStamp()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	defer s.record(&s.health.failure, err) // Last, so that a usable database has its summary.
+	// This runs after the unlock, so the summary is in place before the database counts as usable.
+	defer s.record(&s.health.failure, err)
 	h := &s.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err == nil {
 		h.summary = sum
 	}
+	// stranger is non-nil if a registrar that this cluster does not know leads the queue.
 	h.stranger = s.cfg.Address.explain(s.member.stranger)
 	return err
 }
 
-// record stores err in *failure, which is s.health.failure or s.health.unsaved. It logs only when the first of the two
-// is set or the last is cleared, so an outage is logged once.
+// record stores err in *failure, which is the field of s.health for either the last check or the last write. It logs
+// only when the first of the two is set or the last is cleared, so an outage is logged once.
 func (s *Store) record(failure *error, err error) {
 	h := &s.health
 	h.mu.Lock()
@@ -181,6 +185,7 @@ const (
 // summary. The check may itself write to the tables, so it repeats until nothing is left to do.
 func (s *Store) look(ctx context.Context) (sum summary, err error) {
 	others := s.cfg.Others()
+	// After a failover, all registrars seen since the last good check must confirm that no commit is lost.
 	s.known = union(s.known, others)
 	if err := migrate(ctx, s.own, s.cfg.Timeout); err != nil {
 		return sum, err
@@ -189,6 +194,8 @@ func (s *Store) look(ctx context.Context) (sum summary, err error) {
 	defer stop()
 	for isSettled := false; !isSettled && err == nil; {
 		err = despiteLocks(ctx, s.own, func() (err error) {
+			// Take the number of the last commit seen before reading the tables. Otherwise a commit in between would
+			// look lost.
 			seen := s.seen.last()
 			if sum, err = s.describe(ctx, s.own, &s.member); err == nil {
 				isSettled, err = s.settle(ctx, &sum, seen, others)
@@ -199,7 +206,8 @@ func (s *Store) look(ctx context.Context) (sum summary, err error) {
 	return sum, err
 }
 
-// describe reads the summary of db. It fails if m must not use the tables.
+// describe reads the summary of db: its server, last commit, sizes and leader. It fails if the tables belong to another
+// realm, or if m, which has this cluster's key fingerprints, finds that they belong to another cluster.
 func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summary, err error) {
 	const sql = `
 		SELECT ` + thisServer + `, coalesce(origin, ''), server, timeline, m.xmin::text,
@@ -208,6 +216,9 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 			bytes, key_bytes, evictions, ` + leaderIsAlive + `, coalesce(registrar, $2), coalesce(name, '')
 		FROM tandem_meta m, tandem_term`
 	var realm string
+	// accepted is where the registrars last used the tables, and witnesses are those that checked a new server.
+	// lacksFiles says that a queue was imported from no majority of the registrars' files. isShort says that the size
+	// limit removed entries within the age limit.
 	err = db.Query(ctx, sql, s.cfg.Age, uuid(identity.UUID{})).Scan(
 		&sum.server, &sum.accepted.origin, &sum.accepted.server, &sum.accepted.timeline, &sum.revision,
 		&realm, &sum.cluster, &sum.witnesses, &sum.stamp, &sum.lacksFiles,
@@ -219,13 +230,14 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 	if err := checkRealm(realm, s.cfg.Realm); err != nil {
 		return sum, err
 	}
+	// This adds the database's identity and timeline, which reveal a copy or a failover.
 	if err := sum.locate(ctx, db); err != nil {
 		return sum, err
 	}
 	return sum, m.admit(time.Now(), &sum, union(s.cfg.Others(), []identity.UUID{s.cfg.ID}))
 }
 
-// usable returns an error unless the last look has found the database usable. It waits for the first look.
+// usable returns an error if the store is closed, or the last health check failed. It waits for the first check.
 func (s *Store) usable(ctx context.Context) error {
 	select {
 	case <-s.health.known:
@@ -240,7 +252,8 @@ func (s *Store) usable(ctx context.Context) error {
 // Origin tells databases apart. It is "" while the database cannot be used.
 func (s *Store) Origin() string { return s.location().origin }
 
-// location returns where the last look has found the tables. It is zero while they cannot be used.
+// location returns the server and database at which the last health check found the tables, or zero if that check
+// failed.
 func (s *Store) location() location {
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
@@ -250,13 +263,15 @@ func (s *Store) location() location {
 	return s.health.summary.location
 }
 
-// Status describes the database as it was a moment ago. Bytes is from the last round of pruning.
+// Status describes the database as of the last health check, with the most serious of its problems. Bytes is from the
+// last round of pruning.
 func (s *Store) Status() store.Status {
 	dropped := s.outbox.Usage().Dropped
 	h := &s.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	sum := h.summary
+	// A database always outlasts the process. Before the first check, the history claims to reach back only to now.
 	status := store.Status{
 		Lasts: true, Oldest: cmp.Or(sum.oldest, time.Now()).UTC(), IsTrimmed: sum.isTrimmed, Short: sum.isShort,
 		Bytes: sum.bytes, Evicted: sum.evictions, Dropped: dropped, Failure: cmp.Or(h.failure, h.unsaved),
@@ -267,12 +282,14 @@ func (s *Store) Status() store.Status {
 		status.Problem = fmt.Errorf("%w; the history, keys and the queue wait for it", status.Failure)
 	case sum.origin == "":
 		status.Problem = fmt.Errorf("database %v has not answered yet", s.cfg.Address)
+	// A registrar that this cluster does not know leads the queue.
 	case h.stranger != nil:
 		status.Problem = h.stranger
 	case h.unled != nil:
 		status.Problem = fmt.Errorf("this registrar cannot serve the queue: %w", h.unled)
 	case h.unpruned != nil:
 		status.Problem = fmt.Errorf("old records are not removed: %w", h.unpruned)
+	// This tests the worst case, in which one owner has all keys.
 	case !store.HasRoomForKey(s.cfg.Size, sum.keyBytes, sum.keyBytes):
 		status.Problem = errors.New("the history has no room for more keys, so starts with a new Idempotency-Key are refused; raise --history-size")
 	case sum.isShort:

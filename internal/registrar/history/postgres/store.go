@@ -88,7 +88,9 @@ func Open(cfg Config) (_ *Store, err error) {
 	if cfg.Cluster == nil {
 		cfg.Cluster = func() []string { return nil }
 	}
+	// The background goroutines have a pool of their own, so that clients' reads cannot hold them up.
 	s := &Store{cfg: cfg, own: executor{more: planOnce}, outbox: outbox.New(maxWaiting), closing: make(chan struct{})}
+	// The stamp numbers the last commit seen before this start. A database with a lower one has lost commits.
 	if err := s.loadStamp(); err != nil {
 		return nil, err
 	}
@@ -124,8 +126,10 @@ func (s *Store) reconnect() {
 // closeTimeout is how long Close writes what waits.
 const closeTimeout = time.Second
 
-// Close writes what waits if the database takes it soon, and ends all connections. Leader terms must be closed before.
+// Close flushes the buffered writes for at most closeTimeout, and ends all goroutines and connections. Leader terms
+// must be closed before.
 func (s *Store) Close() error {
+	// The writer flushes once more and returns. s.stop aborts that by closing the connections.
 	close(s.closing)
 	late := time.AfterFunc(closeTimeout, s.stop)
 	s.writing.Wait()
@@ -134,6 +138,7 @@ func (s *Store) Close() error {
 	s.running.Wait()
 	s.readers.pool.Close()
 	s.own.pool.Close()
+	// With the number of the last commit on disk, the next start can notice lost commits.
 	s.saveStamp()
 	return nil
 }

@@ -16,13 +16,14 @@ import (
 )
 
 // Backup writes all entries to w, up to the newest one at the time of the call. It reads them in pages, so no
-// connection is in use while w blocks.
+// connection is in use while w blocks. b describes the backup.
 func (s *Store) Backup(ctx context.Context, w io.Writer, b store.Backup) error {
 	return store.WriteBackup(w, b, func(_ *store.Backup, yield func(*store.Entry) error) error {
 		last, err := s.ids(ctx, `SELECT id FROM tandem_entries ORDER BY id DESC LIMIT 1`)
 		if err != nil || len(last) == 0 {
 			return err
 		}
+		// The first page begins after the zero id. A page has at most maxWrites entries, and about maxBytes.
 		for after := (pgtype.UUID{Valid: true}); ; {
 			var page []*store.Entry
 			err := s.ask(ctx, func(ctx context.Context) (err error) {
@@ -69,6 +70,7 @@ func Restore(ctx context.Context, a *Address, from Source, replace bool) (b stor
 		case hasEntries && !replace:
 			return ErrHasHistory
 		case hasEntries:
+			// The name ends with the date, the time and the milliseconds.
 			kept = "tandem_replaced_" + time.Now().UTC().Format("20060102_150405_") + time.Now().Format(".000")[1:]
 			if _, err := tx.conn.Exec(ctx, `CREATE TABLE `+kept+` AS TABLE tandem_entries; TRUNCATE tandem_entries, tandem_accounts`); err != nil {
 				return err
@@ -77,7 +79,8 @@ func Restore(ctx context.Context, a *Address, from Source, replace bool) (b stor
 		if b, _, err = copyFrom(ctx, saver{db: tx}, from); err != nil {
 			return err
 		}
-		// The history lacks what has happened after the backup, so it claims to reach back only to now.
+		// A new epoch marks all open runs as restored. The history lacks what happened after the backup, so it claims
+		// to reach back only to now. The last three columns track imports of registrars' files, and are reset.
 		_, err = tx.Exec(ctx, `UPDATE tandem_meta SET epoch = epoch + 1, since = now(), expired = NULL, evicted = NULL, moved = '{}', voters = 0, has_queue = false`)
 		return err
 	})
@@ -98,7 +101,8 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 		if b, hasQueue, err = copyFrom(ctx, saver{db: tx, holds: isUsed}, from); err != nil || isUsed {
 			return err
 		}
-		// Files of releases without a queue remember no election, and none of them is missing.
+		// moved is the set of imported files that had a vote; b.File is zero for any other. A majority of the voters is
+		// needed, unless no file had a vote or a queued run, as in releases without a queue.
 		const sql = `
 			UPDATE tandem_meta SET moved = array_remove(array_remove(moved, $1) || $1::uuid, NULL),
 				voters = greatest(voters, $2), since = least(since, $3), has_queue = has_queue OR $4
@@ -115,6 +119,7 @@ func (a *Address) transact(ctx context.Context, change func(executor) error) err
 		if err := migrate(ctx, db, commandTimeout); err != nil {
 			return err
 		}
+		// Find the origin, which identifies this database and differs in a copy made from a dump.
 		var p location
 		if err := db.Query(ctx, `SELECT `+thisServer).Scan(&p.server); err != nil {
 			return err
@@ -133,12 +138,14 @@ func (a *Address) transact(ctx context.Context, change func(executor) error) err
 			if isInUse {
 				return ErrInUse
 			}
+			// Ending the expired term keeps a frozen leader from writing later. tidy_at makes pruning due at once.
 			if _, err := tx.Exec(ctx, `WITH term AS (`+endLeaderTerm+`) UPDATE tandem_meta SET origin = coalesce(origin, $1), tidy_at = now()`, p.origin); err != nil {
 				return err
 			}
 			if err := change(tx); err != nil {
 				return err
 			}
+			// An import outdates the planner's statistics.
 			_, err := tx.Exec(ctx, `ANALYZE tandem_entries`)
 			return err
 		})
@@ -156,11 +163,13 @@ func copyFrom(ctx context.Context, to saver, from Source) (b store.Backup, hasQu
 	}
 	b, err = from(func(e *store.Entry) error {
 		hasQueue = hasQueue || e.IsUnbegun()
+		// Entries are saved in batches. Merge adds e to the batch, and returns by how many bytes that grew.
 		if size += outbox.Merge(entries, e); len(entries) < maxWrites && size < maxBytes {
 			return nil
 		}
 		return flush()
 	})
+	// A plain history file names no realm.
 	if err == nil && b.Realm != "" {
 		var has string
 		err = to.db.Query(ctx, `UPDATE tandem_meta SET realm = coalesce(realm, $1) RETURNING realm`, b.Realm).Scan(&has)

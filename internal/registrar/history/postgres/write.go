@@ -41,7 +41,8 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 	}
 	s.outbox.Put(entries, isQuick, func(err error) {
 		for _, id := range open {
-			if err == nil && s.declared[id] != nil { // Only the writer confirms.
+			// The map belongs to the writer goroutine. Only a callback with a nil error is sure to run there.
+			if err == nil && s.declared[id] != nil {
 				lost(s.declared[id])
 			}
 		}
@@ -70,12 +71,14 @@ func (s *Store) write() {
 		case <-s.outbox.Wake:
 			s.pause(gatherTime/8+rand.N(gatherTime*7/8), s.outbox.Urgent)
 		case <-s.closing:
-			_ = s.flush() // Nodes repeat what was not confirmed.
+			// A failure is ignored, because nodes repeat the reports that were not confirmed.
+			_ = s.flush()
 			return
 		}
 		if s.flush() != nil {
 			chans.Signal(s.health.wake)
 			s.pause(retryPause, nil)
+			// The entries are still in the outbox, so the next iteration must not wait for new ones.
 			chans.Signal(s.outbox.Wake)
 		}
 	}
@@ -97,6 +100,7 @@ func (s *Store) flush() error {
 	entries, finish := s.outbox.Round()
 	if err == nil {
 		err = s.writeRound(entries)
+		// A write that Close aborted says nothing about the database.
 		if s.life.Err() == nil {
 			s.record(&s.health.unsaved, err)
 		}
@@ -112,6 +116,7 @@ func (s *Store) flush() error {
 // for the synchronous standbys. Entries may then be visible from an interrupted commit, which a failover would still
 // lose.
 func (s *Store) writeRound(entries []*store.Entry) error {
+	// The round collects those of its runs that are stored as declared lost, for the callbacks of PutReport.
 	s.declared = make(batch)
 	to := saver{db: s.own, declared: s.declared}
 	began, wasDurable := time.Now(), s.isDurable
@@ -130,7 +135,9 @@ func (s *Store) writeRound(entries []*store.Entry) error {
 		s.outbox.Remove(entries[:n])
 		entries = entries[n:]
 	}
-	if !wasDurable || time.Since(began) >= slowRound { // The round may have found its entries, and written nothing.
+	// A slow round may have waited for another registrar's interrupted commit. If it then found its entries stored, it
+	// wrote nothing, and so did not wait for the standbys itself.
+	if !wasDurable || time.Since(began) >= slowRound {
 		ctx, stop := context.WithTimeout(s.life, 2*s.cfg.Timeout)
 		defer stop()
 		if err := awaitStandbys(ctx, s.own); err != nil {

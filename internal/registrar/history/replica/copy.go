@@ -44,7 +44,8 @@ func (s *Store) ask(ctx context.Context, to hello, q question) (*answer, error) 
 	return s.link.ask(ctx, to.ID.String(), q)
 }
 
-// answer answers the question of another registrar. It refuses one that was meant for an earlier file or member.
+// answer serves a request of another registrar: a commit, a page of entry versions, the last consensus round of release
+// 0.4, or copies of entries.
 func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 	switch {
 	case q.Commit != nil:
@@ -56,6 +57,8 @@ func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 	default:
 		a.Entries, a.Damaged, a.Read = s.file.Copies(q.Get, copyBytes)
 	}
+	// The request names the file and Raft member that the sender expects. Checking after the read also catches a file
+	// that was replaced during it.
 	if s.file.File() != q.File || s.nodeState().Member != q.Member {
 		return a, store.ErrOtherFile
 	}
@@ -76,12 +79,15 @@ func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err er
 	case state.Member != q.Member || !state.leads() || state.AppliedTerm != state.Term:
 		err = errNoLeader
 	case c.IsImport:
+		// IsSolo says that no other file ever had these entries, so their queued runs need no hold.
 		if c.Entries = s.admit(c.Entries, q.IsSolo); len(c.Entries) > 0 {
 			err = n.commit(ctx, state.epoch, c)
 		}
-	default: // In the outbox, they merge with the same entries from the nodes.
+	// Other entries go through the outbox, where they merge with the copies that nodes sent here directly.
+	default:
 		err = s.Write(ctx, c.Entries)
 	}
+	// The epoch is a context that ends when the leader or term changes. The index may then be stale.
 	return answer{Applied: n.state().Applied}, cmp.Or(err, context.Cause(state.epoch))
 }
 
@@ -91,6 +97,7 @@ func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err er
 func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.Entry) {
 	held := 0
 	for _, e := range entries {
+		// Restored marks a hold, and raises the version. Compare without it.
 		released := *e
 		released.Restored = false
 		if s.file.Has(e.ID(), released.Version()) {
@@ -106,10 +113,10 @@ func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.En
 	return admitted
 }
 
-// versions returns the next page of the ids and versions in the file. Before the first page, it waits until all that was
-// applied is on disk.
+// versions returns a page of the file's ids above after, with their versions. A zero after asks for the first page.
 func (s *Store) versions(ctx context.Context, after identity.UUID) ([]store.Change, error) {
 	if after == (identity.UUID{}) {
+		// Versions reads only the disk, so an empty write first flushes the entries that wait in memory.
 		if err := s.file.Write(ctx, nil); err != nil {
 			return nil, err
 		}
@@ -126,6 +133,7 @@ type difference struct {
 func (d difference) isBehind() bool { return d.own < d.theirs }
 func (d difference) isAhead() bool  { return d.own > d.theirs }
 
+// idsWhere returns the ids of the differences for which is returns true.
 func idsWhere(page []difference, is func(difference) bool) (ids []identity.UUID) {
 	for _, d := range page {
 		if is(d) {
@@ -147,6 +155,7 @@ func (s *Store) compare(ctx context.Context, other hello, visit func([]differenc
 			return err
 		}
 		var page []difference
+		// differences consumes at most pageSize ids of both lists together. With fewer, both files are at their end.
 		more = len(own)+len(a.Versions) >= pageSize
 		page, after = differences(own, a.Versions)
 		if err := visit(page); err != nil {
@@ -156,7 +165,9 @@ func (s *Store) compare(ctx context.Context, other hello, visit func([]differenc
 	return nil
 }
 
-// differences compares the first pageSize ids of two pages, and also returns the last of these.
+// differences merges two lists that are sorted by id, and returns the entries whose versions differ; an absent entry
+// has version zero. It stops after pageSize ids, beyond which either list may be cut off. last is where the next page
+// continues.
 func differences(own, theirs []store.Change) (page []difference, last identity.UUID) {
 	for n := 0; n < pageSize && len(own)+len(theirs) > 0; n++ {
 		if len(theirs) == 0 || len(own) > 0 && bytes.Compare(own[0].ID[:], theirs[0].ID[:]) < 0 {
@@ -194,8 +205,9 @@ func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID, writ
 		if err != nil {
 			return err
 		}
+		// a.Read is how many ids the answer covers. Clamping it ensures progress even after a bad answer.
 		read := min(max(a.Read, 1), len(ids))
-		// No write may outlast the copy, so this one does not end with ctx.
+		// A canceled write would still reach the file later, after the copy is over. So wait for it even if ctx ends.
 		if err := write(s.life, ids[:read], store.Valid(a.Entries)); err != nil {
 			return err
 		}
@@ -210,6 +222,7 @@ func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID, writ
 func (s *Store) push(leader hello, isSolo bool) error {
 	return s.compare(s.life, leader, func(page []difference) (err error) {
 		for ids := idsWhere(page, difference.isAhead); len(ids) > 0 && err == nil; {
+			// Copies reads the first n ids, about maxBytes. Damaged entries are skipped.
 			entries, _, n := s.file.Copies(ids, maxBytes)
 			ids = ids[n:]
 			_, err = s.ask(s.life, leader, question{Commit: &store.Command{Entries: entries, IsImport: true}, IsSolo: isSolo})
@@ -233,12 +246,14 @@ func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
 		return errNoLeader
 	}
 	leader := v.others[i]
+	// The leader's version replaces every entry that differs. state.epoch aborts the copy if the leader changes.
 	err = s.compare(state.epoch, leader, func(page []difference) error {
 		return s.fetch(state.epoch, leader, idsWhere(page, func(difference) bool { return true }), s.file.Replace)
 	})
 	if err != nil {
 		return fmt.Errorf("copy the history of registrar %s: %w", leader.Name, err)
 	}
+	// The file now reaches back as far as the leader's. true says that the copy also made up for earlier losses.
 	return s.file.Copied(s.life, leader.Reach, true)
 }
 
@@ -248,6 +263,7 @@ func (s *Store) repair(v *view, n *node) (err error) {
 	ids := s.file.Missing(pageSize)
 	for _, h := range v.others {
 		if h.Log.Group == v.self.Log.Group && h.Log.IsVoter() && h.Log.Applied >= v.self.Log.Applied {
+			// The list is read again, so that each voter is asked only for what is still missing.
 			err = cmp.Or(err, s.fetch(s.life, h, s.file.Missing(pageSize), s.merge))
 		}
 	}

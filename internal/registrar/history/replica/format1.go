@@ -23,14 +23,19 @@ func (s *Store) lastRound() lastRound {
 	return lastRound{Register: r, IsWhole: r.Voters > 0}
 }
 
-// recoverDecisions returns the decisions of the latest among rounds, in a cluster of that size. If isSure is false, a
-// missing file may have a later round. The runs that have not started are then on hold, so that none runs twice.
+// recoverDecisions returns the last queue changes that registrars of release 0.4 agreed on. rounds has the last
+// consensus round in each available file, and size is the number of registrars, for a round that does not state it. If
+// isSure is false, a missing file may have a later round. The runs that have not started are then on hold, so that none
+// runs twice.
 func recoverDecisions(rounds []lastRound, size int) (decisions []*store.Entry, isSure bool) {
 	last := slices.MaxFunc(rounds, func(a, b lastRound) int { return a.Round.Compare(b.Round) })
+	// mustHold says that this round is unreadable, or itself records that decisions may be lost.
 	decisions, mustHold := last.Decided()
 	voters := cmp.Or(last.Voters, size)
+	// A witness is a file that remembers every round it accepted, unlike a new or damaged one.
 	witnesses := len(slices.DeleteFunc(slices.Clone(rounds), func(r lastRound) bool { return !r.IsWhole }))
-	// Each majority must have had a witness, and the missing registrars must be too few to go on.
+	// With half the voters as witnesses, every past majority included one. With more than half present, the missing
+	// registrars cannot decide anything further.
 	isSure = !mustHold && 2*witnesses >= voters && 2*len(rounds) > voters
 	for i, e := range decisions {
 		if !isSure && e.IsUnbegun() {

@@ -17,9 +17,11 @@ func (s *Store) found(v *view) error {
 		return err
 	}
 	rounds := []lastRound{s.lastRound()}
+	// Each group has a higher generation than those that it replaces. Zero means that there never was a group.
 	generation := v.self.Log.Generation
 	for _, h := range v.others {
 		generation = max(generation, h.Log.Generation)
+		// That registrar cannot use its file.
 		if !h.IsAble {
 			continue
 		}
@@ -39,8 +41,10 @@ func (s *Store) found(v *view) error {
 		}
 	}
 	self := store.Member{ID: newMember(), Name: s.cfg.Self.Name, IsVoter: true}
+	// IsSolo says that no other file ever had these entries, so they need no hold if this file joins another group.
 	roster := store.Roster{Group: identity.New(), Generation: generation + 1, Members: []store.Member{self}, IsSolo: generation == 0 && v.size() == 1}
-	// The log begins after its first entry, so each further member copies the file.
+	// Index 1 counts as applied but is in no log. So Raft sends each new member a snapshot, which makes it copy the
+	// file.
 	return s.enter(v, store.LogState{Roster: roster, Member: self.ID, Term: 1, Commit: 1, Applied: 1, AppliedTerm: 1, Last: 1}, decisions...)
 }
 
@@ -54,6 +58,7 @@ func (s *Store) gather(self, other hello) (lastRound, error) {
 			return err
 		}
 		return s.hold(idsWhere(page, func(d difference) bool {
+			// Version zero means that a file lacks the entry.
 			if d.own == 0 {
 				return mayHaveRemoved(self, d.id)
 			}
@@ -67,6 +72,8 @@ func (s *Store) gather(self, other hello) (lastRound, error) {
 	if err != nil {
 		return lastRound{}, err
 	}
+	// The file now reaches back as far as the other. false says that the other may be incomplete, so recorded losses
+	// remain.
 	return a.Past, s.file.Copied(s.life, other.Reach, false)
 }
 

@@ -25,21 +25,24 @@ const (
 // registrar founds a group, and only after the conditions held without a break for the required time. Polls are
 // frequent until all registrars are working voters. A lasting outage is logged every ten minutes.
 func (s *Store) watchGroup() {
-	var couldFound time.Time // Since when, or zero.
+	var couldFoundSince time.Time // Since when, or zero.
 	var warned time.Time
 	for s.life.Err() == nil {
+		// Start the Raft node, or restart it after a failure.
 		err := s.resume()
+		// Subscribe before polling, so that a change of leader or members during the poll cuts the pause short.
 		change := s.changed.next()
 		v := s.poll()
 		s.view.Store(v)
 		wait, ok := v.founding()
 		if ok && v.best().ID == v.self.ID {
-			couldFound = cmp.Or(couldFound, time.Now())
+			couldFoundSince = cmp.Or(couldFoundSince, time.Now())
 		} else {
-			couldFound = time.Time{}
+			couldFoundSince = time.Time{}
 		}
+		// A registrar that cannot use its file takes no action.
 		if v.self.IsAble && err == nil {
-			err = s.act(v, !couldFound.IsZero() && time.Since(couldFound) >= wait)
+			err = s.act(v, !couldFoundSince.IsZero() && time.Since(couldFoundSince) >= wait)
 		}
 		if h := s.records.state(); h.isDown() && time.Since(h.since) > foundAfter && time.Since(warned) > 10*time.Minute {
 			// Log: Running work goes on. Unless other registrars have a majority, queued runs wait, and starts that are
@@ -47,7 +50,8 @@ func (s *Store) watchGroup() {
 			s.log.Warn("history is not available", slog.Any("error", errors.Join(h.failure, err)))
 			warned = time.Now()
 		}
-		s.records.Put(nil, false, nil) // Its result keeps the status current.
+		// An empty, non-urgent write probes the leader, which keeps the status current while nothing else is written.
+		s.records.Put(nil, false, nil)
 		if v.hasAll() && v.count(func(h hello) bool { return !h.IsServed || !h.Log.IsVoter() }) == 0 {
 			pause(s.life, pollEvery, change)
 		} else {
@@ -56,8 +60,8 @@ func (s *Store) watchGroup() {
 	}
 }
 
-// resume starts a node if the file is a member, and none runs. If the last node has found that the file does not fit the
-// log, the file leaves its group instead.
+// resume starts a Raft node unless one runs, or the file is in no group (Member is zero). If the previous node stopped
+// because the file contradicts the group's log, the file leaves its group instead.
 func (s *Store) resume() error {
 	last := s.node.Load()
 	if s.member() != nil {
@@ -65,7 +69,8 @@ func (s *Store) resume() error {
 	}
 	if last != nil {
 		last.close()
-		if err := s.file.Write(s.life, nil); err != nil { // It follows all that the last node has written.
+		// An empty write waits for the previous node's pending writes, so that the log is read in its final state.
+		if err := s.file.Write(s.life, nil); err != nil {
 			return err
 		}
 		if why := context.Cause(last.life); errors.Is(why, errUnfit) {
@@ -81,12 +86,14 @@ func (s *Store) resume() error {
 	return nil
 }
 
-// leave takes the file out of its group. Only the caller writes to it afterwards.
+// leave stops the Raft node, if any, and takes the file out of its group. Only the caller writes to the file
+// afterwards.
 func (s *Store) leave() error {
 	s.node.Load().close()
 	if err := s.file.Leave(s.life); err != nil {
 		return err
 	}
+	// Forget the node only after success: the reason for its stop may be what makes resume try again.
 	s.node.Store(nil)
 	return nil
 }
@@ -100,6 +107,7 @@ func (s *Store) act(v *view, mayFound bool) error {
 	switch {
 	case mayFound:
 		return s.found(v)
+	// The best group has a leader, and this file is in no group (Member is zero) or in another.
 	case best.leads() && (v.self.Log.Member == 0 || v.self.Log.Group != best.Log.Group):
 		return s.join(v, best)
 	case n == nil:
@@ -109,15 +117,18 @@ func (s *Store) act(v *view, mayFound bool) error {
 		return nil
 	}
 	n.do(func() {
+		// A leader serves only while it hears this many voters, and no file of a later group awaits its import.
 		n.needed, n.isOutdated = v.needed(), v.isOutdated()
 		if best.ID == v.self.ID && v.works(best.Log.Roster) {
 			n.campaign()
 		}
+		// Trim the log in memory on this occasion.
 		n.compact()
 		if c := v.nextChange(n.Roster, n.followers()); c != nil && n.leads() && n.AppliedTerm == n.Term {
 			_ = n.raft.ProposeConfChange(c) // The next poll finds a change that is still missing.
 		}
 	})
+	// A pending snapshot means that this member is too far behind for the log, and must copy the leader's file.
 	if state := n.state(); state.snapshot != nil {
 		return s.catchUp(v, n, state)
 	}
@@ -129,6 +140,8 @@ func (s *Store) join(v *view, leader hello) error {
 	if err := s.leave(); err != nil {
 		return err
 	}
+	// Imported queued runs go on hold, because they may have run elsewhere. The exception is a file whose entries no
+	// other file ever had (IsSolo). If it names the leader's group, it is just an old copy, and that claim is stale.
 	if err := s.push(leader, v.self.Log.IsSolo && v.self.Log.Group != leader.Log.Group); err != nil {
 		return fmt.Errorf("give registrar %s what it lacks: %w", leader.Name, err)
 	}
@@ -136,7 +149,8 @@ func (s *Store) join(v *view, leader hello) error {
 	return s.enter(v, store.LogState{Roster: leader.Log.Roster, Member: newMember()})
 }
 
-// enter saves the first state of a new member, and starts it.
+// enter saves the initial Raft state of a new member in one transaction with further entries, and starts its node. It
+// fails if the file was replaced since the poll v.
 func (s *Store) enter(v *view, state store.LogState, further ...*store.Entry) error {
 	if err := s.file.SaveLog(s.life, store.Log{File: v.self.File, LogState: state}, further...); err != nil {
 		return err
@@ -147,7 +161,7 @@ func (s *Store) enter(v *view, state store.LogState, further ...*store.Entry) er
 // newMember returns a new id. Raft reserves the lowest and the highest ones.
 func newMember() uint64 { return 1 + rand.Uint64N(1<<63) }
 
-// nodeState returns the state of the node, or else what the file has of it.
+// nodeState returns the state of the running Raft node, or the state saved in the file if none runs.
 func (s *Store) nodeState() nodeState {
 	if n := s.member(); n != nil {
 		return n.state()
@@ -159,6 +173,8 @@ func (s *Store) nodeState() nodeState {
 // round of release 0.4, which helps to choose the founder. The decisions of that round are fetched separately.
 func (s *Store) hello() hello {
 	status, state := s.file.Status(), s.nodeState()
+	// IsAble says that the file is readable (it has an id), writable, and not being rebuilt from a damaged one.
+	// IsServed says that the last write reached the Raft log. A snapshot is pending while the leader's file is copied.
 	h := hello{
 		Registrar: s.cfg.Self, Log: state.LogState, File: status.ID, Leader: state.leader, Reach: status.Reach, IsTrimmed: status.IsTrimmed,
 		IsAble:   status.ID != identity.UUID{} && status.Failure == nil && !status.IsSalvaging,
@@ -173,6 +189,8 @@ func (s *Store) hello() hello {
 
 func (s *Store) helloSubject(id identity.UUID) string { return s.link.prefix + "hello." + id.String() }
 
+// serveHellos answers the polls of other registrars with the state of this one's file and Raft node, until stop is
+// called. It subscribes without a queue group, and ignores messages without a reply subject.
 func (s *Store) serveHellos() (stop func(), err error) {
 	return s.cfg.Bus.Subscribe(s.helloSubject(s.cfg.Self.ID), "", func(_, reply string, _ []byte) {
 		if reply != "" {
@@ -181,7 +199,8 @@ func (s *Store) serveHellos() (stop func(), err error) {
 	})
 }
 
-// poll asks all registrars at once.
+// poll asks all live registrars in parallel for their hello, which describes their file and Raft state. Those without a
+// valid answer in time are left out of the view. The timeout grows while the connection lags.
 func (s *Store) poll() *view {
 	v := &view{Group: s.cfg.Group(), self: s.hello()}
 	ctx, stop := lag.WithTimeout(s.life, helloTimeout)

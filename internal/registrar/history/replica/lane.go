@@ -44,7 +44,8 @@ func sizeOf(parcels []parcel) (size int) {
 }
 
 // addLane creates the lane (paced send queue) for an address whose registrar acknowledges pieces. Addresses change with
-// restarts, so a full table is cleared; live peers are added again by their next message.
+// restarts, so a full table is cleared; live peers are added again by their next message. address is "" if the sender
+// named none at which it acknowledges.
 func (l *link) addLane(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,14 +64,17 @@ func (l *link) addLane(address string) {
 func (l *link) enqueue(address string, p parcel) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// Only Raft appends have a log position. Even small ones must not overtake those that are queued.
 	to, isAppend := l.lanes[address], p.position != logPosition{}
 	switch {
+	// A closed link must not start another goroutine.
 	case to == nil, l.life.Err() != nil, !isAppend && len(p.data) <= lag.Small:
 		return false
 	case len(to.waiting) == 0 && to.ahead+len(p.data) <= to.window.Whole():
 		to.ahead += len(p.data)
 		return false
 	case len(to.waiting) == 0:
+		// The first queued message starts the goroutine that empties the lane.
 		l.sending.Go(func() { l.drain(address, to) })
 	// Raft repeats an unanswered message with each heartbeat.
 	case isAppend && slices.ContainsFunc(to.waiting, p.repeats), sizeOf(to.waiting) > maxMessage:
@@ -93,19 +97,23 @@ func (l *link) drain(address string, to *lane) {
 	for len(to.waiting) > 0 {
 		parcels := to.waiting
 		l.mu.Unlock()
+		// Carry splits the bytes into ranges that suit the link's speed. Slack extends the timeout on a slow link.
 		err := to.window.Carry(l.life, sizeOf(parcels), l.pieceSize(), func(from, end int) error {
 			return l.sendPieces(address, piecesOf(parcels, from, end), pieceTimeout+to.window.Slack())
 		})
 		l.mu.Lock()
+		// The last acknowledgment also covers the bytes that were sent earlier without queuing.
 		to.waiting, to.ahead = slices.Delete(to.waiting, 0, len(parcels)), 0
-		if err != nil { // Its next message adds the lane again.
+		// The next message from that peer creates a new lane.
+		if err != nil {
 			to.waiting = nil
 			delete(l.lanes, address)
 		}
 	}
 }
 
-// piecesOf returns a range of the bytes of all parcels.
+// piecesOf treats parcels as one sequence of bytes, and returns the range [from, end) as one piece for each parcel that
+// it overlaps.
 func piecesOf(parcels []parcel, from, end int) (pieces []piece) {
 	for _, p := range parcels {
 		size := len(p.data)
@@ -117,16 +125,18 @@ func piecesOf(parcels []parcel, from, end int) (pieces []piece) {
 	return pieces
 }
 
-// sendPieces returns when the last of pieces has arrived.
+// sendPieces sends pieces, of which there must be at least one, and waits until the receiver acknowledges the last.
 func (l *link) sendPieces(address string, pieces []piece, timeout time.Duration) error {
 	ctx, stop := context.WithTimeout(l.life, timeout)
 	defer stop()
 	began, last := time.Now(), len(pieces)-1
 	for _, p := range pieces[:last] {
-		_ = l.bus.Publish(l.prefix+address, "", store.Marshal(p)) // An error is a loss like any other.
+		// An error is ignored: the link may lose messages, and their senders retry.
+		_ = l.bus.Publish(l.prefix+address, "", store.Marshal(p))
 	}
 	_, err := l.bus.Request(ctx, l.prefix+address, store.Marshal(pieces[last]))
 	if err == nil {
+		// Recording progress extends the timeouts of requests that wait behind this transfer.
 		l.meter.Moved(time.Since(began))
 	}
 	return err
@@ -137,7 +147,8 @@ func (l *link) withTimeout(ctx context.Context, d time.Duration) (context.Contex
 	return l.meter.WithTimeout(ctx, d, maxBehind)
 }
 
-// wait returns when the lanes have stopped, after the life of l has ended.
+// wait waits for the goroutines that send queued messages. l.life must be canceled first. Removing the lanes (send
+// queues) under the lock ensures that no goroutine is being started meanwhile.
 func (l *link) wait() {
 	l.mu.Lock()
 	clear(l.lanes)

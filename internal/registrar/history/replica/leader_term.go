@@ -24,12 +24,15 @@ type leaderTerm struct {
 // empty command, so that the file has all that earlier terms committed.
 func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for ctx.Err() == nil {
+		// Subscribe before the check, so that no change of leader is missed.
 		change := s.changed.next()
 		if n := s.member(); n != nil && n.state().leads() {
 			t := &leaderTerm{node: n, file: s.file}
+			// The term ends with the epoch, when the Raft leader or term changes. The node can also end it earlier.
 			t.life, t.end = context.WithCancelCause(n.state().epoch)
 			n.do(func() { n.endLeaderTerm = t.end })
-			if t.failure(n.commit(ctx, t.life, new(store.Command))) == nil { // It follows all that an earlier leader term has proposed.
+			// If the commit fails, this term ends, and the loop tries again.
+			if t.failure(n.commit(ctx, t.life, new(store.Command))) == nil {
 				return t, nil
 			}
 		}
@@ -45,7 +48,7 @@ func (s *Store) changesQueue(e *store.Entry) bool {
 	return e.Note != nil || e.IsUnbegun() || replacesWaitingRun
 }
 
-// failure returns why the leader term is over, or nil. It ends the leader term unless err is nil.
+// failure ends the leader term if err is not nil. It returns why the term is over, or nil while it lasts.
 func (t *leaderTerm) failure(err error) error {
 	if err != nil {
 		t.end(err)
@@ -65,7 +68,8 @@ func (t *leaderTerm) Get(_ context.Context, ids []identity.UUID, whole bool) ([]
 // Holders returns the claim that holds each idempotency key, or nil. It fails if the term is over.
 func (t *leaderTerm) Holders(_ context.Context, keys []journal.Hash) (holders []*journal.Claim, err error) {
 	for _, key := range keys {
-		holders = append(holders, t.file.Holder(key)) // If the file fails meanwhile, so does the next commit.
+		// Holder reports no read errors. That is safe, because a failed file also fails the commit that relies on this.
+		holders = append(holders, t.file.Holder(key))
 	}
 	return holders, t.failure(nil)
 }
@@ -80,7 +84,8 @@ func (t *leaderTerm) AdmitsKey(_ context.Context, owner string) error {
 	return t.failure(err)
 }
 
-// Commit implements [dispatch.LeaderTerm]. Without entries, it only proves that the node still leads.
+// Commit replicates entries through Raft, and waits until they are applied. Without entries, it passes a nil command,
+// which only confirms that the node still leads. An error ends the term.
 func (t *leaderTerm) Commit(ctx context.Context, entries []*store.Entry) error {
 	if len(entries) == 0 {
 		return t.failure(t.node.commit(ctx, t.life, nil))

@@ -59,6 +59,7 @@ type link struct {
 	lanes map[string]*lane
 }
 
+// newLink returns a link for the registrar self, which exchanges messages on the subjects below prefix until life ends.
 func newLink(life context.Context, bus journal.Bus, prefix string, self identity.UUID) *link {
 	return &link{
 		life: life, bus: bus, prefix: prefix, self: self,
@@ -75,11 +76,13 @@ func (l *link) pieceSize() int { return max(l.bus.MaxPayload()-1<<10, 1<<10) }
 func (l *link) send(address string, m message) {
 	data := store.Marshal(m)
 	p := piece{Message: rand.Uint64(), Size: len(data)}
+	// If enqueue reports true, the lane (a queue for bulk data) took over the message.
 	if l.enqueue(address, parcel{p.Message, data, m.position}) {
 		return
 	}
 	for p.Data = range slices.Chunk(data, l.pieceSize()) {
-		_ = l.bus.Publish(l.prefix+address, "", store.Marshal(p)) // An error is a loss like any other.
+		// An error is ignored: the link may lose messages, and their senders retry.
+		_ = l.bus.Publish(l.prefix+address, "", store.Marshal(p))
 		p.Offset += len(p.Data)
 	}
 }
@@ -95,7 +98,8 @@ func (l *link) listen(address string, step func([]byte)) (stop func(), err error
 	var partialAt time.Time // When partial has last grown.
 	return l.bus.Subscribe(l.prefix+address, "", func(_, reply string, data []byte) {
 		if reply != "" {
-			_ = l.bus.Publish(reply, "", nil) // An error is a loss like any other.
+			// The sender paces itself by this acknowledgment. If that is lost, it times out and retries.
+			_ = l.bus.Publish(reply, "", nil)
 		}
 		var p piece
 		if store.Unmarshal(data, &p) != nil || p.Size > maxMessage || p.Offset != len(partial[p.Message]) {
@@ -103,6 +107,7 @@ func (l *link) listen(address string, step func([]byte)) (stop func(), err error
 		}
 		data = append(partial[p.Message], p.Data...)
 		delete(partial, p.Message)
+		// A large message is making progress, which extends the timeouts of requests that wait behind it.
 		if p.Offset > 0 {
 			l.meter.Moved(time.Since(partialAt))
 		}
@@ -117,7 +122,10 @@ func (l *link) listen(address string, step func([]byte)) (stop func(), err error
 		if store.Unmarshal(data, &m) != nil {
 			return
 		}
+		// Home is where the sender acknowledges pieces, so messages to that address can be paced from now on.
 		l.addLane(m.Home)
+		// The subscription must not block. Requests that find the channel full, and answers that nobody awaits, are
+		// dropped.
 		switch {
 		case m.Question != nil:
 			chans.TrySend(l.questions, m)
@@ -139,6 +147,7 @@ func (l *link) ask(ctx context.Context, address string, q question) (*answer, er
 	l.mu.Lock()
 	l.calls[call] = answers
 	l.mu.Unlock()
+	// The answer goes to From, and is matched by Call. Home tells the peer where this link acknowledges large messages.
 	l.send(address, message{From: l.self, Call: call, Question: &q, Home: l.self.String()})
 	a, err := receive(ctx, answers)
 	l.mu.Lock()
@@ -163,6 +172,7 @@ func (l *link) answerAll(ctx context.Context, handle func(context.Context, *ques
 		if err != nil {
 			a = answer{Error: err.Error()}
 		}
+		// Call matches the answer to its question. Home tells the peer where this link acknowledges large messages.
 		l.send(m.From.String(), message{Call: m.Call, Answer: &a, Home: l.self.String()})
 	}
 }

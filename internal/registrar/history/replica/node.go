@@ -77,10 +77,13 @@ func (s nodeState) leads() bool { return s.leader == s.Member }
 func (s *Store) startNode(l store.Log) *node {
 	n := &node{s: s, file: l.File, saver: newSaver(l), results: make(map[uint64]chan uint64), heard: make(map[uint64]time.Time)}
 	n.LogState = l.LogState
+	// A fresh node may start one election without waiting for a timeout.
 	n.isFresh = true
 	n.needed = s.cfg.Group().needed()
 	n.life, n.stop = context.WithCancelCause(s.life)
+	// The epoch is canceled and replaced whenever the leader or the Raft term changes.
 	n.epoch, n.endEpoch = context.WithCancelCause(n.life)
+	// There is no leader term to end until Lead begins one.
 	n.endLeaderTerm = func(error) {}
 	n.ticker = time.NewTicker(tickEvery)
 	n.do(func() {
@@ -92,6 +95,7 @@ func (s *Store) startNode(l store.Log) *node {
 			AsyncStorageWrites: true, CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
 			Logger: &raft.DefaultLogger{Logger: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)},
 		})
+		// An error stops the node, and its file then leaves the group.
 		mustFit(err)
 	})
 	n.running.Go(n.keepSaving)
@@ -102,7 +106,7 @@ func (s *Store) startNode(l store.Log) *node {
 	return n
 }
 
-// close stops n, and waits for its goroutines. n may be nil.
+// close stops n, and waits for its goroutines. n may be nil. Calls that still wait on n fail with errNoLeader.
 func (n *node) close() {
 	if n != nil {
 		n.stop(errNoLeader)
@@ -138,18 +142,21 @@ func (n *node) do(f func()) {
 	}
 }
 
-// mustFit ends a call of do if the log contradicts itself.
+// mustFit panics with err unless it is nil. An error means that the file contradicts the Raft log. [node.withRaft]
+// recovers the panic, and stops the node.
 func mustFit(err error) {
 	if err != nil {
 		panic(err)
 	}
 }
 
-// handle carries out what Raft wants: it appends to the log, applies entries, sends messages and answers reads. A new
-// leader or Raft term begins a new epoch. n.mu is held.
+// handle processes one batch of Raft's output: it appends to the log, applies entries, sends messages and answers
+// reads. A new leader or Raft term replaces the context n.epoch, which fails the calls that relied on the old one. n.mu
+// is held.
 func (n *node) handle(ready raft.Ready) {
 	if status := n.raft.BasicStatus(); status.Lead != n.leader || status.GetTerm() != n.Term {
 		n.leader, n.quietTicks = status.Lead, 0
+		// Once a leader is known (non-zero), the node may no longer start an election without a timeout.
 		n.isFresh = n.isFresh && n.leader == 0
 		n.endEpoch(errNoLeader)
 		n.epoch, n.endEpoch = context.WithCancelCause(n.life)
@@ -168,6 +175,7 @@ func (n *node) handle(ready raft.Ready) {
 			n.send(m)
 		}
 	}
+	// RequestCtx has the id of the call that waits for this read index. That call may have given up.
 	for _, read := range ready.ReadStates {
 		chans.TrySend(n.results[binary.BigEndian.Uint64(read.RequestCtx)], read.Index)
 	}
@@ -177,17 +185,22 @@ func (n *node) handle(ready raft.Ready) {
 func (n *node) send(messages ...*raftpb.Message) {
 	for _, m := range messages {
 		if m.GetTo() == n.Member {
-			_ = n.raft.Step(m) // It refuses only answers to a member that has been removed.
+			// Step fails only for responses from a member that was removed, which no longer matter.
+			_ = n.raft.Step(m)
 			continue
 		}
 		data, err := proto.Marshal(m)
 		mustFit(err)
+		// Home tells the peer where this member acknowledges large messages.
 		out := message{Raft: data, Home: addressOf(n.Member)}
+		// By the position, the link keeps appends in order, and drops repeats of those still queued.
 		if m.GetType() == raftpb.MsgApp {
 			out.position = logPosition{m.GetTerm(), m.GetIndex()}
 		}
 		n.s.link.send(addressOf(m.GetTo()), out)
-		if m.GetType() == raftpb.MsgSnap { // So Raft repeats it, until the member has copied the file.
+		// A snapshot only tells the member to copy the file. Reporting a failure makes Raft repeat it until that is
+		// done.
+		if m.GetType() == raftpb.MsgSnap {
 			n.raft.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 		}
 	}
@@ -203,32 +216,40 @@ func (n *node) receive(data []byte) {
 	n.do(func() {
 		n.heard[m.GetFrom()] = time.Now()
 		if m.GetType() == raftpb.MsgHeartbeat {
+			// The leader is alive, so restart the count after which it is forgotten.
 			n.quietTicks = 0
 		}
 		switch kind := m.GetType(); {
+		// Only a snapshot beyond the commit index needs a copy.
 		case n.snapshot == nil && kind == raftpb.MsgSnap && m.GetSnapshot().GetMetadata().GetIndex() > n.Commit:
-			if n.Applied == n.Commit { // Otherwise the log could bring back what the copy removes.
+			// Entries that are applied later could bring back what the copy removes. So until all are applied, the
+			// snapshot is dropped, and the leader repeats it. The signal wakes the goroutine that copies.
+			if n.Applied == n.Commit {
 				n.snapshot = m
 				n.s.changed.send()
 			}
 			return
 		case n.snapshot != nil && kind == raftpb.MsgHeartbeat:
-			m.Commit = nil // The copy would remove entries that are later than those of its source.
+			// Nothing may be applied during the copy, which would remove entries that are newer than its source.
+			m.Commit = nil
 		case n.snapshot != nil && kind != raftpb.MsgPreVote && kind != raftpb.MsgVote:
 			return
 		}
-		_ = n.raft.Step(m) // It refuses answers of members that have been removed.
+		// Step refuses responses from removed members, which no longer matter.
+		_ = n.raft.Step(m)
 	})
 }
 
 // apply applies a committed entry: a change of the members, or a command, whose entries it stages in the file. An import
 // that changes the queue ends the leader term, so that the queue is read again. n.mu is held.
 func (n *node) apply(e *raftpb.Entry) {
+	// A new leader can serve once it applies an entry of its own term, so wake those who wait for that.
 	if e.GetTerm() != n.AppliedTerm {
 		n.s.changed.send()
 	}
 	n.Applied, n.AppliedTerm = e.GetIndex(), e.GetTerm()
 	n.applied += len(e.GetData())
+	// The disk is making progress. If no further entry follows, the idle timer saves the applied ones.
 	n.stalled = 0
 	n.idle.Reset(saveAfter)
 	n.progress.send()
@@ -237,11 +258,14 @@ func (n *node) apply(e *raftpb.Entry) {
 		mustFit(proto.Unmarshal(e.GetData(), change))
 		n.raft.ApplyConfChange(change)
 		n.Roster = changed(n.Roster, change)
-		n.putOff = time.Time{} // The file tells the members, also while no node runs.
+		// The next save must be a full one, because the members are read from the file while no node runs.
+		n.putOff = time.Time{}
+		// A lone member ticks slowly, and may no longer be alone.
 		n.ticker.Reset(tickEvery)
 		n.s.changed.send()
 		return
 	}
+	// Raft appends an empty entry at the start of each term.
 	if len(e.GetData()) == 0 {
 		return
 	}
@@ -251,10 +275,12 @@ func (n *node) apply(e *raftpb.Entry) {
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
 		n.endLeaderTerm(errImported)
 	}
+	// Idempotency keys count toward their quota only once they are in the file, so the next save must be a full one.
 	if slices.ContainsFunc(entries, (*store.Entry).HasKey) {
-		n.putOff = time.Time{} // Only the keys in the file count toward their share.
+		n.putOff = time.Time{}
 	}
 	n.s.file.Stage(entries)
+	// Wake the caller that proposed the command, if it waits on this node.
 	chans.TrySend(n.results[c.ID], e.GetIndex())
 }
 
@@ -278,12 +304,16 @@ func (n *node) keepTicking() {
 // tick advances the clock of Raft. It also forgets a silent leader, hands over if the disk has stalled, and ends the
 // leader term if n no longer serves. A lone member slows its ticks down. n.mu is held.
 func (n *node) tick() {
-	if n.leader != 0 || !n.isSaving { // An election waits for a slow disk.
+	// Without a leader, the clock stops during a save. Otherwise elections would time out while votes wait for a slow
+	// disk.
+	if n.leader != 0 || !n.isSaving {
 		n.raft.Tick()
 	}
-	if n.quietTicks++; n.quietTicks == 2*electionTicks { // A learner never campaigns, so it would keep its leader forever.
+	// Each heartbeat resets quietTicks. A learner never campaigns, so it would otherwise keep a dead leader forever.
+	if n.quietTicks++; n.quietTicks == 2*electionTicks {
 		_ = n.raft.ForgetLeader() // It never fails, and a leader ignores it.
 	}
+	// Committed entries are applied only once they are on the local disk, so this disk lags behind the majority.
 	if n.Applied < n.Commit {
 		if n.stalled++; n.stalled%stalledTicks == 0 {
 			n.transfer()
@@ -304,11 +334,14 @@ func (n *node) serves() bool {
 			voters++
 		}
 	}
+	// An applied entry of the current term implies all earlier ones. isOutdated says that a file from a later Raft
+	// group must still be imported.
 	hasAllCommits := n.AppliedTerm == n.Term && !n.isOutdated
 	return n.leads() && hasAllCommits && voters >= n.needed
 }
 
-// campaign begins the first election after a start, which need not wait for a silent leader. n.mu is held.
+// campaign starts an election at once if n is fresh: it neither campaigned nor saw a leader since its start. Later
+// elections wait for Raft's timeout. n.mu is held.
 func (n *node) campaign() {
 	if n.isFresh {
 		_ = n.raft.Campaign() // If it fails, the ticks begin the next one.
@@ -330,6 +363,7 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 			return fmt.Errorf("a commit of %d entries with %d bytes is too large", len(c.Entries), len(data))
 		}
 	}
+	// This error remains if the node is stopped, the epoch is over, or n is not a leader that hears enough voters.
 	err := errNoLeader
 	n.do(func() {
 		n.results[id] = result
@@ -337,7 +371,8 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 			return
 		}
 		switch {
-		case c != nil && (n.serves() || c.IsImport): // A group needs imports to get its majority.
+		// A file is imported before it joins, so imports must work while the group still has too few voters.
+		case c != nil && (n.serves() || c.IsImport):
 			err = n.raft.Propose(data)
 		case n.serves():
 			err = nil
@@ -348,6 +383,7 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 	if err != nil {
 		return err
 	}
+	// result gets the log index of the applied command, or the commit index that the majority confirmed.
 	index, err := receive(ctx, result)
 	if err != nil {
 		return err
@@ -355,7 +391,7 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 	return cmp.Or(n.awaitApplied(ctx, index), context.Cause(epoch))
 }
 
-// within returns a context that also ends with epoch.
+// within returns a child of ctx that also ends when epoch does, with the same cause. The caller must call stop.
 func within(ctx, epoch context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	release := context.AfterFunc(epoch, func() { cancel(context.Cause(epoch)) })
@@ -367,6 +403,7 @@ func within(ctx, epoch context.Context) (_ context.Context, stop func()) {
 
 // awaitApplied waits until the log is applied up to index, or ctx is done.
 func (n *node) awaitApplied(ctx context.Context, index uint64) error {
+	// The channel closes when another entry is applied. Taking it before each check ensures that none is missed.
 	for progress := n.progress.next(); n.state().Applied < index; progress = n.progress.next() {
 		if _, err := receive(ctx, progress); err != nil {
 			return err
@@ -382,14 +419,18 @@ func (n *node) followers() map[uint64]follower {
 	n.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		if id != n.Member && n.leads() {
 			isHeard := time.Since(n.heard[id]) < 3*heartbeatTicks*tickEvery
+			// Match is the last index that the member is known to have. It is zero for a new member that has yet to
+			// copy the file.
 			all[id] = follower{match: p.Match, isHeard: isHeard, isCurrent: isHeard && p.Match > 0 && p.Match+maxLag >= n.Commit}
 		}
 	})
 	return all
 }
 
-// transfer asks the best other voter to lead, if n leads and there is one. n.mu is held.
+// transfer asks the voter with the longest log, among those that respond and are nearly caught up, to take over as
+// leader. It reports false if there is none, or n does not lead. n.mu is held.
 func (n *node) transfer() (isAsked bool) {
+	// No member has the id zero.
 	var best uint64
 	followers := n.followers()
 	for _, m := range n.Voters() {
@@ -409,6 +450,7 @@ func (n *node) handOver(ctx context.Context) {
 	epoch, isAsked := n.state().epoch, false
 	n.do(func() { isAsked = n.transfer() })
 	if isAsked {
+		// The epoch ends as soon as the leader changes.
 		pause(ctx, closeTimeout, epoch.Done())
 	}
 }

@@ -103,21 +103,24 @@ func byKnowledge(a, b hello) int {
 // wins, then the latest generation, the most voters, and the oldest group. Files without a group count as one group,
 // which ranks lowest.
 func (v *view) best() hello {
-	speakers := make(map[identity.UUID]hello)
+	bestOfGroup := make(map[identity.UUID]hello)
+	// The best-informed registrar of each group sorts last, and so stays in the map.
 	for _, h := range slices.SortedFunc(slices.Values(v.all()), byKnowledge) {
-		speakers[h.Log.Group] = h
+		bestOfGroup[h.Log.Group] = h
 	}
-	weight := func(r store.Roster) int { // One file that works by itself proves nothing about the others.
+	// A group of one can always elect itself, so that earns it no weight.
+	weight := func(r store.Roster) int {
 		if voters := len(r.Voters()); voters > 1 && v.works(r) {
 			return voters
 		}
 		return 0
 	}
-	return slices.MaxFunc(slices.Collect(maps.Values(speakers)), func(a, b hello) int {
+	return slices.MaxFunc(slices.Collect(maps.Values(bestOfGroup)), func(a, b hello) int {
 		return cmp.Or(
 			cmp.Compare(weight(a.Log.Roster), weight(b.Log.Roster)),
 			cmp.Compare(a.Log.Generation, b.Log.Generation),
 			cmp.Compare(len(a.Log.Voters()), len(b.Log.Voters())),
+			// Ids begin with their time, so the older group has the lower id.
 			bytes.Compare(b.Log.Group[:], a.Log.Group[:]),
 		)
 	})
@@ -127,6 +130,8 @@ func (v *view) best() hello {
 // has the same member id, or the file believes it is alone in a group that another member leads.
 func (v *view) isCopy() bool {
 	own := v.self.Log
+	// Member is zero for a file in no group. Ids of registrars begin with their time, so the older one has the lower
+	// id.
 	return own.Member != 0 && slices.ContainsFunc(v.others, func(h hello) bool {
 		isTwin := h.Log.Member == own.Member && bytes.Compare(h.ID[:], v.self.ID[:]) < 0
 		return isTwin || own.IsAlone() && h.Log.Group == own.Group && h.leads() && h.Leader != own.Member
@@ -151,17 +156,22 @@ func (v *view) size() int {
 func (v *view) founding() (wait time.Duration, ok bool) {
 	best, size := v.best(), v.size()
 	able := v.count(func(h hello) bool { return h.IsAble })
+	// IsReady says that this registrar is connected to the others. Before that, it cannot judge who is missing.
 	if !v.IsReady || v.works(best.Log.Roster) || able < majority(size) {
 		return 0, false
 	}
+	// last is how many registrars kept the history before. Witnesses are files of release 0.4 with an intact consensus
+	// state; a majority of them knows all its decisions. Without either, the cluster is new.
 	last := v.lastSize()
 	witnesses := v.count(func(h hello) bool { return h.Past.IsWhole })
 	isNew := last == 0 && witnesses == 0
 	switch {
 	case !isNew && able < max(size, last) && witnesses < majority(max(size, last)):
 		return foundAfter, true
-	case able < last: // A start that only the missing file has would go on hold (L6).
+	// A queued run that only the missing file has would go on hold when that file joins later (L6).
+	case able < last:
 		return foundAfter, true
+	// If a group existed (Generation > 0), it may only seem dead, because its members answered at different moments.
 	case !v.hasAll() || best.Log.Generation > 0 && size > 1:
 		return confirmAfter, true
 	}
@@ -194,16 +204,20 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 	change := func(kind raftpb.ConfChangeType, id uint64, name string) *raftpb.ConfChange {
 		return &raftpb.ConfChange{Type: &kind, NodeId: &id, Context: []byte(name)}
 	}
+	// Add a file that took a member id in this group, and is not in the roster yet.
 	for _, h := range v.others {
 		isListed := slices.ContainsFunc(r.Members, func(m store.Member) bool { return m.ID == h.Log.Member })
 		if h.Log.Group == r.Group && h.Log.Member != 0 && !isListed {
 			return change(raftpb.ConfChangeAddLearnerNode, h.Log.Member, h.Name)
 		}
 	}
-	var next *store.Member // A learner that may vote.
+	// next is a learner that has caught up, and can be promoted.
+	var next *store.Member
 	for _, m := range r.Members {
 		switch answers := v.answers(m.ID); {
-		case !answers && followers[m.ID].isHeard: // The next poll shows whether it has stopped.
+		// The member missed the poll but answers heartbeats. Change nothing until the next poll shows whether it
+		// stopped.
+		case !answers && followers[m.ID].isHeard:
 			return nil
 		case !answers && !m.IsVoter:
 			return change(raftpb.ConfChangeRemoveNode, m.ID, m.Name)
@@ -212,11 +226,13 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 		}
 	}
 	silent, voters := v.silent(r), len(r.Voters())
-	// The silent voter goes first. Otherwise the new one would be ready while the group could not bear the next stop.
+	// A silent voter with the learner's name is its predecessor, and is removed before the promotion. Otherwise the new
+	// voter would report ready while the group could not survive the next stop.
 	if i := slices.IndexFunc(silent, func(m store.Member) bool { return next != nil && m.Name == next.Name }); i >= 0 {
 		return change(raftpb.ConfChangeRemoveNode, silent[i].ID, silent[i].Name)
 	}
 	hasReplacement := next != nil && voters%2 == 1 // With an even number of voters, the learner fills a vacancy instead.
+	// v.Voters is the configured number, or zero. v.Size counts the known registrars.
 	hasTooMany := voters > cmp.Or(v.Voters, max(v.Size, 3))
 	switch {
 	case len(silent) > 0 && (hasReplacement || hasTooMany):
@@ -227,8 +243,9 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 	return nil
 }
 
-// changed returns r after c.
+// changed returns the roster r after the membership change c, whose context holds the registrar's name.
 func changed(r store.Roster, c *raftpb.ConfChange) store.Roster {
+	// IsSolo says that no other file ever had the entries, which ends with the first change.
 	r.IsSolo = false
 	r.Members = slices.DeleteFunc(slices.Clone(r.Members), func(m store.Member) bool { return m.ID == c.GetNodeId() })
 	if c.GetType() != raftpb.ConfChangeRemoveNode {

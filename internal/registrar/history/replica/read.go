@@ -31,6 +31,8 @@ func (s *Store) sync(ctx context.Context) error {
 	}
 	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, errSlow)
 	defer stop()
+	// An empty write flushes the outbox, and catches up with the leader. A lone registrar whose disk fails can still
+	// read from memory, so that error is ignored.
 	if err := s.records.Await(ctx, nil); !isReadable(err) {
 		return err
 	}
@@ -42,10 +44,12 @@ func (s *Store) sync(ctx context.Context) error {
 func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	file := s.file.File()
 	err := s.sync(ctx)
+	// IsServed says that a registrar's last write succeeded. The count may include this one, from before its failure.
 	if v := s.view.Load(); err != nil && v.count(func(h hello) bool { return h.IsServed }) > 1 {
 		pause(ctx, failureDelay, nil)
 	}
 	found := get()
+	// The file turned out damaged during the read, so the result may be incomplete.
 	if s.file.File() != file {
 		err = store.ErrOtherFile
 	}
@@ -59,6 +63,7 @@ func (s *Store) isFinal(id identity.UUID) bool {
 	if n == nil || !n.state().IsVoter() || e == nil {
 		return false
 	}
+	// Lower sources are events and lists, which a report still completes. The only higher one is a final verdict.
 	return e.Record != nil && e.Record.Run.IsOver() && e.Source >= store.FromReport
 }
 
@@ -86,6 +91,7 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*st
 // by its full id needs no wait for the log. For a running one the wait is short, because its node can be asked instead.
 // Without a majority, open runs may be stale, so only finished ones are returned, with an error.
 func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
+	// Look at the local file first, to decide how long to wait.
 	if q.ID != "" {
 		found, _ = s.file.Runs(q, selects)
 	}
@@ -104,6 +110,7 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 	})
 	if err != nil {
 		found = slices.DeleteFunc(found, (*store.Entry).IsOpen)
+		// An empty page gives the caller no run from which to continue.
 		return found, more && len(found) > 0, err
 	}
 	if _, isDamaged := s.file.Covers(q); isDamaged {
@@ -121,7 +128,8 @@ func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.
 	return calls, more, err
 }
 
-// Covers returns how far back the store has all runs of an owner, or of all owners, and whether a limit has set that.
+// Covers returns how far back the file has all runs of owner, or of all owners if that is "". isTrimmed says that the
+// age or size limit removed entries. An error means that runs may be missing even within that period.
 func (s *Store) Covers(_ context.Context, owner string) (oldest time.Time, isTrimmed bool, err error) {
 	status := s.file.Status()
 	oldest, _ = s.file.Covers(journal.RunQuery{By: owner})
@@ -139,8 +147,10 @@ func (s *Store) Covers(_ context.Context, owner string) (oldest time.Time, isTri
 func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entry, error) {
 	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, errSlow)
 	defer stop()
+	// During a known outage, the flush could only fail.
 	if !s.records.state().isDown() && slices.ContainsFunc(s.events.Entries(), store.Explains(id)) {
-		_ = s.events.Await(ctx, nil) // The read fails, too.
+		// If this fails, so does the read below, which reports the error.
+		_ = s.events.Await(ctx, nil)
 	}
 	return read(ctx, s, func() []*store.Entry { return s.file.Events(id, limit) })
 }

@@ -35,6 +35,7 @@ func (l memoryLog) Snapshot() (*raftpb.Snapshot, error) { return snapshotOf(*l.s
 // snapshotOf returns a Raft snapshot with the members and the applied position of s. It has no history entries, because
 // the receiver copies those from the file.
 func snapshotOf(s store.LogState) *raftpb.Snapshot {
+	// AutoLeave belongs to joint consensus, which is not used: members change one at a time.
 	members := &raftpb.ConfState{AutoLeave: new(false)}
 	for _, m := range s.Members {
 		if m.IsVoter {
@@ -63,7 +64,8 @@ func newSaver(l store.Log) saver {
 	return saver{wake: make(chan struct{}, 1), idle: time.NewTimer(saveAfter), saved: l.LogState, unsaved: l.Last + 1}
 }
 
-// loadLog fills Raft's in-memory log at a start. A snapshot stands for what is applied, and entries follow it.
+// loadLog fills Raft's in-memory log at a start. A snapshot stands for what is applied, and entries follow it. A member
+// that just joined has applied nothing, and gets no snapshot.
 func (n *node) loadLog(entries []store.LogEntry) {
 	n.log = memoryLog{raft.NewMemoryStorage(), &n.LogState}
 	if n.Applied > 0 {
@@ -75,27 +77,32 @@ func (n *node) loadLog(entries []store.LogEntry) {
 	}
 }
 
-// appendLog takes what Raft wants to have written into memory, and wakes keepSaving. The responses of m wait for that.
-// mustSave says that they need the disk. n.mu is held.
+// appendLog copies Raft's storage request m (term and vote, snapshot, entries) into memory, and wakes the goroutine
+// that saves the log. That goroutine sends the responses of m afterwards. mustSave says that they need a write to disk
+// first. n.mu is held.
 func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
+	// Raft sets these three fields only if one of them changed.
 	if m.Term != nil {
 		n.Term = m.GetTerm()
 		n.Vote = m.GetVote()
 		n.Commit = m.GetCommit()
 	}
+	// The leader's file is already copied. The snapshot adds the members and the log position.
 	if snapshot := m.GetSnapshot(); snapshot != nil {
 		n.Roster = store.Roster{}
 		mustFit(store.Unmarshal(snapshot.GetData(), &n.Roster))
 		mustFit(n.log.ApplySnapshot(snapshot))
 		n.Applied, n.AppliedTerm = snapshot.GetMetadata().GetIndex(), snapshot.GetMetadata().GetTerm()
 		n.Last, n.unsaved = n.Applied, n.Applied+1
-		n.putOff = time.Time{} // The log in the file does not lead to this state.
+		// The next save must be a full one, because replaying the saved log would not lead to this state.
+		n.putOff = time.Time{}
 		n.progress.send()
 		mustSave = true
 	}
 	if entries := m.GetEntries(); len(entries) > 0 {
 		mustFit(n.log.Append(entries))
 		n.Last = entries[len(entries)-1].GetIndex()
+		// A new leader may overwrite entries that were already saved.
 		n.unsaved = min(n.unsaved, entries[0].GetIndex())
 	}
 	n.mustSave = n.mustSave || mustSave
@@ -103,7 +110,8 @@ func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 	chans.TrySend(n.wake, struct{}{})
 }
 
-// logged returns the entries from first to last. n.mu is held.
+// logged returns the entries of the in-memory Raft log from index first to last inclusive, whatever their size. n.mu is
+// held.
 func (n *node) logged(first, last uint64) []*raftpb.Entry {
 	if first > last {
 		return nil
@@ -112,7 +120,8 @@ func (n *node) logged(first, last uint64) []*raftpb.Entry {
 	return entries
 }
 
-// keepSaving writes the log until n stops, and then what n has applied.
+// keepSaving saves the Raft log whenever it grows, until n stops or a save fails. When n is idle or stops, it passes
+// true to save, which then also writes the applied entries that wait in memory.
 func (n *node) keepSaving() {
 	defer n.idle.Stop()
 	for err := error(nil); err == nil; {
@@ -140,12 +149,14 @@ func (n *node) save(isIdle bool) error {
 	isNeeded := n.mustSave || isIdle && n.Applied != n.saved.Applied
 	onlyLog := !isIdle && n.applied < maxUnsaved && time.Now().Before(n.putOff)
 	if onlyLog {
+		// Keep the saved position, so that a restart applies the unwritten entries again from the log.
 		l.Applied, l.AppliedTerm = n.saved.Applied, n.saved.AppliedTerm
 	} else if isNeeded {
 		n.applied, n.putOff = 0, time.Now().Add(saveAfter)
 	}
 	responses := n.responses
 	n.responses, n.unsaved = nil, n.Last+1
+	// While isSaving is set, an election does not time out.
 	n.mustSave, n.isSaving = false, isNeeded
 	n.mu.Unlock()
 	if isNeeded {
@@ -163,7 +174,8 @@ func (n *node) save(isIdle bool) error {
 	return nil
 }
 
-// write saves l. Unless onlyLog is set, it also saves the applied entries.
+// write saves l. Unless onlyLog is set, it also saves the applied entries. The write does not end with n.life, because
+// a stopping node saves once more.
 func (n *node) write(l store.Log, onlyLog bool) error {
 	ctx, stop := context.WithTimeout(context.Background(), saveTimeout)
 	defer stop()

@@ -16,10 +16,12 @@ func (s *Store) unavailable() error {
 	best := v.best()
 	answering := len(v.all())
 	switch _, isFounding := v.founding(); {
+	// The first poll of the registrars is not finished yet.
 	case v.self.ID == identity.UUID{}:
 		return errCatchingUp
 	case !v.self.IsAble:
 		return errors.New("it cannot write its history, or is still reading a damaged one")
+	// Too few registrars answer for a leader to serve, or to replace a group that cannot elect one.
 	case answering < v.needed() || !v.works(best.Log.Roster) && answering < majority(v.size()):
 		return fmt.Errorf("the history has no majority: only %d of %d registrars answer; start the others, "+
 			"or if they are gone for good, restart with --voters %[1]d", answering, v.size())
@@ -36,9 +38,11 @@ func (s *Store) unavailable() error {
 func (s *Store) Status() store.Status {
 	status, h := s.file.Status(), s.records.state()
 	status.Dropped += s.records.Usage().Dropped + s.events.Usage().Dropped
+	// If the file itself fails, the status already names that cause.
 	if h.isDown() && status.Failure == nil {
 		status.AddFault(h.failure)
 	}
+	// The last write failed, perhaps only for an election, so the group is not known to work.
 	if h.failure != nil {
 		return status
 	}
@@ -47,6 +51,7 @@ func (s *Store) Status() store.Status {
 		status.AddWarning(fmt.Errorf("registrar %s has a copy of the history, and does not answer; start it, or another in its place", m.Name))
 	}
 	for _, other := range v.others {
+		// The other registrar is copying the leader's file, cannot use its own, or lags in the log.
 		if other.IsCopying || !other.IsAble || other.Log.Applied+maxLag < v.self.Log.Applied {
 			status.AddWarning(fmt.Errorf("the history of registrar %s is behind; stop no other registrar until it has caught up", other.Name))
 		}
@@ -66,18 +71,21 @@ func (s *Store) Ready() error {
 // isReady reports whether this registrar has caught up with its group, or waiting longer would not help.
 func (s *Store) isReady() bool {
 	v, state := s.view.Load(), s.nodeState()
+	// A lone registrar has nobody to catch up with, and waiting does not mend a failing disk.
 	if len(s.cfg.Group().Others) == 0 || s.file.Failure() != nil {
 		return true
 	}
 	if len(v.Others) == 0 || state.snapshot != nil || state.Group != v.best().Log.Group {
 		return false // It has yet to ask the others, to copy the leader's file, or to join.
 	}
+	// A voter is ready after its first successful write, or if no write can succeed until more registrars start.
 	if state.IsVoter() {
 		cannotElect := !v.works(state.Roster) && v.hasAll()
 		leadsTooFew := state.leads() && len(v.all()) < v.needed()
 		return s.records.state().hasServed || cannotElect || leadsTooFew
 	}
-	// If there is no group and too few registrars to found one, the next registrar must be allowed to start.
+	// If there never was a group (Generation is zero), and too few registrars run to found one, the next registrar must
+	// be allowed to start.
 	_, isFounding := v.founding()
 	return !isFounding && state.Generation == 0 && v.hasAll()
 }

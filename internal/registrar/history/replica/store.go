@@ -61,8 +61,10 @@ func Open(cfg Config) *Store {
 	s := &Store{cfg: cfg, file: store.Open(cfg.File), records: newSender(), events: newSender()}
 	s.log = cmp.Or(cfg.File.Logger, slog.New(slog.DiscardHandler))
 	s.life, s.stop = context.WithCancel(context.Background())
-	prefix := namespace.Of(cmp.Or(cfg.Realm, identity.DefaultRealm)) + "reg." // Nodes can neither publish nor subscribe there.
+	// Subjects below "reg." are for registrars only: nodes can neither publish nor subscribe there.
+	prefix := namespace.Of(cmp.Or(cfg.Realm, identity.DefaultRealm)) + "reg."
 	s.link = newLink(s.life, cfg.Bus, prefix+"raft.", cfg.Self.ID)
+	// An empty view stands in until the first poll of the registrars.
 	s.view.Store(new(view))
 	return s
 }
@@ -70,7 +72,8 @@ func Open(cfg Config) *Store {
 // answerers is how many questions of other registrars are answered at a time.
 const answerers = 16
 
-// Serve makes the store find its group, and answer the other registrars.
+// Serve subscribes to the polls and requests of other registrars. It starts the goroutines that answer them, maintain
+// the Raft group, and commit the two outboxes. Close ends all of these, also after an error.
 func (s *Store) Serve() error {
 	for _, subscribe := range []func() (func(), error){s.serveHellos, s.link.serve} {
 		stop, err := subscribe()
@@ -95,6 +98,7 @@ const closeTimeout = time.Second
 func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
+	// Flushing needs a leader. Errors are ignored, because nodes repeat the reports that were not confirmed.
 	if n := s.member(); n != nil && n.state().leader != 0 {
 		_ = s.records.Await(ctx, nil) // Nodes repeat what was not confirmed.
 		_ = s.events.Await(ctx, nil)
@@ -107,13 +111,14 @@ func (s *Store) Close() error {
 	s.running.Wait()
 	s.node.Load().close()
 	s.link.wait()
-	if s.isAlone() { // No other registrar has these.
+	// No other registrar has the entries that are left in the outboxes, so they go straight to the file.
+	if s.isAlone() {
 		s.file.Put(append(s.records.Entries(), s.events.Entries()...))
 	}
 	return s.file.Close()
 }
 
-// member returns the node, or nil if none runs.
+// member returns this registrar's Raft node, or nil if none was started or the last one stopped.
 func (s *Store) member() *node {
 	if n := s.node.Load(); n != nil && n.life.Err() == nil {
 		return n
@@ -137,6 +142,7 @@ func (p *broadcast) next() <-chan struct{} {
 	return p.c
 }
 
+// send wakes all waiters by closing their channel. The channel is nil if nobody asked for one since the last send.
 func (p *broadcast) send() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -57,17 +57,20 @@ func (o *sender) state() health {
 	return o.health
 }
 
-// round calls flush, and gives its result to those who have waited before. During an election, they go on waiting.
+// round flushes the outbox once, records the result, and passes it to the callers that were waiting when the round
+// began.
 func (o *sender) round(flush func(*sender, []*store.Entry) error) error {
 	entries, finish := o.Round()
 	err := flush(o, entries)
 	o.mu.Lock()
+	// since is when the current outage began, or the last one ended.
 	if isReadable(err) != isReadable(o.failure) {
 		o.since = time.Now()
 	}
 	o.failure = err
 	o.hasServed = o.hasServed || err == nil
 	o.mu.Unlock()
+	// An outage counts as down only after the time that an election takes. Until then, callers wait for a later round.
 	if isReadable(err) || o.state().isDown() {
 		finish(err)
 	}
@@ -79,12 +82,14 @@ func (o *sender) round(flush func(*sender, []*store.Entry) error) error {
 // commits them first.
 func (s *Store) deliver(o *sender) {
 	for s.life.Err() == nil {
+		// A change of leader or members during the round cuts the pause before the retry short.
 		change := s.changed.next()
 		if !isReadable(o.round(s.flush)) {
 			pause(s.life, retryPause, change)
 			continue
 		}
-		_, _ = receive(s.life, o.Wake) // The loop ends if the store closes.
+		// Wait for new entries. This fails only if the store closes, which ends the loop.
+		_, _ = receive(s.life, o.Wake)
 		if s.leads() {
 			pause(s.life, gatherTime, o.Urgent)
 		} else {
@@ -103,10 +108,13 @@ func (s *Store) leads() bool {
 func (s *Store) flush(o *sender, entries []*store.Entry) error {
 	n := s.member()
 	switch {
-	case s.file.Failure() != nil && s.isAlone(): // Work without a key goes on, and the file gets its records when it can.
+	// A lone registrar's disk is failing. The file keeps the entries in memory and writes them when it can, so that
+	// work without an idempotency key can go on.
+	case s.file.Failure() != nil && s.isAlone():
 		s.file.Put(entries)
 		o.Remove(entries)
 		return store.ErrNotSaved
+	// No Raft node runs, or it knows no leader.
 	case n == nil || n.state().leader == 0:
 		return s.unavailable()
 	}
@@ -147,6 +155,7 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 	case state.leads():
 		return n.commit(ctx, state.epoch, &c)
 	}
+	// Stop waiting when the leader or the term changes, which ends the epoch.
 	ctx, stop := within(ctx, state.epoch)
 	defer stop()
 	ctx, cancel := s.link.withTimeout(ctx, forwardTimeout)
@@ -158,7 +167,8 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 	return n.awaitApplied(ctx, a.Applied)
 }
 
-// senderFor returns the sender for entries that belong together.
+// senderFor returns the outbox for entries, which are all of the same sort as the first. Events and failed calls have
+// their own, so that a flood of them does not delay the records of runs.
 func (s *Store) senderFor(entries []*store.Entry) *sender {
 	if len(entries) > 0 && (entries[0].Event != nil || entries[0].IsCall()) {
 		return s.events
@@ -185,6 +195,7 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 		}
 	}
 	if isQuick {
+		// The write is not urgent, and nobody waits for its result.
 		s.records.Put(entries, false, nil)
 		done(nil)
 		return
@@ -195,7 +206,9 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 // Write adds entries, and waits until they are committed. After an error, they may still be written.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	err := s.senderFor(entries).Await(ctx, entries)
-	if len(entries) > 0 && entries[0].IsCall() && isReadable(err) { // Nobody relies on a call, so the own file will do.
+	// Records of failed calls are only informative. So it is enough if a lone registrar with a failing disk has them in
+	// memory.
+	if len(entries) > 0 && entries[0].IsCall() && isReadable(err) {
 		return nil
 	}
 	return err

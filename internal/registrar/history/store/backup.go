@@ -74,14 +74,17 @@ func (s *Store) Backup(ctx context.Context, w io.Writer, b Backup) error {
 		if err := s.each(ctx, s.File(), everything, yield); err != nil {
 			return err
 		}
-		if status := s.Status(); status.Problem != nil { // Only now, because reading finds damage.
+		// The status is taken last, because reading the entries may reveal damage. Doubt lists the reasons why the
+		// backup may be incomplete.
+		if status := s.Status(); status.Problem != nil {
 			b.Doubt, b.Lost = strings.TrimPrefix(b.Doubt+"; "+status.Problem.Error(), "; "), status.Lost
 		}
 		return nil
 	})
 }
 
-// WriteBackup writes a backup of the entries for which each calls yield. each may add to the description.
+// WriteBackup writes a backup of the entries for which each calls yield. each may add to the description. The stream is
+// a header line, a length-prefixed frame for each entry, and a last frame with b and the SHA-256 of all earlier bytes.
 func WriteBackup(w io.Writer, b Backup, each func(b *Backup, yield func(*Entry) error) error) error {
 	b.Began, b.Entries = time.Now().UTC(), 0
 	buffer, sum := bufio.NewWriterSize(w, 64<<10), sha256.New()
@@ -91,7 +94,8 @@ func WriteBackup(w io.Writer, b Backup, each func(b *Backup, yield func(*Entry) 
 		_, err := out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(sealed))), sealed...))
 		return err
 	}
-	_, _ = io.WriteString(out, backupMagic) // It fits into the buffer.
+	// This cannot fail, because the line fits into the empty buffer.
+	_, _ = io.WriteString(out, backupMagic)
 	if err := each(&b, func(e *Entry) error { b.Entries++; return write(frame{Entry: e}) }); err != nil {
 		return err
 	}
@@ -106,7 +110,8 @@ func CheckBackup(r io.Reader) (Backup, error) {
 	return readBackup(bufio.NewReader(r), func(*Entry) error { return nil })
 }
 
-// readBackup calls yield for each entry. Only a nil error says that these were all, and are right.
+// readBackup calls yield for each entry of the backup in r, and returns its description. The checksum comes last, so
+// only a nil error says that the entries were complete and intact.
 func readBackup(r *bufio.Reader, yield func(*Entry) error) (Backup, error) {
 	in := &frameReader{from: r, sum: sha256.New()}
 	start, err := r.Peek(len(backupMagic))
@@ -117,6 +122,7 @@ func readBackup(r *bufio.Reader, yield func(*Entry) error) (Backup, error) {
 		return Backup{}, badBackup("it is empty")
 	case !IsBackup(r):
 		return Backup{}, badBackup("it is not a backup of a history")
+	// The first line has the right prefix but another version. If it is merely cut short, the read below reports that.
 	case err == nil && string(start) != backupMagic:
 		return Backup{}, badBackup("it is damaged, or of a later release: it begins with %q", start)
 	}
@@ -124,6 +130,7 @@ func readBackup(r *bufio.Reader, yield func(*Entry) error) (Backup, error) {
 		return Backup{}, err
 	}
 	for {
+		// The checksum in the last frame covers only the bytes before that frame.
 		sum := in.sum.Sum(nil)
 		f, err := in.frame()
 		switch {
@@ -132,6 +139,7 @@ func readBackup(r *bufio.Reader, yield func(*Entry) error) (Backup, error) {
 		case f.End != nil && !bytes.Equal(f.Sum, sum):
 			return Backup{}, badBackup("it is damaged: its checksum is wrong")
 		case f.End != nil:
+			// in.end fails if any data follows.
 			return *f.End, in.end()
 		case f.Entry == nil || !f.Entry.IsValid():
 			return Backup{}, badBackup("it has a kind of record of a later release")
@@ -168,6 +176,7 @@ func (r *frameReader) frame() (f frame, err error) {
 		return f, err
 	}
 	if n := binary.BigEndian.Uint32(data); n <= maxFrame {
+		// Return on a read error or an intact frame. A damaged one falls through.
 		if data, err = r.read(int(n)); err != nil || unseal(data, &f) {
 			return f, err
 		}

@@ -9,10 +9,13 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// mappedPages returns the pages that tx sees. They are valid until tx commits or ends.
+// mappedPages returns a validating reader for the pages in bbolt's memory mapping. It may be used until tx commits or
+// ends.
 func mappedPages(tx *bolt.Tx) *pages {
 	info := tx.DB().Info()
+	// info.Data is the address of the mapping, as a uintptr.
 	data := unsafe.Slice(*(**byte)(unsafe.Pointer(&info.Data)), tx.Size())
+	// forBolt adds the checks that are needed before bbolt itself may modify the pages.
 	return &pages{
 		read: func(at, n int64) []byte { return data[at : at+n] }, size: int64(info.PageSize),
 		count: uint64(tx.Size()) / uint64(info.PageSize), checked: make(map[uint64]page), forBolt: true,
@@ -31,6 +34,7 @@ func (t *txn) Bucket(name []byte) bucket {
 	if t.Tx == nil {
 		return bucket{}
 	}
+	// Names are keys of the root bucket. A write may merge a page with its neighbors, so it validates those too.
 	bucket{t.Cursor().Bucket(), t.pages}.check(name, t.Writable())
 	return bucket{t.Tx.Bucket(name), t.pages}
 }
@@ -39,7 +43,8 @@ func (t *txn) Bucket(name []byte) bucket {
 func (b bucket) root() uint64 { return uint64(b.bolt.Root()) }
 
 // check validates the pages on the path to key, because bbolt can crash or loop on damaged ones. With around, it
-// includes their neighbors. It returns the leaf, or nil for an inline bucket, which has no pages of its own.
+// includes their neighbors. It returns the leaf, or nil for an inline bucket, which has no pages of its own. Damage
+// causes a panic, which the transaction returns as an error.
 func (b bucket) check(key []byte, around bool) page {
 	if b.root() == 0 {
 		return nil
@@ -47,25 +52,28 @@ func (b bucket) check(key []byte, around bool) page {
 	return b.pages.descend(b.root(), key, around)
 }
 
+// Get returns the value of key, or nil if the key or the bucket does not exist. It validates the pages before bbolt
+// reads them.
 func (b bucket) Get(key []byte) []byte {
 	if b.bolt == nil {
 		return nil
 	}
-	b.check(key, false)
+	b.check(key, pathOnly)
 	return b.bolt.Get(key)
 }
 
 func (b bucket) Put(key, value []byte) error {
-	b.check(key, false)
+	b.check(key, pathOnly)
 	return damageIfBucket(b.bolt.Put(key, value))
 }
 
 func (b bucket) Delete(key []byte) error {
-	b.check(key, true)
+	b.check(key, withNeighbors)
 	return damageIfBucket(b.bolt.Delete(key))
 }
 
-// damageIfBucket returns err, unless it says that a key names a bucket. Only a damaged file has one within another.
+// damageIfBucket returns err, but panics if err says that a key names a bucket: only a damaged file has nested buckets.
+// The transaction returns the panic as an error.
 func damageIfBucket(err error) error {
 	if errors.Is(err, bolterrors.ErrIncompatibleValue) {
 		damage("a bucket has a bucket in place of a value")
@@ -73,6 +81,8 @@ func damageIfBucket(err error) error {
 	return err
 }
 
+// Cursor returns a cursor that validates pages before bbolt reads them. If the bucket does not exist, the cursor finds
+// nothing.
 func (b bucket) Cursor() *cursor {
 	if b.bolt == nil {
 		return new(cursor)
@@ -87,7 +97,8 @@ type cursor struct {
 	leaf page // The one whose neighbors were checked last.
 }
 
-// isInLeaf reports whether key lies within the leaf that was checked last.
+// isInLeaf reports whether key lies within the leaf that was checked last. There is none before the first check, or in
+// a bucket without pages of its own.
 func (c *cursor) isInLeaf(key []byte) bool {
 	if c.leaf == nil || c.leaf.len() == 0 {
 		return false
@@ -95,19 +106,22 @@ func (c *cursor) isInLeaf(key []byte) bool {
 	return bytes.Compare(key, c.leaf.key(0)) >= 0 && bytes.Compare(key, c.leaf.key(c.leaf.len()-1)) <= 0
 }
 
-// at checks the leaves around key, unless key is in the same leaf as before.
+// at validates the leaf of key and its neighbors, to which the cursor may move next, and returns its arguments. There
+// is nothing to do at the end of the bucket (a nil key), or within the leaf that was validated last.
 func (c *cursor) at(key, value []byte) (_, _ []byte) {
 	if key != nil && !c.isInLeaf(key) {
-		c.leaf = c.in.check(key, true)
+		c.leaf = c.in.check(key, withNeighbors)
 	}
 	return key, value
 }
 
-// Seek moves to key, or to the next key above it.
+// Seek moves to key, or to the next key above it. It returns that key and its value, or nil at the end or if the bucket
+// does not exist.
 func (c *cursor) Seek(key []byte) (_, _ []byte) {
 	if c.bolt == nil {
 		return nil, nil
 	}
+	// Validate the pages before bbolt reads them, and again around the result, which may be in the next leaf.
 	c.at(key, nil)
 	return c.at(c.bolt.Seek(key))
 }
@@ -116,10 +130,11 @@ func (c *cursor) First() (_, _ []byte) { return c.Seek([]byte{}) }
 func (c *cursor) Next() (_, _ []byte)  { return c.at(c.bolt.Next()) }
 func (c *cursor) Prev() (_, _ []byte)  { return c.at(c.bolt.Prev()) }
 
-// Last moves to the last key, after validating the pages that lead there. An inline bucket has none.
+// Last moves to the last key, after validating the pages that lead there. A small bucket is stored inline in its
+// parent, and has no pages (root 0).
 func (c *cursor) Last() (_, _ []byte) {
 	if c.in.root() != 0 {
-		c.in.pages.edge(c.in.root(), true)
+		c.in.pages.edge(c.in.root(), lastLeaf)
 	}
 	return c.at(c.bolt.Last())
 }

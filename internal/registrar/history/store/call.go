@@ -37,6 +37,7 @@ func (e *Entry) IsCall() bool {
 
 // Call returns the failed call e without the rest of its record. It is zero if e is something else.
 func (e *Entry) Call() journal.Run {
+	// A failed call is a note whose data is an encoded run record. Only the first field of that is decoded.
 	var head struct {
 		Run journal.Run `cbor:"1,keyasint"`
 	}
@@ -61,7 +62,8 @@ func ownerWord(name string) string {
 
 func treeWord(id identity.UUID) string { return "a" + hex.EncodeToString(id[:]) }
 
-// CallWords returns the words by which the failed call e is found. They have no spaces.
+// CallWords returns the search terms of the failed call e: its state, its owner, the end of its id, and the trees that
+// it is in, including its own. The first letter of a term says its kind, such as "s" for a state. Terms have no spaces.
 func (e *Entry) CallWords() []string {
 	r := e.Call()
 	words := []string{"s" + r.State, ownerWord(r.By), tailWord(r.ID.String()), treeWord(r.ID)}
@@ -84,6 +86,7 @@ func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 	if isOnlyForRuns || q.ID != "" && !journal.IsID(q.ID) {
 		return s, false
 	}
+	// Failed calls have only these three states. The term for a state begins with "s".
 	var states []string
 	for _, state := range []string{journal.RunFailed, journal.RunDeadline, journal.RunLost} {
 		if q.States == "" || slices.Contains(strings.Split(q.States, ","), state) {
@@ -102,6 +105,7 @@ func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 	if q.States != "" {
 		s.Words = append(s.Words, states)
 	}
+	// Ids begin with their time in milliseconds. The range ends after the millisecond of the earlier bound that is set.
 	s.From, s.To = FirstID(q.Since), newest
 	for _, end := range []time.Time{q.Until, bornOrZero(q.Before)} {
 		if to := FirstID(end.Add(time.Millisecond)); !end.IsZero() && isOlder(to, s.To) {
@@ -111,6 +115,7 @@ func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 	return s, len(states) > 0
 }
 
+// bornOrZero returns the time at which id was created, or the zero time for the zero id.
 func bornOrZero(id identity.UUID) time.Time {
 	if id == (identity.UUID{}) {
 		return time.Time{}
@@ -118,7 +123,8 @@ func bornOrZero(id identity.UUID) time.Time {
 	return identity.Born(id)
 }
 
-// callKeywords returns the keywords of the failed call e.
+// callKeywords returns the index keywords of the failed call e: one for each search term, and that of the empty term,
+// which lists all failed calls.
 func (e *Entry) callKeywords() []keyword {
 	all := []keyword{hashed(byCall, "")}
 	for _, word := range e.CallWords() {
@@ -133,6 +139,7 @@ func (s *Store) Calls(q journal.RunQuery) (calls []journal.Run, more bool) {
 	if !ok {
 		return nil, false
 	}
+	// A candidate has one term of each list. Every failed call is also indexed under the empty term.
 	in := func(t *txn) seeker {
 		var sets []seeker
 		for _, words := range within.Words {
@@ -145,6 +152,7 @@ func (s *Store) Calls(q journal.RunQuery) (calls []journal.Run, more bool) {
 		return allOf(append(sets, t.seeker(hashed(byCall, "")))...)
 	}
 	is := func(e *Entry) bool { return e.IsCall() && q.Selects(new(e.Call())) }
+	// mayBe picks the candidates among the unwritten entries, which no index has.
 	found, more := s.find(search{in: in, from: within.From, to: within.To, mayBe: (*Entry).IsCall, is: is, limit: q.Limit})
 	for _, e := range found {
 		calls = append(calls, e.Call())

@@ -40,8 +40,9 @@ type jump struct {
 	Counts bool // Toward the age of entries.
 }
 
-// isCorrectedBy reports whether a later jump of so many milliseconds takes j back, at least in part. A jump forward
-// corrects one backward only if it has about that size.
+// isCorrectedBy reports whether a later jump of the wall clock, by so many milliseconds, undoes j at least in part. Any
+// backward jump corrects a forward one. Forward jumps also come from ordinary downtime, so one corrects a backward jump
+// only if it is at least half as large.
 func (j *jump) isCorrectedBy(by int64) bool {
 	if j.By > 0 {
 		return by < 0
@@ -55,14 +56,17 @@ func (j *jump) isCorrectedBy(by int64) bool {
 // expire the history.
 func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) clock {
 	c.Now += elapsed
+	// Offset is the wall clock minus Now as of the last jump, in milliseconds.
 	by := wall.UnixMilli() - int64(c.Now) - c.Offset
 	if -1000 < by && by < 1000 {
 		return c
 	}
+	// Other copies of the clock share the slice.
 	c.Offset, c.Jumps = c.Offset+by, slices.Clone(c.Jumps)
 	isTrusted := by <= trusted.Milliseconds()
 	for i := len(c.Jumps) - 1; i >= 0; i-- {
 		if j := &c.Jumps[i]; j.isCorrectedBy(by) {
+			// The smaller of the two magnitudes cancels out.
 			undone := min(max(by, -by), max(j.By, -j.By))
 			if by < 0 {
 				undone = -undone
@@ -71,6 +75,7 @@ func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) cl
 		}
 	}
 	c.Jumps = slices.DeleteFunc(append(c.Jumps, jump{At: c.Now, By: by, Counts: isTrusted}), func(j jump) bool { return j.By == 0 })
+	// Forgetting the oldest jumps is safe, because it only makes entries seem younger.
 	c.Jumps = c.Jumps[max(0, len(c.Jumps)-maxJumps):]
 	return c
 }
@@ -81,14 +86,16 @@ func (c clock) ago(d time.Duration) moment {
 	m := c.Now.minus(d)
 	for _, j := range slices.Backward(c.Jumps) {
 		if j.Counts && j.By > 0 && j.At > m {
+			// A jump after m uses up a part of d. If d ends within the jump, the result is the time of the jump.
 			m = min(m+moment(j.By), j.At)
 		}
 	}
 	return m
 }
 
-// wall returns the earliest and the latest time of the wall clock that m may stand for. They differ by the jumps that do
-// not count.
+// wall converts the file's time m to the range of wall-clock times that it may stand for. Each forward jump of the wall
+// clock since m was either downtime, which puts m earlier, or a correction of the clock, which does not. earliest takes
+// all jumps for downtime, and latest only the small, trusted ones (Counts).
 func (c clock) wall(m moment) (earliest, latest time.Time) {
 	first := int64(min(m, c.Now)) + c.Offset
 	last := first

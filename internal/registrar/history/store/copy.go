@@ -18,7 +18,8 @@ type Change struct {
 	Version uint32
 }
 
-// Versions returns the first entries whose ids are above after, at most limit. It leaves out what is not on disk yet.
+// Versions returns the ids above after with their versions, in order and at most limit. It leaves out what is not on
+// disk yet, and fails if file is no longer the id of the store's file.
 func (s *Store) Versions(file, after identity.UUID, limit int) (page []Change, err error) {
 	from := successor(after)
 	err = s.readFile(file, func(t *txn) {
@@ -26,6 +27,7 @@ func (s *Store) Versions(file, after identity.UUID, limit int) (page []Change, e
 		for k, v := c.Seek(from[:]); k != nil && len(page) < limit; k, v = c.Next() {
 			page = append(page, Change{ID: identity.UUID(k), Version: headerOf(v).version})
 		}
+		// The count of reads decides when mapped pages are released.
 		t.reads += len(page)
 	})
 	return page, err
@@ -57,7 +59,8 @@ func (s *Store) Copies(ids []identity.UUID, size int) (entries []*Entry, damaged
 		if e == nil || e.hasDamagedBody && !e.Record.Run.Stored { // Stored says that it was queued at the registrars.
 			continue
 		}
-		if e.hasDamagedBody && e.Source == FromReport { // This lowers its version, so that a whole copy replaces it.
+		// The source is part of the version. Lowering it lets an intact copy of the report replace this one.
+		if e.hasDamagedBody && e.Source == FromReport {
 			e = new(*e)
 			e.Source = FromList
 		}
@@ -76,19 +79,21 @@ func Valid(entries []*Entry) []*Entry {
 // leader has no entry for an id, a local one that never expires, such as an open run, is removed. Others are left to
 // expire.
 func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Entry) error {
+	// The entries are first merged as usual, and then this function runs in the writer's transaction.
 	return s.writeAndApply(ctx, entries, func(t *txn) (err error) {
 		copied := make(map[identity.UUID]bool)
 		for _, e := range entries {
 			id := e.ID()
 			copied[id] = true
+			// The merge kept the local version, so that must be removed before the leader's can be written.
 			if t.header(id).version != e.Version() {
-				removal := t.remove(id, t.load(id, false))
+				removal := t.remove(id, t.load(id, headOnly))
 				_, write := t.put(e)
 				err = cmp.Or(err, removal, write)
 			}
 		}
 		for _, id := range slices.DeleteFunc(slices.Clone(ids), func(id identity.UUID) bool { return copied[id] }) {
-			if old := t.load(id, false); old != nil && old.IsPinned() {
+			if old := t.load(id, headOnly); old != nil && old.IsPinned() {
 				err = cmp.Or(err, t.remove(id, old))
 			}
 		}
@@ -100,7 +105,8 @@ func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Ent
 // period too. isWhole says that the source lacks nothing, which clears the losses from a damaged file or log.
 func (s *Store) Copied(ctx context.Context, reach time.Duration, isWhole bool) error {
 	return s.writeAndApply(ctx, nil, func(t *txn) error {
-		t.state.Since = min(t.state.Since, t.state.Clock.ago(reach)) // reach includes the times in which the file was closed.
+		// Since is where the history begins. Clock.ago allows for the downtime that reach includes.
+		t.state.Since = min(t.state.Since, t.state.Clock.ago(reach))
 		if isWhole {
 			t.state.SetAside = 0
 			t.state.LostCommits = 0

@@ -36,7 +36,7 @@ func isFull(err error) bool {
 }
 
 // lacksRoom reports whether a write has failed with err because the disk is full. bbolt passes on some errors as text
-// only, so it may have to probe.
+// only, so it may have to probe. A file that is known to be damaged fails for that reason instead.
 func (f *file) lacksRoom(err error) bool {
 	if err == nil || f.broken.Load() != nil {
 		return false
@@ -45,12 +45,14 @@ func (f *file) lacksRoom(err error) bool {
 }
 
 // probe tests whether the file can grow, by writing zeros behind its last page. Only the writer calls it, so bbolt does
-// not use that space meanwhile.
+// not use that space meanwhile. It asks for twice the size of the largest transaction.
 func (f *file) probe() error {
 	end := f.space().size
+	// The size is zero if the file cannot be read.
 	if end == 0 {
 		return os.ErrClosed
 	}
+	// Writing directly would bypass bbolt's own size limit, if one is set.
 	if limit := int64(f.db.MaxSize); limit > 0 && end+2*maxBytes > limit {
 		return bolterrors.ErrMaxSizeReached
 	}
@@ -71,7 +73,8 @@ func (t *txn) reserve() int64 { return int64(len(t.Bucket(bucketReserve).Get(buc
 func (f *file) keepReserve() error {
 	s := f.space()
 	has, wants := s.reserve, min(s.used/4, maxReserve)
-	isSmallStep := wants < 2*has && wants < maxReserve // Each step rewrites the whole reserve.
+	// Each step rewrites the whole reserve, so it grows only when it can double or reach its maximum.
+	isSmallStep := wants < 2*has && wants < maxReserve
 	if wants < minReserve || wants <= has || isSmallStep {
 		return nil
 	}
@@ -82,13 +85,15 @@ func (f *file) keepReserve() error {
 // free pages of a full disk, after which nothing could be removed. So a large file with few free pages must get its
 // reserve first.
 func (f *file) roomToCount() error {
+	// Nothing is needed if the index is complete, the file is small, or it has enough free pages.
 	if s := f.space(); !f.snapshot().IsUncounted || s.used <= minCeiling || s.size-s.used >= 4*minReserve {
 		return nil
 	}
 	return f.keepReserve()
 }
 
-// spendReserve frees the pages of the reserve.
+// spendReserve deletes the reserve, a filler value whose pages let bbolt work on a full disk. Without a reserve,
+// errUnchanged skips the commit, and the result is nil.
 func (f *file) spendReserve() error {
 	return f.update(func(t *txn) error {
 		if t.reserve() == 0 {
@@ -98,9 +103,11 @@ func (f *file) spendReserve() error {
 	})
 }
 
-// shrink runs a transaction that removes entries, and reports whether it has used up its budget. On a full disk, it
-// tries smaller ones.
+// shrink calls remove in a transaction, with a budget of entries and bytes. more says that the budget ran out, so there
+// may be more to remove. Even removing needs free pages. So on a full disk, shrink frees the file's reserve and retries
+// with fewer entries.
 func (f *file) shrink(remove func(*txn, *budget) error) (more bool, err error) {
+	// The number of entries falls to a quarter each time, and from five on by one.
 	for n := maxWrites; n > 0; n = max(n/4, min(n-1, 5)) {
 		b := budget{n, 4 * maxBytes}
 		if err = f.update(func(t *txn) error { return remove(t, &b) }); !f.lacksRoom(err) {
@@ -127,6 +134,7 @@ func (f *file) noteFailure(err error) {
 	case f.fullSince == 0:
 		f.fullSince = now
 	case now.since(f.fullSince) >= fullGrace || f.ceiling.Load() > 0:
+		// A file below minCeiling is not what fills the disk, so it need not shrink further.
 		f.ceiling.Store(max(f.space().used, minCeiling))
 	}
 }
@@ -138,6 +146,8 @@ func (f *file) isFragmented(err error) bool {
 		return false
 	}
 	s := f.space()
+	// The remedy is to evict bodies, which needs a complete usage index. maxBytes is the size of the largest
+	// transaction.
 	return !f.snapshot().IsUncounted && s.size-s.used > maxBytes
 }
 
@@ -145,8 +155,10 @@ func (f *file) isFragmented(err error) bool {
 // once, because a leaf from which only one goes must be written again.
 func (f *file) removeBodies() (hasRemoved bool, err error) {
 	_, err = f.shrink(func(t *txn, b *budget) (err error) {
+		// On a full disk, shrink rolls back and calls this function again.
 		hasRemoved = false
 		for _, u := range t.usages() {
+			// Each u is one owner's usage, and the class output has the bodies of its finished runs.
 			for u.bytes[output] > 0 && !b.isSpent() {
 				hasRemoved = true
 				if u, err = t.evictOne(u, b); err != nil {
@@ -155,6 +167,7 @@ func (f *file) removeBodies() (hasRemoved bool, err error) {
 			}
 		}
 		if !hasRemoved {
+			// This skips the commit, and is not returned as an error.
 			return errUnchanged
 		}
 		return nil

@@ -63,7 +63,7 @@ const (
 	Given Verdict = 3 // See [Entry.Lose].
 )
 
-// IsValid reports whether e is exactly one thing.
+// IsValid reports whether e is exactly one of a run, an event, a claim, a cancel and a note.
 func (e *Entry) IsValid() bool {
 	kinds := 0
 	for _, is := range [...]bool{e.Record != nil, e.Event != nil, e.Claim != nil, e.Cancel != nil, e.Note != nil} {
@@ -81,6 +81,7 @@ func (e *Entry) ID() (id identity.UUID) {
 	case e.Record != nil:
 		return e.Record.Run.ID
 	case e.Claim != nil:
+		// A claim is identified by the attempt to take its idempotency key.
 		return e.Claim.Attempt
 	case e.Cancel != nil:
 		return e.Cancel.ID
@@ -88,7 +89,9 @@ func (e *Entry) ID() (id identity.UUID) {
 		return e.Note.ID
 	}
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(e.Node.UUID[:], e.Event.Seq))
-	id = FirstID(e.Event.Time.Round(time.Microsecond)) // The encoding has no more, so copies get the same id.
+	// The first six bytes are the time. It is rounded as the encoding rounds it, so that decoded copies get the same
+	// id.
+	id = FirstID(e.Event.Time.Round(time.Microsecond))
 	copy(id[6:], sum[:])
 	return id
 }
@@ -107,6 +110,7 @@ func isOlder(a, b identity.UUID) bool { return bytes.Compare(a[:], b[:]) < 0 }
 // stage (queued, running, over), and then by how detailed their source is.
 func (e *Entry) Version() uint32 {
 	if e.Record == nil {
+		// Zero stands for an absent entry. Revisions count double, to leave room for the release of each.
 		version := uint32(1)
 		if e.Note != nil {
 			version += 2 * e.Note.Revision
@@ -117,7 +121,9 @@ func (e *Entry) Version() uint32 {
 		return version
 	}
 	r := &e.Record.Run
-	if e.Source == Declared { // Two registrars may declare a run lost at once. The checksum picks one of their entries.
+	// Release 0.4 declared the run lost, which is final, so the top bit beats all other versions. If two registrars did
+	// so at once, the checksum picks one of their entries.
+	if e.Source == Declared {
 		return 1<<31 | crc32.ChecksumIEEE(fmt.Append(nil, r.Ended.Round(time.Millisecond).UnixMilli(), r.Reason))
 	}
 	stage := uint32(2)
@@ -127,13 +133,17 @@ func (e *Entry) Version() uint32 {
 		stage = 3
 	}
 	detail := uint32(e.Source)
-	if r.Stored && e.Source == FromReport { // It replaces the copy of an earlier release, which lacks the fields of the queue.
+	// The report of a run from the registrars' queue must beat an earlier release's copy, which lacks the queue's
+	// fields.
+	if r.Stored && e.Source == FromReport {
 		detail++
 	}
-	if e.Restored && e.IsUnbegun() { // A hold reaches all registrars. Only a further move ends it.
+	// A queued run on hold beats the same run without the hold, so that the hold reaches all registrars.
+	if e.Restored && e.IsUnbegun() {
 		detail |= 8
 	}
-	// Moves come first: a node of an earlier release calls a run lost that it has handed over without an answer.
+	// Moves rises whenever the run is offered to a node, taken, or taken back. It outranks the stage, because a node of
+	// an earlier release reports a run as lost after handing it over without an answer.
 	return uint32(min(max(r.Moves, 0), 1<<23-1))<<8 | stage<<4 | detail
 }
 
@@ -143,7 +153,8 @@ func (e *Entry) IsOpen() bool { return e.Record != nil && !e.Record.Run.IsOver()
 // isPending reports whether e is a cancel that its node has not got yet.
 func (e *Entry) isPending() bool { return e.Cancel != nil && !e.Released }
 
-// State returns the state under which the run of e is indexed.
+// State returns the state under which the run of e is indexed. That is its own state, except that release 0.3 marked a
+// lost run only by the verdict Lost, and left its state open.
 func (e *Entry) State() string {
 	if r := &e.Record.Run; r.IsOver() || e.Verdict != Lost {
 		return r.State
@@ -156,7 +167,8 @@ func (e *Entry) Outcome() *queue.Outcome {
 	return &queue.Outcome{State: e.State(), Canceller: e.Record.Run.Canceller, Reason: e.Record.Run.Reason}
 }
 
-// touched returns the Unix milliseconds, by the clock of a node, from which release 0.3 has counted the age of e.
+// touched returns the Unix milliseconds, by the clock of a node, from which release 0.3 has counted the age of e. That
+// is the creation of e, or the end of its run if that is later.
 func (e *Entry) touched() int64 {
 	born := identity.Born(e.ID()).UnixMilli()
 	if e.Record == nil {
@@ -165,7 +177,8 @@ func (e *Entry) touched() int64 {
 	return max(born, e.Record.Run.Ended.UnixMilli())
 }
 
-// Size returns roughly how many bytes of memory e takes.
+// Size returns roughly how many bytes of memory e takes. The constants estimate the fixed fields of each kind. Waiting
+// holds the request of a queued run.
 func (e *Entry) Size() int {
 	switch {
 	case e.Waiting != nil && e.Record != nil:
@@ -190,13 +203,15 @@ func Merge(old, next *Entry) *Entry {
 		return cmp.Or(old, next)
 	case old.Record != nil && next.Record != nil:
 		return mergeRuns(old, next)
+	// Claims, cancels and notes are replaced whole by a higher version of the same kind. Events never change.
 	case isRevisionOf(old, next) && next.Version() > old.Version():
 		return next
 	}
 	return old
 }
 
-// isRevisionOf reports whether both entries are claims, cancels or notes. Events never change.
+// isRevisionOf reports whether old and next are both claims, both cancels, or both notes. These are the kinds that a
+// higher version replaces whole.
 func isRevisionOf(old, next *Entry) bool {
 	switch {
 	case old.Claim != nil:
@@ -211,14 +226,19 @@ func isRevisionOf(old, next *Entry) bool {
 // With equal versions, a whole record replaces a damaged one.
 func mergeRuns(old, next *Entry) *Entry {
 	was, now := &old.Record.Run, &next.Record.Run
-	obeysVerdict := old.IsVerdict() && now.State == journal.RunCanceled && now.Reason == VerdictCancel // Its node came back.
-	isWhole := !next.hasDamagedBody && (next.Source == FromReport || next.Age > 0)                     // A report, or a copy from another store.
+	// The node of a run that was declared lost came back, and canceled the run as it was told to.
+	obeysVerdict := old.IsVerdict() && now.State == journal.RunCanceled && now.Reason == VerdictCancel
+	// Only a node's report and a copy from another store, which has an age, include the body.
+	isWhole := !next.hasDamagedBody && (next.Source == FromReport || next.Age > 0)
 	switch sameNode := was.Node.UUID == now.Node.UUID; {
-	case !sameNode && now.Moves <= was.Moves && next.Source != Declared: // Only the node to which a run has moved may speak for it.
+	// Another node may report the run only after it moved there, which raises Moves. A registrar's declaration is
+	// exempt.
+	case !sameNode && now.Moves <= was.Moves && next.Source != Declared:
 		return old
 	case old.IsVerdict() && !now.IsOver():
 		return old
 	case next.Version() > old.Version() && obeysVerdict:
+		// The run gets the node's output, but stays lost for the old reason.
 		return complete(next, old).lostUnder(old)
 	case next.Version() > old.Version():
 		return complete(next, old)
@@ -251,13 +271,17 @@ func complete(e, earlier *Entry) *Entry {
 	r.Run.Batch = cmp.Or(r.Run.Batch, from.Run.Batch)
 	r.Options, r.Run.Stored = from.Options, r.Run.Stored || from.Run.Stored
 	r.Run.Group, r.Run.Priority = cmp.Or(r.Run.Group, from.Run.Group), cmp.Or(r.Run.Priority, from.Run.Priority)
-	if whole.IsUnbegun() && whole.Waiting == nil { // A list of a node does not replace the request.
+	// Waiting has the request, which a queued run needs until it starts.
+	if whole.IsUnbegun() && whole.Waiting == nil {
 		whole.Waiting = earlier.Waiting
 	}
-	if e.Source == FromEvent { // An event has no limits.
+	// Lists have the run's time limits, but events do not.
+	if e.Source == FromEvent {
 		r.Run.LostAfter, r.Run.KilledAfter = from.Run.LostAfter, from.Run.KilledAfter
 	}
-	if r.Run.Attempt == 0 && r.Run.Ancestors == "" { // Events lack these fields, and so do lists of release 0.4.
+	// Events and lists of release 0.4 lack what the queue decided about attempts, times and relatives. Inherit copies
+	// that.
+	if r.Run.Attempt == 0 && r.Run.Ancestors == "" {
 		r.Run.Inherit(&from.Run)
 	}
 	r.Run.Repeats = cmp.Or(r.Run.Repeats, from.Run.Repeats)

@@ -27,9 +27,9 @@ func HasRoomForKey(limit, all, own int64) bool {
 	return all < share-share/8 || all < share && own < share/64
 }
 
-// Excess returns how many bytes must go if entries use used. A limit may remove removable of these, which include
-// routineEnds. A quarter of the capacity always remains for them, so the store exceeds its limit rather than lose all of
-// them to the others (S9).
+// Excess returns how many bytes to evict from a store with that size limit. Of the used bytes, removable may be
+// evicted; these include routineEnds, the events of normal ends, which may always go. Other removable entries keep a
+// quarter of the capacity, so the store exceeds its limit rather than lose them all to open runs and keys (S9).
 func Excess(limit, used, removable, routineEnds int64) int64 {
 	over := used - capacity(limit)
 	if over <= 0 {
@@ -47,13 +47,14 @@ func (b *budget) isSpent() bool { return b.entries <= 0 || b.bytes <= 0 }
 // spend takes an entry from b that has freed so many bytes.
 func (b *budget) spend(bytes int64) { b.entries, b.bytes = b.entries-1, b.bytes-int(bytes) }
 
-// occupant returns the entry that has the slot s. If the slot is out of date, because the entry is damaged or an earlier
-// release has changed it, occupant removes the slot and returns nil.
+// occupant returns the entry that s, a row of the eviction index, stands for. If the row is stale, because the entry is
+// damaged or an earlier release changed it, occupant repairs the index and returns nil.
 func (t *txn) occupant(s slot) (*item, error) {
-	e := t.load(s.id, false)
+	e := t.load(s.id, headOnly)
 	if t.isOccupied(s, e) {
 		return e, nil
 	}
+	// The size zero deletes the row. An entry that still exists then gets its correct rows.
 	if err := t.setSlot(s, 0); err != nil || e == nil {
 		return nil, err
 	}
@@ -78,11 +79,13 @@ func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	defer func() { b.spend(before - bytesBelowClass(t.state.Bytes, classes)) }()
 	e, err := t.occupant(s)
 	switch {
+	// The row was stale, and occupant dealt with it.
 	case e == nil:
 		return false, err
 	case s.class == openArgs || s.class == output:
 		return false, t.strip(s.id)
-	case s.class == keyed && e.Claim == nil: // It becomes a plain entry.
+	// Indexing the entry again moves it to the unprotected class plain.
+	case s.class == keyed && e.Claim == nil:
 		return false, t.addToUsage(e)
 	}
 	return true, t.remove(s.id, e)
@@ -92,14 +95,19 @@ func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 // spent (S2, S4). Keys age only while the file is open, so that no jump of the clock frees one early. Owners with
 // nothing left are forgotten.
 func (t *txn) expire(age time.Duration, b *budget) error {
+	// Expired is the cutoff, which never moves back.
 	t.state.Expired = max(t.state.Expired, t.state.Clock.ago(age))
 	for _, u := range t.usages() {
+		// These are the classes that age: holders of keys, ordinary entries, routine events, and bodies of finished
+		// runs.
 		for _, c := range [...]class{keyed, plain, routine, output} {
-			if u.bytes[c] == 0 && (c != plain || u.bytes[keyed] == 0) { // Keyed entries may just have become plain.
+			// Skip empty classes. But u does not show the entries that just moved from keyed to plain.
+			if u.bytes[c] == 0 && (c != plain || u.bytes[keyed] == 0) {
 				continue
 			}
 			end := t.state.Expired
 			if c == keyed {
+				// end is exclusive, and a key expires at exactly KeyAge.
 				end = t.state.Clock.Now.minus(KeyAge) + 1
 			}
 			for s, ok := t.oldestSlot(u.owner, c); ok && s.stamp < end && !b.isSpent(); s, ok = t.oldestSlot(u.owner, c) {
@@ -109,6 +117,7 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 			}
 		}
 		if u.isEmpty(t.state.Expired) {
+			// Storing an empty usage deletes it.
 			if err := t.setUsage(u); err != nil {
 				return err
 			}
@@ -126,11 +135,14 @@ func byWeight(a, b usage) int {
 // entries. Routine events go first, and then the data of whoever uses most, so the owners are reordered after each
 // removal. Keys and open runs stay.
 func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
+	// The classes below keyed are the removable ones.
 	hasNothing := func(u usage) bool { return bytesBelowClass(u.bytes, keyed) == 0 }
 	owners := slices.DeleteFunc(t.usages(), func(u usage) bool { return hasNothing(u) || u.isOfCalls() != isOfCalls })
-	if len(owners) == 0 { // The sums of the state were wrong.
+	// The file's totals promised removable bytes that no owner has, so they are wrong.
+	if len(owners) == 0 {
 		t.recount()
 	}
+	// The next victim sorts last.
 	slices.SortFunc(owners, byWeight)
 	for goal := bytesBelowClass(t.state.Bytes, classes) - size; len(owners) > 0 && bytesBelowClass(t.state.Bytes, classes) > goal && !b.isSpent(); {
 		u, err := t.evictOne(owners[len(owners)-1], b)
@@ -146,7 +158,8 @@ func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	return nil
 }
 
-// recount sets the sums of the state that a limit may remove, from the usage of the owners.
+// recount recomputes the file's byte totals for the removable classes, which are those below keyed, from the usage of
+// each owner.
 func (t *txn) recount() {
 	clear(t.state.Bytes[:keyed])
 	for _, u := range t.usages() {
@@ -160,15 +173,20 @@ func (t *txn) recount() {
 // records the time of what it removed, so that copies from other registrars do not bring that back. Only the loss of an
 // ordinary entry counts as shortening the history.
 func (t *txn) evictOne(u usage, b *budget) (usage, error) {
+	// Classes are numbered from the least valuable. The caller ensures that a removable one has bytes.
 	c := class(slices.IndexFunc(u.bytes[:], func(n int64) bool { return n > 0 }))
 	s, ok := t.oldestSlot(u.owner, c)
-	if !ok { // The usage is damaged.
+	// The usage counts bytes for which the index has no row, so it is damaged. Correct it.
+	if !ok {
 		t.state.Bytes[c], u.bytes[c] = max(t.state.Bytes[c]-u.bytes[c], 0), 0
 		return u, t.setUsage(u)
 	}
 	isWhole, err := t.vacate(s, b)
+	// The body of an open run has a stamp in the far future, because it does not age.
 	stamp := min(s.stamp, t.state.Clock.Now)
 	u = t.usage(u.owner)
+	// output is the class of the bodies of finished runs. isWhole says that an entry was removed, and not just its
+	// body.
 	switch {
 	case c == output:
 		u.stripped = max(u.stripped, stamp)
@@ -187,22 +205,26 @@ func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 	c := t.Bucket(bucketEntries).Cursor()
 	for k, v := c.First(); k != nil && len(ids) < b.entries; k, v = c.Next() {
 		e := decode(k, v)
+		// The entry is damaged.
 		if e == nil {
 			continue
 		}
 		stamp := t.state.stampOf(e)
-		wasStripped := e.Stamp != 0 && !e.HasBody // By an earlier call, which gave it a stamp.
+		// Earlier releases write no stamp. So a previous call removed this body, and the rest stays until it expires.
+		wasStripped := e.Stamp != 0 && !e.HasBody
+		// The classes from keyed on are protected: holders of idempotency keys, and open runs.
 		if t.state.classOf(&e.Entry, stamp) < keyed && (!wasStripped || stamp < t.state.Expired) {
 			ids = append(ids, e.ID())
 		}
 	}
 	for i := 0; i < len(ids) && err == nil && !b.isSpent(); i++ {
-		e, size := t.load(ids[i], false), int64(len(t.Bucket(bucketBodies).Get(ids[i][:])))
+		e, size := t.load(ids[i], headOnly), int64(len(t.Bucket(bucketBodies).Get(ids[i][:])))
 		switch {
 		case e.stamp < t.state.Expired:
 			err = t.remove(ids[i], e)
 		case !mayEvict:
 			return nil
+		// A body larger than a page frees room by itself, so the entry can stay.
 		case size > t.pages.size:
 			err = t.strip(ids[i])
 		default:

@@ -49,13 +49,16 @@ type file struct {
 	ticked time.Time // When the clock of state was right.
 }
 
-// snapshot returns the state of f as of now.
+// snapshot advances the file's clock to the present, and returns a copy of the file's state.
 func (f *file) snapshot() state {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
+	// The clock counts whole milliseconds. The remainder is left for the next call.
 	elapsed := now.Sub(f.ticked).Truncate(time.Millisecond)
 	f.ticked = f.ticked.Add(elapsed)
+	// The last argument is the largest jump of the wall clock that ages entries: a small part of the age limit, so that
+	// a wrong clock cannot expire much.
 	f.state.Clock = f.state.Clock.advance(moment(max(elapsed.Milliseconds(), 0)), f.cfg.Wall(), max(f.cfg.Age/30, minTrusted))
 	return f.state
 }
@@ -63,7 +66,8 @@ func (f *file) snapshot() state {
 // minTrusted is the largest jump of the wall clock that counts with any Config.Age (S18).
 const minTrusted = 5 * time.Minute
 
-// setState replaces the state of f, except for its clock, which has gone on.
+// setState replaces the state of f with that of a committed transaction. It keeps f's clock, which may have advanced
+// since that transaction began.
 func (f *file) setState(s state) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,7 +88,7 @@ func (e newerError) Error() string {
 }
 
 // guard calls do. If the file is damaged, a check or bbolt panics, or a read of the mapping faults; guard returns that
-// as an error.
+// as an error. After that, the file counts as broken, and all further calls fail at once.
 func (f *file) guard(do func() error) (err error) {
 	if broken := f.broken.Load(); broken != nil {
 		return broken
@@ -93,6 +97,7 @@ func (f *file) guard(do func() error) (err error) {
 	defer func() {
 		if why := recover(); why != nil {
 			broken, ok := why.(*brokenError)
+			// The panic is not from one of our checks, so bbolt may still hold its locks, and must not be closed.
 			if !ok {
 				broken = &brokenError{why}
 				f.isStuck.Store(true)
@@ -116,40 +121,45 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// Without a name, the file ends with the process, however that ends. Windows refuses this, so close tries again.
+	// An unlinked file vanishes however the process ends. Windows refuses to unlink an open file; f.path then stays
+	// set, and close removes it.
 	if f.path = f.handle.Name(); f.temporary && os.Remove(f.path) == nil {
 		f.path = ""
 	}
 	info, err := f.handle.Stat()
 	if err == nil {
+		// If a damaged file was set aside in dir, a new file must salvage its entries.
 		err = f.guard(func() error { return f.open(info, !f.temporary && mayHaveData(filepath.Join(dir, damagedName))) })
 	}
 	if err == nil {
 		return f, nil
 	}
 	_ = f.close() // The first error says more.
+	// The file was new. Half written, as on a full disk, it would count as damaged at the next attempt.
 	if info != nil && info.Size() == 0 && !f.temporary {
 		_ = os.Remove(f.path) // Half of a new file, as a full disk leaves it, would count as damaged.
 	}
 	return nil, err
 }
 
-// open opens the database, and checks it or sets it up. info describes the file as it was before. isAnew says that a
-// new file takes the place of a damaged one, which an earlier process may have set aside. If one of bbolt's two meta
-// pages is invalid, the last transaction may be lost, which the state records.
-func (f *file) open(info fs.FileInfo, isAnew bool) (err error) {
-	metas := 2
+// open opens the database, and loads its state, or sets it up if it has no buckets. info describes the file before
+// opening. replacesDamaged says that a new file must salvage a damaged one that was set aside. If one of bbolt's two
+// meta pages is invalid, the last transaction may be lost, which the state records.
+func (f *file) open(info fs.FileInfo, replacesDamaged bool) (err error) {
+	validMetas := 2
+	// bbolt trusts what it reads on opening, so validate that first. Damage causes a panic, which the caller recovers.
 	if info.Size() > 0 {
 		p, meta := readPages(f.handle, info.Size())
 		p.checkStart(meta)
-		metas = p.metas
+		validMetas = p.metas
 	}
 	f.db, err = bolt.Open(f.handle.Name(), 0o600, &bolt.Options{
 		Timeout: time.Second, FreelistType: bolt.FreelistMapType, NoSync: f.temporary, NoGrowSync: f.temporary,
 		OpenFile: func(string, int, os.FileMode) (*os.File, error) { return f.handle, nil },
 	})
 	if err != nil {
-		// bbolt has several errors for bytes that are no database. Failures of the system are not among them.
+		// bbolt has several errors for invalid contents. So all count as damage, except a lock timeout and failed
+		// system calls.
 		if info.Size() > 0 && !errors.Is(err, bolterrors.ErrTimeout) && !isSystemError(err) {
 			return &brokenError{err}
 		}
@@ -166,16 +176,16 @@ func (f *file) open(info fs.FileInfo, isAnew bool) (err error) {
 		return f.check(t)
 	})
 	if err == nil && isNew {
-		err = f.create(isAnew)
+		err = f.create(replacesDamaged)
 	}
-	f.state.MayLackLast = f.state.MayLackLast || metas < 2
+	f.state.MayLackLast = f.state.MayLackLast || validMetas < 2
 	return err
 }
 
 // isSystemError reports whether err comes from a system call.
 func isSystemError(err error) bool { return errors.As(err, new(syscall.Errno)) }
 
-// check reads the format, the id and the state of the file.
+// check verifies that the file is a history in a known format with all required buckets, and loads its id and state.
 func (f *file) check(t *txn) error {
 	if t.Bucket(bucketMeta).bolt == nil {
 		return &brokenError{"it is no history"}
@@ -189,7 +199,9 @@ func (f *file) check(t *txn) error {
 		}
 	}
 	copy(f.id[:], t.Bucket(bucketMeta).Get(metaID))
-	if f.state = t.loadState(f.cfg.Wall()); f.state.IsRestored { // It lacks all between its backup and now.
+	// On the first opening after a restore, the file lacks everything since its backup. So the history counts as
+	// complete only from now, and the time since the restore (a jump of the clock) does not age its entries.
+	if f.state = t.loadState(f.cfg.Wall()); f.state.IsRestored {
 		now := f.snapshot().Clock.Now
 		f.state.Since = now
 		f.state.Clock.Jumps = nil
@@ -198,12 +210,15 @@ func (f *file) check(t *txn) error {
 	return nil
 }
 
-// create sets up an empty file. isAnew says that it replaces a damaged file, whose entries must still be salvaged. The
-// file has format 1 until it joins a Raft group.
-func (f *file) create(isAnew bool) error {
+// create sets up an empty file. replacesDamaged says that the entries of a damaged file must still be salvaged into it.
+// The file has format 1, which earlier releases can read, until it joins a Raft group.
+func (f *file) create(replacesDamaged bool) error {
 	now := f.cfg.Wall().UnixMilli()
 	f.id = identity.New()
-	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, IsSalvaging: isAnew, Tallied: newest}
+	// The file's own clock starts at firstMoment, far above zero, to leave room for older entries that are copied in.
+	// Offset converts it to Unix milliseconds. The counts of runs cover all ids below Tallied, so the highest id says
+	// that nothing is left to count.
+	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, IsSalvaging: replacesDamaged, Tallied: newest}
 	return f.update(func(t *txn) error {
 		for _, name := range buckets {
 			if _, err := t.CreateBucket(name); err != nil {
@@ -217,7 +232,7 @@ func (f *file) create(isAnew bool) error {
 // errFileFailed is the error of a read without a file.
 var errFileFailed = errors.New("the file of the history cannot be read")
 
-// read reads the file, which may be nil.
+// read calls read in a read-only transaction. f is nil while the store has no usable file, which is an error.
 func (f *file) read(read func(*txn)) error {
 	if f == nil {
 		return errFileFailed
@@ -241,12 +256,14 @@ var errUnchanged = errors.New("unchanged")
 func (f *file) update(write func(*txn) error) error {
 	var next state
 	err := f.run(f.db.Update, func(t *txn) error {
+		// Validate the free list, which the commit reads, and add the buckets that an older file lacks.
 		if err := t.prepare(); err != nil {
 			return err
 		}
 		if err := write(t); err != nil {
 			return err
 		}
+		// By this id, the next start sees whether an earlier release wrote to the file without updating the state.
 		t.state.Tx = t.ID()
 		next = t.state
 		return t.Bucket(bucketMeta).Put(metaState, seal(next))
@@ -261,8 +278,10 @@ func (f *file) update(write func(*txn) error) error {
 
 // prepare checks the list of free pages, which a commit reads, and adds the buckets that the file lacks.
 func (t *txn) prepare() error {
+	// The first two pages are bbolt's meta pages. That of the previous transaction points to the current free list.
 	for at := int64(0); at <= t.pages.size; at += t.pages.size {
 		if meta := t.pages.read(at, metaLength); native.Uint64(meta[metaTx:]) == uint64(t.ID()-1) {
+			// This panics if the list is damaged.
 			t.pages.freelist(meta)
 		}
 	}
@@ -285,12 +304,16 @@ func (f *file) run(begin func(func(*bolt.Tx) error) error, do func(*txn) error) 
 			t.Tx = tx
 			t.pages = mappedPages(tx)
 			t.state = f.snapshot()
-			return f.guard(func() error { return do(t) }) // After a panic, bbolt would read the file again to roll back.
+			// Recover inside the transaction too. If bbolt saw the panic, it would read the damaged file again to roll
+			// back.
+			return f.guard(func() error { return do(t) })
 		})
 	})
+	// true marks an entry as damaged, rather than dropped before it was written.
 	for _, c := range t.damaged {
 		f.missing.add(c.ID, c.Version, true)
 	}
+	// Bytes are converted to reads, so that either releaseAfter reads or maxBytes bytes cause a release.
 	if f.reads.Add(int64(t.reads+t.bytesRead/(maxBytes/releaseAfter))) >= releaseAfter {
 		f.release()
 	}
@@ -315,11 +338,13 @@ func (f *file) used(t *txn) int64 {
 
 // close closes the file, also if opening it has failed.
 func (f *file) close() (err error) {
+	// After a panic inside bbolt (isStuck), its Close could wait forever for a lock.
 	if f.db == nil || f.isStuck.Load() {
 		_ = f.handle.Close() // bbolt may have closed it.
 	} else {
 		err = f.db.Close()
 	}
+	// The path is empty if the temporary file was already unlinked when it was opened.
 	if f.temporary && f.path != "" {
 		err = errors.Join(err, os.Remove(f.path))
 	}

@@ -24,6 +24,7 @@ type seeker func(before identity.UUID) (identity.UUID, bool)
 // seeker returns a function that steps through the ids indexed under a keyword, from new to old. bbolt seeks only
 // forward, so each step seeks its bound and goes back by one row.
 func (t *txn) seeker(of keyword) seeker {
+	// Without a file, the set is empty.
 	if t.Tx == nil {
 		return anyOf()
 	}
@@ -35,6 +36,7 @@ func (t *txn) seeker(of keyword) seeker {
 		} else {
 			k, _ = c.Prev()
 		}
+		// A row is the keyword followed by the id. The empty keyword would match even the nil that ends the bucket.
 		if id, ok := bytes.CutPrefix(k, []byte(of)); ok && k != nil {
 			return identity.UUID(id), true
 		}
@@ -42,7 +44,8 @@ func (t *txn) seeker(of keyword) seeker {
 	}
 }
 
-// among returns the seeker for ids. It sorts them.
+// among sorts ids in place, and returns a seeker over them: a function that returns the newest id older than its
+// argument, or false if there is none.
 func among(ids []identity.UUID) seeker {
 	slices.SortFunc(ids, func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) })
 	return func(before identity.UUID) (identity.UUID, bool) {
@@ -53,7 +56,8 @@ func among(ids []identity.UUID) seeker {
 	}
 }
 
-// anyOf returns the seeker for the union of sets. Each call must have a lower argument than the last, or the same.
+// anyOf returns the seeker for the union of sets. A seeker returns the newest id of its set that is older than before.
+// Each set's answer is cached until before reaches it, so before must never rise from one call to the next.
 func anyOf(sets ...seeker) seeker {
 	next := slices.Repeat([]identity.UUID{newest}, len(sets)) // The last answer of each set; zero after its end.
 	return func(before identity.UUID) (best identity.UUID, ok bool) {
@@ -70,7 +74,7 @@ func anyOf(sets ...seeker) seeker {
 }
 
 // allOf returns the seeker for the intersection of sets. Each set skips to the candidate of the one before it, so the
-// smallest set determines the cost.
+// smallest set determines the cost. A seeker returns the newest id of its set that is older than before.
 func allOf(sets ...seeker) seeker {
 	return func(before identity.UUID) (candidate identity.UUID, ok bool) {
 		for i, agreed := 0, 0; agreed < len(sets); i = (i + 1) % len(sets) {
@@ -80,6 +84,7 @@ func allOf(sets ...seeker) seeker {
 			}
 			if id != candidate {
 				candidate = id
+				// The bound is exclusive, and the other sets must be able to return id itself.
 				before = successor(id)
 				agreed = 0
 			}
@@ -111,16 +116,20 @@ type search struct {
 // find returns the newest entries of a search, without the bodies of records, and whether there are more. It merges the
 // file with the entries that still wait in memory, so readers see a write at once.
 func (s *Store) find(q search) (found []*Entry, more bool) {
+	// q.is decides whether an entry matches. q.mayBe preselects unwritten entries, which may lack fields until merged.
 	if q.mayBe == nil {
 		q.mayBe = q.is
 	}
 	waiting := s.unwritten()
 	ids := slices.DeleteFunc(slices.Collect(maps.Keys(waiting)), func(id identity.UUID) bool { return !q.mayBe(waiting[id]) })
 	s.file.Load().view(func(t *txn) {
+		// view calls this function again if the file fails.
 		found, more = nil, false
+		// q.in yields the candidates from the file's indexes. They are visited from q.to (zero for no bound) down to
+		// q.from.
 		seek := anyOf(among(ids), q.in(t))
 		for id, ok := seek(cmp.Or(q.to, newest)); ok && !isOlder(id, q.from); id, ok = seek(id) {
-			if e := Merge(t.get(id, false), waiting[id].withoutBody()); e != nil && q.is(e) {
+			if e := Merge(t.get(id, headOnly), waiting[id].withoutBody()); e != nil && q.is(e) {
 				if more = len(found) == q.limit; more {
 					return
 				}
@@ -131,7 +140,8 @@ func (s *Store) find(q search) (found []*Entry, more bool) {
 	return found, more
 }
 
-// unwritten returns the entries in memory. Call it before reading the file, which then has those that have left since.
+// unwritten returns the entries that wait in memory to be written, with all writes for one id merged. Call it before
+// reading the file, so that an entry which is written in between is not missed.
 func (s *Store) unwritten() map[identity.UUID]*Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,10 +161,10 @@ func (s *Store) inMemory(id identity.UUID) *Entry {
 }
 
 // Get returns the entry with that id, with all of its record, or nil.
-func (s *Store) Get(id identity.UUID) *Entry { return s.get(id, true) }
+func (s *Store) Get(id identity.UUID) *Entry { return s.get(id, withBody) }
 
 // Head returns the entry with that id, or nil. A run comes without its arguments, result and output.
-func (s *Store) Head(id identity.UUID) *Entry { return s.get(id, false).withoutBody() }
+func (s *Store) Head(id identity.UUID) *Entry { return s.get(id, headOnly).withoutBody() }
 
 func (s *Store) get(id identity.UUID, whole bool) (e *Entry) {
 	waiting := s.inMemory(id)
@@ -162,7 +172,8 @@ func (s *Store) get(id identity.UUID, whole bool) (e *Entry) {
 	return e
 }
 
-// withoutBody returns e without the large part of its record. e may be nil.
+// withoutBody returns a copy of the run e without its arguments, result, details and output. Other entries, and nil,
+// are returned as they are.
 func (e *Entry) withoutBody() *Entry {
 	if e == nil || e.Record == nil {
 		return e
@@ -180,8 +191,10 @@ const maxMatches = 4096
 // reverse, so a shorter suffix takes a scan by prefix.
 func (t *txn) ending(id string) seeker {
 	switch prefix, ok := endPrefix(id); {
+	// The text is not the end of an id, so the set is empty.
 	case !ok:
 		return anyOf()
+	// All four bytes are given, so prefix is a whole keyword.
 	case len(prefix) == len(endKeyword(newest)):
 		return t.seeker(prefix)
 	default:
@@ -194,6 +207,7 @@ func (t *txn) startingWith(prefix keyword, limit int) seeker {
 	var ids []identity.UUID
 	c := t.index(prefix).Cursor()
 	for k, _ := c.Seek([]byte(prefix)); bytes.HasPrefix(k, []byte(prefix)) && len(ids) < limit; k, _ = c.Next() {
+		// Each index row ends with the id of its entry.
 		ids = append(ids, identity.UUID(k[len(k)-len(newest):]))
 	}
 	return among(ids)
@@ -210,11 +224,14 @@ func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*En
 // roots only narrow the candidates, the latter to these runs and their descendants. selects must apply all filters
 // itself, because the indexes use short hashes, and entries in memory are not indexed.
 func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
+	// in yields the candidates in the file, mayBe picks those in memory, and is decides on each.
 	within := search{
 		in: func(t *txn) seeker { return t.runs(&q, roots...) }, from: FirstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
 		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || idtext.EndsWith(e.ID(), q.ID)) },
 		is:    func(e *Entry) bool { return e.Record != nil && selects(e) },
 	}
+	// Ids begin with their time, so q.Until is another upper bound, rounded up to a millisecond. The lower bound of the
+	// two applies.
 	if until := FirstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, within.to) {
 		within.to = successor(until)
 	}
@@ -225,6 +242,7 @@ func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects f
 // are any. Any open run on a node may be shown as unknown, so a query for that state includes them all. Without another
 // filter, the index of states serves to list all runs.
 func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
+	// The end of an id leaves so few candidates that no other index is needed.
 	if q.ID != "" {
 		return t.ending(q.ID)
 	}
@@ -239,11 +257,14 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 		case slices.Contains(states, state) && (isOpen || !q.Active), state == journal.RunRunning && mayBeUnknown:
 			inState = append(inState, t.seeker(hashed(byState, state)))
 		case state == journal.RunQueued && mayBeUnknown:
-			inState = append(inState, t.startingWith(byNode, math.MaxInt)) // Not those that wait in the queue.
+			// Only a queued run that a node has can be unknown. The index by node omits those that wait at the
+			// registrars.
+			inState = append(inState, t.startingWith(byNode, math.MaxInt))
 		}
 	}
 	var sets []seeker
 	if q.By != "" {
+		// The last keyword is the most specific: that of alice/bob rather than alice.
 		owners := ownerKeywords(q.By)
 		sets = append(sets, t.seeker(owners[len(owners)-1]))
 	}
@@ -265,7 +286,8 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 	return allOf(sets...)
 }
 
-// trees returns the candidates for roots and their descendants.
+// trees returns the candidates for roots and their descendants. Runs are indexed only under their ancestors, so the
+// roots themselves are added. They are cloned because among sorts them.
 func (t *txn) trees(roots ...identity.UUID) seeker {
 	sets := []seeker{among(slices.Clone(roots))}
 	for _, root := range roots {
@@ -280,7 +302,8 @@ func (s *Store) Events(id string, limit int) []*Entry {
 	return found
 }
 
-// Explains returns a function that reports whether an entry belongs to the result of [Store.Events].
+// Explains returns a function that reports whether an entry is an event about id, which may be just the end of an id.
+// An event is about its context, cancel, trace and actor.
 func Explains(id string) func(*Entry) bool {
 	d := idtext.Digits(id)
 	return func(e *Entry) bool {
@@ -288,7 +311,8 @@ func Explains(id string) func(*Entry) bool {
 	}
 }
 
-// WithKey returns the runs and the claims that hold a key, the newest first.
+// WithKey returns the runs and unreleased claims that hold an idempotency key, the newest first. A key expires KeyAge
+// after the entry's last change. The index has only a short hash, so each candidate's key is compared.
 func (s *Store) WithKey(key journal.Hash) []*Entry {
 	found, _ := s.find(search{
 		in: func(t *txn) seeker { return t.seeker(hashed(byKey, string(key[:]))) }, limit: maxMatches,
@@ -309,6 +333,7 @@ func (s *Store) Holder(key journal.Hash) (holder *journal.Claim) {
 			return &journal.Claim{Key: key, Request: r.Request, Run: r.Run.ID, Node: r.Run.Node, Started: true}
 		}
 		holder = new(*e.Claim)
+		// A claim counts as started once its run has a record.
 		if holder.Started = s.Head(holder.Run) != nil; holder.Started {
 			return holder
 		}
@@ -316,7 +341,8 @@ func (s *Store) Holder(key journal.Hash) (holder *journal.Claim) {
 	s.file.Load().view(func(t *txn) {
 		seek := t.seeker(hashed(byKey, string(key[:])))
 		for id, ok := seek(newest); ok; id, ok = seek(id) {
-			t.get(id, false)
+			// The read serves only to record an unreadable entry in t.damaged.
+			t.get(id, headOnly)
 		}
 		if len(t.damaged) > 0 {
 			holder = &journal.Claim{Key: key, Run: t.damaged[0].ID, Started: true}

@@ -68,7 +68,8 @@ func (h header) bytes() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(number(h.change), h.version), math.MaxInt64)
 }
 
-// headerOf returns the header of a value of the bucket entries. It is zero if there is none.
+// headerOf decodes the header that precedes a stored entry: the number of its last change (8 bytes) and its version
+// (4). The result is zero if value is absent or too short.
 func headerOf(value []byte) header {
 	if len(value) < headerSize {
 		return header{}
@@ -126,6 +127,7 @@ type txn struct {
 	damaged   []Change // Those that were unreadable.
 }
 
+// meta returns the number stored under key in the bucket meta, or zero if it is absent or malformed.
 func (t *txn) meta(key []byte) int64 {
 	if value := t.Bucket(bucketMeta).Get(key); len(value) == 8 {
 		return int64(binary.BigEndian.Uint64(value))
@@ -156,8 +158,9 @@ func decode(key, value []byte) *stored {
 	if len(value) < headerSize || !unseal(value[headerSize:], e) || !e.IsValid() {
 		return nil
 	}
+	// An event's id is derived from its time, whose milliseconds are the first six bytes.
 	if e.Event != nil && len(key) == len(newest) && [6]byte(key) != [6]byte(new(e.ID())[:]) {
-		// Earlier releases took the id from a time that the encoding has then rounded up.
+		// Earlier releases made the key before the encoding rounded the time up into the next millisecond. Undo that.
 		e.Event.Time = e.Event.Time.Add(-time.Microsecond)
 	}
 	if id := e.ID(); key != nil && !bytes.Equal(key, id[:]) {
@@ -166,7 +169,9 @@ func decode(key, value []byte) *stored {
 	return e
 }
 
-// addBody gives the record of e its body, which may be nil. It reports false if that is damaged or missing.
+// addBody decodes sealed into the arguments, result and output of the run e. sealed is nil if the file has no body for
+// e. It reports false if the body is damaged, or absent although e should have one. Earlier releases store bodies
+// without setting HasBody.
 func (e *stored) addBody(sealed []byte) bool {
 	var b body
 	if (sealed != nil || e.HasBody) && !unseal(sealed, &b) {
@@ -176,7 +181,8 @@ func (e *stored) addBody(sealed []byte) bool {
 	return true
 }
 
-// withDamagedBody returns the run e as one whose body is unreadable.
+// withDamagedBody returns a copy of the run e without its body, marked as damaged. What the body held is unknown, so
+// the copy reports its arguments as lost, and also its result if the run succeeded.
 func (e *Entry) withDamagedBody() *Entry {
 	cut := e.Stripped()
 	cut.Record.NoArgs, cut.Record.NoResult = true, cut.Record.NoResult || e.Record.Run.State == journal.RunOK
@@ -190,7 +196,7 @@ type item struct {
 	stamp moment
 }
 
-// entry returns the entry of e, which may be nil.
+// entry returns the entry of e, or nil if e is nil.
 func (e *item) entry() *Entry {
 	if e == nil {
 		return nil
@@ -198,12 +204,19 @@ func (e *item) entry() *Entry {
 	return e.Entry
 }
 
+// Whether a read includes the body of a run: its arguments, result and output.
+const (
+	withBody = true
+	headOnly = false
+)
+
 // get returns the entry with that id, or nil. The record of a run has its body only if whole is set.
 func (t *txn) get(id identity.UUID, whole bool) *Entry { return t.load(id, whole).entry() }
 
 // load reads an entry with the time of its last change. It returns nil if the entry is absent or unreadable. With
 // whole, it adds the body of a run, or marks the run if that is unreadable. All damage is recorded in t for repair.
 func (t *txn) load(id identity.UUID, whole bool) *item {
+	// The counts of reads and bytes decide when mapped pages are released.
 	t.reads++
 	value := t.Bucket(bucketEntries).Get(id[:])
 	if value == nil {
@@ -228,7 +241,8 @@ func (t *txn) load(id identity.UUID, whole bool) *item {
 	return found
 }
 
-// packed returns a bucket whose new keys mostly follow its old ones, so its pages may be nearly full.
+// packed returns the named bucket, set to fill its pages to 90% instead of half. That suits buckets whose new keys
+// mostly follow the old ones. A bucket that does not exist reads as empty.
 func (t *txn) packed(name []byte) bucket {
 	b := t.Bucket(name)
 	if b.bolt != nil {
@@ -240,6 +254,7 @@ func (t *txn) packed(name []byte) bucket {
 // index returns the bucket with the index rows of a keyword. Keywords that are inserted at random positions have a
 // bucket of their own, so that the pages of the others can be packed tightly.
 func (t *txn) index(of keyword) bucket {
+	// The empty keyword stands for all entries, whose own keys serve as its rows.
 	if of == everything {
 		return t.Bucket(bucketEntries)
 	}

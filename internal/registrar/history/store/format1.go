@@ -41,7 +41,8 @@ type Register struct {
 	MustHold  bool   `cbor:"5,keyasint,omitempty"` // Decisions may be lost, and not all runs are on hold yet.
 }
 
-// Decided returns the decisions of r, and whether decisions may be lost.
+// Decided decodes the entries that release 0.4 agreed on in its last round. mustHold says that decisions may be lost,
+// as when they are unreadable, so queued runs must go on hold.
 func (r Register) Decided() (entries []*Entry, mustHold bool) {
 	if len(r.Decisions) > 0 && Unmarshal(r.Decisions, &entries) != nil {
 		return nil, true
@@ -49,7 +50,8 @@ func (r Register) Decided() (entries []*Entry, mustHold bool) {
 	return Valid(entries), r.MustHold
 }
 
-// Register returns the register of a file of format 1. It is zero if damage may have changed it (S23).
+// Register returns the last consensus round that release 0.4 stored in the file. It is zero if there is none, it is
+// damaged, or the file may have lost its last transaction (S23).
 func (s *Store) Register() (r Register) {
 	s.file.Load().view(func(t *txn) {
 		if t.state.MayLackLast || !unseal(t.Bucket(bucketElection).Get(keyRegister), &r) {

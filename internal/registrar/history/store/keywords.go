@@ -40,7 +40,8 @@ func hashed(kind, text string) keyword {
 	return keyword(kind + string(sum[:6]))
 }
 
-// ownerKeywords returns the keywords of a name: that of alice, and for alice/bob also its own. Further parts have none.
+// ownerKeywords returns the index keywords for an owner's name. Only the first two levels are indexed: alice/bob/x
+// yields those of alice and alice/bob.
 func ownerKeywords(name string) (all []keyword) {
 	parts := strings.SplitN(name, "/", 3)
 	for n := range min(len(parts), 2) {
@@ -66,7 +67,9 @@ func endPrefix(id string) (keyword, bool) {
 		return "", false
 	}
 	d := idtext.Digits(id)
-	end, _ := hex.DecodeString(d[len(d)-min(8, len(d)&^1):]) // IsID has checked the digits.
+	// The index has the last four bytes of each id in reverse. So take up to eight digits, rounded down to whole bytes.
+	// IsID checked that they are hexadecimal.
+	end, _ := hex.DecodeString(d[len(d)-min(8, len(d)&^1):])
 	slices.Reverse(end)
 	return keyword(byEnd + string(end)), true
 }
@@ -74,7 +77,8 @@ func endPrefix(id string) (keyword, bool) {
 // isScattered reports whether new rows of k fall all over the index, rather than at the end of a few keywords.
 func (k keyword) isScattered() bool { return k[:1] == byEnd || k[:1] == byKey || k[:1] == byRun }
 
-// nodeKeyword returns the keyword of the node that has yet to settle e, or "".
+// nodeKeyword returns the keyword that indexes e under its node, if e is an unfinished run on a node or an undelivered
+// cancel. Otherwise it returns "", as for a run that still waits in the registrars' queue.
 func (e *Entry) nodeKeyword() keyword {
 	switch {
 	case e.IsOpen() && !e.IsWaiting():
@@ -104,6 +108,7 @@ func (e *Entry) keywords() (all []keyword) {
 		for _, id := range r.Ancestors.IDs() {
 			all = append(all, hashed(byTree, string(id[:])))
 		}
+		// Only an unfinished run on a node has this keyword.
 		if on := e.nodeKeyword(); on != "" {
 			all = append(all, on)
 		}
@@ -117,24 +122,28 @@ func (e *Entry) keywords() (all []keyword) {
 	case e.IsCall():
 		all = e.callKeywords()
 	case e.Note != nil:
+		// A pinned note is one that the queue still needs, and that a new leader must list.
 		if e.IsPinned() {
 			all = []keyword{byNote}
 		}
 	case e.isPending():
 		all = []keyword{cancelKeyword(e.Cancel.Node.UUID)}
+	// The only kind left is the claim of an idempotency key.
 	case !e.Released:
 		all = []keyword{hashed(byKey, string(e.Claim.Key[:])), claimKeyword(e.Claim.Run)}
 	}
 	return all
 }
 
-// Subjects returns the ids whose end e helps to explain.
+// Subjects returns the non-zero ids under which `tandem explain` finds the event e: those of its context, its cancel
+// (Wave) and its trace, and for some kinds that of an actor.
 func Subjects(e *journal.Event) [][16]byte {
 	ids := [][16]byte{e.Context, e.Wave, e.Trace}
 	switch {
+	// The end of a context is also found by its opener, which may be a request. That is Actor if e.Opener is set.
 	case e.Kind == journal.ActorCanceled, e.Kind == journal.RunEnded, e.Kind == journal.ContextEnded && e.Opener:
 		ids = append(ids, e.Actor.UUID)
-	// The opener of a context may be a request. A process without a context is that of an actor.
+	// Otherwise the opener is Peer. A process without a context belongs to an actor, which Peer names.
 	case e.Kind == journal.ContextEnded, e.Kind == journal.ProcessStep && e.Context == identity.UUID{}:
 		ids = append(ids, e.Peer.UUID)
 	}

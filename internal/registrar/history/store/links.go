@@ -20,18 +20,22 @@ const (
 	LinkBuckets = 256
 )
 
-// LinksID returns the id of a page of the links of a tree. The first page is 0, and the buckets follow it.
+// LinksID derives the id of a note that lists links of a tree: existing runs that its jobs asked for. Page 0 has the
+// first links, and the others are hash buckets for the rest.
 func LinksID(root identity.UUID, owner string, page int) (id identity.UUID) {
 	sum := sha256.Sum256(fmt.Appendf(nil, "links %v %d %s", root, page, owner))
+	// The first six bytes, normally a time, stay zero.
 	copy(id[6:], sum[:])
-	id[6] |= 0x80 // No run has such a version.
+	// This sets a UUID version of 8 or more, so the id cannot collide with that of a run.
+	id[6] |= 0x80
 	return id
 }
 
 // LinkBucket returns the page for the link to run, if the first page is full.
 func LinkBucket(run identity.UUID) int { return 1 + int(crc32.ChecksumIEEE(run[:])%LinkBuckets) }
 
-// Links returns the runs on the page e, which may be nil. Its data is their ids, one after the other.
+// Links decodes a note that lists the existing runs which jobs of a tree asked for. Its data is their ids, one after
+// the other. e is nil if there is no such note.
 func (e *Entry) Links() (runs []identity.UUID) {
 	if e == nil || e.Note == nil {
 		return nil

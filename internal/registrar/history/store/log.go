@@ -86,6 +86,7 @@ const logPiece = 128 << 10
 func (s *Store) Log() (l Log) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
+		// If the file is missing or fails, view calls this function with a nil Tx, and the log is empty.
 		l = Log{}
 		if t.Tx == nil {
 			return
@@ -93,12 +94,15 @@ func (s *Store) Log() (l Log) {
 		l.File = f.id
 		if !unseal(t.Bucket(bucketMeta).Get(metaLog), &l.LogState) {
 			l.Member = 0
+			// Without the state, none of the stored log entries can be used.
 			l.unreadable = t.countLogged()
 		}
+		// One of bbolt's meta pages was damaged, so the last transaction may be lost.
 		if t.state.MayLackLast {
 			l.Member = 0
 		}
 		for index := l.Applied + 1; index <= l.Last; index++ {
+			// An entry is stored in pieces, whose keys begin with its index.
 			var sealed []byte
 			c := t.Bucket(bucketLog).Cursor()
 			for k, v := c.Seek(number(index)); bytes.HasPrefix(k, number(index)); k, v = c.Next() {
@@ -122,17 +126,20 @@ func (s *Store) Log() (l Log) {
 func (t *txn) countLogged() (n uint64) {
 	c := t.Bucket(bucketLog).Cursor()
 	for k, _ := c.First(); k != nil; k, _ = c.Next() {
-		if bytes.HasSuffix(k, []byte{0, 0, 0, 0}) { // The first piece.
+		// An entry is stored in pieces, whose keys end with their number. Count only piece 0.
+		if bytes.HasSuffix(k, []byte{0, 0, 0, 0}) {
 			n++
 		}
 	}
 	return n
 }
 
-// unapplied returns the entries that are only in l. Runs are on hold if their change may not be committed.
+// unapplied returns the history entries in the commands of the Raft log l, which the rest of the file may lack. A
+// queued run from beyond the commit index is put on hold, because the group may have decided otherwise.
 func (l Log) unapplied() (entries []*Entry) {
 	for _, logged := range l.Entries {
 		var c Command
+		// Skip membership changes (a non-zero type), and empty or damaged entries.
 		if logged.Type != 0 || Unmarshal(logged.Data, &c) != nil {
 			continue
 		}
@@ -146,8 +153,9 @@ func (l Log) unapplied() (entries []*Entry) {
 	return entries
 }
 
-// Stage shows committed entries to readers. They reach the file with the next write other than [Store.ExtendLog], and
-// nothing displaces them (S22).
+// Stage makes entries that Raft committed visible to readers, without causing a write. They reach the disk with the
+// next write other than [Store.ExtendLog]. Unlike other buffered entries, they are never dropped when the disk fails
+// (S22).
 func (s *Store) Stage(entries []*Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -181,11 +189,13 @@ func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes
 				return err
 			}
 		}
+		// The flag says that the saved Raft state may be stale after damage, and l replaces that state.
 		t.state.MayLackLast = false
 		if l.unreadable > 0 {
 			t.state.LostCommits = t.state.lostCommits() + l.unreadable
 			t.state.LostCommitsAt = t.state.Clock.Now
 		}
+		// A file with a Raft log needs the current format.
 		return cmp.Or(t.migrate(), t.saveLog(l))
 	}
 	if err := s.awaitWrite(ctx, nil, write{apply: apply, overtakes: overtakes}); err != nil {
@@ -197,18 +207,21 @@ func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes
 // saveLog writes the state and the entries of l. It first deletes the entries that are applied, and those that l replaces.
 func (t *txn) saveLog(l Log) (err error) {
 	b := t.packed(bucketLog)
+	// Stored entries in [first, end) stay. l.Entries begin at end, and reach to l.Last.
 	first, end := number(l.Applied+1), number(l.Last+1-uint64(len(l.Entries)))
-	var spent [][]byte
+	var obsolete [][]byte
 	c := b.Cursor()
 	for k, _ := c.First(); k != nil && bytes.Compare(k, first) < 0; k, _ = c.Next() {
-		spent = append(spent, bytes.Clone(k))
+		obsolete = append(obsolete, bytes.Clone(k))
 	}
 	for k, _ := c.Seek(end); k != nil; k, _ = c.Next() {
-		spent = append(spent, bytes.Clone(k))
+		obsolete = append(obsolete, bytes.Clone(k))
 	}
-	for _, k := range spent {
+	for _, k := range obsolete {
 		err = cmp.Or(err, b.Delete(k))
 	}
+	// bbolt needs adjacent free pages for a value, so entries are split. A key is the index and the number of the
+	// piece.
 	for _, e := range l.Entries {
 		n := uint32(0)
 		for piece := range slices.Chunk(seal(e), logPiece) {
@@ -219,13 +232,17 @@ func (t *txn) saveLog(l Log) (err error) {
 	return cmp.Or(err, t.Bucket(bucketMeta).Put(metaLog, seal(l.LogState)))
 }
 
-// Leave takes the file out of its group for good. It keeps the entries of its log, and counts the unreadable ones as lost.
+// Leave takes the file out of its Raft group for good, by clearing its member id. It applies what is left in its log,
+// and counts unreadable log entries as lost. Queued runs from uncommitted log entries go on hold.
 func (s *Store) Leave(ctx context.Context) error {
 	l := s.Log()
+	// The file is in no group, and has nothing left to apply.
 	if l.Member == 0 && len(l.Entries) == 0 && l.unreadable == 0 {
 		return nil
 	}
-	if len(l.Members) == 2 { // The other member can commit nothing else in their place.
+	// In a group of two, the other member can commit nothing else without this one. So the whole log counts as
+	// committed.
+	if len(l.Members) == 2 {
 		l.Commit = l.Last
 	}
 	entries := l.unapplied()

@@ -42,25 +42,30 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 		c.stop()
 		*c = maintenance{file: f, expireAt: now, scrubAt: now}
 		if f.snapshot().IsSalvaging {
-			s.recordWriteResult(failure) // Otherwise the salvage may get the failure of the last file, and pause.
+			// The file replaces a damaged one, whose readable entries are now copied. Record the new file's write
+			// result first, or the salvage would see the old file's failure and pause.
+			s.recordWriteResult(failure)
 			c.endSalvage = s.startSalvage(ctx, f)
 		}
 	}
 	if !now.Before(c.scrubAt) && failure == nil {
 		isBusy, failure = c.stepScrub(f)
 	}
+	// Runs are counted up to the id Tallied. The signal brings the writer back for the next step.
 	if !isBusy && failure == nil && f.snapshot().Tallied != newest {
 		failure = f.update((*txn).tallyMore)
 		chans.Signal(s.wake)
 	}
 	// Removing comes also after a failure, because it makes room on a full disk.
-	isTick, isFailing := !now.Before(c.expireAt), failure != nil
-	if isTick || isFailing {
+	isExpiryDue, isFailing := !now.Before(c.expireAt), failure != nil
+	if isExpiryDue || isFailing {
 		var more bool
 		more, err = f.shrink(func(t *txn, b *budget) error {
 			if err := t.expire(s.cfg.Age, b); err != nil || !t.state.IsUncounted || !isFailing {
 				return err
 			}
+			// Writes fail, and an earlier release's file still lacks the index that expiry needs, so remove entries
+			// without it. Unexpired ones may go only if the disk stays full and the file is large enough to matter.
 			return t.relieve(f.ceiling.Load() > 0 && f.used(t) > capacity(minCeiling), b)
 		})
 		isBusy = isBusy || more
@@ -72,20 +77,25 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 	if !isFailing {
 		failure = err
 	}
+	// If the disk stays full, this lowers the size limit for the eviction below.
 	f.noteFailure(failure)
-	if !isBusy || failure != nil { // What is old goes before what is not.
-		var isLarge bool
-		isLarge, err = s.evict(f)
-		if !isLarge && f.isFragmented(failure) {
-			isLarge, err = f.removeBodies()
+	// Eviction waits until expiry is done, which may free enough. A failing write cannot wait.
+	if !isBusy || failure != nil {
+		var hasEvicted bool
+		hasEvicted, err = s.evict(f)
+		// The file has free pages but no adjacent ones, which removing large bodies provides.
+		if !hasEvicted && f.isFragmented(failure) {
+			hasEvicted, err = f.removeBodies()
 		}
-		isBusy = isBusy || isLarge
+		isBusy = isBusy || hasEvicted
 	}
 	return isBusy, cmp.Or(failure, err)
 }
 
-// stepScrub does a step of the scrub, and reports whether the next one is due at once.
+// stepScrub does one step of the scrub, the periodic pass that checks the file and repairs its indexes, and schedules
+// the next. It reports whether that is due at once.
 func (c *maintenance) stepScrub(f *file) (isBusy bool, err error) {
+	// Building a missing usage index must not take the last free pages of a full disk.
 	if err := f.roomToCount(); err != nil {
 		return false, err
 	}
@@ -95,7 +105,8 @@ func (c *maintenance) stepScrub(f *file) (isBusy bool, err error) {
 		return false, err
 	case isOver:
 		c.scrubAt = time.Now().Add(scrubEvery)
-	case f.snapshot().IsUncounted: // The limit on the size waits for this.
+	// The size limit cannot be applied until this pass has indexed all entries, so do not pause.
+	case f.snapshot().IsUncounted:
 		return true, nil
 	default:
 		c.scrubAt = time.Now().Add(scrubPause)
@@ -109,7 +120,8 @@ func (s *Store) afterExpiry(f *file) error {
 	if f.ceiling.Load() > 0 && f.probe() == nil {
 		f.ceiling.Store(0)
 	}
-	_ = f.keepReserve() // If there is no room for it, entries may still fit.
+	// The reserve is filler that is freed when the disk is full. If there is no room for it, entries may still fit.
+	_ = f.keepReserve()
 	f.release()
 	return s.giveUp(f)
 }
@@ -120,12 +132,15 @@ func (s *Store) afterExpiry(f *file) error {
 func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	st := f.snapshot()
 	var calls int64
+	// Failed calls are counted in the class routine, along with the events of normal ends.
 	if st.Bytes[routine] > 0 {
 		calls = f.callBytes()
 	}
 	share := CallShare(s.limit(f))
 	size, isOfCalls := calls-share+share/16, calls > share
-	if !isOfCalls { // The pages of calls may be half empty.
+	// Calls do not count toward the limit of the others. They are subtracted twice from the used size, because their
+	// pages may be half empty. The classes below keyed are the removable ones.
+	if !isOfCalls {
 		size = Excess(s.limit(f), f.space().used-2*calls, bytesBelowClass(st.Bytes, keyed)-calls, st.Bytes[routine]-calls)
 	}
 	if size <= 0 || st.IsUncounted {
@@ -133,6 +148,7 @@ func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	}
 	var removed int
 	_, err = f.shrink(func(t *txn, b *budget) error {
+		// Each removal takes one entry from the budget.
 		before := b.entries
 		err := t.evict(size, isOfCalls, b)
 		removed = before - b.entries

@@ -50,6 +50,7 @@ func (m *missingSet) written(e *Entry) {
 	if len(m.all) == 0 || e.hasDamagedBody {
 		return
 	}
+	// Only an entry that was read from a store has an age.
 	if isCopy := e.Age > 0; isCopy || e.Version() >= m.all[e.ID()].version {
 		delete(m.all, e.ID())
 	}
@@ -70,6 +71,7 @@ func (m *missingSet) some(limit int, is func(absence) bool) (ids []identity.UUID
 	return ids
 }
 
+// has reports whether the entry with that id is known to be damaged or dropped.
 func (m *missingSet) has(id identity.UUID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -87,6 +89,7 @@ func (m *missingSet) count() uint64 {
 func (m *missingSet) giveUp(end time.Time) (damaged []identity.UUID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// Entries that did not fit into the set are only counted. They are forgotten together, once the last is old enough.
 	if m.last.Before(end) {
 		m.further = 0
 	}
@@ -112,7 +115,8 @@ func (s *Store) AddMissing(ids []identity.UUID) {
 	}
 }
 
-// giveUp removes the damaged entries that no copy has replaced for KeyAge. By then their keys have mostly ended.
+// giveUp removes the damaged entries that no copy replaced within KeyAge. Until then they block their idempotency keys,
+// most of which have expired by now. An entry of which only the body is damaged loses just that.
 func (s *Store) giveUp(f *file) error {
 	ids := s.missing.giveUp(time.Now().Add(-KeyAge))
 	if len(ids) == 0 {
@@ -120,12 +124,14 @@ func (s *Store) giveUp(f *file) error {
 	}
 	return f.update(func(t *txn) (err error) {
 		for i := 0; i < len(ids) && err == nil; i++ {
-			if e := t.load(ids[i], true); e == nil {
+			// load returns nil for an unreadable entry.
+			if e := t.load(ids[i], withBody); e == nil {
 				err = t.remove(ids[i], nil)
 			} else if e.hasDamagedBody {
 				err = t.strip(ids[i])
 			}
 		}
+		// The reads above recorded the damage again, which would put the ids back into the missing set.
 		t.damaged = nil
 		return err
 	})

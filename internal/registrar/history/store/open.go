@@ -51,6 +51,7 @@ func (s *Store) nodesOf(kind string) map[identity.UUID]bool {
 		for k, _ := c.Seek([]byte(kind)); bytes.HasPrefix(k, []byte(kind)); {
 			node := identity.UUID(k[len(kind):])
 			nodes[node] = true
+			// A row is the kind, the node and an entry's id. Seek just past the highest row that this node can have.
 			k, _ = c.Seek(append(row(keyword(kind+string(node[:])), newest), 0))
 		}
 	})

@@ -33,12 +33,24 @@ const (
 	maxDepth = 24 // Of a tree. One with billions of keys has less than half of that.
 )
 
+// Whether the pages beside the path to a key are validated, too.
+const (
+	withNeighbors = true
+	pathOnly      = false
+)
+
+// Which edge of a tree is validated.
+const (
+	lastLeaf  = true
+	firstLeaf = false
+)
+
 var native = binary.NativeEndian
 
 // damage panics with a [*brokenError], which [file.guard] returns.
 func damage(format string, args ...any) { panic(&brokenError{fmt.Sprintf(format, args...)}) }
 
-// survives calls do, and reports whether it has met no damage.
+// survives calls do, and reports false if that panics because of a damaged page. Other panics pass through.
 func survives(do func()) (ok bool) {
 	defer func() {
 		if why := recover(); why != nil {
@@ -61,7 +73,8 @@ type pages struct {
 	forBolt bool            // bbolt uses these pages, and needs more than that they can be read.
 }
 
-// readPages returns the pages of a file of that length, and its newest valid meta page.
+// readPages returns a validating reader for the pages of a bbolt file of that length, and the valid meta page with the
+// latest transaction. It panics with a [*brokenError] if neither of the two meta pages is valid.
 func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 	p = &pages{read: func(at, n int64) []byte {
 		data := make([]byte, n)
@@ -70,7 +83,8 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 		}
 		return data
 	}}
-	// The second meta page is the second page, whose position depends on the machine that has made the file.
+	// The meta pages are the first two. The page size depends on the machine that made the file, so try offset 0, and
+	// then each power of two from 1 to 64 KiB.
 	for at := int64(0); at+metaLength <= length && at <= 64<<10; at = max(2*at, 1<<10) {
 		m, sum := make([]byte, metaLength), fnv.New64a()
 		_, _ = r.ReadAt(m, at) // The checksum shows a failure.
@@ -84,6 +98,7 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 		if isValid && (meta == nil || native.Uint64(m[metaTx:]) > native.Uint64(meta[metaTx:])) {
 			meta = m
 			p.size = size
+			// A truncated file has fewer pages than its meta page says.
 			p.count = min(native.Uint64(m[metaEnd:]), uint64(length/size))
 		}
 	}
@@ -100,11 +115,12 @@ func (p *pages) span(id uint64) (header []byte, length int64) {
 		damage("page %d is outside the file", id)
 	}
 	header = p.read(int64(id)*p.size, pageHeader)
-	further := uint64(native.Uint32(header[12:]))
-	if native.Uint64(header) != id || id+further >= p.count {
+	// Bytes 12 to 15 of the header say over how many further pages this one extends.
+	overflow := uint64(native.Uint32(header[12:]))
+	if native.Uint64(header) != id || id+overflow >= p.count {
 		damage("page %d has a wrong header", id)
 	}
-	return header, int64(further+1) * p.size
+	return header, int64(overflow+1) * p.size
 }
 
 // freelist returns where in the file the numbers of the free pages are, and how many. In bbolt's format, a count of
@@ -112,6 +128,7 @@ func (p *pages) span(id uint64) (header []byte, length int64) {
 func (p *pages) freelist(meta []byte) (at, n int64) {
 	id := native.Uint64(meta[metaFreelist:])
 	header, length := p.span(id)
+	// The header has the page's type at byte 8, and the count at byte 10. Each page number takes 8 bytes.
 	at, count := pageHeader, uint64(native.Uint16(header[10:]))
 	if count == 0xFFFF {
 		at, count = at+8, native.Uint64(p.read(int64(id)*p.size+at, 8))
@@ -129,6 +146,7 @@ func (p *pages) checkStart(meta []byte) {
 		damage("its end is missing")
 	}
 	at, n := p.freelist(meta)
+	// Each page number takes 8 bytes. Pages 0 and 1 are the meta pages, and are never free.
 	for list, last := p.read(at, 8*n), uint64(1); len(list) > 0; list = list[8:] {
 		id := native.Uint64(list)
 		if id <= last || id >= p.count {
@@ -141,12 +159,14 @@ func (p *pages) checkStart(meta []byte) {
 // maxPage is more than any page needs: a leaf splits when it has five values, and a value has less than 1 MiB.
 const maxPage = 32 << 20
 
-// page returns a branch or a leaf.
+// page reads and validates the branch or leaf page with that id. If the page is damaged, it panics with a
+// [*brokenError], which the transaction or the salvage recovers.
 func (p *pages) page(id uint64) page {
 	if known := p.checked[id]; known != nil {
 		return known
 	}
 	_, length := p.span(id)
+	// A damaged length must not cause a huge allocation.
 	if length > maxPage {
 		damage("page %d is too long", id)
 	}
@@ -154,6 +174,8 @@ func (p *pages) page(id uint64) page {
 	if !g.isValid() {
 		damage("page %d is not valid", id)
 	}
+	// Only pages in bbolt's memory mapping are cached. A reader of the plain file has no cache, because its pages are
+	// copies, which would pile up in memory.
 	if p.checked != nil {
 		p.checked[id] = g
 	}
@@ -161,7 +183,7 @@ func (p *pages) page(id uint64) page {
 }
 
 // descend returns the leaf below root in which key belongs. With around, it also checks the pages beside the path, to
-// which a cursor may move and with which a page may merge.
+// which a cursor may move and with which a page may merge. These are each sibling, and the path to its nearest leaf.
 func (p *pages) descend(root uint64, key []byte, around bool) page {
 	g := p.page(root)
 	for depth := 0; !g.isLeaf(); depth++ {
@@ -171,18 +193,20 @@ func (p *pages) descend(root uint64, key []byte, around bool) page {
 		i := g.search(key)
 		if around && i > 0 {
 			p.below(g, i-1)
-			p.edge(g.child(i-1), true)
+			p.edge(g.child(i-1), lastLeaf)
 		}
 		if around && i+1 < g.len() {
-			p.below(g, i+1) // Otherwise a cursor could go back to earlier keys, without an end.
-			p.edge(g.child(i+1), false)
+			// A sibling with keys out of order could send a cursor back to earlier keys, in an endless loop.
+			p.below(g, i+1)
+			p.edge(g.child(i+1), firstLeaf)
 		}
 		g = p.below(g, i)
 	}
 	return g
 }
 
-// encloses reports whether the keys of child, which must have some, lie in the range that the branch g gives its child i.
+// encloses reports whether the keys of child, which must have some, lie in the range that the branch g gives its child
+// i. That range is from key i up to key i+1. The first child has no lower bound, and the last no upper one.
 func (g page) encloses(i int, child page) bool {
 	if i > 0 && bytes.Compare(child.key(0), g.key(i)) < 0 {
 		return false
@@ -191,21 +215,23 @@ func (g page) encloses(i int, child page) bool {
 	return isLast || bytes.Compare(child.key(child.len()-1), g.key(i+1)) < 0
 }
 
-// below returns a child of the branch g. It must have the keys that g expects there.
+// below returns child i of the branch page g. It panics with a [*brokenError] if the child is empty, or has keys
+// outside the range that g gives it.
 func (p *pages) below(g page, i int) page {
 	c := p.page(g.child(i))
 	if c.len() == 0 || !g.encloses(i, c) {
 		damage("page %d is in the wrong place", g.child(i))
 	}
-	// When bbolt writes a page, it looks for the page's first key in the branch. If that is not there, it adds a child,
-	// and the old one goes on pointing to a page that is now free.
+	// This matters only if bbolt may write the page, and not in a salvage. bbolt looks for the page's first key in the
+	// branch. If that is not there, it adds a child, and the old one keeps pointing to a page that is now free.
 	if p.forBolt && !bytes.Equal(c.key(0), g.key(i)) {
 		damage("page %d does not begin with the key that its branch has", g.child(i))
 	}
 	return c
 }
 
-// edge checks the path to the first or the last leaf below root.
+// edge validates the pages from root down to its first leaf, or its last one if last is set. It panics with a
+// [*brokenError] on damage. No real tree is maxDepth deep, so that depth means a cycle.
 func (p *pages) edge(root uint64, last bool) {
 	g := p.page(root)
 	for depth := 0; !g.isLeaf(); depth++ {
@@ -226,9 +252,11 @@ type page []byte
 func (g page) len() int     { return int(native.Uint16(g[10:])) }
 func (g page) isLeaf() bool { return native.Uint16(g[8:]) == leafPage }
 
-// bounds returns where the key of an element begins, and where it and the value end.
+// bounds returns the offsets in g at which the key of element i begins, its value begins, and that value ends.
 func (g page) bounds(i int) (key, value, end int64) {
 	at := pageHeader + i*elementSize
+	// An element consists of 32-bit fields. In a branch, which has no values, they begin with the key's position and
+	// length. In a leaf they are flags, position, key length and value length. Positions are relative to the element.
 	field := func(n int) int64 { return int64(native.Uint32(g[at+4*n:])) }
 	key = int64(at)
 	if !g.isLeaf() {
@@ -246,11 +274,13 @@ func (g page) search(key []byte) int {
 	return max(0, sort.Search(g.len(), func(i int) bool { return bytes.Compare(g.key(i), key) > 0 })-1)
 }
 
-// isValid reports whether all elements are within g, and in order.
+// isValid reports whether g is a leaf or a non-empty branch, whose elements lie within g and have strictly ascending
+// keys.
 func (g page) isValid() bool {
 	if len(g) < pageHeader || pageHeader+g.len()*elementSize > len(g) {
 		return false
 	}
+	// The page's type is at byte 8.
 	if !g.isLeaf() && (native.Uint16(g[8:]) != branchPage || g.len() == 0) {
 		return false
 	}
@@ -260,6 +290,7 @@ func (g page) isValid() bool {
 		if end > int64(len(g)) || bytes.Compare(g[key:value], last) <= 0 {
 			return false
 		}
+		// A leaf element begins with its flags, and the only flag marks a nested bucket.
 		if isBucket := g.isLeaf() && native.Uint32(g[pageHeader+i*elementSize:]) != 0; isBucket && !isValidBucket(g[value:end]) {
 			return false
 		}

@@ -15,9 +15,12 @@ import (
 // and no update makes an entry older. A run without an idempotency key gets that of its claim. A copy from another
 // registrar does not bring back what the limits removed here, unless it still holds a key.
 func (t *txn) put(next *Entry) (changed bool, err error) {
-	old := t.load(next.ID(), true)
+	old := t.load(next.ID(), withBody)
+	// WithoutSpent drops data that the queue no longer needs. The stamp is the time of the last change, backdated by
+	// the age of a copy. It is at least 1, because zero means no stamp.
 	e := &item{Entry: Merge(old.entry(), next.WithoutSpent()), stamp: max(1, t.state.Clock.Now.minus(max(next.Age, 0)))}
 	switch {
+	// Merge returns the old entry itself if next adds nothing.
 	case e.Entry == old.entry():
 		return false, nil
 	case e.IsPinned():
@@ -28,7 +31,9 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 	if e.Record != nil && !e.HasKey() {
 		e.Entry = t.withKey(e.Entry)
 	}
-	if next.Age > 0 && !e.IsPinned() { // It is a copy, which a limit may have removed here before (S10).
+	// Only a copy has an age. Compare it with the expiry cutoff, and with the newest entry (evicted) and body
+	// (stripped) that the size limit took from its owner (S10).
+	if next.Age > 0 && !e.IsPinned() {
 		u := t.usage(e.owner())
 		isGone := e.stamp < t.state.Expired || e.stamp <= u.evicted
 		holds := e.HasKey() && t.state.holdsKey(e.stamp)
@@ -40,35 +45,40 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 			e.Entry = e.Stripped()
 		}
 	}
+	// If e is a claim whose run is already stored, passKey gives that run the key.
 	return true, cmp.Or(t.replace(old, e), t.passKey(e))
 }
 
-// passKey gives the key of e, if that is a claim, to a record of its run that has come first and has none.
+// passKey copies the idempotency key of e, if that is an unreleased claim, to the record of its run, if that was stored
+// first and has no key. The record must hold the key for longer than the claim does.
 func (t *txn) passKey(e *item) error {
 	if e.Claim == nil || e.Released {
 		return nil
 	}
-	if run := t.load(e.Claim.Run, false); run == nil || run.Record == nil || run.HasKey() {
+	if run := t.load(e.Claim.Run, headOnly); run == nil || run.Record == nil || run.HasKey() {
 		return nil
 	}
-	run := t.load(e.Claim.Run, true)
+	// Only now is the large body read, which the rewrite must preserve.
+	run := t.load(e.Claim.Run, withBody)
 	return t.replace(run, &item{Entry: t.withKey(run.Entry), stamp: run.stamp})
 }
 
 // withKey returns the run e with the key that a claim has for it. Lists and events of nodes have no
 // keys, and the record must hold the key for longer than the claim does (S4).
 func (t *txn) withKey(e *Entry) *Entry {
+	// Claims are indexed by their run. Each row is this prefix, followed by the id of the claim.
 	prefix := []byte(claimKeyword(e.ID()))
 	c := t.Bucket(bucketIDs).Cursor()
 	for k, _ := c.Seek(prefix); bytes.HasPrefix(k, prefix); k, _ = c.Next() {
-		if claim := t.get(identity.UUID(k[len(prefix):]), false); claim != nil && claim.Claim != nil && claim.Claim.Run == e.ID() {
+		// A row may be stale, or its entry damaged.
+		if claim := t.get(identity.UUID(k[len(prefix):]), headOnly); claim != nil && claim.Claim != nil && claim.Claim.Run == e.ID() {
 			return e.withKey(claim.Claim.Key, claim.Claim.Request)
 		}
 	}
 	return e
 }
 
-// withKey returns the run e with a key.
+// withKey returns a copy of the run e with an idempotency key, and the hash of the request that used the key.
 func (e *Entry) withKey(key, request journal.Hash) *Entry {
 	keyed, r := *e, *e.Record
 	keyed.Record = &r
@@ -76,7 +86,8 @@ func (e *Entry) withKey(key, request journal.Hash) *Entry {
 	return &keyed
 }
 
-// Stripped returns e without its body, and with a record that says what is gone (S8).
+// Stripped returns a copy of the run e without its arguments, result and output. NoArgs and NoResult then say that the
+// run had these and lost them (S8); an empty result is no loss. Other kinds of entries are returned as they are.
 func (e *Entry) Stripped() *Entry {
 	if e.Record == nil {
 		return e
@@ -84,6 +95,7 @@ func (e *Entry) Stripped() *Entry {
 	lean, r := e.withoutBody(), e.Record
 	lean.Record.NoArgs = r.NoArgs || r.Args != nil
 	lean.Record.NoResult = r.NoResult || isResult(r.Result)
+	// Both flags describe the removed body: that its output lacked the beginning, and that it was unreadable.
 	lean.Record.Cut, lean.hasDamagedBody = false, false
 	return lean
 }
@@ -111,12 +123,14 @@ func (t *txn) replace(old, e *item) (err error) {
 	}
 	err = cmp.Or(err, t.retally(id, old.entry(), e.Entry))
 	head := stored{Entry: *e.withoutBody(), Stamp: e.stamp}
+	// The age is derived from the stamp on each read.
 	head.Age = 0
 	if r := e.Record; r != nil && len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
 		head.HasBody = true
 		err = cmp.Or(err, t.packed(bucketBodies).Put(id[:], seal(body{r.Args, r.Result, r.Details, r.Output})))
 	} else if r != nil {
-		head.HasBody = e.hasDamagedBody // So it loads as damaged, until a copy replaces it (S16).
+		// A run that claims a body and has none keeps loading as damaged, until a copy replaces it (S16).
+		head.HasBody = e.hasDamagedBody
 		if e.hasDamagedBody {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
 		}
@@ -136,7 +150,8 @@ func changeValue(id identity.UUID, version uint32) []byte {
 	return binary.BigEndian.AppendUint32(id[:], version)
 }
 
-// dropChange deletes a change, unless a damaged header has named that of another entry.
+// dropChange deletes row n of the bucket changes, which has one row for each entry. n comes from the entry's header,
+// which has no checksum. So the row is deleted only if it really begins with id.
 func (t *txn) dropChange(n uint64, id identity.UUID) error {
 	if b := t.packed(bucketChanges); bytes.HasPrefix(b.Get(number(n)), id[:]) {
 		return b.Delete(number(n))
@@ -144,7 +159,8 @@ func (t *txn) dropChange(n uint64, id identity.UUID) error {
 	return nil
 }
 
-// reindex replaces the rows of the entry with that id.
+// reindex updates the index rows of the entry id, whose keywords change from old to next. A row is only a key, with an
+// empty value.
 func (t *txn) reindex(id identity.UUID, old, next []keyword) (err error) {
 	for _, gone := range old {
 		if !slices.Contains(next, gone) {
@@ -159,7 +175,8 @@ func (t *txn) reindex(id identity.UUID, old, next []keyword) (err error) {
 	return err
 }
 
-// remove deletes the entry with that id. e is that entry, or nil if it is damaged.
+// remove deletes the entry id with its body, and takes it out of the usage, the indexes and the counts of runs. e is
+// that entry, or nil if it is unreadable. Its usage and index rows are then unknown and stay, which readers tolerate.
 func (t *txn) remove(id identity.UUID, e *item) (err error) {
 	if e != nil {
 		err = errors.Join(t.removeFromUsage(e), t.reindex(id, e.keywords(), nil))
@@ -168,9 +185,10 @@ func (t *txn) remove(id identity.UUID, e *item) (err error) {
 	return cmp.Or(err, t.dropChange(t.header(id).change, id), t.Bucket(bucketBodies).Delete(id[:]), t.Bucket(bucketEntries).Delete(id[:]))
 }
 
-// strip deletes the body of the run with that id.
+// strip deletes the arguments, result and output of the run id, and keeps its age. It reads them first, so that the
+// record can say which it lost. An absent or unreadable run is left alone.
 func (t *txn) strip(id identity.UUID) error {
-	e := t.load(id, true)
+	e := t.load(id, withBody)
 	if e == nil {
 		return nil
 	}
