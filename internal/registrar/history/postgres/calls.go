@@ -30,7 +30,7 @@ func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.
 		for _, words := range within.Words {
 			f.add(`string_to_array(call_words, ' ') && ?::text[]`, words)
 		}
-		page, err := s.heads(ctx, `WHERE call_words IS NOT NULL AND `+f.String()+` ORDER BY id DESC LIMIT $1`, f.args...)
+		page, err := s.readHeads(ctx, `WHERE call_words IS NOT NULL AND `+f.String()+` ORDER BY id DESC LIMIT $1`, f.args...)
 		if err != nil {
 			return nil, false, err
 		}

@@ -84,7 +84,7 @@ func checkRealm(has, wanted string) error {
 // until an operator releases them, and returns their number.
 func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, err error) {
 	// The tables must exist already. transact would create them, even in a database that was named by mistake.
-	if err := a.visit(ctx, commandTimeout, func(db executor) error { return needTables(ctx, db) }); err != nil {
+	if err := a.withConnection(ctx, commandTimeout, func(db executor) error { return needTables(ctx, db) }); err != nil {
 		return 0, err
 	}
 	err = a.transact(ctx, func(tx executor) error {

@@ -151,7 +151,7 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	holdReason, mustWait := sum.judge(seen, awaited, s.known)
 	cluster := union(sum.cluster, s.member.fingerprints)
 	// These writes need not wait for the disk, because the leader's next commit flushes them.
-	db := s.own.with(noDisk)
+	db := s.background.with(asyncCommit)
 	switch {
 	case mustWait && slices.Contains(sum.witnesses, sum.witness(s.cfg.ID)):
 		return false, errComparing

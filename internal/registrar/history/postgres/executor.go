@@ -33,8 +33,8 @@ SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '
 const (
 	// planOnce is for statements that find rows only by their ids.
 	planOnce = `, set_config('plan_cache_mode', 'force_generic_plan', true)`
-	// noDisk is for changes that need not last before the next commit of a leader term, which also writes them.
-	noDisk = `, set_config('synchronous_commit', 'off', true)`
+	// asyncCommit is for changes that need not last before the next commit of a leader term, which also writes them.
+	asyncCommit = `, set_config('synchronous_commit', 'off', true)`
 )
 
 // setting returns a further setting.
@@ -59,14 +59,14 @@ const (
 // An executor runs statements on a connection, or on any connection of a pool. Behind a pooler, each transaction may
 // reach another process of the server. So each brings its own settings, and leaves nothing there (P10).
 type executor struct {
-	conn *pgx.Conn
-	pool *pgxpool.Pool
-	more string // Further settings.
+	conn          *pgx.Conn
+	pool          *pgxpool.Pool
+	extraSettings string // Further settings.
 }
 
 // with returns e with further settings.
 func (e executor) with(more string) executor {
-	e.more += more
+	e.extraSettings += more
 	return e
 }
 
@@ -75,7 +75,7 @@ func (e executor) use(ctx context.Context, f func(executor) error) error {
 	if e.conn != nil {
 		return f(e)
 	}
-	return e.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return f(executor{conn: c.Conn(), more: e.more}) })
+	return e.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return f(executor{conn: c.Conn(), extraSettings: e.extraSettings}) })
 }
 
 // transact calls f with an executor for one transaction.
@@ -92,7 +92,7 @@ func (e executor) send(ctx context.Context, add func(*pgx.Batch)) error {
 	var b pgx.Batch
 	// This overrides the server's default, for this transaction only.
 	b.Queue(`SET transaction_isolation = 'read committed'`)
-	b.Queue(settings + e.more)
+	b.Queue(settings + e.extraSettings)
 	add(&b)
 	return e.use(ctx, func(e executor) error {
 		// Only a direct connection has this set of the statements that it has prepared.
@@ -214,8 +214,8 @@ func newPool(config func() *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
 	return pgxpool.NewWithConfig(context.Background(), pool)
 }
 
-// hangUp ends a connection.
-func hangUp(conn *pgx.Conn) {
+// closeConn ends a connection.
+func closeConn(conn *pgx.Conn) {
 	ctx, stop := context.WithTimeout(context.Background(), time.Second)
 	defer stop()
 	_ = conn.Close(ctx) // The connection is closed in any case.
@@ -247,9 +247,9 @@ WHERE application_name = '` + registrarName + `' AND usename = session_user AND 
 	AND wait_event_type = 'Client' AND backend_xid IS NOT NULL AND xact_start < clock_timestamp() - interval '1s'
 	AND pid IN (SELECT pid FROM pg_locks WHERE relation IN ('tandem_entries'::regclass, 'tandem_term'::regclass, 'tandem_meta'::regclass))`
 
-// despiteLocks retries statement after lock timeouts and deadlocks, until ctx is done. Before each retry, it terminates
-// the sessions of registrars that froze while holding locks, which would block all others (P5).
-func despiteLocks(ctx context.Context, db executor, statement func() error) error {
+// retryOnLockError retries statement after lock timeouts and deadlocks, until ctx is done. Before each retry, it
+// terminates the sessions of registrars that froze while holding locks, which would block all others (P5).
+func retryOnLockError(ctx context.Context, db executor, statement func() error) error {
 	for {
 		err := statement()
 		if code := codeOf(err); code != codeLockTimedOut && code != codeDeadlock {
@@ -265,7 +265,7 @@ func despiteLocks(ctx context.Context, db executor, statement func() error) erro
 // awaitStandbys returns once the synchronous standbys have all that is committed. A commit whose wait for them was
 // canceled is visible, though a failover loses it. Only a statement that writes waits for them.
 func awaitStandbys(ctx context.Context, db executor) error {
-	return despiteLocks(ctx, db, func() error {
+	return retryOnLockError(ctx, db, func() error {
 		_, err := db.Exec(ctx, `UPDATE tandem_meta SET version = version`)
 		return err
 	})

@@ -20,7 +20,7 @@ import (
 // read flushes the buffered writes and then calls query, so that a registrar reads its own writes (P2). The error is
 // safe to show to clients.
 func (s *Store) read(ctx context.Context, query func(context.Context) error) error {
-	return s.ask(ctx, func(ctx context.Context) error {
+	return s.readUnflushed(ctx, func(ctx context.Context) error {
 		if s.outbox.Usage().Bytes > 0 {
 			// A write without entries waits until all earlier ones are committed.
 			if err := s.Write(ctx, nil); err != nil {
@@ -31,13 +31,13 @@ func (s *Store) read(ctx context.Context, query func(context.Context) error) err
 	})
 }
 
-// ask calls query with a timeout, without flushing buffered writes. Clients must not learn where the database is, so
-// errors are replaced by general ones, and unexpected ones are logged. A failure triggers a health check, unless the
-// caller gave up or the outage is already known.
-func (s *Store) ask(ctx context.Context, query func(context.Context) error) error {
+// readUnflushed calls query with a timeout, without flushing buffered writes. Clients must not learn where the database
+// is, so errors are replaced by general ones, and unexpected ones are logged. A failure triggers a health check, unless
+// the caller gave up or the outage is already known.
+func (s *Store) readUnflushed(ctx context.Context, query func(context.Context) error) error {
 	limited, stop := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer stop()
-	if s.usable(limited) != nil {
+	if s.checkUsable(limited) != nil {
 		return errUnusable
 	}
 	switch err := query(limited); {
@@ -46,13 +46,13 @@ func (s *Store) ask(ctx context.Context, query func(context.Context) error) erro
 	case errors.Is(err, errUnusable) || ctx.Err() != nil:
 		return errUnusable
 	case limited.Err() != nil:
-		chans.Signal(s.health.wake)
+		chans.Signal(s.health.checkNow)
 		return errors.New("the database of the history does not answer in time")
 	default:
-		chans.Signal(s.health.wake)
+		chans.Signal(s.health.checkNow)
 		// Log: The database has refused a read, or has a damaged row. The client is told that its answer may be
 		// incomplete.
-		s.cfg.Logger.Warn("history is not read", slog.Any("error", s.cfg.Address.explain(err)))
+		s.cfg.Logger.Warn("history is not read", slog.Any("error", s.cfg.Address.wrapError(err)))
 		return errors.New("the database of the history cannot be read; the log of the registrar says why")
 	}
 }
@@ -65,8 +65,8 @@ func collect(ctx context.Context, db executor, sql string, args ...any) (found [
 	return found, nil
 }
 
-// heads returns the entries that a WHERE clause selects, without their bodies (arguments, results and output).
-func (s *Store) heads(ctx context.Context, where string, args ...any) (found []*store.Entry, err error) {
+// readHeads returns the entries that a WHERE clause selects, without their bodies (arguments, results and output).
+func (s *Store) readHeads(ctx context.Context, where string, args ...any) (found []*store.Entry, err error) {
 	err = s.read(ctx, func(ctx context.Context) (err error) {
 		found, err = collect(ctx, s.readers, `SELECT `+headColumns+` FROM tandem_entries e `+where, args...)
 		return err
@@ -190,7 +190,7 @@ func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql str
 		f.add(`kind = 'run' AND account = ?`, account(q.By))
 	}
 	if q.Label != "" {
-		f.add(`label = ?`, clean(q.Label, maxIndexed))
+		f.add(`label = ?`, sanitizeText(q.Label, maxIndexed))
 	}
 	if q.Batch != (identity.UUID{}) {
 		f.add(`batch = ?`, uuid(q.Batch))
@@ -276,7 +276,7 @@ func (s *Store) Covers(ctx context.Context, owner string) (oldest time.Time, tri
 	const sql = `
 		SELECT greatest(since, expired, interval '1ms' + CASE WHEN $1 THEN evicted ELSE (SELECT evicted FROM tandem_accounts WHERE account = $2) END),
 			` + isTrimmed + ` FROM tandem_meta`
-	err = s.ask(ctx, func(ctx context.Context) error {
+	err = s.readUnflushed(ctx, func(ctx context.Context) error {
 		return s.readers.Query(ctx, sql, owner == "", account(owner)).Scan(&oldest, &trimmed)
 	})
 	return oldest, trimmed, err
@@ -289,7 +289,7 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 	}
 	// subjects lists the ids that an event is about, each followed by a space, and tails indexes their last six digits.
 	// OFFSET 0 makes the planner use that index first. Only ids are sorted, because a cancel may have very many events.
-	return s.heads(ctx, `WHERE id = ANY (ARRAY (
+	return s.readHeads(ctx, `WHERE id = ANY (ARRAY (
 		SELECT id FROM (SELECT id FROM tandem_entries WHERE tails @> ARRAY[right($1, 6)] AND strpos(subjects, $1 || ' ') > 0 OFFSET 0) m
 		ORDER BY id DESC LIMIT $2)) ORDER BY id DESC`, idtext.Digits(id), limit)
 }
@@ -299,7 +299,7 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error {
 	var f filter
 	if q.Label != "" {
-		f.add(`label = ?`, clean(q.Label, maxIndexed))
+		f.add(`label = ?`, sanitizeText(q.Label, maxIndexed))
 	} else {
 		f.add(`batch > ?`, uuid(identity.UUID{}))
 	}
@@ -334,14 +334,14 @@ func (s *Store) ids(ctx context.Context, sql string, args ...any) (ids []identit
 
 // OpenOn returns the newest unfinished runs of a node, at most limit.
 func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error) {
-	return s.heads(ctx, `WHERE pinned AND kind = 'run' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit)
+	return s.readHeads(ctx, `WHERE pinned AND kind = 'run' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit)
 }
 
 // CancelsFor returns the newest undelivered cancels for a node, at most limit, and whether there are more. They are
 // sorted oldest first, so that a run names its first canceller.
 func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
 	// A cancel is pinned until it is delivered. One extra row shows whether there are more.
-	found, err := s.heads(ctx, `WHERE pinned AND kind = 'cancel' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit+1)
+	found, err := s.readHeads(ctx, `WHERE pinned AND kind = 'cancel' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit+1)
 	for _, e := range slices.Backward(found[:min(len(found), limit)]) {
 		cancels = append(cancels, *e.Cancel)
 	}

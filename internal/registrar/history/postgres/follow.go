@@ -16,7 +16,7 @@ func (s *Store) followURL() {
 		if err == nil && text == last {
 			err := s.useURL(text)
 			s.health.mu.Lock()
-			s.health.unfollowed = err
+			s.health.urlErr = err
 			s.health.mu.Unlock()
 		}
 		last = text
@@ -36,7 +36,7 @@ func (s *Store) useURL(text string) error {
 	}
 	ctx, stop := context.WithTimeout(s.life, commandTimeout)
 	defer stop()
-	err = next.visit(ctx, s.cfg.Timeout, func(db executor) error {
+	err = next.withConnection(ctx, s.cfg.Timeout, func(db executor) error {
 		// This registrar never saw a commit, so the tables may not exist yet. Connecting is then all that is tested.
 		if s.seen.last() == 0 {
 			return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// isYoung returns the condition that the row with that name would still hold a key.
-func isYoung(name string) string {
+// withinKeyAge returns the condition that the row with that name would still hold a key.
+func withinKeyAge(name string) string {
 	return fmt.Sprintf(`(%[1]s.pinned OR %[1]s.changed > now() - interval '%[2]d seconds')`, name, int(store.KeyAge.Seconds()))
 }
 
@@ -23,7 +23,7 @@ func isYoung(name string) string {
 var holderQuery = `
 	SELECT e.head, e.kind = 'run' OR r.id IS NOT NULL AS started, coalesce(e.run, e.id) AS run
 	FROM tandem_entries e LEFT JOIN tandem_entries r ON r.id = e.run
-	WHERE e.key = $1 AND (` + isYoung("e") + ` OR ` + isYoung("r") + `)
+	WHERE e.key = $1 AND (` + withinKeyAge("e") + ` OR ` + withinKeyAge("r") + `)
 	ORDER BY started DESC, e.id DESC LIMIT 1`
 
 // scanHolder decodes the row that holds an idempotency key, or returns nil if there is none. The row is a claim, or the
@@ -72,7 +72,7 @@ func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journ
 			})
 		}
 	}
-	err := t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error { return t.work.send(ctx, ask) })
+	err := t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error { return t.work.send(ctx, ask) })
 	return holders, err
 }
 
@@ -108,7 +108,7 @@ func (t *leaderTerm) AdmitsKey(ctx context.Context, owner string) error {
 		return nil
 	}
 	var own int64
-	err := t.do(ctx, 2*s.cfg.Timeout, func(ctx context.Context) error {
+	err := t.runOrEnd(ctx, 2*s.cfg.Timeout, func(ctx context.Context) error {
 		return s.readers.Query(ctx, `SELECT coalesce(max(key_bytes), 0) FROM tandem_accounts WHERE account = $1`, account(owner)).Scan(&own)
 	})
 	if err == nil && !store.HasRoomForKey(s.cfg.Size, all, own) {

@@ -59,23 +59,23 @@ type leaderTerm struct {
 func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for {
 		t := &leaderTerm{store: s, id: identity.New(), holders: make(map[journal.Hash]identity.UUID)}
-		err := t.seek(ctx)
+		err := t.acquire(ctx)
 		if err == nil {
-			s.note(&s.health.unled, nil)
+			s.recordProblem(&s.health.leadErr, nil)
 			t.life, t.end = context.WithCancelCause(s.life)
 			t.renewing.Go(t.renew)
 			return t, nil
 		}
-		t.hangUp()
+		t.closeConns()
 		// The database restarted or failed over. The health check must inspect the new server before anyone leads, and
 		// may still be connected to the old one.
 		if errors.Is(err, errOtherServer) {
 			s.reconnect()
-			chans.Signal(s.health.wake)
+			chans.Signal(s.health.checkNow)
 		}
 		// A cancel is no failure, and the health check already reports a database that is down.
-		if ctx.Err() == nil && s.usable(ctx) == nil {
-			s.note(&s.health.unled, err)
+		if ctx.Err() == nil && s.checkUsable(ctx) == nil {
+			s.recordProblem(&s.health.leadErr, err)
 		}
 		if err := sleep.For(ctx, retryPause); err != nil {
 			return nil, err
@@ -83,28 +83,28 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	}
 }
 
-// seek polls until this registrar gets the leader's lease, and then prepares the term for commits. The lease has a
+// acquire polls until this registrar gets the leader's lease, and then prepares the term for commits. The lease has a
 // connection of its own, so that a slow commit does not delay its renewal. The caller must close the connections after
 // an error.
-func (t *leaderTerm) seek(ctx context.Context) (err error) {
+func (t *leaderTerm) acquire(ctx context.Context) (err error) {
 	s := t.store
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkUsable(ctx); err != nil {
 		return err
 	}
 	// The lease need not wait for the disk, because the term's next commit flushes it. The work connection looks rows
 	// up by id, so one query plan fits all arguments.
-	t.lease.more, t.work.more = noDisk, planOnce
+	t.lease.extraSettings, t.work.extraSettings = asyncCommit, planOnce
 	if t.lease.conn, err = pgx.ConnectConfig(ctx, s.connection()); err != nil {
 		return err
 	}
 	for {
-		if isTaken, err := t.take(ctx); err != nil {
+		if isTaken, err := t.tryTakeLease(ctx); err != nil {
 			return err
 		} else if isTaken {
 			break
 		}
 		// Another registrar leads, which is no failure.
-		s.note(&s.health.unled, nil)
+		s.recordProblem(&s.health.leadErr, nil)
 		if err := sleep.For(ctx, seekEvery); err != nil {
 			return err
 		}
@@ -123,23 +123,23 @@ func (t *leaderTerm) seek(ctx context.Context) (err error) {
 		return err
 	}
 	// The steps above may have used up much of the lease.
-	return t.extend(ctx)
+	return t.extendLease(ctx)
 }
 
-// take tries once to get the leader's lease. It fails with errOtherServer if the connection leads to another server
-// than the one that was checked for lost commits.
-func (t *leaderTerm) take(ctx context.Context) (isTaken bool, err error) {
+// tryTakeLease tries once to get the leader's lease. It fails with errOtherServer if the connection leads to another
+// server than the one that was checked for lost commits.
+func (t *leaderTerm) tryTakeLease(ctx context.Context) (isTaken bool, err error) {
 	ctx, stop := context.WithTimeout(ctx, t.store.cfg.Timeout)
 	defer stop()
 	cfg := &t.store.cfg
-	if err := t.store.usable(ctx); err != nil {
+	if err := t.store.checkUsable(ctx); err != nil {
 		return false, err
 	}
 	t.server = t.store.location().server
 	// The list of live registrars lets a better connected one take over. By the PID, others see at once when the
 	// leader's connection is gone.
-	query := t.lease.Query(ctx, takeLeaderTerm, uuid(t.id), uuid(cfg.ID), clean(cfg.Name, maxText), uuids(cfg.Others()), t.lease.conn.PgConn().PID(), t.server)
-	err = despiteLocks(ctx, t.lease, func() error { return query.Scan(&isTaken) })
+	query := t.lease.Query(ctx, takeLeaderTerm, uuid(t.id), uuid(cfg.ID), sanitizeText(cfg.Name, maxText), uuids(cfg.Others()), t.lease.conn.PgConn().PID(), t.server)
+	err = retryOnLockError(ctx, t.lease, func() error { return query.Scan(&isTaken) })
 	// The query returns a row only on the expected server.
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, errOtherServer
@@ -150,21 +150,21 @@ func (t *leaderTerm) take(ctx context.Context) (isTaken bool, err error) {
 // renew extends the leader's lease periodically until the term ends. A failure ends the term, and with it the loop.
 func (t *leaderTerm) renew() {
 	for sleep.For(t.life, renewEvery) == nil {
-		if err := t.extend(t.life); err != nil {
-			t.end(t.store.cfg.Address.explain(err))
+		if err := t.extendLease(t.life); err != nil {
+			t.end(t.store.cfg.Address.wrapError(err))
 		}
 	}
 }
 
-// extend renews the leader's lease once. It fails if the database server changed, or another term began.
-func (t *leaderTerm) extend(ctx context.Context) error {
+// extendLease renews the leader's lease once. It fails if the database server changed, or another term began.
+func (t *leaderTerm) extendLease(ctx context.Context) error {
 	// Adding the stamp 0 changes nothing. It only fails if the registrar now uses another server.
 	if err := t.store.seen.add(t.server, 0); err != nil {
 		return err
 	}
 	ctx, stop := context.WithTimeout(ctx, t.store.cfg.Timeout)
 	defer stop()
-	return despiteLocks(ctx, t.lease, func() error {
+	return retryOnLockError(ctx, t.lease, func() error {
 		// sees is how many other registrars this one can reach. One that is cut off from it and sees more may take
 		// over.
 		const sql = `UPDATE tandem_term SET renewed = clock_timestamp(), sees = $2 WHERE id = $1`
@@ -176,9 +176,9 @@ func (t *leaderTerm) extend(ctx context.Context) error {
 	})
 }
 
-// do calls statements with a timeout, unless the term is over. Any error ends the term, because the leader can no
+// runOrEnd calls statements with a timeout, unless the term is over. Any error ends the term, because the leader can no
 // longer be sure what is stored. The result is then the reason for that end.
-func (t *leaderTerm) do(ctx context.Context, timeout time.Duration, statements func(context.Context) error) error {
+func (t *leaderTerm) runOrEnd(ctx context.Context, timeout time.Duration, statements func(context.Context) error) error {
 	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	defer context.AfterFunc(t.life, stop)()
@@ -187,7 +187,7 @@ func (t *leaderTerm) do(ctx context.Context, timeout time.Duration, statements f
 		if err == nil {
 			return nil
 		}
-		t.end(t.store.cfg.Address.explain(err))
+		t.end(t.store.cfg.Address.wrapError(err))
 	}
 	return context.Cause(t.life)
 }
@@ -196,14 +196,14 @@ func (t *leaderTerm) do(ctx context.Context, timeout time.Duration, statements f
 // queue's other records, such as schedules, and have the state keptState while they are needed.
 func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
 	const sql = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE state IN ('` + keptState + `', 'queued', 'running', 'unknown') ORDER BY state, id`
-	return t.do(ctx, maintenanceTimeout, func(ctx context.Context) error {
+	return t.runOrEnd(ctx, maintenanceTimeout, func(ctx context.Context) error {
 		return eachEntry(t.work.Query(ctx, sql), yield)
 	})
 }
 
 // Get returns the entry for each id, or nil. Runs have their bodies only if whole is set. An error ends the term.
 func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (found []*store.Entry, err error) {
-	err = t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) (err error) {
+	err = t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) (err error) {
 		found, err = get(ctx, t.work, ids, whole)
 		return err
 	})
@@ -219,7 +219,7 @@ func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
 	for _, e := range changes {
 		outbox.Merge(entries, e)
 	}
-	return t.do(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
+	return t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
 		// The holders of idempotency keys that were read for this commit do not apply to the next.
 		defer clear(t.holders)
 		var err error
@@ -261,14 +261,14 @@ func (t *leaderTerm) Close() {
 	defer stop()
 	// If this fails, the lease expires by itself.
 	_, _ = t.lease.Exec(ctx, endLeaderTerm+` WHERE id = $1`, uuid(t.id))
-	t.hangUp()
+	t.closeConns()
 }
 
-// hangUp closes the term's two connections. Either is nil if the term failed before it connected.
-func (t *leaderTerm) hangUp() {
+// closeConns closes the term's two connections. Either is nil if the term failed before it connected.
+func (t *leaderTerm) closeConns() {
 	for _, conn := range []*pgx.Conn{t.work.conn, t.lease.conn} {
 		if conn != nil {
-			hangUp(conn)
+			closeConn(conn)
 		}
 	}
 }

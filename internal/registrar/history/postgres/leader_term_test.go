@@ -103,10 +103,10 @@ func TestTake_needsALeaderTermThatIsOverOrCutOff(t *testing.T) {
 		var err error
 		rival.lease.conn, err = pgx.Connect(t.Context(), url)
 		check(t, err)
-		if takes, err := rival.take(t.Context()); err != nil || takes != c.takes {
+		if takes, err := rival.tryTakeLease(t.Context()); err != nil || takes != c.takes {
 			t.Errorf("a registrar that sees %v takes the tenure: %v, error %v", c.others, takes, err)
 		}
-		rival.hangUp()
+		rival.closeConns()
 	}
 }
 
@@ -148,7 +148,7 @@ func TestLongLead_P5_endsAConnectionThatHoldsTheLock(t *testing.T) {
 	s := open(t, url, Config{})
 	frozen, err := pgx.Connect(t.Context(), url+"&application_name=tandem%20registrar")
 	check(t, err)
-	defer hangUp(frozen)
+	defer closeConn(frozen)
 	_, err = frozen.Exec(t.Context(), `BEGIN; SELECT FROM tandem_term FOR KEY SHARE`)
 	check(t, err)
 	check(t, lead(t, s).Commit(t.Context(), []*store.Entry{waiting()}))

@@ -28,10 +28,10 @@ const (
 	oldestFirst = ` ORDER BY changed LIMIT 1024 FOR UPDATE SKIP LOCKED`
 )
 
-// mayGo is the condition that a limit may remove a row of the account $1 (P6). It keeps what holderQuery reads.
-var mayGo = `e.account = $1 AND NOT e.pinned AND NOT (e.keyed AND ` + isYoung("e") + `)
-	AND (e.run IS NULL OR NOT EXISTS (SELECT FROM tandem_entries r WHERE r.id = e.run AND ` + isYoung("r") + ` OFFSET 0))
-	AND NOT (` + isYoung("e") + ` AND EXISTS (SELECT FROM tandem_entries c WHERE c.run = e.id OFFSET 0))`
+// isRemovable is the condition that a limit may remove a row of the account $1 (P6). It keeps what holderQuery reads.
+var isRemovable = `e.account = $1 AND NOT e.pinned AND NOT (e.keyed AND ` + withinKeyAge("e") + `)
+	AND (e.run IS NULL OR NOT EXISTS (SELECT FROM tandem_entries r WHERE r.id = e.run AND ` + withinKeyAge("r") + ` OFFSET 0))
+	AND NOT (` + withinKeyAge("e") + ` AND EXISTS (SELECT FROM tandem_entries c WHERE c.run = e.id OFFSET 0))`
 
 // A usage is what an account has.
 type usage struct {
@@ -46,11 +46,11 @@ type usage struct {
 // skips rounds while the database is down, and shows each result in the status.
 func (s *Store) keepPruning() {
 	for sleep.For(s.life, pruneEvery) == nil {
-		if s.usable(s.life) != nil {
+		if s.checkUsable(s.life) != nil {
 			continue
 		}
 		ctx, stop := context.WithTimeout(s.life, maintenanceTimeout)
-		s.note(&s.health.unpruned, s.pruneIfDue(ctx))
+		s.recordProblem(&s.health.pruneErr, s.pruneIfDue(ctx))
 		stop()
 	}
 }
@@ -61,13 +61,13 @@ func (s *Store) keepPruning() {
 func (s *Store) pruneIfDue(ctx context.Context) error {
 	const schedule = `UPDATE tandem_meta SET tidy_at = now() + $1::interval`
 	// No round is scheduled more than an hour ahead. A later time comes from a wrong clock, and so counts as due.
-	result, err := s.own.Exec(ctx, schedule+` WHERE tidy_at NOT BETWEEN now() AND now() + interval '1 hour'`, maintenanceTimeout)
+	result, err := s.background.Exec(ctx, schedule+` WHERE tidy_at NOT BETWEEN now() AND now() + interval '1 hour'`, maintenanceTimeout)
 	// Without an updated row, pruning is not due, or another registrar is doing it.
 	if err != nil || result.RowsAffected() == 0 {
 		return nil // The health check reports a database that is down.
 	}
 	counting, err := s.prune(ctx)
-	_, failure := s.own.Exec(ctx, schedule, min(counting*pauseRatio, time.Hour))
+	_, failure := s.background.Exec(ctx, schedule, min(counting*pauseRatio, time.Hour))
 	return cmp.Or(err, failure)
 }
 
@@ -77,11 +77,11 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 	start := time.Now()
 	// The four sums are: everything, entries that hold an idempotency key, removable bodies, and removable entries
 	// without their bodies. Pinned entries, such as open runs, are never removed. 512 is the overhead of a row.
-	query := s.own.Query(ctx, `
+	query := s.background.Query(ctx, `
 		SELECT account, sum(`+entrySize+`),
-			coalesce(sum(512 + octet_length(head)) FILTER (WHERE keyed AND `+isYoung("e")+`), 0),
+			coalesce(sum(512 + octet_length(head)) FILTER (WHERE keyed AND `+withinKeyAge("e")+`), 0),
 			coalesce(sum(`+bodySize+`) FILTER (WHERE NOT pinned), 0),
-			coalesce(sum(512 + octet_length(head)) FILTER (WHERE NOT pinned AND NOT (keyed AND `+isYoung("e")+`)), 0)
+			coalesce(sum(512 + octet_length(head)) FILTER (WHERE NOT pinned AND NOT (keyed AND `+withinKeyAge("e")+`)), 0)
 		FROM tandem_entries e GROUP BY account`)
 	var usages []*usage
 	err = query(func(rows pgx.Rows) (err error) {
@@ -108,7 +108,7 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 	}
 	// Besides storing the totals, this deletes all commit stamps but the last, and the accounts that have neither keys
 	// nor an eviction within the age limit.
-	_, err = s.own.Exec(ctx, `
+	_, err = s.background.Exec(ctx, `
 		WITH n AS (SELECT * FROM unnest($2::text[], $3::bigint[]) n (account, key_bytes)),
 		keyed AS (INSERT INTO tandem_accounts TABLE n ON CONFLICT (account) DO UPDATE SET key_bytes = excluded.key_bytes),
 		stamps AS (DELETE FROM tandem_commits WHERE stamp < `+lastStamp+`),
@@ -116,7 +116,7 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 		gone AS (DELETE FROM tandem_accounts WHERE key_bytes = 0 AND account <> ALL ($2) AND (evicted IS NULL OR evicted < (SELECT expired FROM tandem_meta)))
 		UPDATE tandem_meta SET bytes = $1, key_bytes = (SELECT coalesce(sum(key_bytes), 0) FROM n)`, total, accounts, keys)
 	// The next health check brings the new totals into the status.
-	chans.Signal(s.health.wake)
+	chans.Signal(s.health.checkNow)
 	return counting, err
 }
 
@@ -125,19 +125,19 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 func (s *Store) expire(ctx context.Context, usages []*usage) error {
 	var before time.Time
 	const begin = `UPDATE tandem_meta SET expired = greatest(expired, now() - $1::interval) RETURNING now() - $1::interval`
-	if err := s.own.Query(ctx, begin, s.cfg.Age).Scan(&before); err != nil {
+	if err := s.background.Query(ctx, begin, s.cfg.Age).Scan(&before); err != nil {
 		return err
 	}
 	sql := `
 		WITH gone AS (
-			DELETE FROM tandem_entries e WHERE id = ANY (ARRAY (SELECT id FROM tandem_entries e WHERE changed < $2 AND ` + mayGo + oldestFirst + `))
+			DELETE FROM tandem_entries e WHERE id = ANY (ARRAY (SELECT id FROM tandem_entries e WHERE changed < $2 AND ` + isRemovable + oldestFirst + `))
 			RETURNING ` + entrySize + ` AS size, ` + bodySize + ` AS body
 		) SELECT coalesce(sum(size), 0), coalesce(sum(body), 0) FROM gone`
 	for _, u := range usages {
 		// Plain is the size of the account's removable entries. Each statement deletes a limited number of them.
 		for u.Plain > 0 {
 			var size, bodies int64
-			if err := s.own.Query(ctx, sql, u.Account, before).Scan(&size, &bodies); err != nil {
+			if err := s.background.Query(ctx, sql, u.Account, before).Scan(&size, &bodies); err != nil {
 				return err
 			}
 			if size == 0 {
@@ -167,7 +167,7 @@ var (
 		gone AS (UPDATE tandem_entries SET body = NULL WHERE id = ANY (ARRAY (SELECT id FROM first)))
 		SELECT coalesce(sum(size), 0), count(*) FROM first`
 	evictEntries = `
-		WITH first AS (` + firstBytes(entrySize, mayGo) + `),
+		WITH first AS (` + firstBytes(entrySize, isRemovable) + `),
 		gone AS (DELETE FROM tandem_entries WHERE id = ANY (ARRAY (SELECT id FROM first)) RETURNING changed),
 		loss AS (SELECT max(changed) AS newest, count(*) AS n FROM gone HAVING count(*) > 0 AND $1 NOT LIKE '/%'), -- Not routine ends or calls.
 		meta AS (UPDATE tandem_meta SET evicted = greatest(evicted, newest), evictions = evictions + n FROM loss),
@@ -177,7 +177,7 @@ var (
 		) SELECT coalesce(sum(size), 0), count(*) FROM first`
 )
 
-// evict removes what exceeds the size limit: first the events of routine ends (contexts that ended normally), and then
+// evict removes what exceeds the size limit: first the events of routine ends (ends that nobody asked for), and then
 // the bodies and entries of the largest account. Failed calls have a limit of their own, and are left out.
 func (s *Store) evict(ctx context.Context, usages []*usage) error {
 	usages = slices.DeleteFunc(slices.Clone(usages), (*usage).isOfCalls)
@@ -208,7 +208,7 @@ func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64)
 			return nil
 		}
 		var size, rows int64
-		if err := s.own.Query(ctx, sql, u.Account, min(excess, step)).Scan(&size, &rows); err != nil {
+		if err := s.background.Query(ctx, sql, u.Account, min(excess, step)).Scan(&size, &rows); err != nil {
 			return err
 		}
 		// The status counts evicted failed calls separately.

@@ -79,7 +79,7 @@ func (r row) values() [len(columns)]any {
 		kind = "run"
 		state = r.State()
 		run = r.Record.Run
-		requested, priority = moment(identity.Born(run.ID)), int64(run.Priority)
+		requested, priority = timeOrNull(identity.Born(run.ID)), int64(run.Priority)
 		// The id has no valid time. The column must be set anyway, or the index of id suffixes would omit the run.
 		if requested == nil {
 			requested = time.Unix(0, 0)
@@ -119,15 +119,15 @@ func (r row) values() [len(columns)]any {
 	return [...]any{
 		uuid(r.ID()), int64(r.Version()), r.follows, r.IsPinned(), r.HasKey(), false, r.Restored,
 		kind, text(state, maxIndexed), accountOf(r.Entry), subaccountOf(run.By), text(run.Label, maxIndexed),
-		optional(run.Batch), optional(run.Node.UUID), key, optional(claimed), text(subjects, maxText),
+		uuidOrNull(run.Batch), uuidOrNull(run.Node.UUID), key, uuidOrNull(claimed), text(subjects, maxText),
 		text(run.By, maxText), text(run.Actor.Name, maxText), text(run.Endpoint, maxText), text(run.Node.Name, maxText), text(run.Group, maxText),
-		priority, requested, moment(run.Begun), moment(run.Ended), exit, text(run.Reason, maxText),
+		priority, requested, timeOrNull(run.Begun), timeOrNull(run.Ended), exit, text(run.Reason, maxText),
 		text(string(run.Ancestors), maxText), text(words, maxText), head, body,
 	}
 }
 
-// clean returns the start of s as a text that PostgreSQL takes.
-func clean(s string, size int) string {
+// sanitizeText returns the start of s as a text that PostgreSQL takes.
+func sanitizeText(s string, size int) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s[:min(len(s), size)], "\uFFFD"), "\x00", "\uFFFD")
 }
 
@@ -136,11 +136,11 @@ func text(s string, size int) any {
 	if s == "" {
 		return nil
 	}
-	return clean(s, size)
+	return sanitizeText(s, size)
 }
 
-// moment returns t for a timestamp column, or nil (NULL) if t is zero or implausible.
-func moment(t time.Time) any {
+// timeOrNull returns t for a timestamp column, or nil (NULL) if t is zero or implausible.
+func timeOrNull(t time.Time) any {
 	if t.Year() < 1970 || t.Year() > 9999 {
 		return nil
 	}
@@ -149,8 +149,8 @@ func moment(t time.Time) any {
 
 func uuid(id identity.UUID) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: true} }
 
-// optional returns null for the zero id.
-func optional(id identity.UUID) pgtype.UUID {
+// uuidOrNull returns null for the zero id.
+func uuidOrNull(id identity.UUID) pgtype.UUID {
 	return pgtype.UUID{Bytes: id, Valid: id != identity.UUID{}}
 }
 
@@ -166,7 +166,7 @@ func uuids(ids []identity.UUID) []pgtype.UUID {
 // account returns the account of an owner.
 func account(owner string) string {
 	first, _, _ := strings.Cut(owner, "/")
-	return clean(first, maxIndexed)
+	return sanitizeText(first, maxIndexed)
 }
 
 // accountOf returns the account whose usage includes e. Routine ends and failed calls have accounts apart from their
@@ -188,7 +188,7 @@ func subaccountOf(owner string) any {
 	if len(parts) < 2 {
 		return nil
 	}
-	return clean(parts[0]+"/"+parts[1], maxIndexed)
+	return sanitizeText(parts[0]+"/"+parts[1], maxIndexed)
 }
 
 // A head is an entry without its body. The limit on the size removes a body, and leaves the head as it is.

@@ -23,8 +23,8 @@ type saver struct {
 	db         executor
 	leaderTerm *leaderTerm // Unless it is nil, nothing is written once this leader term is over.
 	// declared gets the runs of the entries that the table has as declared lost. It may be nil.
-	declared batch
-	holds    bool // Each queued run that save adds or changes is put on hold.
+	declared    batch
+	holdsQueued bool // Each queued run that save adds or changes is put on hold.
 }
 
 // save stores entries, whose ids differ. It reads the table first, so entries that are there already cost no write.
@@ -102,7 +102,7 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 		// Merge returns old itself if next adds nothing.
 		if e := store.Merge(old, next); e != old {
 			// An imported queued run may have run elsewhere, so it waits for an operator.
-			if s.holds && e.IsUnbegun() {
+			if s.holdsQueued && e.IsUnbegun() {
 				e = e.Held()
 			}
 			changed = append(changed, row{e, pgtype.Int8{Int64: was.version, Valid: true}, next.Age})
@@ -180,7 +180,7 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 		}
 		b.Queue(upsert(), args...).QueryRow(func(r pgx.Row) error { return r.Scan(&conflicts) })
 	}
-	if err := despiteLocks(ctx, s.db, func() error { return s.db.send(ctx, statements) }); err != nil {
+	if err := retryOnLockError(ctx, s.db, func() error { return s.db.send(ctx, statements) }); err != nil {
 		return nil, err
 	}
 	isLeft := make(map[identity.UUID]bool, len(conflicts))

@@ -107,26 +107,26 @@ SELECT count(*) FROM tandem_entries WHERE state = 'queued'`
 // Hold marks all open runs of a database as restored ones, so those that are queued wait for an operator. It returns
 // how many of them are queued.
 func Hold(ctx context.Context, a *Address) (queued int, err error) {
-	err = a.visit(ctx, commandTimeout, func(db executor) error {
+	err = a.withConnection(ctx, commandTimeout, func(db executor) error {
 		if err := needTables(ctx, db); err != nil {
 			return err
 		}
 		// The 0 sets no lower bound for the stamp (sequence number) of this commit.
-		return despiteLocks(ctx, db, func() error { return db.Query(ctx, holdAll, 0).Scan(&queued) })
+		return retryOnLockError(ctx, db, func() error { return db.Query(ctx, holdAll, 0).Scan(&queued) })
 	})
 	return queued, err
 }
 
-// visit opens a connection for a one-off task such as a command, calls use with it, and closes it. timeout is for
-// connecting to each host. Errors get the name of the database.
-func (a *Address) visit(ctx context.Context, timeout time.Duration, use func(executor) error) error {
+// withConnection opens a connection for a one-off task such as a command, calls use with it, and closes it. timeout is
+// for connecting to each host. Errors get the name of the database.
+func (a *Address) withConnection(ctx context.Context, timeout time.Duration, use func(executor) error) error {
 	conn, err := pgx.ConnectConfig(ctx, a.config(ctx, commandName, timeout))
 	if err == nil {
-		defer hangUp(conn)
+		defer closeConn(conn)
 		// The name keeps registrars from terminating the session as a frozen registrar's. The idle timeout is long,
 		// because an import reads its input within a transaction.
 		more := planOnce + setting("application_name", commandName) + setting("idle_in_transaction_session_timeout", "10min")
-		err = use(executor{conn: conn, more: more})
+		err = use(executor{conn: conn, extraSettings: more})
 	}
-	return a.explain(err)
+	return a.wrapError(err)
 }

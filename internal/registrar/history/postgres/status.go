@@ -29,23 +29,23 @@ var errUnusable = errors.New("the database of the history cannot be used now; th
 
 // A health is what a store knows about its database.
 type health struct {
-	known chan struct{} // Closed after the first look.
-	wake  chan struct{} // Asks for a look.
-	turn  chan struct{} // Is full during a look, so that no earlier result replaces a later one.
+	firstCheckDone chan struct{} // Closed after the first check.
+	checkNow       chan struct{} // Asks for a check.
+	turn           chan struct{} // Is full during a check, so that no earlier result replaces a later one.
 
-	mu         sync.Mutex // Guards what follows.
-	failure    error      // Of the last look.
-	unsaved    error      // Of the last write.
-	unpruned   error      // Of the last round of pruning.
-	unled      error      // Of the last try to begin a leader term.
-	summary    summary    // Of the last look that has worked.
-	stranger   error      // Names a registrar that has the leader term, and is not in this cluster.
-	unfollowed error      // Why a changed URL is not used.
+	mu       sync.Mutex // Guards what follows.
+	failure  error      // Of the last check.
+	writeErr error      // Of the last write.
+	pruneErr error      // Of the last round of pruning.
+	leadErr  error      // Of the last try to begin a leader term.
+	summary  summary    // Of the last check that has worked.
+	stranger error      // Names a registrar that has the leader term, and is not in this cluster.
+	urlErr   error      // Why a changed URL is not used.
 }
 
 func (h *health) init() {
-	h.known = make(chan struct{})
-	h.wake = make(chan struct{}, 1)
+	h.firstCheckDone = make(chan struct{})
+	h.checkNow = make(chan struct{}, 1)
 	h.turn = make(chan struct{}, 1)
 }
 
@@ -77,7 +77,7 @@ func (s *Store) watch() {
 	for isFirst := true; ; isFirst = false {
 		err := s.check(s.life)
 		if isFirst {
-			close(s.health.known)
+			close(s.health.firstCheckDone)
 		}
 		if sleep.For(s.life, retryPause) != nil {
 			return
@@ -88,7 +88,7 @@ func (s *Store) watch() {
 		}
 		select {
 		case <-ticker.C:
-		case <-s.health.wake:
+		case <-s.health.checkNow:
 		case <-s.life.Done():
 			return
 		}
@@ -106,14 +106,14 @@ func (s *Store) check(ctx context.Context) error {
 	}
 	// Fingerprints of the cluster's earlier keys are kept, because the database may have missed a key rotation.
 	s.member.fingerprints = union(s.cfg.Cluster(), s.member.fingerprints)
-	sum, err := s.look(ctx)
+	sum, err := s.inspect(ctx)
 	// With the number of the last commit on disk, the next start can notice lost commits.
 	s.saveStamp()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	// This runs after the unlock, so the summary is in place before the database counts as usable.
-	defer s.record(&s.health.failure, err)
+	defer s.recordOutage(&s.health.failure, err)
 	h := &s.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -121,18 +121,18 @@ func (s *Store) check(ctx context.Context) error {
 		h.summary = sum
 	}
 	// stranger is non-nil if a registrar that this cluster does not know leads the queue.
-	h.stranger = s.cfg.Address.explain(s.member.stranger)
+	h.stranger = s.cfg.Address.wrapError(s.member.stranger)
 	return err
 }
 
-// record stores err in *failure, which is the field of s.health for either the last check or the last write. It logs
-// only when the first of the two is set or the last is cleared, so an outage is logged once.
-func (s *Store) record(failure *error, err error) {
+// recordOutage stores err in *failure, which is the field of s.health for either the last check or the last write. It
+// logs only when the first of the two is set or the last is cleared, so an outage is logged once.
+func (s *Store) recordOutage(failure *error, err error) {
 	h := &s.health
 	h.mu.Lock()
-	hadFailed := h.failure != nil || h.unsaved != nil
-	*failure = s.cfg.Address.explain(err)
-	fails := h.failure != nil || h.unsaved != nil
+	hadFailed := h.failure != nil || h.writeErr != nil
+	*failure = s.cfg.Address.wrapError(err)
+	fails := h.failure != nil || h.writeErr != nil
 	now := *failure
 	h.mu.Unlock()
 	if !hadFailed && fails {
@@ -142,15 +142,15 @@ func (s *Store) record(failure *error, err error) {
 	}
 }
 
-// note sets a failure of s.health that leaves the history usable.
-func (s *Store) note(failure *error, err error) {
+// recordProblem sets a failure of s.health that leaves the history usable.
+func (s *Store) recordProblem(failure *error, err error) {
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
-	*failure = s.cfg.Address.explain(err)
+	*failure = s.cfg.Address.wrapError(err)
 }
 
-// explain adds the name of the database to err, which may be nil. The result has one line.
-func (a *Address) explain(err error) error {
+// wrapError adds the name of the database to err, which may be nil. The result has one line.
+func (a *Address) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -181,23 +181,23 @@ const (
 	leaderIsAlive = `(renewed > clock_timestamp() - interval '2s' AND EXISTS (SELECT FROM pg_stat_get_activity(tandem_term.pid)))`
 )
 
-// look migrates the tables if necessary, checks that they belong to this cluster and lost no commits, and returns their
-// summary. The check may itself write to the tables, so it repeats until nothing is left to do.
-func (s *Store) look(ctx context.Context) (sum summary, err error) {
+// inspect migrates the tables if necessary, checks that they belong to this cluster and lost no commits, and returns
+// their summary. The check may itself write to the tables, so it repeats until nothing is left to do.
+func (s *Store) inspect(ctx context.Context) (sum summary, err error) {
 	others := s.cfg.Others()
 	// After a failover, all registrars seen since the last good check must confirm that no commit is lost.
 	s.known = union(s.known, others)
-	if err := migrate(ctx, s.own, s.cfg.Timeout); err != nil {
+	if err := migrate(ctx, s.background, s.cfg.Timeout); err != nil {
 		return sum, err
 	}
 	ctx, stop := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer stop()
 	for isSettled := false; !isSettled && err == nil; {
-		err = despiteLocks(ctx, s.own, func() (err error) {
+		err = retryOnLockError(ctx, s.background, func() (err error) {
 			// Take the number of the last commit seen before reading the tables. Otherwise a commit in between would
 			// look lost.
 			seen := s.seen.last()
-			if sum, err = s.describe(ctx, s.own, &s.member); err == nil {
+			if sum, err = s.describe(ctx, s.background, &s.member); err == nil {
 				isSettled, err = s.settle(ctx, &sum, seen, others)
 			}
 			return err
@@ -237,10 +237,10 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 	return sum, m.admit(time.Now(), &sum, union(s.cfg.Others(), []identity.UUID{s.cfg.ID}))
 }
 
-// usable returns an error if the store is closed, or the last health check failed. It waits for the first check.
-func (s *Store) usable(ctx context.Context) error {
+// checkUsable returns an error if the store is closed, or the last health check failed. It waits for the first check.
+func (s *Store) checkUsable(ctx context.Context) error {
 	select {
-	case <-s.health.known:
+	case <-s.health.firstCheckDone:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -274,7 +274,7 @@ func (s *Store) Status() store.Status {
 	// A database always outlasts the process. Before the first check, the history claims to reach back only to now.
 	status := store.Status{
 		Lasts: true, Oldest: cmp.Or(sum.oldest, time.Now()).UTC(), IsTrimmed: sum.isTrimmed, Short: sum.isShort,
-		Bytes: sum.bytes, Evicted: sum.evictions, Dropped: dropped, Failure: cmp.Or(h.failure, h.unsaved),
+		Bytes: sum.bytes, Evicted: sum.evictions, Dropped: dropped, Failure: cmp.Or(h.failure, h.writeErr),
 		EvictedCalls: s.evictedCalls.Load(),
 	}
 	switch {
@@ -285,18 +285,18 @@ func (s *Store) Status() store.Status {
 	// A registrar that this cluster does not know leads the queue.
 	case h.stranger != nil:
 		status.Problem = h.stranger
-	case h.unled != nil:
-		status.Problem = fmt.Errorf("this registrar cannot serve the queue: %w", h.unled)
-	case h.unpruned != nil:
-		status.Problem = fmt.Errorf("old records are not removed: %w", h.unpruned)
+	case h.leadErr != nil:
+		status.Problem = fmt.Errorf("this registrar cannot serve the queue: %w", h.leadErr)
+	case h.pruneErr != nil:
+		status.Problem = fmt.Errorf("old records are not removed: %w", h.pruneErr)
 	// This tests the worst case, in which one owner has all keys.
 	case !store.HasRoomForKey(s.cfg.Size, sum.keyBytes, sum.keyBytes):
 		status.Problem = errors.New("the history has no room for more keys, so starts with a new Idempotency-Key are refused; raise --history-size")
 	case sum.isShort:
 		status.AddWarning(fmt.Errorf("the history is full, and reaches back only to %s; raise --history-size, or lower --history-age", status.Oldest.Format(time.RFC3339)))
 	}
-	if h.unfollowed != nil {
-		status.AddWarning(fmt.Errorf("the new URL in the file of the database is not used: %w", h.unfollowed))
+	if h.urlErr != nil {
+		status.AddWarning(fmt.Errorf("the new URL in the file of the database is not used: %w", h.urlErr))
 	}
 	status.IsFailing = status.Failure != nil
 	return status

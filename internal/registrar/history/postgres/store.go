@@ -48,12 +48,12 @@ const (
 
 // A Store is one registrar's access to the database. It is safe for concurrent use.
 type Store struct {
-	cfg     Config
-	readers executor
-	own     executor
-	outbox  *outbox.Box // P3
-	health  health
-	seen    memory
+	cfg        Config
+	readers    executor
+	background executor
+	outbox     *outbox.Box // P3
+	health     health
+	seen       memory
 
 	evictedCalls atomic.Uint64
 
@@ -61,9 +61,9 @@ type Store struct {
 	isDurable bool  // It has ended with all on the standbys.
 	declared  batch // Its runs that the table has as declared lost.
 
-	// These belong to the look that has the turn.
+	// These belong to the check that has the turn.
 	member     member
-	known      []identity.UUID // The other registrars since the last look that has worked.
+	known      []identity.UUID // The other registrars since the last check that has worked.
 	savedStamp int64
 
 	life    context.Context // It ends all connections.
@@ -89,7 +89,7 @@ func Open(cfg Config) (_ *Store, err error) {
 		cfg.Cluster = func() []string { return nil }
 	}
 	// The background goroutines have a pool of their own, so that clients' reads cannot hold them up.
-	s := &Store{cfg: cfg, own: executor{more: planOnce}, outbox: outbox.New(maxWaiting), closing: make(chan struct{})}
+	s := &Store{cfg: cfg, background: executor{extraSettings: planOnce}, outbox: outbox.New(maxWaiting), closing: make(chan struct{})}
 	// The stamp numbers the last commit seen before this start. A database with a lower one has lost commits.
 	if err := s.loadStamp(); err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func Open(cfg Config) (_ *Store, err error) {
 		s.stop()
 		return nil, err
 	}
-	if s.own.pool, err = newPool(s.connection, ownConnections); err != nil {
+	if s.background.pool, err = newPool(s.connection, ownConnections); err != nil {
 		s.stop()
 		s.readers.pool.Close()
 		return nil, err
@@ -120,7 +120,7 @@ func (s *Store) connection() *pgx.ConnConfig {
 // reconnect replaces the connections of the pools, each when it is idle.
 func (s *Store) reconnect() {
 	s.readers.pool.Reset()
-	s.own.pool.Reset()
+	s.background.pool.Reset()
 }
 
 // closeTimeout is how long Close writes what waits.
@@ -137,7 +137,7 @@ func (s *Store) Close() error {
 	s.stop()
 	s.running.Wait()
 	s.readers.pool.Close()
-	s.own.pool.Close()
+	s.background.pool.Close()
 	// With the number of the last commit on disk, the next start can notice lost commits.
 	s.saveStamp()
 	return nil

@@ -58,7 +58,7 @@ func start(t *testing.T, url string, cfg Config) *Store {
 func open(t *testing.T, url string, cfg Config) *Store {
 	t.Helper()
 	s := start(t, url, cfg)
-	testkit.Retry(t, func() error { return s.usable(t.Context()) })
+	testkit.Retry(t, func() error { return s.checkUsable(t.Context()) })
 	return s
 }
 
@@ -145,7 +145,7 @@ func TestStore_P1_mergesWhatRegistrarsWriteAtOnce(t *testing.T) {
 func TestSave_P1_mergesAgainIfTheRowHasChanged(t *testing.T) {
 	t.Parallel()
 	s := open(t, pgtest.URL(t), Config{})
-	to, e := saver{db: s.own}, run("alice", journal.RunRunning)
+	to, e := saver{db: s.background}, run("alice", journal.RunRunning)
 	late := []*store.Entry{moved(e, 1)}
 	rows, err := to.merge(t.Context(), late)
 	check(t, err)
@@ -194,7 +194,7 @@ func TestStore_P7_refusesAnotherRealmAndALaterSchema(t *testing.T) {
 	first, other := open(t, url, Config{Realm: "red"}), start(t, url, Config{Realm: "blue"})
 	awaitProblem(t, other, `belongs to the realm "red"`)
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET version = 99`)
-	chans.Signal(first.health.wake)
+	chans.Signal(first.health.checkNow)
 	awaitProblem(t, first, "later release")
 	for _, s := range []*Store{first, other} {
 		_, err := s.BusyNodes(t.Context())
@@ -208,7 +208,7 @@ func TestExecutor_commitsSynchronously(t *testing.T) {
 	t.Parallel()
 	s := open(t, pgtest.URL(t)+"%20-csynchronous_commit%3Doff", Config{})
 	var setting string
-	if err := s.own.Query(t.Context(), `SHOW synchronous_commit`).Scan(&setting); err != nil || setting != "on" {
+	if err := s.background.Query(t.Context(), `SHOW synchronous_commit`).Scan(&setting); err != nil || setting != "on" {
 		t.Errorf("synchronous_commit is %q, error %v", setting, err)
 	}
 }

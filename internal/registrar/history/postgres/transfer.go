@@ -26,7 +26,7 @@ func (s *Store) Backup(ctx context.Context, w io.Writer, b store.Backup) error {
 		// The first page begins after the zero id. A page has at most maxWrites entries, and about maxBytes.
 		for after := (pgtype.UUID{Valid: true}); ; {
 			var page []*store.Entry
-			err := s.ask(ctx, func(ctx context.Context) (err error) {
+			err := s.readUnflushed(ctx, func(ctx context.Context) (err error) {
 				page, err = collect(ctx, s.readers, backupPage, after, uuid(last[0]), maxWrites, maxBytes)
 				return err
 			})
@@ -98,7 +98,7 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 		if err := tx.Query(ctx, `SELECT used FROM tandem_meta`).Scan(&isUsed); err != nil {
 			return err
 		}
-		if b, hasQueue, err = copyFrom(ctx, saver{db: tx, holds: isUsed}, from); err != nil || isUsed {
+		if b, hasQueue, err = copyFrom(ctx, saver{db: tx, holdsQueued: isUsed}, from); err != nil || isUsed {
 			return err
 		}
 		// moved is the set of imported files that had a vote; b.File is zero for any other. A majority of the voters is
@@ -107,7 +107,7 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 			UPDATE tandem_meta SET moved = array_remove(array_remove(moved, $1) || $1::uuid, NULL),
 				voters = greatest(voters, $2), since = least(since, $3), has_queue = has_queue OR $4
 			RETURNING CASE WHEN has_queue OR moved <> '{}' THEN greatest(voters / 2 + 1 - cardinality(moved), 0) ELSE 0 END`
-		return tx.Query(ctx, sql, optional(b.File), b.Voters, moment(b.Oldest), hasQueue).Scan(&missing)
+		return tx.Query(ctx, sql, uuidOrNull(b.File), b.Voters, timeOrNull(b.Oldest), hasQueue).Scan(&missing)
 	})
 	return b, missing, err
 }
@@ -115,7 +115,7 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 // transact calls change in a transaction during which no registrar writes (P9). It first creates or updates the tables. It
 // fails with [ErrInUse] while a registrar has the leader term.
 func (a *Address) transact(ctx context.Context, change func(executor) error) error {
-	return a.visit(ctx, commandTimeout, func(db executor) error {
+	return a.withConnection(ctx, commandTimeout, func(db executor) error {
 		if err := migrate(ctx, db, commandTimeout); err != nil {
 			return err
 		}

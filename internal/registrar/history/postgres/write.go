@@ -76,7 +76,7 @@ func (s *Store) write() {
 			return
 		}
 		if s.flush() != nil {
-			chans.Signal(s.health.wake)
+			chans.Signal(s.health.checkNow)
 			s.pause(retryPause, nil)
 			// The entries are still in the outbox, so the next iteration must not wait for new ones.
 			chans.Signal(s.outbox.Wake)
@@ -96,13 +96,13 @@ func (s *Store) pause(d time.Duration, early <-chan struct{}) {
 // flush writes the outbox, and passes the result to the callers that wait. They get only a general error, which is safe
 // for clients; the status has the details.
 func (s *Store) flush() error {
-	err := s.usable(s.life)
+	err := s.checkUsable(s.life)
 	entries, finish := s.outbox.Round()
 	if err == nil {
 		err = s.writeRound(entries)
 		// A write that Close aborted says nothing about the database.
 		if s.life.Err() == nil {
-			s.record(&s.health.unsaved, err)
+			s.recordOutage(&s.health.writeErr, err)
 		}
 	}
 	if err != nil {
@@ -118,7 +118,7 @@ func (s *Store) flush() error {
 func (s *Store) writeRound(entries []*store.Entry) error {
 	// The round collects those of its runs that are stored as declared lost, for the callbacks of PutReport.
 	s.declared = make(batch)
-	to := saver{db: s.own, declared: s.declared}
+	to := saver{db: s.background, declared: s.declared}
 	began, wasDurable := time.Now(), s.isDurable
 	s.isDurable = false
 	for len(entries) > 0 {
@@ -140,7 +140,7 @@ func (s *Store) writeRound(entries []*store.Entry) error {
 	if !wasDurable || time.Since(began) >= slowRound {
 		ctx, stop := context.WithTimeout(s.life, 2*s.cfg.Timeout)
 		defer stop()
-		if err := awaitStandbys(ctx, s.own); err != nil {
+		if err := awaitStandbys(ctx, s.background); err != nil {
 			return err
 		}
 	}

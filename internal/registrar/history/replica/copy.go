@@ -69,7 +69,7 @@ func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 // all commits of earlier terms are applied. An import, which comes from a file outside the Raft group, is first reduced
 // to what the group lacks. The answer has the log index that the sender must apply to see the entries.
 func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err error) {
-	n := s.member()
+	n := s.runningNode()
 	if n == nil {
 		return a, errNoLeader
 	}
@@ -235,7 +235,7 @@ func (s *Store) push(leader hello, isSolo bool) error {
 // message that was held back (L4). It fails if the sender of that message is gone or its term is over; Raft then sends
 // another. The copy may include later entries, which the log harmlessly repeats.
 func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
-	defer n.do(func() {
+	defer n.withRaft(func() {
 		n.snapshot = nil
 		if err == nil {
 			err = n.raft.Step(state.snapshot)
@@ -270,7 +270,7 @@ func (s *Store) repair(v *view, n *node) (err error) {
 	const anyVersion = 1 // The lowest that an entry can have.
 	isRepaired := func(id identity.UUID) bool { return s.file.Has(id, anyVersion) }
 	if slices.ContainsFunc(ids, isRepaired) {
-		n.do(func() { n.endLeaderTerm(errImported) })
+		n.withRaft(func() { n.endLeaderTerm(errImported) })
 	}
 	return err
 }

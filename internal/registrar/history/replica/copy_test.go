@@ -30,7 +30,7 @@ func TestCopy_L4_dropsTheSnapshotOfASilentLeader(t *testing.T) {
 		r := w.commit()[2]
 		w.pass(time.Second)
 		w.isolate(r)
-		n, before := r.member(), r.nodeState().Applied
+		n, before := r.runningNode(), r.nodeState().Applied
 		n.receive(w.fromLeader(n, laterSnapshot(n)))
 		w.await("it gives up", func() bool { return !r.hello().IsCopying })
 		if after := r.nodeState().Applied; after != before {

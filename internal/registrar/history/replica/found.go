@@ -9,10 +9,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// found creates a new Raft group with this file as its only member, after merging the files of all usable registrars
-// (L5). The group serves only when enough others join, so two founders do no harm. The very first group also recovers
-// the last decisions of release 0.4. If commits may be lost, queued runs go on hold, so that none runs twice.
-func (s *Store) found(v *view) error {
+// foundGroup creates a new Raft group with this file as its only member, after merging the files of all usable
+// registrars (L5). The group serves only when enough others join, so two founders do no harm. The very first group also
+// recovers the last decisions of release 0.4. If commits may be lost, queued runs go on hold, so that none runs twice.
+func (s *Store) foundGroup(v *view) error {
 	if err := s.leave(); err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (s *Store) watchGroup() {
 		}
 		// An empty, non-urgent write probes the leader, which keeps the status current while nothing else is written.
 		s.records.Put(nil, false, nil)
-		if v.hasAll() && v.count(func(h hello) bool { return !h.IsServed || !h.Log.IsVoter() }) == 0 {
+		if v.allAnswered() && v.count(func(h hello) bool { return !h.IsServed || !h.Log.IsVoter() }) == 0 {
 			pause(s.life, pollEvery, change)
 		} else {
 			pause(s.life, retryPause, change)
@@ -64,7 +64,7 @@ func (s *Store) watchGroup() {
 // because the file contradicts the group's log, the file leaves its group instead.
 func (s *Store) resume() error {
 	last := s.node.Load()
-	if s.member() != nil {
+	if s.runningNode() != nil {
 		return nil
 	}
 	if last != nil {
@@ -103,10 +103,10 @@ func (s *Store) leave() error {
 // The best-informed member starts the first election. A leader proposes a change only after applying an entry of its
 // own term, so that it knows the current members.
 func (s *Store) act(v *view, mayFound bool) error {
-	n, best := s.member(), v.best()
+	n, best := s.runningNode(), v.best()
 	switch {
 	case mayFound:
-		return s.found(v)
+		return s.foundGroup(v)
 	// The best group has a leader, and this file is in no group (Member is zero) or in another.
 	case best.leads() && (v.self.Log.Member == 0 || v.self.Log.Group != best.Log.Group):
 		return s.join(v, best)
@@ -116,10 +116,10 @@ func (s *Store) act(v *view, mayFound bool) error {
 		n.stop(errUnfit)
 		return nil
 	}
-	n.do(func() {
+	n.withRaft(func() {
 		// A leader serves only while it hears this many voters, and no file of a later group awaits its import.
-		n.needed, n.isOutdated = v.needed(), v.isOutdated()
-		if best.ID == v.self.ID && v.works(best.Log.Roster) {
+		n.votersNeeded, n.isOutdated = v.votersNeeded(), v.isOutdated()
+		if best.ID == v.self.ID && v.canHaveLeader(best.Log.Roster) {
 			n.campaign()
 		}
 		// Trim the log in memory on this occasion.
@@ -163,7 +163,7 @@ func newMember() uint64 { return 1 + rand.Uint64N(1<<63) }
 
 // nodeState returns the state of the running Raft node, or the state saved in the file if none runs.
 func (s *Store) nodeState() nodeState {
-	if n := s.member(); n != nil {
+	if n := s.runningNode(); n != nil {
 		return n.state()
 	}
 	return nodeState{LogState: s.file.Log().LogState}

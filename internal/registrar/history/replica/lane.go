@@ -21,9 +21,9 @@ const (
 // A lane sends entries to one address, no faster than they arrive. So they wait here, and not in front of heartbeats.
 // The lock of its link guards it.
 type lane struct {
-	window  lag.Window
-	ahead   int      // Bytes that were sent since the last confirmation.
-	waiting []parcel // A goroutine sends them. If they have more than maxMessage bytes, further ones are dropped.
+	window       lag.Window
+	unackedBytes int      // Bytes that were sent since the last confirmation.
+	waiting      []parcel // A goroutine sends them. If they have more than maxMessage bytes, further ones are dropped.
 }
 
 // A parcel is an encoded message.
@@ -70,8 +70,8 @@ func (l *link) enqueue(address string, p parcel) bool {
 	// A closed link must not start another goroutine.
 	case to == nil, l.life.Err() != nil, !isAppend && len(p.data) <= lag.Small:
 		return false
-	case len(to.waiting) == 0 && to.ahead+len(p.data) <= to.window.Whole():
-		to.ahead += len(p.data)
+	case len(to.waiting) == 0 && to.unackedBytes+len(p.data) <= to.window.Whole():
+		to.unackedBytes += len(p.data)
 		return false
 	case len(to.waiting) == 0:
 		// The first queued message starts the goroutine that empties the lane.
@@ -103,7 +103,7 @@ func (l *link) drain(address string, to *lane) {
 		})
 		l.mu.Lock()
 		// The last acknowledgment also covers the bytes that were sent earlier without queuing.
-		to.waiting, to.ahead = slices.Delete(to.waiting, 0, len(parcels)), 0
+		to.waiting, to.unackedBytes = slices.Delete(to.waiting, 0, len(parcels)), 0
 		// The next message from that peer creates a new lane.
 		if err != nil {
 			to.waiting = nil

@@ -26,13 +26,13 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for ctx.Err() == nil {
 		// Subscribe before the check, so that no change of leader is missed.
 		change := s.changed.next()
-		if n := s.member(); n != nil && n.state().leads() {
+		if n := s.runningNode(); n != nil && n.state().leads() {
 			t := &leaderTerm{node: n, file: s.file}
 			// The term ends with the epoch, when the Raft leader or term changes. The node can also end it earlier.
 			t.life, t.end = context.WithCancelCause(n.state().epoch)
-			n.do(func() { n.endLeaderTerm = t.end })
+			n.withRaft(func() { n.endLeaderTerm = t.end })
 			// If the commit fails, this term ends, and the loop tries again.
-			if t.failure(n.commit(ctx, t.life, new(store.Command))) == nil {
+			if t.endOnError(n.commit(ctx, t.life, new(store.Command))) == nil {
 				return t, nil
 			}
 		}
@@ -48,8 +48,8 @@ func (s *Store) changesQueue(e *store.Entry) bool {
 	return e.Note != nil || e.IsUnbegun() || replacesWaitingRun
 }
 
-// failure ends the leader term if err is not nil. It returns why the term is over, or nil while it lasts.
-func (t *leaderTerm) failure(err error) error {
+// endOnError ends the leader term if err is not nil. It returns why the term is over, or nil while it lasts.
+func (t *leaderTerm) endOnError(err error) error {
 	if err != nil {
 		t.end(err)
 	}
@@ -57,12 +57,12 @@ func (t *leaderTerm) failure(err error) error {
 }
 
 func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
-	return t.failure(t.file.Unsettled(ctx, t.node.file, yield))
+	return t.endOnError(t.file.Unsettled(ctx, t.node.file, yield))
 }
 
 func (t *leaderTerm) Get(_ context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	entries, err := t.file.Lookup(t.node.file, ids, whole)
-	return entries, t.failure(err)
+	return entries, t.endOnError(err)
 }
 
 // Holders returns the claim that holds each idempotency key, or nil. It fails if the term is over.
@@ -71,7 +71,7 @@ func (t *leaderTerm) Holders(_ context.Context, keys []journal.Hash) (holders []
 		// Holder reports no read errors. That is safe, because a failed file also fails the commit that relies on this.
 		holders = append(holders, t.file.Holder(key))
 	}
-	return holders, t.failure(nil)
+	return holders, t.endOnError(nil)
 }
 
 // AdmitsKey returns an error if owner cannot store another idempotency key. A lack of room is an ordinary refusal. Any
@@ -81,16 +81,16 @@ func (t *leaderTerm) AdmitsKey(_ context.Context, owner string) error {
 	if errors.Is(err, store.ErrNoRoomForKey) {
 		return err
 	}
-	return t.failure(err)
+	return t.endOnError(err)
 }
 
 // Commit replicates entries through Raft, and waits until they are applied. Without entries, it passes a nil command,
 // which only confirms that the node still leads. An error ends the term.
 func (t *leaderTerm) Commit(ctx context.Context, entries []*store.Entry) error {
 	if len(entries) == 0 {
-		return t.failure(t.node.commit(ctx, t.life, nil))
+		return t.endOnError(t.node.commit(ctx, t.life, nil))
 	}
-	return t.failure(t.node.commit(ctx, t.life, &store.Command{Entries: entries}))
+	return t.endOnError(t.node.commit(ctx, t.life, &store.Command{Entries: entries}))
 }
 
 func (t *leaderTerm) Done() <-chan struct{} { return t.life.Done() }

@@ -54,8 +54,8 @@ type node struct {
 	endEpoch      context.CancelCauseFunc
 	endLeaderTerm context.CancelCauseFunc // Ends the last leader term.
 	results       map[uint64]chan uint64  // Each gets the index for a command or a read.
-	heard         map[uint64]time.Time    // When members have last sent something.
-	needed        int                     // How many voters a leader must hear.
+	lastHeard     map[uint64]time.Time    // When members have last sent something.
+	votersNeeded  int                     // How many voters a leader must hear.
 	quietTicks    int                     // Ticks since the last heartbeat, or change of the leader.
 	stalled       int                     // Ticks for which a committed entry has waited for the disk.
 	isFresh       bool                    // It has neither campaigned nor had a leader since its start.
@@ -75,18 +75,18 @@ func (s nodeState) leads() bool { return s.leader == s.Member }
 // startNode starts a Raft node from the saved log l. The only member of a group elects itself at once, without waiting
 // for a timeout.
 func (s *Store) startNode(l store.Log) *node {
-	n := &node{s: s, file: l.File, saver: newSaver(l), results: make(map[uint64]chan uint64), heard: make(map[uint64]time.Time)}
+	n := &node{s: s, file: l.File, saver: newSaver(l), results: make(map[uint64]chan uint64), lastHeard: make(map[uint64]time.Time)}
 	n.LogState = l.LogState
 	// A fresh node may start one election without waiting for a timeout.
 	n.isFresh = true
-	n.needed = s.cfg.Group().needed()
+	n.votersNeeded = s.cfg.Group().votersNeeded()
 	n.life, n.stop = context.WithCancelCause(s.life)
 	// The epoch is canceled and replaced whenever the leader or the Raft term changes.
 	n.epoch, n.endEpoch = context.WithCancelCause(n.life)
 	// There is no leader term to end until Lead begins one.
 	n.endLeaderTerm = func(error) {}
 	n.ticker = time.NewTicker(tickEvery)
-	n.do(func() {
+	n.withRaft(func() {
 		n.loadLog(l.Entries)
 		var err error
 		n.raft, err = raft.NewRawNode(&raft.Config{
@@ -96,12 +96,12 @@ func (s *Store) startNode(l store.Log) *node {
 			Logger: &raft.DefaultLogger{Logger: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)},
 		})
 		// An error stops the node, and its file then leaves the group.
-		mustFit(err)
+		panicIfUnfit(err)
 	})
 	n.running.Go(n.keepSaving)
 	n.running.Go(n.keepTicking)
 	if n.state().IsAlone() {
-		n.do(n.campaign)
+		n.withRaft(n.campaign)
 	}
 	return n
 }
@@ -120,9 +120,9 @@ func (n *node) state() nodeState {
 	return n.nodeState
 }
 
-// do calls f with n.mu held, and then processes all output of Raft. It does nothing once n is stopped. A replaced file
-// stops n, because the Raft state belonged to the old file.
-func (n *node) do(f func()) {
+// withRaft calls f with n.mu held, and then processes all output of Raft. It does nothing once n is stopped. A replaced
+// file stops n, because the Raft state belonged to the old file.
+func (n *node) withRaft(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	defer func() {
@@ -142,9 +142,9 @@ func (n *node) do(f func()) {
 	}
 }
 
-// mustFit panics with err unless it is nil. An error means that the file contradicts the Raft log. [node.withRaft]
+// panicIfUnfit panics with err unless it is nil. An error means that the file contradicts the Raft log. [node.withRaft]
 // recovers the panic, and stops the node.
-func mustFit(err error) {
+func panicIfUnfit(err error) {
 	if err != nil {
 		panic(err)
 	}
@@ -190,7 +190,7 @@ func (n *node) send(messages ...*raftpb.Message) {
 			continue
 		}
 		data, err := proto.Marshal(m)
-		mustFit(err)
+		panicIfUnfit(err)
 		// Home tells the peer where this member acknowledges large messages.
 		out := message{Raft: data, Home: addressOf(n.Member)}
 		// By the position, the link keeps appends in order, and drops repeats of those still queued.
@@ -213,8 +213,8 @@ func (n *node) receive(data []byte) {
 	if proto.Unmarshal(data, m) != nil {
 		return
 	}
-	n.do(func() {
-		n.heard[m.GetFrom()] = time.Now()
+	n.withRaft(func() {
+		n.lastHeard[m.GetFrom()] = time.Now()
 		if m.GetType() == raftpb.MsgHeartbeat {
 			// The leader is alive, so restart the count after which it is forgotten.
 			n.quietTicks = 0
@@ -248,18 +248,18 @@ func (n *node) apply(e *raftpb.Entry) {
 		n.s.changed.send()
 	}
 	n.Applied, n.AppliedTerm = e.GetIndex(), e.GetTerm()
-	n.applied += len(e.GetData())
+	n.unsavedBytes += len(e.GetData())
 	// The disk is making progress. If no further entry follows, the idle timer saves the applied ones.
 	n.stalled = 0
 	n.idle.Reset(saveAfter)
 	n.progress.send()
 	if e.GetType() == raftpb.EntryConfChange {
 		change := new(raftpb.ConfChange)
-		mustFit(proto.Unmarshal(e.GetData(), change))
+		panicIfUnfit(proto.Unmarshal(e.GetData(), change))
 		n.raft.ApplyConfChange(change)
-		n.Roster = changed(n.Roster, change)
+		n.Roster = rosterAfter(n.Roster, change)
 		// The next save must be a full one, because the members are read from the file while no node runs.
-		n.putOff = time.Time{}
+		n.logOnlyUntil = time.Time{}
 		// A lone member ticks slowly, and may no longer be alone.
 		n.ticker.Reset(tickEvery)
 		n.s.changed.send()
@@ -270,14 +270,14 @@ func (n *node) apply(e *raftpb.Entry) {
 		return
 	}
 	var c store.Command
-	mustFit(store.Unmarshal(e.GetData(), &c))
+	panicIfUnfit(store.Unmarshal(e.GetData(), &c))
 	entries := store.Valid(c.Entries)
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
 		n.endLeaderTerm(errImported)
 	}
 	// Idempotency keys count toward their quota only once they are in the file, so the next save must be a full one.
 	if slices.ContainsFunc(entries, (*store.Entry).HasKey) {
-		n.putOff = time.Time{}
+		n.logOnlyUntil = time.Time{}
 	}
 	n.s.file.Stage(entries)
 	// Wake the caller that proposed the command, if it waits on this node.
@@ -297,7 +297,7 @@ func (n *node) keepTicking() {
 		if _, err := receive(n.life, n.ticker.C); err != nil {
 			return
 		}
-		n.do(n.tick)
+		n.withRaft(n.tick)
 	}
 }
 
@@ -316,7 +316,7 @@ func (n *node) tick() {
 	// Committed entries are applied only once they are on the local disk, so this disk lags behind the majority.
 	if n.Applied < n.Commit {
 		if n.stalled++; n.stalled%stalledTicks == 0 {
-			n.transfer()
+			n.transferLeadership()
 		}
 	}
 	if !n.serves() {
@@ -330,14 +330,14 @@ func (n *node) tick() {
 func (n *node) serves() bool {
 	voters := 0
 	for _, m := range n.Members {
-		if m.IsVoter && (m.ID == n.Member || time.Since(n.heard[m.ID]) < heardFor) {
+		if m.IsVoter && (m.ID == n.Member || time.Since(n.lastHeard[m.ID]) < heardFor) {
 			voters++
 		}
 	}
 	// An applied entry of the current term implies all earlier ones. isOutdated says that a file from a later Raft
 	// group must still be imported.
 	hasAllCommits := n.AppliedTerm == n.Term && !n.isOutdated
-	return n.leads() && hasAllCommits && voters >= n.needed
+	return n.leads() && hasAllCommits && voters >= n.votersNeeded
 }
 
 // campaign starts an election at once if n is fresh: it neither campaigned nor saw a leader since its start. Later
@@ -353,7 +353,7 @@ func (n *node) campaign() {
 // leads, and waits for all earlier commits. epoch is a context that ends when the leader or the term changes, which
 // fails the call. A command that followers could not receive or decode is refused.
 func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
-	ctx, stop := within(ctx, epoch)
+	ctx, stop := withEpoch(ctx, epoch)
 	defer stop()
 	id, result := rand.Uint64(), make(chan uint64, 1)
 	var data []byte
@@ -365,7 +365,7 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 	}
 	// This error remains if the node is stopped, the epoch is over, or n is not a leader that hears enough voters.
 	err := errNoLeader
-	n.do(func() {
+	n.withRaft(func() {
 		n.results[id] = result
 		if epoch.Err() != nil {
 			return
@@ -379,7 +379,7 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 			n.raft.ReadIndex(binary.BigEndian.AppendUint64(nil, id))
 		}
 	})
-	defer n.do(func() { delete(n.results, id) })
+	defer n.withRaft(func() { delete(n.results, id) })
 	if err != nil {
 		return err
 	}
@@ -391,8 +391,8 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 	return cmp.Or(n.awaitApplied(ctx, index), context.Cause(epoch))
 }
 
-// within returns a child of ctx that also ends when epoch does, with the same cause. The caller must call stop.
-func within(ctx, epoch context.Context) (_ context.Context, stop func()) {
+// withEpoch returns a child of ctx that also ends when epoch does, with the same cause. The caller must call stop.
+func withEpoch(ctx, epoch context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	release := context.AfterFunc(epoch, func() { cancel(context.Cause(epoch)) })
 	return ctx, func() {
@@ -418,7 +418,7 @@ func (n *node) followers() map[uint64]follower {
 	all := make(map[uint64]follower)
 	n.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		if id != n.Member && n.leads() {
-			isHeard := time.Since(n.heard[id]) < 3*heartbeatTicks*tickEvery
+			isHeard := time.Since(n.lastHeard[id]) < 3*heartbeatTicks*tickEvery
 			// Match is the last index that the member is known to have. It is zero for a new member that has yet to
 			// copy the file.
 			all[id] = follower{match: p.Match, isHeard: isHeard, isCurrent: isHeard && p.Match > 0 && p.Match+maxLag >= n.Commit}
@@ -427,9 +427,9 @@ func (n *node) followers() map[uint64]follower {
 	return all
 }
 
-// transfer asks the voter with the longest log, among those that respond and are nearly caught up, to take over as
-// leader. It reports false if there is none, or n does not lead. n.mu is held.
-func (n *node) transfer() (isAsked bool) {
+// transferLeadership asks the voter with the longest log, among those that respond and are nearly caught up, to take
+// over as leader. It reports false if there is none, or n does not lead. n.mu is held.
+func (n *node) transferLeadership() (isAsked bool) {
 	// No member has the id zero.
 	var best uint64
 	followers := n.followers()
@@ -448,7 +448,7 @@ func (n *node) transfer() (isAsked bool) {
 // group an election timeout when this registrar stops.
 func (n *node) handOver(ctx context.Context) {
 	epoch, isAsked := n.state().epoch, false
-	n.do(func() { isAsked = n.transfer() })
+	n.withRaft(func() { isAsked = n.transferLeadership() })
 	if isAsked {
 		// The epoch ends as soon as the leader changes.
 		pause(ctx, closeTimeout, epoch.Done())

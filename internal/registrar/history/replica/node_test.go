@@ -30,7 +30,7 @@ func laterSnapshot(n *node) *raftpb.Message {
 func TestNode_L4_beginsNoCopyWhileCommittedEntriesAreUnapplied(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
 		slow := w.commit()[2]
-		n, release := slow.member(), w.holdDisk(slow)
+		n, release := slow.runningNode(), w.holdDisk(slow)
 		w.commit(waitingRun())
 		w.await("an entry waits for the disk", func() bool { return n.state().Applied < n.state().Commit })
 		n.receive(w.fromLeader(n, laterSnapshot(n)))
@@ -49,7 +49,7 @@ func TestNode_L4_beginsNoCopyWhileCommittedEntriesAreUnapplied(t *testing.T) {
 
 func TestNode_ignoresDamagedMessagesAndAllAfterItsStop(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
-		n := w.commit()[2].member()
+		n := w.commit()[2].runningNode()
 		takes := func(suffix ...byte) bool {
 			next := n.state().Term + 100
 			n.receive(append(w.fromLeader(n, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), Term: &next}), suffix...))

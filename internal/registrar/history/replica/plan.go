@@ -23,9 +23,9 @@ const (
 
 func majority(n int) int { return n/2 + 1 }
 
-// needed returns how many voters a leader must hear (L2). Size counts only up to three, because it includes registrars
-// that were replaced.
-func (g Group) needed() int { return majority(max(g.Voters, min(g.Size, 3))) }
+// votersNeeded returns how many voters a leader must hear (L2). Size counts only up to three, because it includes
+// registrars that were replaced.
+func (g Group) votersNeeded() int { return majority(max(g.Voters, min(g.Size, 3))) }
 
 // A hello is what a registrar says about itself.
 type hello struct {
@@ -56,22 +56,22 @@ func (v *view) count(is func(hello) bool) int {
 	return len(slices.DeleteFunc(v.all(), func(h hello) bool { return !is(h) }))
 }
 
-func (v *view) answers(member uint64) bool {
+func (v *view) hasAnswered(member uint64) bool {
 	return v.count(func(h hello) bool { return h.Log.Member == member }) > 0
 }
 
-// silent returns the voters of r that have not answered.
-func (v *view) silent(r store.Roster) []store.Member {
-	return slices.DeleteFunc(r.Voters(), func(m store.Member) bool { return v.answers(m.ID) })
+// silentVoters returns the voters of r that have not answered.
+func (v *view) silentVoters(r store.Roster) []store.Member {
+	return slices.DeleteFunc(r.Voters(), func(m store.Member) bool { return v.hasAnswered(m.ID) })
 }
 
-// hasAll reports whether all registrars have answered that gossip calls alive.
-func (v *view) hasAll() bool { return v.IsReady && len(v.others) == len(v.Others) }
+// allAnswered reports whether all registrars have answered that gossip calls alive.
+func (v *view) allAnswered() bool { return v.IsReady && len(v.others) == len(v.Others) }
 
-// works reports whether the group of r has a leader, or can elect one.
-func (v *view) works(r store.Roster) bool {
+// canHaveLeader reports whether the group of r has a leader, or can elect one.
+func (v *view) canHaveLeader(r store.Roster) bool {
 	voters := len(r.Voters())
-	return voters-len(v.silent(r)) >= majority(voters) || v.count(func(h hello) bool { return h.Log.Group == r.Group && h.Leader != 0 }) > 0
+	return voters-len(v.silentVoters(r)) >= majority(voters) || v.count(func(h hello) bool { return h.Log.Group == r.Group && h.Leader != 0 }) > 0
 }
 
 // prefer orders false before true.
@@ -110,7 +110,7 @@ func (v *view) best() hello {
 	}
 	// A group of one can always elect itself, so that earns it no weight.
 	weight := func(r store.Roster) int {
-		if voters := len(r.Voters()); voters > 1 && v.works(r) {
+		if voters := len(r.Voters()); voters > 1 && v.canHaveLeader(r) {
 			return voters
 		}
 		return 0
@@ -157,7 +157,7 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	best, size := v.best(), v.size()
 	able := v.count(func(h hello) bool { return h.IsAble })
 	// IsReady says that this registrar is connected to the others. Before that, it cannot judge who is missing.
-	if !v.IsReady || v.works(best.Log.Roster) || able < majority(size) {
+	if !v.IsReady || v.canHaveLeader(best.Log.Roster) || able < majority(size) {
 		return 0, false
 	}
 	// last is how many registrars kept the history before. Witnesses are files of release 0.4 with an intact consensus
@@ -172,7 +172,7 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	case able < last:
 		return foundAfter, true
 	// If a group existed (Generation > 0), it may only seem dead, because its members answered at different moments.
-	case !v.hasAll() || best.Log.Generation > 0 && size > 1:
+	case !v.allAnswered() || best.Log.Generation > 0 && size > 1:
 		return confirmAfter, true
 	}
 	return 0, true
@@ -214,7 +214,7 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 	// next is a learner that has caught up, and can be promoted.
 	var next *store.Member
 	for _, m := range r.Members {
-		switch answers := v.answers(m.ID); {
+		switch answers := v.hasAnswered(m.ID); {
 		// The member missed the poll but answers heartbeats. Change nothing until the next poll shows whether it
 		// stopped.
 		case !answers && followers[m.ID].isHeard:
@@ -225,7 +225,7 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 			next = &m
 		}
 	}
-	silent, voters := v.silent(r), len(r.Voters())
+	silent, voters := v.silentVoters(r), len(r.Voters())
 	// A silent voter with the learner's name is its predecessor, and is removed before the promotion. Otherwise the new
 	// voter would report ready while the group could not survive the next stop.
 	if i := slices.IndexFunc(silent, func(m store.Member) bool { return next != nil && m.Name == next.Name }); i >= 0 {
@@ -243,8 +243,8 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 	return nil
 }
 
-// changed returns the roster r after the membership change c, whose context holds the registrar's name.
-func changed(r store.Roster, c *raftpb.ConfChange) store.Roster {
+// rosterAfter returns the roster r after the membership change c, whose context holds the registrar's name.
+func rosterAfter(r store.Roster, c *raftpb.ConfChange) store.Roster {
 	// IsSolo says that no other file ever had the entries, which ends with the first change.
 	r.IsSolo = false
 	r.Members = slices.DeleteFunc(slices.Clone(r.Members), func(m store.Member) bool { return m.ID == c.GetNodeId() })

@@ -33,15 +33,16 @@ func (s *Store) sync(ctx context.Context) error {
 	defer stop()
 	// An empty write flushes the outbox, and catches up with the leader. A lone registrar whose disk fails can still
 	// read from memory, so that error is ignored.
-	if err := s.records.Await(ctx, nil); !isReadable(err) {
+	if err := s.records.Await(ctx, nil); !isFileCurrent(err) {
 		return err
 	}
 	return nil
 }
 
-// read waits until the file is current, and returns what get finds there. With an error, that may be out of date. A
-// failure is delayed while other registrars work, because nodes take the first answer, and should get a good one.
-func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
+// readCurrent waits until the file is current, and returns what get finds there. With an error, that may be out of
+// date. A failure is delayed while other registrars work, because nodes take the first answer, and should get a good
+// one.
+func readCurrent[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	file := s.file.File()
 	err := s.sync(ctx)
 	// IsServed says that a registrar's last write succeeded. The count may include this one, from before its failure.
@@ -59,7 +60,7 @@ func read[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 // isFinal reports whether the file has the node's full report of a finished run. That record no longer changes, so a
 // read need not wait for the log. Only the file of a voter is trusted, because others may still be catching up.
 func (s *Store) isFinal(id identity.UUID) bool {
-	n, e := s.member(), s.file.Head(id)
+	n, e := s.runningNode(), s.file.Head(id)
 	if n == nil || !n.state().IsVoter() || e == nil {
 		return false
 	}
@@ -79,7 +80,7 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*st
 			return []*store.Entry{e}, nil
 		}
 	}
-	return read(ctx, s, func() (entries []*store.Entry) {
+	return readCurrent(ctx, s, func() (entries []*store.Entry) {
 		for _, id := range ids {
 			entries = append(entries, get(id))
 		}
@@ -104,7 +105,7 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 		defer stop()
 		ctx = limited
 	}
-	found, err = read(ctx, s, func() (found []*store.Entry) {
+	found, err = readCurrent(ctx, s, func() (found []*store.Entry) {
 		found, more = s.file.Runs(q, selects)
 		return found
 	})
@@ -121,7 +122,7 @@ func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*stor
 
 // Calls returns the newest failed calls that q selects, and whether there are more. With an error, they may be stale.
 func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error) {
-	calls, err = read(ctx, s, func() (calls []journal.Run) {
+	calls, err = readCurrent(ctx, s, func() (calls []journal.Run) {
 		calls, more = s.file.Calls(q)
 		return calls
 	})
@@ -152,29 +153,29 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 		// If this fails, so does the read below, which reports the error.
 		_ = s.events.Await(ctx, nil)
 	}
-	return read(ctx, s, func() []*store.Entry { return s.file.Events(id, limit) })
+	return readCurrent(ctx, s, func() []*store.Entry { return s.file.Events(id, limit) })
 }
 
 // Tallies waits until the file is current, and calls yield for each count of runs that q selects.
 func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error {
-	damage, err := read(ctx, s, func() error { return s.file.Tallies(q, yield) })
+	damage, err := readCurrent(ctx, s, func() error { return s.file.Tallies(q, yield) })
 	return cmp.Or(err, damage)
 }
 
 // Holder waits until the file is current, and returns the claim that holds an idempotency key, or nil.
 func (s *Store) Holder(ctx context.Context, key journal.Hash) (*journal.Claim, error) {
-	return read(ctx, s, func() *journal.Claim { return s.file.Holder(key) })
+	return readCurrent(ctx, s, func() *journal.Claim { return s.file.Holder(key) })
 }
 
 // OpenOn waits until the file is current, and returns the newest unfinished runs of a node, at most limit.
 func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error) {
-	return read(ctx, s, func() []*store.Entry { return s.file.OpenOn(node, limit) })
+	return readCurrent(ctx, s, func() []*store.Entry { return s.file.OpenOn(node, limit) })
 }
 
 // CancelsFor waits until the file is current, and returns at most limit undelivered cancels for a node, and whether
 // there are more.
 func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
-	cancels, err = read(ctx, s, func() (cancels []journal.KeptCancel) {
+	cancels, err = readCurrent(ctx, s, func() (cancels []journal.KeptCancel) {
 		cancels, more = s.file.CancelsFor(node, limit)
 		return cancels
 	})
@@ -183,7 +184,7 @@ func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (
 
 // BusyNodes waits until the file is current, and returns the nodes that have unfinished runs.
 func (s *Store) BusyNodes(ctx context.Context) (map[identity.UUID]bool, error) {
-	return read(ctx, s, s.file.BusyNodes)
+	return readCurrent(ctx, s, s.file.BusyNodes)
 }
 
 // NodesWithCancels returns the nodes that have undelivered cancels. It does not wait for the log, because its callers

@@ -11,7 +11,7 @@ import (
 // RunsOfTrees waits until the file is current, and returns the newest runs among roots and their descendants that match
 // q and selects, and whether there are more.
 func (s *Store) RunsOfTrees(ctx context.Context, roots []identity.UUID, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
-	found, err = read(ctx, s, func() (found []*store.Entry) {
+	found, err = readCurrent(ctx, s, func() (found []*store.Entry) {
 		found, more = s.file.RunsOfTrees(roots, q, selects)
 		return found
 	})

@@ -49,19 +49,19 @@ func snapshotOf(s store.LogState) *raftpb.Snapshot {
 
 // A saver is what a node has yet to write. Raft goes on meanwhile, so a slow disk stops no heartbeats.
 type saver struct {
-	wake      chan struct{}
-	idle      *time.Timer
-	mustSave  bool
-	isSaving  bool
-	saved     store.LogState
-	putOff    time.Time         // Until then, a write of the log leaves out the applied entries.
-	applied   int               // The bytes of those that no write has taken.
-	unsaved   uint64            // The first index that the file lacks.
-	responses []*raftpb.Message // They are sent when all before them is on disk (L1).
+	wake         chan struct{}
+	idle         *time.Timer
+	mustSave     bool
+	isSaving     bool
+	saved        store.LogState
+	logOnlyUntil time.Time         // Until then, a write of the log leaves out the applied entries.
+	unsavedBytes int               // The bytes of those that no write has taken.
+	firstUnsaved uint64            // The first index that the file lacks.
+	responses    []*raftpb.Message // They are sent when all before them is on disk (L1).
 }
 
 func newSaver(l store.Log) saver {
-	return saver{wake: make(chan struct{}, 1), idle: time.NewTimer(saveAfter), saved: l.LogState, unsaved: l.Last + 1}
+	return saver{wake: make(chan struct{}, 1), idle: time.NewTimer(saveAfter), saved: l.LogState, firstUnsaved: l.Last + 1}
 }
 
 // loadLog fills Raft's in-memory log at a start. A snapshot stands for what is applied, and entries follow it. A member
@@ -69,11 +69,11 @@ func newSaver(l store.Log) saver {
 func (n *node) loadLog(entries []store.LogEntry) {
 	n.log = memoryLog{raft.NewMemoryStorage(), &n.LogState}
 	if n.Applied > 0 {
-		mustFit(n.log.ApplySnapshot(snapshotOf(n.LogState)))
+		panicIfUnfit(n.log.ApplySnapshot(snapshotOf(n.LogState)))
 	}
-	mustFit(n.log.SetHardState(&raftpb.HardState{Term: new(n.Term), Vote: new(n.Vote), Commit: new(n.Commit)}))
+	panicIfUnfit(n.log.SetHardState(&raftpb.HardState{Term: new(n.Term), Vote: new(n.Vote), Commit: new(n.Commit)}))
 	for _, e := range entries {
-		mustFit(n.log.Append([]*raftpb.Entry{{Index: &e.Index, Term: &e.Term, Type: raftpb.EntryType(e.Type).Enum(), Data: e.Data}}))
+		panicIfUnfit(n.log.Append([]*raftpb.Entry{{Index: &e.Index, Term: &e.Term, Type: raftpb.EntryType(e.Type).Enum(), Data: e.Data}}))
 	}
 }
 
@@ -90,20 +90,20 @@ func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 	// The leader's file is already copied. The snapshot adds the members and the log position.
 	if snapshot := m.GetSnapshot(); snapshot != nil {
 		n.Roster = store.Roster{}
-		mustFit(store.Unmarshal(snapshot.GetData(), &n.Roster))
-		mustFit(n.log.ApplySnapshot(snapshot))
+		panicIfUnfit(store.Unmarshal(snapshot.GetData(), &n.Roster))
+		panicIfUnfit(n.log.ApplySnapshot(snapshot))
 		n.Applied, n.AppliedTerm = snapshot.GetMetadata().GetIndex(), snapshot.GetMetadata().GetTerm()
-		n.Last, n.unsaved = n.Applied, n.Applied+1
+		n.Last, n.firstUnsaved = n.Applied, n.Applied+1
 		// The next save must be a full one, because replaying the saved log would not lead to this state.
-		n.putOff = time.Time{}
+		n.logOnlyUntil = time.Time{}
 		n.progress.send()
 		mustSave = true
 	}
 	if entries := m.GetEntries(); len(entries) > 0 {
-		mustFit(n.log.Append(entries))
+		panicIfUnfit(n.log.Append(entries))
 		n.Last = entries[len(entries)-1].GetIndex()
 		// A new leader may overwrite entries that were already saved.
-		n.unsaved = min(n.unsaved, entries[0].GetIndex())
+		n.firstUnsaved = min(n.firstUnsaved, entries[0].GetIndex())
 	}
 	n.mustSave = n.mustSave || mustSave
 	n.responses = append(n.responses, m.GetResponses()...)
@@ -143,19 +143,19 @@ func (n *node) keepSaving() {
 func (n *node) save(isIdle bool) error {
 	n.mu.Lock()
 	l := store.Log{File: n.file, LogState: n.LogState}
-	for _, e := range n.logged(n.unsaved, n.Last) {
+	for _, e := range n.logged(n.firstUnsaved, n.Last) {
 		l.Entries = append(l.Entries, store.LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Type: int32(e.GetType()), Data: e.GetData()})
 	}
 	isNeeded := n.mustSave || isIdle && n.Applied != n.saved.Applied
-	onlyLog := !isIdle && n.applied < maxUnsaved && time.Now().Before(n.putOff)
+	onlyLog := !isIdle && n.unsavedBytes < maxUnsaved && time.Now().Before(n.logOnlyUntil)
 	if onlyLog {
 		// Keep the saved position, so that a restart applies the unwritten entries again from the log.
 		l.Applied, l.AppliedTerm = n.saved.Applied, n.saved.AppliedTerm
 	} else if isNeeded {
-		n.applied, n.putOff = 0, time.Now().Add(saveAfter)
+		n.unsavedBytes, n.logOnlyUntil = 0, time.Now().Add(saveAfter)
 	}
 	responses := n.responses
-	n.responses, n.unsaved = nil, n.Last+1
+	n.responses, n.firstUnsaved = nil, n.Last+1
 	// While isSaving is set, an election does not time out.
 	n.mustSave, n.isSaving = false, isNeeded
 	n.mu.Unlock()
@@ -165,7 +165,7 @@ func (n *node) save(isIdle bool) error {
 			return err
 		}
 	}
-	n.do(func() {
+	n.withRaft(func() {
 		if isNeeded {
 			n.saved, n.isSaving = l.LogState, false
 		}
@@ -198,7 +198,7 @@ func (n *node) compact() {
 	for _, e := range slices.Backward(n.logged(first, n.Applied)) {
 		size += overhead + len(e.GetData())
 		if size > maxLog || size > minLog && e.GetIndex() <= common {
-			mustFit(n.log.Compact(e.GetIndex()))
+			panicIfUnfit(n.log.Compact(e.GetIndex()))
 			return
 		}
 	}

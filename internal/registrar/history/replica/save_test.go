@@ -48,7 +48,7 @@ func wantFullSave(t *testing.T, change func(w *world, n *node, commit func(*stor
 		if isSavedByNextWrite() {
 			t.Fatal("an ordinary commit does not wait in the log")
 		}
-		change(w, r[0].member(), commit)
+		change(w, r[0].runningNode(), commit)
 		if !isSavedByNextWrite() {
 			t.Error("the change waits in the log")
 		}
@@ -58,7 +58,7 @@ func wantFullSave(t *testing.T, change func(w *world, n *node, commit func(*stor
 func TestSave_writesAChangeOfMembersAtOnce(t *testing.T) {
 	wantFullSave(t, func(w *world, n *node, _ func(*store.Entry)) {
 		var err error
-		n.do(func() { // It changes nothing, so no poll answers it with a further change.
+		n.withRaft(func() { // It changes nothing, so no poll answers it with a further change.
 			err = n.raft.ProposeConfChange(&raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode.Enum(), NodeId: new(newMember())})
 		})
 		w.check(err)
@@ -81,8 +81,8 @@ func TestCompact_keepsOnlyTheRecentLogInMemory(t *testing.T) {
 			w.commit(run)
 		}
 		w.pass(2 * pollEvery)
-		n, size := r[0].member(), 0
-		n.do(func() {
+		n, size := r[0].runningNode(), 0
+		n.withRaft(func() {
 			first, _ := n.log.FirstIndex()
 			for _, e := range n.logged(first, n.Last) {
 				size += len(e.GetData())

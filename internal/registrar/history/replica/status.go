@@ -22,7 +22,7 @@ func (s *Store) unavailable() error {
 	case !v.self.IsAble:
 		return errors.New("it cannot write its history, or is still reading a damaged one")
 	// Too few registrars answer for a leader to serve, or to replace a group that cannot elect one.
-	case answering < v.needed() || !v.works(best.Log.Roster) && answering < majority(v.size()):
+	case answering < v.votersNeeded() || !v.canHaveLeader(best.Log.Roster) && answering < majority(v.size()):
 		return fmt.Errorf("the history has no majority: only %d of %d registrars answer; start the others, "+
 			"or if they are gone for good, restart with --voters %[1]d", answering, v.size())
 	case isFounding:
@@ -47,7 +47,7 @@ func (s *Store) Status() store.Status {
 		return status
 	}
 	v := s.view.Load()
-	for _, m := range v.silent(v.self.Log.Roster) {
+	for _, m := range v.silentVoters(v.self.Log.Roster) {
 		status.AddWarning(fmt.Errorf("registrar %s has a copy of the history, and does not answer; start it, or another in its place", m.Name))
 	}
 	for _, other := range v.others {
@@ -80,12 +80,12 @@ func (s *Store) isReady() bool {
 	}
 	// A voter is ready after its first successful write, or if no write can succeed until more registrars start.
 	if state.IsVoter() {
-		cannotElect := !v.works(state.Roster) && v.hasAll()
-		leadsTooFew := state.leads() && len(v.all()) < v.needed()
+		cannotElect := !v.canHaveLeader(state.Roster) && v.allAnswered()
+		leadsTooFew := state.leads() && len(v.all()) < v.votersNeeded()
 		return s.records.state().hasServed || cannotElect || leadsTooFew
 	}
 	// If there never was a group (Generation is zero), and too few registrars run to found one, the next registrar must
 	// be allowed to start.
 	_, isFounding := v.founding()
-	return !isFounding && state.Generation == 0 && v.hasAll()
+	return !isFounding && state.Generation == 0 && v.allAnswered()
 }

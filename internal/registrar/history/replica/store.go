@@ -99,7 +99,7 @@ func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
 	// Flushing needs a leader. Errors are ignored, because nodes repeat the reports that were not confirmed.
-	if n := s.member(); n != nil && n.state().leader != 0 {
+	if n := s.runningNode(); n != nil && n.state().leader != 0 {
 		_ = s.records.Await(ctx, nil) // Nodes repeat what was not confirmed.
 		_ = s.events.Await(ctx, nil)
 		n.handOver(ctx)
@@ -118,8 +118,8 @@ func (s *Store) Close() error {
 	return s.file.Close()
 }
 
-// member returns this registrar's Raft node, or nil if none was started or the last one stopped.
-func (s *Store) member() *node {
+// runningNode returns this registrar's Raft node, or nil if none was started or the last one stopped.
+func (s *Store) runningNode() *node {
 	if n := s.node.Load(); n != nil && n.life.Err() == nil {
 		return n
 	}

@@ -23,8 +23,8 @@ const (
 	electionWait = 3 * time.Second
 )
 
-// isReadable reports whether the file is current after a round that has ended with err.
-func isReadable(err error) bool {
+// isFileCurrent reports whether the file is current after a round that has ended with err.
+func isFileCurrent(err error) bool {
 	return err == nil || errors.Is(err, store.ErrNotSaved)
 }
 
@@ -45,7 +45,9 @@ type health struct {
 }
 
 // isDown reports whether rounds have failed for longer than an election takes.
-func (h health) isDown() bool { return !isReadable(h.failure) && time.Since(h.since) >= electionWait }
+func (h health) isDown() bool {
+	return !isFileCurrent(h.failure) && time.Since(h.since) >= electionWait
+}
 
 func newSender() *sender {
 	return &sender{Box: outbox.New(maxWaiting), health: health{failure: errNoLeader, since: time.Now()}}
@@ -64,14 +66,14 @@ func (o *sender) round(flush func(*sender, []*store.Entry) error) error {
 	err := flush(o, entries)
 	o.mu.Lock()
 	// since is when the current outage began, or the last one ended.
-	if isReadable(err) != isReadable(o.failure) {
+	if isFileCurrent(err) != isFileCurrent(o.failure) {
 		o.since = time.Now()
 	}
 	o.failure = err
 	o.hasServed = o.hasServed || err == nil
 	o.mu.Unlock()
 	// An outage counts as down only after the time that an election takes. Until then, callers wait for a later round.
-	if isReadable(err) || o.state().isDown() {
+	if isFileCurrent(err) || o.state().isDown() {
 		finish(err)
 	}
 	return err
@@ -84,7 +86,7 @@ func (s *Store) deliver(o *sender) {
 	for s.life.Err() == nil {
 		// A change of leader or members during the round cuts the pause before the retry short.
 		change := s.changed.next()
-		if !isReadable(o.round(s.flush)) {
+		if !isFileCurrent(o.round(s.flush)) {
 			pause(s.life, retryPause, change)
 			continue
 		}
@@ -99,14 +101,14 @@ func (s *Store) deliver(o *sender) {
 }
 
 func (s *Store) leads() bool {
-	n := s.member()
+	n := s.runningNode()
 	return n != nil && n.state().leads()
 }
 
 // flush commits those of entries that the file lacks, in chunks, and removes all from the outbox o. It contacts the
 // leader even without entries, so after a success the file has all that was committed before the call (L1).
 func (s *Store) flush(o *sender, entries []*store.Entry) error {
-	n := s.member()
+	n := s.runningNode()
 	switch {
 	// A lone registrar's disk is failing. The file keeps the entries in memory and writes them when it can, so that
 	// work without an idempotency key can go on.
@@ -142,7 +144,7 @@ func (s *Store) flush(o *sender, entries []*store.Entry) error {
 func (s *Store) isAlone() bool {
 	state := s.nodeState()
 	hasNoPeers := state.IsAlone() || state.Generation == 0
-	return s.cfg.Group().needed() == 1 && hasNoPeers && !s.file.Status().IsUnreadable
+	return s.cfg.Group().votersNeeded() == 1 && hasNoPeers && !s.file.Status().IsUnreadable
 }
 
 // submit commits c, through the leader if n is a follower, and waits until n applies it. Without entries, it only waits
@@ -156,7 +158,7 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 		return n.commit(ctx, state.epoch, &c)
 	}
 	// Stop waiting when the leader or the term changes, which ends the epoch.
-	ctx, stop := within(ctx, state.epoch)
+	ctx, stop := withEpoch(ctx, state.epoch)
 	defer stop()
 	ctx, cancel := s.link.withTimeout(ctx, forwardTimeout)
 	defer cancel()
@@ -208,7 +210,7 @@ func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	err := s.senderFor(entries).Await(ctx, entries)
 	// Records of failed calls are only informative. So it is enough if a lone registrar with a failing disk has them in
 	// memory.
-	if len(entries) > 0 && entries[0].IsCall() && isReadable(err) {
+	if len(entries) > 0 && entries[0].IsCall() && isFileCurrent(err) {
 		return nil
 	}
 	return err

@@ -154,9 +154,9 @@ func TestClose_handsTheLeadOver(t *testing.T) {
 func TestStand_isOnlyForMembersThatHaveHadNoLeader(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
 		for _, r := range w.commit()[1:] {
-			n := r.member()
-			n.do(func() { _ = n.raft.ForgetLeader() }) // As during a handover. It never fails.
-			n.do(func() {
+			n := r.runningNode()
+			n.withRaft(func() { _ = n.raft.ForgetLeader() }) // As during a handover. It never fails.
+			n.withRaft(func() {
 				before := n.raft.BasicStatus().RaftState
 				n.campaign()
 				if after := n.raft.BasicStatus().RaftState; after != before {

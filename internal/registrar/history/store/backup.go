@@ -90,7 +90,7 @@ func WriteBackup(w io.Writer, b Backup, each func(b *Backup, yield func(*Entry) 
 	buffer, sum := bufio.NewWriterSize(w, 64<<10), sha256.New()
 	out := io.MultiWriter(buffer, sum)
 	write := func(f frame) error {
-		sealed := seal(f)
+		sealed := sealWithCRC(f)
 		_, err := out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(sealed))), sealed...))
 		return err
 	}
@@ -177,7 +177,7 @@ func (r *frameReader) frame() (f frame, err error) {
 	}
 	if n := binary.BigEndian.Uint32(data); n <= maxFrame {
 		// Return on a read error or an intact frame. A damaged one falls through.
-		if data, err = r.read(int(n)); err != nil || unseal(data, &f) {
+		if data, err = r.read(int(n)); err != nil || unsealWithCRC(data, &f) {
 			return f, err
 		}
 	}

@@ -35,17 +35,17 @@ func (t *txn) Bucket(name []byte) bucket {
 		return bucket{}
 	}
 	// Names are keys of the root bucket. A write may merge a page with its neighbors, so it validates those too.
-	bucket{t.Cursor().Bucket(), t.pages}.check(name, t.Writable())
+	bucket{t.Cursor().Bucket(), t.pages}.validatePath(name, t.Writable())
 	return bucket{t.Tx.Bucket(name), t.pages}
 }
 
 // root returns the first page of b. It is 0 for a small bucket, which was checked with the page that holds it.
 func (b bucket) root() uint64 { return uint64(b.bolt.Root()) }
 
-// check validates the pages on the path to key, because bbolt can crash or loop on damaged ones. With around, it
+// validatePath validates the pages on the path to key, because bbolt can crash or loop on damaged ones. With around, it
 // includes their neighbors. It returns the leaf, or nil for an inline bucket, which has no pages of its own. Damage
 // causes a panic, which the transaction returns as an error.
-func (b bucket) check(key []byte, around bool) page {
+func (b bucket) validatePath(key []byte, around bool) page {
 	if b.root() == 0 {
 		return nil
 	}
@@ -58,25 +58,25 @@ func (b bucket) Get(key []byte) []byte {
 	if b.bolt == nil {
 		return nil
 	}
-	b.check(key, pathOnly)
+	b.validatePath(key, pathOnly)
 	return b.bolt.Get(key)
 }
 
 func (b bucket) Put(key, value []byte) error {
-	b.check(key, pathOnly)
-	return damageIfBucket(b.bolt.Put(key, value))
+	b.validatePath(key, pathOnly)
+	return panicIfBucket(b.bolt.Put(key, value))
 }
 
 func (b bucket) Delete(key []byte) error {
-	b.check(key, withNeighbors)
-	return damageIfBucket(b.bolt.Delete(key))
+	b.validatePath(key, withNeighbors)
+	return panicIfBucket(b.bolt.Delete(key))
 }
 
-// damageIfBucket returns err, but panics if err says that a key names a bucket: only a damaged file has nested buckets.
+// panicIfBucket returns err, but panics if err says that a key names a bucket: only a damaged file has nested buckets.
 // The transaction returns the panic as an error.
-func damageIfBucket(err error) error {
+func panicIfBucket(err error) error {
 	if errors.Is(err, bolterrors.ErrIncompatibleValue) {
-		damage("a bucket has a bucket in place of a value")
+		panicDamaged("a bucket has a bucket in place of a value")
 	}
 	return err
 }
@@ -106,11 +106,11 @@ func (c *cursor) isInLeaf(key []byte) bool {
 	return bytes.Compare(key, c.leaf.key(0)) >= 0 && bytes.Compare(key, c.leaf.key(c.leaf.len()-1)) <= 0
 }
 
-// at validates the leaf of key and its neighbors, to which the cursor may move next, and returns its arguments. There
-// is nothing to do at the end of the bucket (a nil key), or within the leaf that was validated last.
-func (c *cursor) at(key, value []byte) (_, _ []byte) {
+// validateAround validates the leaf of key and its neighbors, to which the cursor may move next, and returns its
+// arguments. There is nothing to do at the end of the bucket (a nil key), or within the leaf that was validated last.
+func (c *cursor) validateAround(key, value []byte) (_, _ []byte) {
 	if key != nil && !c.isInLeaf(key) {
-		c.leaf = c.in.check(key, withNeighbors)
+		c.leaf = c.in.validatePath(key, withNeighbors)
 	}
 	return key, value
 }
@@ -122,19 +122,19 @@ func (c *cursor) Seek(key []byte) (_, _ []byte) {
 		return nil, nil
 	}
 	// Validate the pages before bbolt reads them, and again around the result, which may be in the next leaf.
-	c.at(key, nil)
-	return c.at(c.bolt.Seek(key))
+	c.validateAround(key, nil)
+	return c.validateAround(c.bolt.Seek(key))
 }
 
 func (c *cursor) First() (_, _ []byte) { return c.Seek([]byte{}) }
-func (c *cursor) Next() (_, _ []byte)  { return c.at(c.bolt.Next()) }
-func (c *cursor) Prev() (_, _ []byte)  { return c.at(c.bolt.Prev()) }
+func (c *cursor) Next() (_, _ []byte)  { return c.validateAround(c.bolt.Next()) }
+func (c *cursor) Prev() (_, _ []byte)  { return c.validateAround(c.bolt.Prev()) }
 
 // Last moves to the last key, after validating the pages that lead there. A small bucket is stored inline in its
 // parent, and has no pages (root 0).
 func (c *cursor) Last() (_, _ []byte) {
 	if c.in.root() != 0 {
-		c.in.pages.edge(c.in.root(), lastLeaf)
+		c.in.pages.validateEdge(c.in.root(), lastLeaf)
 	}
-	return c.at(c.bolt.Last())
+	return c.validateAround(c.bolt.Last())
 }

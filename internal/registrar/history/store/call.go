@@ -106,7 +106,7 @@ func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 		s.Words = append(s.Words, states)
 	}
 	// Ids begin with their time in milliseconds. The range ends after the millisecond of the earlier bound that is set.
-	s.From, s.To = FirstID(q.Since), newest
+	s.From, s.To = FirstID(q.Since), maxID
 	for _, end := range []time.Time{q.Until, bornOrZero(q.Before)} {
 		if to := FirstID(end.Add(time.Millisecond)); !end.IsZero() && isOlder(to, s.To) {
 			s.To = to
@@ -126,9 +126,9 @@ func bornOrZero(id identity.UUID) time.Time {
 // callKeywords returns the index keywords of the failed call e: one for each search term, and that of the empty term,
 // which lists all failed calls.
 func (e *Entry) callKeywords() []keyword {
-	all := []keyword{hashed(byCall, "")}
+	all := []keyword{hashedKeyword(byCall, "")}
 	for _, word := range e.CallWords() {
-		all = append(all, hashed(byCall, word))
+		all = append(all, hashedKeyword(byCall, word))
 	}
 	return all
 }
@@ -145,11 +145,11 @@ func (s *Store) Calls(q journal.RunQuery) (calls []journal.Run, more bool) {
 		for _, words := range within.Words {
 			var some []seeker
 			for _, word := range words {
-				some = append(some, t.seeker(hashed(byCall, word)))
+				some = append(some, t.seeker(hashedKeyword(byCall, word)))
 			}
 			sets = append(sets, anyOf(some...))
 		}
-		return allOf(append(sets, t.seeker(hashed(byCall, "")))...)
+		return allOf(append(sets, t.seeker(hashedKeyword(byCall, "")))...)
 	}
 	is := func(e *Entry) bool { return e.IsCall() && q.Selects(new(e.Call())) }
 	// mayBe picks the candidates among the unwritten entries, which no index has.

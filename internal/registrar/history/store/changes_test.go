@@ -12,7 +12,7 @@ func (s *Store) Changes(after uint64, limit int) (changes []Change, last uint64,
 	last = after
 	err = s.readFile(s.File(), func(t *txn) {
 		c := t.Bucket(bucketChanges).Cursor()
-		for k, v := c.Seek(number(after + 1)); k != nil && len(changes) < limit; k, v = c.Next() {
+		for k, v := c.Seek(uint64Bytes(after + 1)); k != nil && len(changes) < limit; k, v = c.Next() {
 			changes = append(changes, Change{ID: identity.UUID(v), Version: binary.BigEndian.Uint32(v[len(identity.UUID{}):])})
 			last = binary.BigEndian.Uint64(k)
 		}

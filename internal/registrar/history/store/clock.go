@@ -10,7 +10,7 @@ type moment int64
 
 const (
 	firstMoment moment = 1 << 42 // That of a new file. It leaves room for entries that are older.
-	never       moment = 1 << 62 // The moment of an entry that does not age.
+	neverAges   moment = 1 << 62 // The moment of an entry that does not age.
 
 	maxJumps = 128
 )

@@ -249,7 +249,7 @@ func TestScrub_dropsAChangeThatNoEntryNames(t *testing.T) {
 		e := ended("alice", 1)
 		s, _, _ := openWith(t, fileWith(t, e))
 		check(t, s.writeAndApply(t.Context(), nil, func(tx *txn) error {
-			return tx.Bucket(bucketChanges).Put(number(1), changeValue(e.ID(), 1))
+			return tx.Bucket(bucketChanges).Put(uint64Bytes(1), changeValue(e.ID(), 1))
 		}))
 		check(t, s.Close())
 		s = open(t, s.cfg)

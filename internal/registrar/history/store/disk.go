@@ -41,12 +41,12 @@ func (f *file) lacksRoom(err error) bool {
 	if err == nil || f.broken.Load() != nil {
 		return false
 	}
-	return isFull(err) || isFull(f.probe())
+	return isFull(err) || isFull(f.probeGrowth())
 }
 
-// probe tests whether the file can grow, by writing zeros behind its last page. Only the writer calls it, so bbolt does
-// not use that space meanwhile. It asks for twice the size of the largest transaction.
-func (f *file) probe() error {
+// probeGrowth tests whether the file can grow, by writing zeros behind its last page. Only the writer calls it, so
+// bbolt does not use that space meanwhile. It asks for twice the size of the largest transaction.
+func (f *file) probeGrowth() error {
 	end := f.space().size
 	// The size is zero if the file cannot be read.
 	if end == 0 {
@@ -133,16 +133,16 @@ func (f *file) noteFailure(err error) {
 	switch {
 	case f.fullSince == 0:
 		f.fullSince = now
-	case now.since(f.fullSince) >= fullGrace || f.ceiling.Load() > 0:
+	case now.since(f.fullSince) >= fullGrace || f.fullDiskLimit.Load() > 0:
 		// A file below minCeiling is not what fills the disk, so it need not shrink further.
-		f.ceiling.Store(max(f.space().used, minCeiling))
+		f.fullDiskLimit.Store(max(f.space().used, minCeiling))
 	}
 }
 
 // isFragmented reports whether a write has failed with err although the file, which cannot grow, has many free pages.
 // bbolt needs adjacent pages for a leaf, and a leaf may have four large bodies.
 func (f *file) isFragmented(err error) bool {
-	if f.ceiling.Load() == 0 || !f.lacksRoom(err) {
+	if f.fullDiskLimit.Load() == 0 || !f.lacksRoom(err) {
 		return false
 	}
 	s := f.space()

@@ -83,7 +83,7 @@ func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	case e == nil:
 		return false, err
 	case s.class == openArgs || s.class == output:
-		return false, t.strip(s.id)
+		return false, t.deleteBody(s.id)
 	// Indexing the entry again moves it to the unprotected class plain.
 	case s.class == keyed && e.Claim == nil:
 		return false, t.addToUsage(e)
@@ -226,7 +226,7 @@ func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 			return nil
 		// A body larger than a page frees room by itself, so the entry can stay.
 		case size > t.pages.size:
-			err = t.strip(ids[i])
+			err = t.deleteBody(ids[i])
 		default:
 			u := t.usage(e.owner())
 			t.noteEviction(&u, e.stamp)

@@ -39,10 +39,10 @@ type file struct {
 	wake      chan<- struct{} // Signals the writer.
 	fullSince moment          // When the disk became full, or zero. It belongs to the writer.
 
-	reads   atomic.Int64                // Of entries, since the pages were last released.
-	ceiling atomic.Int64                // The limit that a full disk sets, or zero.
-	broken  atomic.Pointer[brokenError] // Set once damage was met.
-	isStuck atomic.Bool                 // bbolt has panicked, and may hold its locks forever.
+	reads         atomic.Int64                // Of entries, since the pages were last released.
+	fullDiskLimit atomic.Int64                // The limit that a full disk sets, or zero.
+	broken        atomic.Pointer[brokenError] // Set once damage was met.
+	isStuck       atomic.Bool                 // bbolt has panicked, and may hold its locks forever.
 
 	mu     sync.Mutex // Guards what follows.
 	state  state
@@ -87,9 +87,9 @@ func (e newerError) Error() string {
 	return fmt.Sprintf("it has format %d of a later release, and this one reads format %d", int64(e), Format)
 }
 
-// guard calls do. If the file is damaged, a check or bbolt panics, or a read of the mapping faults; guard returns that
-// as an error. After that, the file counts as broken, and all further calls fail at once.
-func (f *file) guard(do func() error) (err error) {
+// recoverDamage calls do. If the file is damaged, a check or bbolt panics, or a read of the mapping faults; that is
+// returned as an error. After that, the file counts as broken, and all further calls fail at once.
+func (f *file) recoverDamage(do func() error) (err error) {
 	if broken := f.broken.Load(); broken != nil {
 		return broken
 	}
@@ -129,7 +129,7 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 	info, err := f.handle.Stat()
 	if err == nil {
 		// If a damaged file was set aside in dir, a new file must salvage its entries.
-		err = f.guard(func() error { return f.open(info, !f.temporary && mayHaveData(filepath.Join(dir, damagedName))) })
+		err = f.recoverDamage(func() error { return f.open(info, !f.temporary && mayHaveData(filepath.Join(dir, damagedName))) })
 	}
 	if err == nil {
 		return f, nil
@@ -173,7 +173,7 @@ func (f *file) open(info fs.FileInfo, replacesDamaged bool) (err error) {
 			isNew = true
 			return nil
 		}
-		return f.check(t)
+		return f.loadMeta(t)
 	})
 	if err == nil && isNew {
 		err = f.create(replacesDamaged)
@@ -185,8 +185,8 @@ func (f *file) open(info fs.FileInfo, replacesDamaged bool) (err error) {
 // isSystemError reports whether err comes from a system call.
 func isSystemError(err error) bool { return errors.As(err, new(syscall.Errno)) }
 
-// check verifies that the file is a history in a known format with all required buckets, and loads its id and state.
-func (f *file) check(t *txn) error {
+// loadMeta verifies that the file is a history in a known format with all required buckets, and loads its id and state.
+func (f *file) loadMeta(t *txn) error {
 	if t.Bucket(bucketMeta).bolt == nil {
 		return &brokenError{"it is no history"}
 	}
@@ -218,7 +218,7 @@ func (f *file) create(replacesDamaged bool) error {
 	// The file's own clock starts at firstMoment, far above zero, to leave room for older entries that are copied in.
 	// Offset converts it to Unix milliseconds. The counts of runs cover all ids below Tallied, so the highest id says
 	// that nothing is left to count.
-	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, IsSalvaging: replacesDamaged, Tallied: newest}
+	f.state = state{Clock: clock{Now: firstMoment, Offset: now - int64(firstMoment)}, Since: firstMoment, IsSalvaging: replacesDamaged, Tallied: maxID}
 	return f.update(func(t *txn) error {
 		for _, name := range buckets {
 			if _, err := t.CreateBucket(name); err != nil {
@@ -266,7 +266,7 @@ func (f *file) update(write func(*txn) error) error {
 		// By this id, the next start sees whether an earlier release wrote to the file without updating the state.
 		t.state.Tx = t.ID()
 		next = t.state
-		return t.Bucket(bucketMeta).Put(metaState, seal(next))
+		return t.Bucket(bucketMeta).Put(metaState, sealWithCRC(next))
 	})
 	if err == nil {
 		f.setState(next)
@@ -299,14 +299,14 @@ func (t *txn) prepare() error {
 // the unreadable entries for repair, and releases the mapped pages if enough were read, to keep resident memory low.
 func (f *file) run(begin func(func(*bolt.Tx) error) error, do func(*txn) error) error {
 	t := new(txn)
-	err := f.guard(func() error {
+	err := f.recoverDamage(func() error {
 		return begin(func(tx *bolt.Tx) error {
 			t.Tx = tx
 			t.pages = mappedPages(tx)
 			t.state = f.snapshot()
 			// Recover inside the transaction too. If bbolt saw the panic, it would read the damaged file again to roll
 			// back.
-			return f.guard(func() error { return do(t) })
+			return f.recoverDamage(func() error { return do(t) })
 		})
 	})
 	// true marks an entry as damaged, rather than dropped before it was written.
@@ -324,7 +324,7 @@ func (f *file) run(begin func(func(*bolt.Tx) error) error, do func(*txn) error) 
 // which drops them when it needs the room. Otherwise the process would seem to grow to the size of the file.
 func (f *file) release() {
 	f.reads.Store(0)
-	_ = f.guard(func() error { // A failure shows at the next read.
+	_ = f.recoverDamage(func() error { // A failure shows at the next read.
 		// The transaction keeps the mapping in place.
 		return f.db.View(func(tx *bolt.Tx) error { releasePages(f.db.Info().Data, tx.Size()); return nil })
 	})

@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// newest is above every id.
-var newest = identity.UUID(bytes.Repeat([]byte{0xff}, len(identity.UUID{})))
+// maxID is above every id.
+var maxID = identity.UUID(bytes.Repeat([]byte{0xff}, len(identity.UUID{})))
 
 // A seeker returns the newest id of a set that is older than before, and false if there is none.
 type seeker func(before identity.UUID) (identity.UUID, bool)
@@ -30,7 +30,7 @@ func (t *txn) seeker(of keyword) seeker {
 	}
 	c := t.index(of).Cursor()
 	return func(before identity.UUID) (identity.UUID, bool) {
-		k, _ := c.Seek(row(of, before))
+		k, _ := c.Seek(indexRow(of, before))
 		if k == nil {
 			k, _ = c.Last()
 		} else {
@@ -59,7 +59,7 @@ func among(ids []identity.UUID) seeker {
 // anyOf returns the seeker for the union of sets. A seeker returns the newest id of its set that is older than before.
 // Each set's answer is cached until before reaches it, so before must never rise from one call to the next.
 func anyOf(sets ...seeker) seeker {
-	next := slices.Repeat([]identity.UUID{newest}, len(sets)) // The last answer of each set; zero after its end.
+	next := slices.Repeat([]identity.UUID{maxID}, len(sets)) // The last answer of each set; zero after its end.
 	return func(before identity.UUID) (best identity.UUID, ok bool) {
 		for i, seek := range sets {
 			if !isOlder(next[i], before) {
@@ -128,7 +128,7 @@ func (s *Store) find(q search) (found []*Entry, more bool) {
 		// q.in yields the candidates from the file's indexes. They are visited from q.to (zero for no bound) down to
 		// q.from.
 		seek := anyOf(among(ids), q.in(t))
-		for id, ok := seek(cmp.Or(q.to, newest)); ok && !isOlder(id, q.from); id, ok = seek(id) {
+		for id, ok := seek(cmp.Or(q.to, maxID)); ok && !isOlder(id, q.from); id, ok = seek(id) {
 			if e := Merge(t.get(id, headOnly), waiting[id].withoutBody()); e != nil && q.is(e) {
 				if more = len(found) == q.limit; more {
 					return
@@ -195,7 +195,7 @@ func (t *txn) ending(id string) seeker {
 	case !ok:
 		return anyOf()
 	// All four bytes are given, so prefix is a whole keyword.
-	case len(prefix) == len(endKeyword(newest)):
+	case len(prefix) == len(endKeyword(maxID)):
 		return t.seeker(prefix)
 	default:
 		return t.startingWith(prefix, maxMatches)
@@ -208,7 +208,7 @@ func (t *txn) startingWith(prefix keyword, limit int) seeker {
 	c := t.index(prefix).Cursor()
 	for k, _ := c.Seek([]byte(prefix)); bytes.HasPrefix(k, []byte(prefix)) && len(ids) < limit; k, _ = c.Next() {
 		// Each index row ends with the id of its entry.
-		ids = append(ids, identity.UUID(k[len(k)-len(newest):]))
+		ids = append(ids, identity.UUID(k[len(k)-len(maxID):]))
 	}
 	return among(ids)
 }
@@ -226,7 +226,7 @@ func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*En
 func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
 	// in yields the candidates in the file, mayBe picks those in memory, and is decides on each.
 	within := search{
-		in: func(t *txn) seeker { return t.runs(&q, roots...) }, from: FirstID(q.Since), to: cmp.Or(q.Before, newest), limit: q.Limit,
+		in: func(t *txn) seeker { return t.runs(&q, roots...) }, from: FirstID(q.Since), to: cmp.Or(q.Before, maxID), limit: q.Limit,
 		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || idtext.EndsWith(e.ID(), q.ID)) },
 		is:    func(e *Entry) bool { return e.Record != nil && selects(e) },
 	}
@@ -255,7 +255,7 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 		isOpen := state == journal.RunQueued || state == journal.RunRunning
 		switch mayBeUnknown := slices.Contains(states, journal.RunUnknown); {
 		case slices.Contains(states, state) && (isOpen || !q.Active), state == journal.RunRunning && mayBeUnknown:
-			inState = append(inState, t.seeker(hashed(byState, state)))
+			inState = append(inState, t.seeker(hashedKeyword(byState, state)))
 		case state == journal.RunQueued && mayBeUnknown:
 			// Only a queued run that a node has can be unknown. The index by node omits those that wait at the
 			// registrars.
@@ -269,10 +269,10 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 		sets = append(sets, t.seeker(owners[len(owners)-1]))
 	}
 	if q.Label != "" {
-		sets = append(sets, t.seeker(hashed(byLabel, q.Label)))
+		sets = append(sets, t.seeker(hashedKeyword(byLabel, q.Label)))
 	}
 	if q.Batch != (identity.UUID{}) {
-		sets = append(sets, t.seeker(hashed(byBatch, string(q.Batch[:]))))
+		sets = append(sets, t.seeker(hashedKeyword(byBatch, string(q.Batch[:]))))
 	}
 	if q.Tree != (identity.UUID{}) {
 		sets = append(sets, t.trees(q.Tree))
@@ -291,7 +291,7 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 func (t *txn) trees(roots ...identity.UUID) seeker {
 	sets := []seeker{among(slices.Clone(roots))}
 	for _, root := range roots {
-		sets = append(sets, t.seeker(hashed(byTree, string(root[:]))))
+		sets = append(sets, t.seeker(hashedKeyword(byTree, string(root[:]))))
 	}
 	return anyOf(sets...)
 }
@@ -315,7 +315,7 @@ func Explains(id string) func(*Entry) bool {
 // after the entry's last change. The index has only a short hash, so each candidate's key is compared.
 func (s *Store) WithKey(key journal.Hash) []*Entry {
 	found, _ := s.find(search{
-		in: func(t *txn) seeker { return t.seeker(hashed(byKey, string(key[:]))) }, limit: maxMatches,
+		in: func(t *txn) seeker { return t.seeker(hashedKeyword(byKey, string(key[:]))) }, limit: maxMatches,
 		is: func(e *Entry) bool {
 			isItsRun := e.Record != nil && e.Record.Key == key
 			isItsClaim := e.Claim != nil && e.Claim.Key == key && !e.Released
@@ -339,8 +339,8 @@ func (s *Store) Holder(key journal.Hash) (holder *journal.Claim) {
 		}
 	}
 	s.file.Load().view(func(t *txn) {
-		seek := t.seeker(hashed(byKey, string(key[:])))
-		for id, ok := seek(newest); ok; id, ok = seek(id) {
+		seek := t.seeker(hashedKeyword(byKey, string(key[:])))
+		for id, ok := seek(maxID); ok; id, ok = seek(id) {
 			// The read serves only to record an unreadable entry in t.damaged.
 			t.get(id, headOnly)
 		}

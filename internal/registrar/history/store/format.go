@@ -65,7 +65,7 @@ type header struct {
 const headerSize = 20
 
 func (h header) bytes() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(number(h.change), h.version), math.MaxInt64)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(uint64Bytes(h.change), h.version), math.MaxInt64)
 }
 
 // headerOf decodes the header that precedes a stored entry: the number of its last change (8 bytes) and its version
@@ -77,7 +77,7 @@ func headerOf(value []byte) header {
 	return header{binary.BigEndian.Uint64(value), binary.BigEndian.Uint32(value[8:])}
 }
 
-func number(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+func uint64Bytes(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 // A body is the large part of a record.
 type body struct {
@@ -106,14 +106,14 @@ func Marshal(v any) []byte { return must.Get(encoder.Marshal(v)) }
 // Unmarshal is the reverse of [Marshal].
 func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 
-// seal encodes v after a checksum. bbolt has none for its values.
-func seal(v any) []byte {
+// sealWithCRC encodes v after a checksum. bbolt has none for its values.
+func sealWithCRC(v any) []byte {
 	data := Marshal(v)
 	return append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(data)), data...)
 }
 
-// unseal is the reverse of seal. It reports false if data is damaged.
-func unseal(data []byte, v any) bool {
+// unsealWithCRC is the reverse of sealWithCRC. It reports false if data is damaged.
+func unsealWithCRC(data []byte, v any) bool {
 	return len(data) > 4 && binary.BigEndian.Uint32(data) == crc32.ChecksumIEEE(data[4:]) && Unmarshal(data[4:], v) == nil
 }
 
@@ -136,7 +136,7 @@ func (t *txn) meta(key []byte) int64 {
 }
 
 func (t *txn) setMeta(key []byte, n int64) error {
-	return t.Bucket(bucketMeta).Put(key, number(uint64(n)))
+	return t.Bucket(bucketMeta).Put(key, uint64Bytes(uint64(n)))
 }
 
 func (t *txn) header(id identity.UUID) header {
@@ -155,11 +155,11 @@ type stored struct {
 // id of the entry.
 func decode(key, value []byte) *stored {
 	e := new(stored)
-	if len(value) < headerSize || !unseal(value[headerSize:], e) || !e.IsValid() {
+	if len(value) < headerSize || !unsealWithCRC(value[headerSize:], e) || !e.IsValid() {
 		return nil
 	}
 	// An event's id is derived from its time, whose milliseconds are the first six bytes.
-	if e.Event != nil && len(key) == len(newest) && [6]byte(key) != [6]byte(new(e.ID())[:]) {
+	if e.Event != nil && len(key) == len(maxID) && [6]byte(key) != [6]byte(new(e.ID())[:]) {
 		// Earlier releases made the key before the encoding rounded the time up into the next millisecond. Undo that.
 		e.Event.Time = e.Event.Time.Add(-time.Microsecond)
 	}
@@ -174,7 +174,7 @@ func decode(key, value []byte) *stored {
 // without setting HasBody.
 func (e *stored) addBody(sealed []byte) bool {
 	var b body
-	if (sealed != nil || e.HasBody) && !unseal(sealed, &b) {
+	if (sealed != nil || e.HasBody) && !unsealWithCRC(sealed, &b) {
 		return false
 	}
 	b.putInto(e.Record)
@@ -241,9 +241,9 @@ func (t *txn) load(id identity.UUID, whole bool) *item {
 	return found
 }
 
-// packed returns the named bucket, set to fill its pages to 90% instead of half. That suits buckets whose new keys
+// denseBucket returns the named bucket, set to fill its pages to 90% instead of half. That suits buckets whose new keys
 // mostly follow the old ones. A bucket that does not exist reads as empty.
-func (t *txn) packed(name []byte) bucket {
+func (t *txn) denseBucket(name []byte) bucket {
 	b := t.Bucket(name)
 	if b.bolt != nil {
 		b.bolt.FillPercent = 0.9
@@ -261,7 +261,7 @@ func (t *txn) index(of keyword) bucket {
 	if of.isScattered() {
 		return t.Bucket(bucketIDs)
 	}
-	return t.packed(bucketLists)
+	return t.denseBucket(bucketLists)
 }
 
-func row(of keyword, id identity.UUID) []byte { return append([]byte(of), id[:]...) }
+func indexRow(of keyword, id identity.UUID) []byte { return append([]byte(of), id[:]...) }

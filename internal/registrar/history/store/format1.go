@@ -54,7 +54,7 @@ func (r Register) Decided() (entries []*Entry, mustHold bool) {
 // damaged, or the file may have lost its last transaction (S23).
 func (s *Store) Register() (r Register) {
 	s.file.Load().view(func(t *txn) {
-		if t.state.MayLackLast || !unseal(t.Bucket(bucketElection).Get(keyRegister), &r) {
+		if t.state.MayLackLast || !unsealWithCRC(t.Bucket(bucketElection).Get(keyRegister), &r) {
 			r = Register{}
 		}
 	})

@@ -25,7 +25,7 @@ func FuzzStored_isReadAgainUnderItsID(f *testing.F) {
 		if e.Event != nil {
 			key = nil // Its id has its time, which the encoding rounds.
 		}
-		if decode(key, append(header{}.bytes(), seal(e)...)) == nil {
+		if decode(key, append(header{}.bytes(), sealWithCRC(e)...)) == nil {
 			t.Errorf("%+v counts as damaged once it is written", e)
 		}
 	})

@@ -35,7 +35,7 @@ const (
 	byNote   = "t" // Nothing. Its entries are the notes that are not released.
 )
 
-func hashed(kind, text string) keyword {
+func hashedKeyword(kind, text string) keyword {
 	sum := sha256.Sum256([]byte(text))
 	return keyword(kind + string(sum[:6]))
 }
@@ -45,7 +45,7 @@ func hashed(kind, text string) keyword {
 func ownerKeywords(name string) (all []keyword) {
 	parts := strings.SplitN(name, "/", 3)
 	for n := range min(len(parts), 2) {
-		all = append(all, hashed(byOwner, strings.Join(parts[:n+1], "/")))
+		all = append(all, hashedKeyword(byOwner, strings.Join(parts[:n+1], "/")))
 	}
 	return all
 }
@@ -98,22 +98,22 @@ func (e *Entry) keywords() (all []keyword) {
 	switch {
 	case e.Record != nil:
 		r := &e.Record.Run
-		all = append(ownerKeywords(r.By), hashed(byState, e.State()), endKeyword(r.ID))
+		all = append(ownerKeywords(r.By), hashedKeyword(byState, e.State()), endKeyword(r.ID))
 		if r.Label != "" {
-			all = append(all, hashed(byLabel, r.Label))
+			all = append(all, hashedKeyword(byLabel, r.Label))
 		}
 		if r.Batch != (identity.UUID{}) {
-			all = append(all, hashed(byBatch, string(r.Batch[:])))
+			all = append(all, hashedKeyword(byBatch, string(r.Batch[:])))
 		}
 		for _, id := range r.Ancestors.IDs() {
-			all = append(all, hashed(byTree, string(id[:])))
+			all = append(all, hashedKeyword(byTree, string(id[:])))
 		}
 		// Only an unfinished run on a node has this keyword.
 		if on := e.nodeKeyword(); on != "" {
 			all = append(all, on)
 		}
 		if key := e.Record.Key; key != (journal.Hash{}) {
-			all = append(all, hashed(byKey, string(key[:])))
+			all = append(all, hashedKeyword(byKey, string(key[:])))
 		}
 	case e.Event != nil:
 		for _, id := range Subjects(e.Event) {
@@ -130,7 +130,7 @@ func (e *Entry) keywords() (all []keyword) {
 		all = []keyword{cancelKeyword(e.Cancel.Node.UUID)}
 	// The only kind left is the claim of an idempotency key.
 	case !e.Released:
-		all = []keyword{hashed(byKey, string(e.Claim.Key[:])), claimKeyword(e.Claim.Run)}
+		all = []keyword{hashedKeyword(byKey, string(e.Claim.Key[:])), claimKeyword(e.Claim.Run)}
 	}
 	return all
 }

@@ -92,7 +92,7 @@ func (s *Store) Log() (l Log) {
 			return
 		}
 		l.File = f.id
-		if !unseal(t.Bucket(bucketMeta).Get(metaLog), &l.LogState) {
+		if !unsealWithCRC(t.Bucket(bucketMeta).Get(metaLog), &l.LogState) {
 			l.Member = 0
 			// Without the state, none of the stored log entries can be used.
 			l.unreadable = t.countLogged()
@@ -105,11 +105,11 @@ func (s *Store) Log() (l Log) {
 			// An entry is stored in pieces, whose keys begin with its index.
 			var sealed []byte
 			c := t.Bucket(bucketLog).Cursor()
-			for k, v := c.Seek(number(index)); bytes.HasPrefix(k, number(index)); k, v = c.Next() {
+			for k, v := c.Seek(uint64Bytes(index)); bytes.HasPrefix(k, uint64Bytes(index)); k, v = c.Next() {
 				sealed = append(sealed, v...)
 			}
 			var e LogEntry
-			if !unseal(sealed, &e) || e.Index != index {
+			if !unsealWithCRC(sealed, &e) || e.Index != index {
 				l.Member = 0
 				l.unreadable++
 			}
@@ -206,9 +206,9 @@ func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes
 
 // saveLog writes the state and the entries of l. It first deletes the entries that are applied, and those that l replaces.
 func (t *txn) saveLog(l Log) (err error) {
-	b := t.packed(bucketLog)
+	b := t.denseBucket(bucketLog)
 	// Stored entries in [first, end) stay. l.Entries begin at end, and reach to l.Last.
-	first, end := number(l.Applied+1), number(l.Last+1-uint64(len(l.Entries)))
+	first, end := uint64Bytes(l.Applied+1), uint64Bytes(l.Last+1-uint64(len(l.Entries)))
 	var obsolete [][]byte
 	c := b.Cursor()
 	for k, _ := c.First(); k != nil && bytes.Compare(k, first) < 0; k, _ = c.Next() {
@@ -224,12 +224,12 @@ func (t *txn) saveLog(l Log) (err error) {
 	// piece.
 	for _, e := range l.Entries {
 		n := uint32(0)
-		for piece := range slices.Chunk(seal(e), logPiece) {
-			err = cmp.Or(err, b.Put(binary.BigEndian.AppendUint32(number(e.Index), n), piece))
+		for piece := range slices.Chunk(sealWithCRC(e), logPiece) {
+			err = cmp.Or(err, b.Put(binary.BigEndian.AppendUint32(uint64Bytes(e.Index), n), piece))
 			n++
 		}
 	}
-	return cmp.Or(err, t.Bucket(bucketMeta).Put(metaLog, seal(l.LogState)))
+	return cmp.Or(err, t.Bucket(bucketMeta).Put(metaLog, sealWithCRC(l.LogState)))
 }
 
 // Leave takes the file out of its Raft group for good, by clearing its member id. It applies what is left in its log,

@@ -183,7 +183,7 @@ func withoutLog(tx *bolt.Tx) error { return tx.DeleteBucket(bucketLog) }
 func withBadLogState(tx *bolt.Tx) error { return tx.Bucket(bucketMeta).Put(metaLog, []byte("damaged")) }
 
 func withBadCommit(tx *bolt.Tx) error {
-	return tx.Bucket(bucketLog).Put(append(number(6), 0, 0, 0, 0), []byte("damaged"))
+	return tx.Bucket(bucketLog).Put(append(uint64Bytes(6), 0, 0, 0, 0), []byte("damaged"))
 }
 
 func TestSalvage_S16_countsWhatTheLogLacks(t *testing.T) {

@@ -52,7 +52,7 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 		isBusy, failure = c.stepScrub(f)
 	}
 	// Runs are counted up to the id Tallied. The signal brings the writer back for the next step.
-	if !isBusy && failure == nil && f.snapshot().Tallied != newest {
+	if !isBusy && failure == nil && f.snapshot().Tallied != maxID {
 		failure = f.update((*txn).tallyMore)
 		chans.Signal(s.wake)
 	}
@@ -66,7 +66,7 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 			}
 			// Writes fail, and an earlier release's file still lacks the index that expiry needs, so remove entries
 			// without it. Unexpired ones may go only if the disk stays full and the file is large enough to matter.
-			return t.relieve(f.ceiling.Load() > 0 && f.used(t) > capacity(minCeiling), b)
+			return t.relieve(f.fullDiskLimit.Load() > 0 && f.used(t) > capacity(minCeiling), b)
 		})
 		isBusy = isBusy || more
 		if !isFailing && !more && err == nil {
@@ -117,8 +117,8 @@ func (c *maintenance) stepScrub(f *file) (isBusy bool, err error) {
 // afterExpiry runs once a minute, after expiry. It lifts the limit of a full disk that has room again, grows the reserve,
 // releases mapped pages, and gives up on entries that have long been damaged.
 func (s *Store) afterExpiry(f *file) error {
-	if f.ceiling.Load() > 0 && f.probe() == nil {
-		f.ceiling.Store(0)
+	if f.fullDiskLimit.Load() > 0 && f.probeGrowth() == nil {
+		f.fullDiskLimit.Store(0)
 	}
 	// The reserve is filler that is freed when the disk is full. If there is no room for it, entries may still fit.
 	_ = f.keepReserve()

@@ -128,7 +128,7 @@ func (s *Store) giveUp(f *file) error {
 			if e := t.load(ids[i], withBody); e == nil {
 				err = t.remove(ids[i], nil)
 			} else if e.hasDamagedBody {
-				err = t.strip(ids[i])
+				err = t.deleteBody(ids[i])
 			}
 		}
 		// The reads above recorded the damage again, which would put the ids back into the missing set.

@@ -52,7 +52,7 @@ func (s *Store) nodesOf(kind string) map[identity.UUID]bool {
 			node := identity.UUID(k[len(kind):])
 			nodes[node] = true
 			// A row is the kind, the node and an entry's id. Seek just past the highest row that this node can have.
-			k, _ = c.Seek(append(row(keyword(kind+string(node[:])), newest), 0))
+			k, _ = c.Seek(append(indexRow(keyword(kind+string(node[:])), maxID), 0))
 		}
 	})
 	return nodes

@@ -47,8 +47,8 @@ const (
 
 var native = binary.NativeEndian
 
-// damage panics with a [*brokenError], which [file.guard] returns.
-func damage(format string, args ...any) { panic(&brokenError{fmt.Sprintf(format, args...)}) }
+// panicDamaged panics with a [*brokenError], which [file.recoverDamage] returns.
+func panicDamaged(format string, args ...any) { panic(&brokenError{fmt.Sprintf(format, args...)}) }
 
 // survives calls do, and reports false if that panics because of a damaged page. Other panics pass through.
 func survives(do func()) (ok bool) {
@@ -63,7 +63,7 @@ func survives(do func()) (ok bool) {
 	return true
 }
 
-// pages reads the pages of a file. Its methods call [damage] for a page that is not valid.
+// pages reads the pages of a file. Its methods call [panicDamaged] for a page that is not valid.
 type pages struct {
 	read    func(at, n int64) []byte
 	size    int64           // Of a page.
@@ -79,7 +79,7 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 	p = &pages{read: func(at, n int64) []byte {
 		data := make([]byte, n)
 		if _, err := r.ReadAt(data, at); err != nil {
-			damage("%d bytes at %d cannot be read: %v", n, at, err)
+			panicDamaged("%d bytes at %d cannot be read: %v", n, at, err)
 		}
 		return data
 	}}
@@ -103,7 +103,7 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 		}
 	}
 	if meta == nil {
-		damage("it is no database")
+		panicDamaged("it is no database")
 	}
 	return p, meta
 }
@@ -112,13 +112,13 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 // may point. A page must carry its own id, and end within the file.
 func (p *pages) span(id uint64) (header []byte, length int64) {
 	if id < 2 || id >= p.count {
-		damage("page %d is outside the file", id)
+		panicDamaged("page %d is outside the file", id)
 	}
 	header = p.read(int64(id)*p.size, pageHeader)
 	// Bytes 12 to 15 of the header say over how many further pages this one extends.
 	overflow := uint64(native.Uint32(header[12:]))
 	if native.Uint64(header) != id || id+overflow >= p.count {
-		damage("page %d has a wrong header", id)
+		panicDamaged("page %d has a wrong header", id)
 	}
 	return header, int64(overflow+1) * p.size
 }
@@ -134,7 +134,7 @@ func (p *pages) freelist(meta []byte) (at, n int64) {
 		at, count = at+8, native.Uint64(p.read(int64(id)*p.size+at, 8))
 	}
 	if native.Uint16(header[8:]) != freelistPage || count > uint64(length-at)/8 {
-		damage("page %d is no list of free pages", id)
+		panicDamaged("page %d is no list of free pages", id)
 	}
 	return int64(id)*p.size + at, int64(count)
 }
@@ -143,14 +143,14 @@ func (p *pages) freelist(meta []byte) (at, n int64) {
 // be in ascending order and within the file.
 func (p *pages) checkStart(meta []byte) {
 	if p.count < native.Uint64(meta[metaEnd:]) {
-		damage("its end is missing")
+		panicDamaged("its end is missing")
 	}
 	at, n := p.freelist(meta)
 	// Each page number takes 8 bytes. Pages 0 and 1 are the meta pages, and are never free.
 	for list, last := p.read(at, 8*n), uint64(1); len(list) > 0; list = list[8:] {
 		id := native.Uint64(list)
 		if id <= last || id >= p.count {
-			damage("the list of free pages has page %d", id)
+			panicDamaged("the list of free pages has page %d", id)
 		}
 		last = id
 	}
@@ -168,11 +168,11 @@ func (p *pages) page(id uint64) page {
 	_, length := p.span(id)
 	// A damaged length must not cause a huge allocation.
 	if length > maxPage {
-		damage("page %d is too long", id)
+		panicDamaged("page %d is too long", id)
 	}
 	g := page(p.read(int64(id)*p.size, length))
 	if !g.isValid() {
-		damage("page %d is not valid", id)
+		panicDamaged("page %d is not valid", id)
 	}
 	// Only pages in bbolt's memory mapping are cached. A reader of the plain file has no cache, because its pages are
 	// copies, which would pile up in memory.
@@ -188,19 +188,19 @@ func (p *pages) descend(root uint64, key []byte, around bool) page {
 	g := p.page(root)
 	for depth := 0; !g.isLeaf(); depth++ {
 		if depth == maxDepth {
-			damage("the pages below page %d form a cycle", root)
+			panicDamaged("the pages below page %d form a cycle", root)
 		}
 		i := g.search(key)
 		if around && i > 0 {
-			p.below(g, i-1)
-			p.edge(g.child(i-1), lastLeaf)
+			p.validChild(g, i-1)
+			p.validateEdge(g.child(i-1), lastLeaf)
 		}
 		if around && i+1 < g.len() {
 			// A sibling with keys out of order could send a cursor back to earlier keys, in an endless loop.
-			p.below(g, i+1)
-			p.edge(g.child(i+1), firstLeaf)
+			p.validChild(g, i+1)
+			p.validateEdge(g.child(i+1), firstLeaf)
 		}
-		g = p.below(g, i)
+		g = p.validChild(g, i)
 	}
 	return g
 }
@@ -215,33 +215,33 @@ func (g page) encloses(i int, child page) bool {
 	return isLast || bytes.Compare(child.key(child.len()-1), g.key(i+1)) < 0
 }
 
-// below returns child i of the branch page g. It panics with a [*brokenError] if the child is empty, or has keys
+// validChild returns child i of the branch page g. It panics with a [*brokenError] if the child is empty, or has keys
 // outside the range that g gives it.
-func (p *pages) below(g page, i int) page {
+func (p *pages) validChild(g page, i int) page {
 	c := p.page(g.child(i))
 	if c.len() == 0 || !g.encloses(i, c) {
-		damage("page %d is in the wrong place", g.child(i))
+		panicDamaged("page %d is in the wrong place", g.child(i))
 	}
 	// This matters only if bbolt may write the page, and not in a salvage. bbolt looks for the page's first key in the
 	// branch. If that is not there, it adds a child, and the old one keeps pointing to a page that is now free.
 	if p.forBolt && !bytes.Equal(c.key(0), g.key(i)) {
-		damage("page %d does not begin with the key that its branch has", g.child(i))
+		panicDamaged("page %d does not begin with the key that its branch has", g.child(i))
 	}
 	return c
 }
 
-// edge validates the pages from root down to its first leaf, or its last one if last is set. It panics with a
+// validateEdge validates the pages from root down to its first leaf, or its last one if last is set. It panics with a
 // [*brokenError] on damage. No real tree is maxDepth deep, so that depth means a cycle.
-func (p *pages) edge(root uint64, last bool) {
+func (p *pages) validateEdge(root uint64, last bool) {
 	g := p.page(root)
 	for depth := 0; !g.isLeaf(); depth++ {
 		if depth == maxDepth {
-			damage("the pages below page %d form a cycle", root)
+			panicDamaged("the pages below page %d form a cycle", root)
 		}
 		if last {
-			g = p.below(g, g.len()-1)
+			g = p.validChild(g, g.len()-1)
 		} else {
-			g = p.below(g, 0)
+			g = p.validChild(g, 0)
 		}
 	}
 }

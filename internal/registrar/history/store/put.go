@@ -24,8 +24,8 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 	case e.Entry == old.entry():
 		return false, nil
 	case e.IsPinned():
-		e.stamp = never
-	case old != nil && old.stamp != never:
+		e.stamp = neverAges
+	case old != nil && old.stamp != neverAges:
 		e.stamp = max(e.stamp, old.stamp)
 	}
 	if e.Record != nil && !e.HasKey() {
@@ -127,23 +127,23 @@ func (t *txn) replace(old, e *item) (err error) {
 	head.Age = 0
 	if r := e.Record; r != nil && len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
 		head.HasBody = true
-		err = cmp.Or(err, t.packed(bucketBodies).Put(id[:], seal(body{r.Args, r.Result, r.Details, r.Output})))
+		err = cmp.Or(err, t.denseBucket(bucketBodies).Put(id[:], sealWithCRC(body{r.Args, r.Result, r.Details, r.Output})))
 	} else if r != nil {
 		// A run that claims a body and has none keeps loading as damaged, until a copy replaces it (S16).
 		head.HasBody = e.hasDamagedBody
 		if e.hasDamagedBody {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
 		}
-		err = cmp.Or(err, t.packed(bucketBodies).Delete(id[:]))
+		err = cmp.Or(err, t.denseBucket(bucketBodies).Delete(id[:]))
 	}
-	return cmp.Or(err, t.packed(bucketEntries).Put(id[:], append(h.bytes(), seal(head)...)), t.reindex(id, old.entry().keywords(), e.keywords()), t.addToUsage(e))
+	return cmp.Or(err, t.denseBucket(bucketEntries).Put(id[:], append(h.bytes(), sealWithCRC(head)...)), t.reindex(id, old.entry().keywords(), e.keywords()), t.addToUsage(e))
 }
 
 // logChange replaces the change old of an entry, and returns the number of the new one.
 func (t *txn) logChange(old uint64, id identity.UUID, version uint32) (uint64, error) {
-	b := t.packed(bucketChanges)
+	b := t.denseBucket(bucketChanges)
 	n := b.bolt.Sequence() + 1
-	return n, cmp.Or(b.bolt.SetSequence(n), t.dropChange(old, id), b.Put(number(n), changeValue(id, version)))
+	return n, cmp.Or(b.bolt.SetSequence(n), t.dropChange(old, id), b.Put(uint64Bytes(n), changeValue(id, version)))
 }
 
 func changeValue(id identity.UUID, version uint32) []byte {
@@ -153,8 +153,8 @@ func changeValue(id identity.UUID, version uint32) []byte {
 // dropChange deletes row n of the bucket changes, which has one row for each entry. n comes from the entry's header,
 // which has no checksum. So the row is deleted only if it really begins with id.
 func (t *txn) dropChange(n uint64, id identity.UUID) error {
-	if b := t.packed(bucketChanges); bytes.HasPrefix(b.Get(number(n)), id[:]) {
-		return b.Delete(number(n))
+	if b := t.denseBucket(bucketChanges); bytes.HasPrefix(b.Get(uint64Bytes(n)), id[:]) {
+		return b.Delete(uint64Bytes(n))
 	}
 	return nil
 }
@@ -164,12 +164,12 @@ func (t *txn) dropChange(n uint64, id identity.UUID) error {
 func (t *txn) reindex(id identity.UUID, old, next []keyword) (err error) {
 	for _, gone := range old {
 		if !slices.Contains(next, gone) {
-			err = cmp.Or(err, t.index(gone).Delete(row(gone, id)))
+			err = cmp.Or(err, t.index(gone).Delete(indexRow(gone, id)))
 		}
 	}
 	for _, added := range next {
 		if !slices.Contains(old, added) {
-			err = cmp.Or(err, t.index(added).Put(row(added, id), []byte{}))
+			err = cmp.Or(err, t.index(added).Put(indexRow(added, id), []byte{}))
 		}
 	}
 	return err
@@ -185,9 +185,9 @@ func (t *txn) remove(id identity.UUID, e *item) (err error) {
 	return cmp.Or(err, t.dropChange(t.header(id).change, id), t.Bucket(bucketBodies).Delete(id[:]), t.Bucket(bucketEntries).Delete(id[:]))
 }
 
-// strip deletes the arguments, result and output of the run id, and keeps its age. It reads them first, so that the
-// record can say which it lost. An absent or unreadable run is left alone.
-func (t *txn) strip(id identity.UUID) error {
+// deleteBody deletes the arguments, result and output of the run id, and keeps its age. It reads them first, so that
+// the record can say which it lost. An absent or unreadable run is left alone.
+func (t *txn) deleteBody(id identity.UUID) error {
 	e := t.load(id, withBody)
 	if e == nil {
 		return nil

@@ -96,7 +96,7 @@ const idsPerPage = 1024
 // Unsettled calls yield for each unfinished run, without its arguments and output, and for each note that the queue
 // still needs. It fails if the store's file no longer has the id file. No transaction is open while yield runs.
 func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*Entry)) error {
-	err := s.walk(file, []keyword{hashed(byState, journal.RunQueued), hashed(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
+	err := s.walk(file, []keyword{hashedKeyword(byState, journal.RunQueued), hashedKeyword(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
 		entries, err := s.Lookup(file, ids, false)
 		for _, e := range entries {
 			// The ids are only candidates, and a run may have ended meanwhile.
@@ -125,7 +125,7 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*E
 
 // Queued calls visit with ids that include those of all queued runs, some at a time, until it fails.
 func (s *Store) Queued(visit func([]identity.UUID) error) error {
-	return s.walk(s.File(), []keyword{hashed(byState, journal.RunQueued)}, visit)
+	return s.walk(s.File(), []keyword{hashedKeyword(byState, journal.RunQueued)}, visit)
 }
 
 // Hold puts the runs with these ids on hold if they are still queued, so that they wait for an operator to release
@@ -188,7 +188,7 @@ func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identi
 	unwritten := s.unwritten()
 	var from, last identity.UUID
 	// Stop at the highest id that exists now, so that new entries cannot prolong the walk.
-	err := s.readFile(file, func(t *txn) { last, _ = t.seeker(everything)(newest) })
+	err := s.readFile(file, func(t *txn) { last, _ = t.seeker(everything)(maxID) })
 	for err == nil {
 		var ids []identity.UUID
 		err = s.readFile(file, func(t *txn) {
@@ -217,8 +217,8 @@ func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identi
 // idsOf returns a page of the ids indexed under a keyword, from first to last inclusive. The key of an index row is the
 // keyword followed by the id.
 func (t *txn) idsOf(of keyword, first, last identity.UUID) (ids []identity.UUID) {
-	c, end := t.index(of).Cursor(), row(of, last)
-	for k, _ := c.Seek(row(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < idsPerPage; k, _ = c.Next() {
+	c, end := t.index(of).Cursor(), indexRow(of, last)
+	for k, _ := c.Seek(indexRow(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < idsPerPage; k, _ = c.Next() {
 		ids = append(ids, identity.UUID(k[len(of):]))
 	}
 	// The count of reads decides when mapped pages are released. Adjacent rows share pages, so 16 count as one.

@@ -86,8 +86,8 @@ func asEarlierRelease(t *testing.T, path string, entries []*Entry, gone ...*Entr
 			change, err := old.logChange(old.header(id).change, id, e.Version())
 			check(t, err)
 			check(t, old.reindex(id, old.get(id, false).keywords(), e.keywords()))
-			check(t, old.Bucket(bucketEntries).Put(id[:], append(header{change, e.Version()}.bytes(), seal(e.withoutBody())...)))
-			check(t, old.Bucket(bucketBodies).Put(id[:], seal(body{Result: e.Record.Result})))
+			check(t, old.Bucket(bucketEntries).Put(id[:], append(header{change, e.Version()}.bytes(), sealWithCRC(e.withoutBody())...)))
+			check(t, old.Bucket(bucketBodies).Put(id[:], sealWithCRC(body{Result: e.Record.Result})))
 		}
 		for _, e := range gone {
 			id := e.ID()

@@ -24,7 +24,7 @@ func TestReadDir_holdsWhatMayHaveBeenDecided(t *testing.T) {
 		file := s.Status().ID
 		register := &Register{Voters: 3, Decisions: Marshal([]*Entry{waiting(decided, 1)}), MustHold: mustHold}
 		err := s.writeAndApply(t.Context(), []*Entry{waiting(decided, 0), waiting(other, 0)}, func(tx *txn) error {
-			return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(register))
+			return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, sealWithCRC(register))
 		})
 		if err != nil || s.Close() != nil {
 			t.Fatal("the file is not written:", err)
@@ -45,7 +45,7 @@ func TestRestore_hasTheLastDecisionsInAFileOfFormat1(t *testing.T) {
 	s, run := open(t, Config{Dir: t.TempDir()}), waiting(1)
 	canceled := changed(run, func(_ *Entry, r *journal.Run) { r.State = journal.RunCanceled })
 	check(t, s.writeAndApply(t.Context(), []*Entry{run}, func(tx *txn) error {
-		return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, seal(Register{Voters: 1, Decisions: Marshal([]*Entry{canceled})}))
+		return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, sealWithCRC(Register{Voters: 1, Decisions: Marshal([]*Entry{canceled})}))
 	}))
 	check(t, s.Close())
 	dir, _ := restoredDir(t, must.Get(os.ReadFile(filepath.Join(s.cfg.Dir, FileName))))

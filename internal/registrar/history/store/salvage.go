@@ -50,7 +50,7 @@ func (w *damagedFile) root(name []byte) page {
 	value := w.buckets[string(name)]
 	switch {
 	case value == nil:
-		damage("it has no bucket %s", name)
+		panicDamaged("it has no bucket %s", name)
 	case native.Uint64(value) != 0:
 		return w.page(native.Uint64(value))
 	}
@@ -75,7 +75,7 @@ func (w *damagedFile) walk(ctx context.Context, g page, depth int, seen map[uint
 		case g.isLeaf():
 			yield(g.key(i), g.value(i))
 		// This also loads child. A damaged page panics, which is caught here.
-		case depth == maxDepth || seen[g.child(i)] || !survives(func() { child = w.below(g, i) }):
+		case depth == maxDepth || seen[g.child(i)] || !survives(func() { child = w.validChild(g, i) }):
 			lost++
 		default:
 			if !child.isLeaf() {
@@ -107,7 +107,7 @@ func (w *damagedFile) get(name, key []byte) (value []byte, ok bool) {
 
 // state returns the state that w has saved, and whether that is readable.
 func (w *damagedFile) state() (s state, ok bool) {
-	if sealed, _ := w.get(bucketMeta, metaState); !unseal(sealed, &s) {
+	if sealed, _ := w.get(bucketMeta, metaState); !unsealWithCRC(sealed, &s) {
 		return state{}, false
 	}
 	return s, true
@@ -214,7 +214,7 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 		return
 	}
 	var l Log
-	isKnown := unseal(sealed, &l.LogState)
+	isKnown := unsealWithCRC(sealed, &l.LogState)
 	if !isKnown {
 		l = Log{} // So nothing counts as committed.
 	}
@@ -227,7 +227,7 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 	var index []byte
 	lost := w.each(ctx, bucketLog, func(k, v []byte) {
 		if index == nil || !bytes.HasPrefix(k, index) {
-			index = bytes.Clone(k[:min(len(k), len(number(0)))])
+			index = bytes.Clone(k[:min(len(k), len(uint64Bytes(0)))])
 			pieces = append(pieces, nil)
 		}
 		pieces[len(pieces)-1] = append(pieces[len(pieces)-1], v...)
@@ -235,7 +235,7 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 	found := make(map[uint64]bool)
 	for _, sealed := range pieces {
 		var e LogEntry
-		if !unseal(sealed, &e) {
+		if !unsealWithCRC(sealed, &e) {
 			lost++
 			continue
 		}
@@ -323,10 +323,10 @@ func (s *Store) salvageKeys(ctx context.Context, w *damagedFile) {
 	var rows [][]byte
 	w.each(ctx, bucketIDs, func(k, _ []byte) {
 		// Skip the rows of other indexes. A key's row is the byte byKey, a hash, and the id of the entry.
-		if len(k) != len(row(hashed(byKey, ""), newest)) || string(k[:1]) != byKey {
+		if len(k) != len(indexRow(hashedKeyword(byKey, ""), maxID)) || string(k[:1]) != byKey {
 			return
 		}
-		value, ok := w.get(bucketEntries, k[len(k)-len(newest):])
+		value, ok := w.get(bucketEntries, k[len(k)-len(maxID):])
 		// An entry is lost if its page is unreadable (!ok) or it does not decode. An absent entry counts as lost only
 		// if the file is known to lack some.
 		mayHaveExisted := value != nil || w.lacksEntries
@@ -348,7 +348,7 @@ func (s *Store) salvageKeys(ctx context.Context, w *damagedFile) {
 func blockKeys(rows [][]byte) func(*txn) error {
 	return func(t *txn) (err error) {
 		for _, k := range rows {
-			if id := k[len(k)-len(newest):]; t.Bucket(bucketEntries).Get(id) == nil {
+			if id := k[len(k)-len(maxID):]; t.Bucket(bucketEntries).Get(id) == nil {
 				t.damaged = append(t.damaged, Change{ID: identity.UUID(id)})
 				err = cmp.Or(err, t.Bucket(bucketEntries).Put(id, header{}.bytes()), t.Bucket(bucketIDs).Put(k, []byte{}))
 			}

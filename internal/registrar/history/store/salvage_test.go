@@ -179,7 +179,7 @@ func TestStore_S15_beginsAnewAsSoonAsAReaderMeetsDamage(t *testing.T) {
 		pass(time.Second)
 		s.file.Load().view(func(tx *txn) {
 			if tx.Tx != nil {
-				damage("a page is wrong")
+				panicDamaged("a page is wrong")
 			}
 		})
 		synctest.Wait()

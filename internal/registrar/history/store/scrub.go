@@ -87,14 +87,14 @@ func (w *scrub) step(f *file) (isOver bool, err error) {
 // file's structure is damaged. isIndexed then panics with a [*brokenError].
 func (t *txn) isIndexed(key []byte) bool {
 	if len(key) != len(identity.UUID{}) {
-		damage("an entry has the key %x", key)
+		panicDamaged("an entry has the key %x", key)
 	}
 	id := identity.UUID(key)
 	e := t.load(id, true)
 	// The entry is unreadable, and load has recorded that. Decoding without the key shows whether it is only misplaced.
 	if e == nil {
 		if moved := decode(nil, t.Bucket(bucketEntries).Get(key)); moved != nil {
-			damage("entry %v has the key %x", moved.ID(), key)
+			panicDamaged("entry %v has the key %x", moved.ID(), key)
 		}
 		return true
 	}
@@ -107,7 +107,7 @@ func (t *txn) isIndexed(key []byte) bool {
 	// The body of a run, if there is one, has a slot of its own.
 	isBodyCounted := hasSlot(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil
 	return isBodyCounted && t.hasChangeRow(e) &&
-		!slices.ContainsFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, id)) == nil })
+		!slices.ContainsFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(indexRow(of, id)) == nil })
 }
 
 // hasChangeRow reports whether the stored header of e, and the row of the bucket changes that it names, have the
@@ -115,7 +115,7 @@ func (t *txn) isIndexed(key []byte) bool {
 func (t *txn) hasChangeRow(e *item) bool {
 	id := e.ID()
 	h := t.header(id)
-	return h.version == e.Version() && bytes.Equal(t.Bucket(bucketChanges).Get(number(h.change)), changeValue(id, h.version))
+	return h.version == e.Version() && bytes.Equal(t.Bucket(bucketChanges).Get(uint64Bytes(h.change)), changeValue(id, h.version))
 }
 
 // addRows adds the missing index rows of the entry with that key. If its header or its row in the bucket changes is
@@ -129,7 +129,7 @@ func (t *txn) addRows(key []byte) error {
 	if !t.hasChangeRow(e) && !t.load(e.ID(), true).hasDamagedBody {
 		return t.replace(nil, t.load(e.ID(), true))
 	}
-	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(row(of, e.ID())) != nil })
+	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(indexRow(of, e.ID())) != nil })
 	// Add the rows for search and eviction. If e is the claim of an idempotency key, its run gets that key too.
 	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.addToUsage(e), t.passKey(e))
 }
@@ -140,9 +140,9 @@ func (t *txn) addRows(key []byte) error {
 func (t *txn) isChangeUsed(key []byte) bool {
 	id, ok := changedID(key, t.Bucket(bucketChanges).Get(key))
 	if !ok || t.Bucket(bucketEntries).Get(id[:]) == nil {
-		damage("change %x has no entry", key)
+		panicDamaged("change %x has no entry", key)
 	}
-	return bytes.Equal(number(t.header(id).change), key)
+	return bytes.Equal(uint64Bytes(t.header(id).change), key)
 }
 
 // dropUnusedChange deletes a row of the bucket changes, unless it is gone or its entry's header names it. Rows are
@@ -157,7 +157,7 @@ func (t *txn) dropUnusedChange(key []byte) error {
 // changedID returns the entry's id in a row of the bucket changes, which maps a sequence number to an id and a version.
 // ok is false if the key or the value has the wrong length.
 func changedID(key, value []byte) (id identity.UUID, ok bool) {
-	if len(key) != len(number(0)) || len(value) != len(changeValue(id, 0)) {
+	if len(key) != len(uint64Bytes(0)) || len(value) != len(changeValue(id, 0)) {
 		return id, false
 	}
 	return identity.UUID(value), true

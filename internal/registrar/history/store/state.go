@@ -73,7 +73,7 @@ func (s *state) dateOldEntries(n latest, isKnown bool, wall time.Time) (last int
 // loadState returns the state of a newly opened file. The saved state is valid only if the last transaction wrote it.
 // Otherwise its times are estimated from the entries, and usage and batch counts are marked for recounting.
 func (t *txn) loadState(wall time.Time) (s state) {
-	isKnown := unseal(t.Bucket(bucketMeta).Get(metaState), &s)
+	isKnown := unsealWithCRC(t.Bucket(bucketMeta).Get(metaState), &s)
 	if isKnown && s.Tx == t.ID() { // Otherwise release 0.3 has written, or the state is damaged.
 		return s
 	}
@@ -143,18 +143,18 @@ func (t *txn) firstBorn() time.Time {
 func (s *state) stampOf(e *stored) moment {
 	switch {
 	case e.IsPinned():
-		return never
-	case e.Stamp != 0 && e.Stamp != never:
+		return neverAges
+	case e.Stamp != 0 && e.Stamp != neverAges:
 		return e.Stamp
 	}
 	// The minimum is 1, because 0 means no stamp.
 	return max(1, min(moment(e.touched()-s.Shift), s.Adopted))
 }
 
-// ageOf returns the Age of an entry that last changed at stamp. It is zero for the stamp never, of entries that do not
-// age. Otherwise it is positive, because an Age of zero would mark the entry as new.
+// ageOf returns the Age of an entry that last changed at stamp. It is zero for the stamp neverAges, of entries that do
+// not age. Otherwise it is positive, because an Age of zero would mark the entry as new.
 func (s *state) ageOf(stamp moment) time.Duration {
-	if stamp == never {
+	if stamp == neverAges {
 		return 0
 	}
 	return max(s.Clock.Now.since(stamp), time.Millisecond)

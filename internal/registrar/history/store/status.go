@@ -121,8 +121,8 @@ func (s *Store) reportMissing(status *Status) {
 func (s *Store) reportRoom(f *file, st *state, status *Status) {
 	limit := s.limit(f)
 	advice, add := "raise --history-size", status.AddWarning
-	// The ceiling is a lower limit that is set only while the disk is full.
-	if f.ceiling.Load() > 0 {
+	// This lower limit is set only while the disk is full.
+	if f.fullDiskLimit.Load() > 0 {
 		advice, add = "make room on its disk", status.AddFault
 	}
 	switch {
@@ -131,7 +131,7 @@ func (s *Store) reportRoom(f *file, st *state, status *Status) {
 		status.AddFault(fmt.Errorf("the history has no room for more keys, so starts with a new Idempotency-Key are refused; %s", advice))
 	case status.Short:
 		add(fmt.Errorf("the history is full, and reaches back only to %s; %s, or lower --history-age", status.Oldest.Format(time.RFC3339), advice))
-	case f.ceiling.Load() > 0:
+	case f.fullDiskLimit.Load() > 0:
 		add(fmt.Errorf("the disk of the history is full, so old results and records make room for new ones; %s, or lower --history-size", advice))
 	// The classes from keyed up cannot be evicted. Report them if they take more than the queue is allowed.
 	case status.Bytes > limit && bytesBelowClass(st.Bytes, classes)-bytesBelowClass(st.Bytes, keyed) > QueueShare(limit):

@@ -175,5 +175,5 @@ func (s *Store) limit(f *file) int64 {
 	if f.temporary {
 		limit = cmp.Or(s.cfg.Size, DefaultTemporarySize)
 	}
-	return min(limit, cmp.Or(f.ceiling.Load(), limit))
+	return min(limit, cmp.Or(f.fullDiskLimit.Load(), limit))
 }

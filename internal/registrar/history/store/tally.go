@@ -29,7 +29,7 @@ func (e *Entry) tally(sign int) (t queue.Tally) {
 // tallyKey returns the batch of t, the keyword of its label, and a hash of the rest.
 func tallyKey(t *queue.Tally) []byte {
 	sum := sha256.Sum256(Marshal([]string{t.Label, t.By, t.Actor, t.State, string(t.Repeats[:])}))
-	return slices.Concat(t.Batch[:], []byte(hashed(byLabel, t.Label)), sum[:16])
+	return slices.Concat(t.Batch[:], []byte(hashedKeyword(byLabel, t.Label)), sum[:16])
 }
 
 // retally updates the counts of runs before the entry old is replaced by next. Either may be nil. Ids that a recount
@@ -61,7 +61,7 @@ func (t *txn) addTally(change queue.Tally) error {
 	b, key := t.Bucket(bucketTallies), tallyKey(&change)
 	if value := b.Get(key); value != nil {
 		var old queue.Tally
-		if !unseal(value, &old) {
+		if !unsealWithCRC(value, &old) {
 			return t.voidTallies()
 		}
 		change.Add(&old)
@@ -69,7 +69,7 @@ func (t *txn) addTally(change queue.Tally) error {
 	if change.Runs == 0 {
 		return b.Delete(key)
 	}
-	return b.Put(key, seal(change))
+	return b.Put(key, sealWithCRC(change))
 }
 
 // tallyMore does one bounded step of recounting the runs of batches. The first steps delete the invalid counts. Later
@@ -84,8 +84,8 @@ func (t *txn) tallyMore() (err error) {
 		return err
 	}
 	keys := t.keys(bucketEntries, from[:])
-	// newest is above every id, and so ends the recount. But after a full page of keys, more may follow.
-	t.state.Tallied = newest
+	// maxID is above every id, and so ends the recount. But after a full page of keys, more may follow.
+	t.state.Tallied = maxID
 	if len(keys) == maxWrites {
 		t.state.Tallied = successor(identity.UUID(keys[maxWrites-1]))
 	}
@@ -122,7 +122,7 @@ func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error
 		}
 		// Count the remaining runs one by one, from the highest id down to Tallied.
 		seek := t.runs(&journal.RunQuery{Batch: q.Batch, Label: q.Label})
-		for id, ok := seek(newest); ok && !isOlder(id, t.state.Tallied); id, ok = seek(id) {
+		for id, ok := seek(maxID); ok && !isOlder(id, t.state.Tallied); id, ok = seek(id) {
 			yieldSelected(t.get(id, false).tally(1))
 		}
 		for id, e := range unwritten {
@@ -153,14 +153,14 @@ func (t *txn) readTallies(q *queue.TallyQuery, pass func(queue.Tally)) bool {
 	if q.Batch != (identity.UUID{}) {
 		prefix = q.Batch[:]
 	}
-	label := []byte(hashed(byLabel, q.Label))
+	label := []byte(hashedKeyword(byLabel, q.Label))
 	c := t.Bucket(bucketTallies).Cursor()
 	for k, v := c.Seek(q.Batch[:]); k != nil && bytes.HasPrefix(k, prefix); k, v = c.Next() {
 		if q.Label != "" && !bytes.Contains(k, label) || !selectsBatch(q, identity.UUID(k)) {
 			continue
 		}
 		var found queue.Tally
-		if !unseal(v, &found) {
+		if !unsealWithCRC(v, &found) {
 			return false
 		}
 		pass(found)

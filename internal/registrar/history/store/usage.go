@@ -30,7 +30,7 @@ type owner [6]byte
 
 func ownerOf(name string) owner {
 	name, _, _ = strings.Cut(name, "/")
-	return owner([]byte(hashed("", name)))
+	return owner([]byte(hashedKeyword("", name)))
 }
 
 // owner returns the hashed owner whose usage includes e. Events of ends that nobody asked for, such as that of an idle
@@ -88,7 +88,7 @@ func (s *state) classOf(e *Entry, stamp moment) class {
 	case e.HasKey() && s.holdsKey(stamp):
 		return keyed
 	// The entry does not age, like an open run.
-	case stamp == never:
+	case stamp == neverAges:
 		return pinned
 	// Routine events, which have the zero owner, and failed calls are the least valuable.
 	case e.owner() == owner{}, e.IsCall():
@@ -97,10 +97,10 @@ func (s *state) classOf(e *Entry, stamp moment) class {
 	return plain
 }
 
-// bodyClass returns the eviction class of a run's body. An open run has the stamp never, and its body holds its
+// bodyClass returns the eviction class of a run's body. An open run has the stamp neverAges, and its body holds its
 // arguments. The body of an ended run also holds its output.
 func bodyClass(stamp moment) class {
-	if stamp == never {
+	if stamp == neverAges {
 		return openArgs
 	}
 	return output
@@ -125,7 +125,7 @@ func (s slot) key() []byte {
 // [*brokenError] if the key is malformed.
 func slotOf(key []byte) slot {
 	if len(key) != slotSize || class(key[6]) >= classes {
-		damage("a slot has the key %x", key)
+		panicDamaged("a slot has the key %x", key)
 	}
 	return slot{owner(key), class(key[6]), moment(binary.BigEndian.Uint64(key[7:])), identity.UUID(key[15:])}
 }
@@ -161,7 +161,7 @@ func (t *txn) usages() (all []usage) {
 	c := t.Bucket(bucketUsage).Cursor()
 	for k, v := c.First(); k != nil; k, v = c.Next() {
 		if len(k) != len(owner{}) {
-			damage("a usage has the key %x", k)
+			panicDamaged("a usage has the key %x", k)
 		}
 		all = append(all, usageOf(owner(k), v))
 	}
@@ -197,7 +197,7 @@ func bytesBelowClass(all [classes]int64, end class) (n int64) {
 // setSlot sets the size in the row s of the eviction index, and adjusts the usage of the owner and the file by the
 // difference. A size of zero removes the row.
 func (t *txn) setSlot(s slot, size int) (err error) {
-	b, key := t.packed(bucketSlots), s.key()
+	b, key := t.denseBucket(bucketSlots), s.key()
 	old := b.Get(key)
 	delta := int64(size)
 	// The value is the size and its complement, 4 bytes each. A damaged value is ignored, so it cannot spoil the sums.
@@ -210,7 +210,7 @@ func (t *txn) setSlot(s slot, size int) (err error) {
 	case size == 0:
 		err = b.Delete(key)
 	default:
-		err = b.Put(key, number(uint64(size)<<32|uint64(^uint32(size))))
+		err = b.Put(key, uint64Bytes(uint64(size)<<32|uint64(^uint32(size))))
 	}
 	if err != nil {
 		return err
