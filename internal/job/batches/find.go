@@ -121,6 +121,7 @@ func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 	switch {
 	case err != nil && !errors.Is(err, ErrAmbiguous):
 		return found, err
+	// Owns is optional. Without it, there is no way to check whether the caller also uses the id.
 	case !prefersOwn || f.Owns == nil:
 		return found, err
 	case err == nil && journal.IsOwnedBy(newest.By, ref.Me):
@@ -240,7 +241,8 @@ func names(a answer) string {
 	return strings.Join(all, ", ")
 }
 
-// count asks for the counts of a selection, and returns them with times in UTC. Without an answer, the batch is zero.
+// count asks for the counts of a selection, and converts their times, which are decoded in the local zone, to UTC.
+// Without an answer, the batch is zero.
 func (f Finder) count(ctx context.Context, c countQuery) (Batch, error) {
 	a, err := f.ask(ctx, question{Count: &c})
 	b := *cmp.Or(a.Batch, new(Batch))
@@ -272,7 +274,8 @@ func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 	default:
 		b.Paused = queued.Paused
 		b.AtOnce = queued.Limit
-		// Held counts queued runs that are on hold after a restore. It was read earlier, so it may exceed the count.
+		// Held counts queued runs that were restored from a backup, and wait for an operator to release them. It was
+		// read earlier, so it may exceed the count.
 		b.Held = min(queued.Held, b.Counts.Queued)
 	}
 	return b, nil

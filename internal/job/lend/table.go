@@ -123,8 +123,8 @@ func (t *Table) Close() {
 }
 
 // borrow asks the lender's pool, on this node or another, to reserve a worker for the work of l, and calls held when
-// one is reserved. It returns when the loan ends, and reports whether the work started in that pool. The lender is the
-// waiting job whose place the work borrows.
+// one is reserved. It returns when the work has begun in that pool (hasBegun), the reservation has ended, or ctx is
+// done. The lender is the waiting job whose place the work borrows.
 func (t *Table) borrow(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
 	node := l.Lender.Actor.Node
 	if node == t.node.ID().Node {
@@ -156,9 +156,10 @@ func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cl
 
 var errNoLender = errors.New("the job that was to lend its seat waits no longer")
 
-// lend asks the pool of a lender on this node to reserve a worker, and calls held when one is reserved. A queued run
-// does not come by itself, so it is then fetched from the registrars. lend returns when the loan ends, and fails if the
-// lender no longer waits. The lender is the waiting job whose place the work borrows.
+// lend lets l.Work run in place of l.Lender, a job on this node that only waits. It asks that job's pool to reserve a
+// worker, and calls held when one is reserved. A queued run does not come by itself, so it is then fetched from the
+// registrars. lend returns when the work has begun in that pool (hasBegun), the reservation has ended, or ctx is done.
+// It fails if the lender no longer waits.
 func (t *Table) lend(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
 	p := t.poolOf(l.Lender.ID)
 	if p == nil {

@@ -35,14 +35,16 @@ type keyWorker struct {
 	exitedWorker *proc  // The worker, once it has exited.
 }
 
-// runKey starts the worker of the entity in which ctx runs, and passes its endpoints to started. It returns when ctx is
-// done and all processes have ended. The entity keeps its name until then.
+// runKey starts the worker for one key, and passes its endpoints to started. ctx belongs to the actor that serves the
+// key, called an entity. runKey returns when ctx is done and all processes have ended. Until then the entity keeps its
+// name, so that no second worker starts for the key.
 func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([]cluster.Endpoint)) (err error) {
 	w, err := k.newKey(ctx, own.Node())
 	if err != nil {
 		return err
 	}
 	p := w.pool
+	// Register the worker, so that closing k waits for it. That fails if k is closed already.
 	remove, err := k.add(w)
 	if err != nil {
 		return err
@@ -63,6 +65,7 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	// Count the starts that fail in a row. A canceled start, above, is not a failure.
 	k.noteStart(err)
 	if err != nil { // With ErrBusy, the key goes to another node.
 		return fmt.Errorf("%w: no worker can start: %w", cluster.ErrBusy, err)
@@ -72,10 +75,12 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 	return nil
 }
 
-// newKey prepares a pool with one worker for the entity in which ctx runs. The worker learns its key, owner and fencing
-// token from variables; unless keys are shared, the owner is parsed from the entity's name. Queueing and the idle
-// timeout are left to the entity. The caller must still set the pool's timer and killCtx.
+// newKey prepares a pool with one worker for the entity in which ctx runs. An entity is the actor that serves one key.
+// The worker learns its key, owner and fencing token from variables; unless keys are shared, the owner is parsed from
+// the entity's name. Queueing and the idle timeout are left to the entity. The caller must still set the pool's timer
+// and killCtx.
 func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error) {
+	// A zero timeout would select the mailbox's short default. With maxTime, jobs wait practically without a limit.
 	w := &keyWorker{kind: k, mailbox: cluster.Mailbox{Size: k.cfg.Queue, Timeout: maxTime}, endEntity: func() {}}
 	w.actor, _ = cluster.Self(ctx)
 	owner := ""
@@ -88,6 +93,7 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 			return nil, badRequest("the names of the pool and of the caller's owner are too long together; use a shorter one")
 		}
 	}
+	// The token grows with each new instance of the entity, so a store can reject the writes of an earlier one.
 	fence, _ := cluster.Fence(ctx)
 	s := &settings{Config: k.cfg.Config, rights: k.cfg.rights, forker: k.cfg.forker, decided: make(chan error, 1), dropped: make(chan struct{}), release: func() {}}
 	s.Workers = 1
@@ -103,7 +109,8 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 	return w, nil
 }
 
-// start returns when the worker is ready. From then on, its end also ends the entity in which ctx runs.
+// start starts the worker of a key, and returns when it is ready. ctx belongs to the actor that serves this key, called
+// an entity. From then on, the end of the worker also ends that actor.
 func (w *keyWorker) start(ctx context.Context) error {
 	p := w.pool
 	if _, err := p.apply(ctx, p.config()); err != nil {
@@ -123,8 +130,8 @@ func (w *keyWorker) start(ctx context.Context) error {
 // escapeKey encodes s as in the name of an entity.
 func escapeKey(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
-// endpoints returns the endpoints of the entity, whose worker must be ready: those for jobs, and the list of tools of
-// an MCP server.
+// endpoints returns the endpoints of the actor that serves the key of w, once the worker is ready: those for jobs, and
+// the list of tools of an MCP server.
 func (w *keyWorker) endpoints() []cluster.Endpoint {
 	e := w.pool.currentEntrance()
 	all := e.jobEndpoints()
@@ -138,9 +145,9 @@ func (w *keyWorker) endpoints() []cluster.Endpoint {
 	return all
 }
 
-// close stops the worker gracefully. If the node loses its lease on the name of the entity in which ctx runs, close
-// kills the worker at once, because another node may soon start the same key. It then waits, until life is done, for
-// processes that survived the kill.
+// close stops the worker gracefully. ctx belongs to the actor that serves the worker's key. If the node loses the
+// exclusive right to that actor's name, as cluster.Fence reports, close kills the worker at once, because another node
+// may soon start the same key. It then waits, until life is done, for processes that survived the kill.
 func (w *keyWorker) close(ctx, life context.Context) {
 	p := w.pool
 	var watcher sync.WaitGroup
@@ -187,9 +194,9 @@ func (w *keyWorker) endFailure() error {
 	return nil
 }
 
-// explain returns the error for the caller of j, which ended with err. If the entity's worker is gone, it adds that the
-// entity's state is lost. A job that was still waiting is refused instead, so that it goes to the entity's next
-// instance.
+// explain returns the error for the caller of j, which ended with err. w is the worker of an entity, the actor that
+// holds the state of one key. If the worker is gone, it adds that the entity's state is lost. A job that was still
+// waiting is refused instead, so that it goes to the entity's next instance.
 func (w *keyWorker) explain(j *job, err error) error {
 	p := w.pool
 	p.mu.Lock()
@@ -203,6 +210,7 @@ func (w *keyWorker) explain(j *job, err error) error {
 	switch {
 	case j.worker == nil && j.endReason == scheduler.PoolClosed && j.ctx.Err() == nil: // The job goes to the next actor.
 		return fmt.Errorf("%w: the worker of %s has ended", cluster.ErrDraining, w.actor.Name)
+	// The job never reached the worker, and ended for a reason of its own.
 	case j.worker == nil:
 		return err
 	// Of a canceled job's error, only the stack trace reaches the caller, so the note goes there.

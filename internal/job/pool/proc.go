@@ -99,6 +99,7 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 	}
 	w := newProc(cfg, j == nil)
 	w.id, w.slot = o.Worker, o.Slot
+	// stop ends the process gracefully, and kill at once.
 	w.stop, w.stopping = stop, ctx.Done()
 	w.killCtx, w.kill = context.WithCancel(p.killCtx)
 	p.workers[w.id] = w
@@ -109,7 +110,8 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 		// Label the program's log lines with the ids of its job.
 		w.stderr.Begin(j.label())
 	}
-	// Keep the gateway for jobs running as long as the process. That cannot fail, because the settings already hold it.
+	// Keep the HTTP gateway, through which jobs call other actors, running as long as the process. That cannot fail,
+	// because the settings already hold it.
 	_, release, _ := w.cfg.holdGateway()
 	p.wg.Go(func() { // Ends with the process, whose end the Ladder limits.
 		defer release()
@@ -136,6 +138,7 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 	if err != nil {
 		p.reportBroken(w, err)
 	} else {
+		// Keepable says that the worker may be reused after one of its jobs is canceled.
 		p.tellScheduler(scheduler.Input{Event: scheduler.Ready, Worker: w.id, Keepable: w.isKeepable(), Pingable: w.has(worker.FeaturePing)})
 		reader.Go(func() { p.read(w) }) // Ends with the pipe.
 		select {
@@ -175,6 +178,8 @@ func (w *proc) beginStop(cause scheduler.Cause, culprit *job) {
 		// An earlier cancel probably broke the worker. Its remaining jobs fail with this error.
 		w.replacedErr = &ReplacedError{Damaged: true}
 	case scheduler.Cancel:
+		// The other jobs of the worker learn whose cancel ended them. What the culprit left running is kept apart,
+		// because their callers must not see it.
 		w.replacedErr = &ReplacedError{Answered: culprit.answer != nil}
 		w.leftRunning = culprit.leftRunning
 		w.replacedErr.Canceller, w.replacedErr.Reason = culprit.canceller()
@@ -219,8 +224,9 @@ func (p *Pool) stopProcess(w *proc) process.Exit {
 	return exit
 }
 
-// removeWorker counts and logs how w ended, and tells the scheduler by the event in, which is Exited, Unstarted or
-// Unstored. A worker that the pool stopped is counted by the last step (Rung) that this took.
+// removeWorker counts and logs how w ended, and tells the scheduler by the event in, which says that w exited, that it
+// could not start, or that the files of its job could not be stored. A worker that the pool stopped is counted by the
+// last step (Rung) that this took.
 func (p *Pool) removeWorker(w *proc, in scheduler.Input) {
 	// A process that survived SIGKILL may still hold the device of its slot, such as a GPU, so the slot stays taken
 	// until a second event below. A pool without slots does not wait, because the process may never end.
@@ -242,7 +248,7 @@ func (p *Pool) removeWorker(w *proc, in scheduler.Input) {
 	}
 	p.count.Survivors += uint64(w.exit.Survivors)
 	delete(p.workers, w.id)
-	// An entity inspects the exit of its worker when it closes.
+	// If the pool serves a single key, the actor of that key checks on closing whether its worker exited cleanly.
 	if p.entity != nil {
 		p.entity.exitedWorker = w
 	}
@@ -266,7 +272,8 @@ func (p *Pool) awaitSurvivors(w *proc) {
 	}
 }
 
-// logExit logs why w has ended, unless that was routine, and what it has left behind.
+// logExit logs why w has ended, unless that was routine, and what it has left behind. Routine ends include those for a
+// reload or for the closing of the pool. A worker has a retireReason if it asked to be replaced.
 func (p *Pool) logExit(w *proc) {
 	program, id := slog.String("program", w.cfg.commandLine()), slog.Uint64("worker", w.id)
 	switch {

@@ -50,6 +50,8 @@ func (p *Pool) read(w *proc) {
 	for {
 		size, err := w.conn.ReadDiverting(f, divert)
 		if err == nil {
+			// Enlarge the pipes once a large frame shows the need. They start small, because Linux limits the total
+			// size of a user's pipes.
 			w.widenPipesFor(size)
 			err = p.route(w, f, size)
 		}
@@ -62,16 +64,19 @@ func (p *Pool) read(w *proc) {
 
 // route handles one frame of w. An error means that w has violated the protocol.
 //
-// Credit, progress and messages are passed on. A result, an error or a confirmed cancel becomes the job's answer, which
-// counts as complete only if it came before the pool canceled the job or stopped the worker. A shared worker may report
-// later that the job's cleanup has finished.
+// Progress, messages and credit, which permits the caller to send more input, are passed on. A result, an error or a
+// confirmed cancel becomes the job's answer, which counts as complete only if it came before the pool canceled the job
+// or stopped the worker. A worker that runs several jobs at once, and has FeatureSettle, may report later that the
+// job's cleanup has finished.
 func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	j := p.recipient(w, f)
+	// The frame is not about an unanswered job, and was handled already.
 	if j == nil {
 		return nil
 	}
 	// A value that is not valid JSON leaves the connection intact. So it need not end the other jobs of a worker.
 	isShared := w.cfg.Concurrency > 1
+	// Clean says that the job left nothing running. Otherwise Left may name what remains.
 	a := answer{clean: f.Clean, left: f.Left}
 	switch f.Kind {
 	case worker.KindCredit:
@@ -121,6 +126,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	}
 	p.mu.Lock()
 	j.answer, j.answeredBeforeStop = new(a), j.cancelSentAt.IsZero() && w.stopCause == 0
+	// The pool is already stopping the worker.
 	if w.stopCause != 0 {
 		p.count.Late++
 	}
@@ -130,7 +136,8 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 }
 
 // noteProcesses copies from the frame f to a which child processes do not belong to the answered job, so that the
-// search for its leftovers skips them. Helpers belong to no job, and Others to other jobs.
+// search for its leftovers skips them. Helpers belong to no job, and Others to other jobs. w.checksProcesses says
+// whether the pool makes that search at all.
 func (w *proc) noteProcesses(a *answer, f *worker.Frame) {
 	a.others = f.Helpers
 	// With concurrent jobs, also note the time, because the others may start more processes after this answer. With one

@@ -105,8 +105,8 @@ type Barrier struct {
 }
 
 // ReloadAt replaces the pool's settings and workers, but only once the barrier b opens, so that several pools can
-// change together. b may be nil. To drop the new settings instead, cancel ctx. If the pool needs a new actor, old has
-// the endpoints that the caller must drain.
+// change together. b may be nil. To drop the new settings instead, cancel ctx. An actor cannot change its endpoints. So
+// if cfg changes them, the caller must start a new actor, and drain the previous endpoints, old. Otherwise old is nil.
 func (p *Pool) ReloadAt(ctx context.Context, cfg Config, b *Barrier) (old *Entrance, err error) {
 	s, err := newSettings(cfg)
 	if err != nil {
@@ -143,9 +143,9 @@ func (s *settings) awaitBarrier(ctx context.Context) error {
 	return nil
 }
 
-// apply puts the settings s on trial, and waits until the scheduler commits them, when their first worker is ready, or
-// rolls them back. If ctx ends first, the trial is aborted, but a commit that won the race stands. replaced is the
-// previous set of endpoints if the pool needs a new actor.
+// apply tries out the settings s, and waits for the result: they take effect when their first worker is ready, and are
+// dropped if it fails. If ctx ends first, the trial is aborted, unless it has just succeeded. An actor cannot change
+// its endpoints, so if s changes them, replaced has the previous ones, and the caller must start a new actor.
 func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err error) {
 	// The first worker needs the gateway for its calls and, with Fork, a parent process. s.release frees both.
 	url, release, err := s.holdGateway()
@@ -181,14 +181,15 @@ func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err 
 	return s.replaced, nil
 }
 
-// decide commits or drops the settings on trial, releases those that are no longer needed, and wakes the waiting
-// reload. At the pool's start, the old and new settings are the same. If the endpoints no longer fit, the pool gets a
-// new set. mu is held.
+// decide puts the new settings that were being tried out into effect, or drops them. It frees the resources of the
+// settings that lose, and wakes the waiting reload. At the pool's start, the old and new settings are the same. mu is
+// held.
 func (p *Pool) decide(commit bool) {
 	s := p.trialSettings
 	p.trialSettings = nil
 	if !commit {
 		s.release()
+		// Wake the new workers that wait for other pools to finish the same reload.
 		close(s.dropped)
 		// If no worker failed, the pool closed or the reload was aborted.
 		s.decided <- cmp.Or(s.startFailure, cluster.ErrClosed)
@@ -197,6 +198,8 @@ func (p *Pool) decide(commit bool) {
 	if old := p.cfg.Swap(s); old != s {
 		old.release()
 	}
+	// The entrance has the endpoints of the pool's actor, which cannot change. A new one is needed at the start, and if
+	// s has other endpoints or needs more time for cancels.
 	if p.entrance == nil || !p.entrance.fits(s) {
 		s.replaced, p.entrance = p.entrance, newEntrance(p, s)
 	}

@@ -57,7 +57,9 @@ func (c Config) Prepare() (*process.Restrictions, error) {
 	if err != nil {
 		return nil, fmt.Errorf("user: %w", err)
 	}
+	// Linux has no more than maxProcesses process ids.
 	r := process.Restrictions{Inherit: c.Inherit, User: user, Tmp: c.hasTmp(), Memory: int64(c.Limits.Memory), Processes: int64(min(c.Limits.Processes, maxProcesses))}
+	// Jobs must not inherit the variables that would let them act with the login of the node's operator.
 	r.Withhold = c.withheld()
 	// Each restriction is prepared alone, so that an error can name its setting.
 	for _, setting := range []struct {

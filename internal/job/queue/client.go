@@ -215,7 +215,8 @@ func (c *Client) Find(ctx context.Context) error {
 }
 
 // hasRegistrarWithoutQueue reports whether a registrar answers, although none listens to requests about the queue. A
-// dispatcher below minLevel counts as none, because the error for its answers matches [fault.ErrUnreachable], too.
+// dispatcher whose protocol version is too old counts as none, because the error for its answers matches
+// [fault.ErrUnreachable], too.
 func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 	ctx, stop := lag.WithTimeout(ctx, AnswerTimeout)
 	defer stop()
@@ -257,8 +258,9 @@ func (c *Client) Glance(ctx context.Context) (Status, error) {
 	return c.status(ctx, StatusQuery{IsSample: true})
 }
 
-// status sends the status query r, and returns the result with times in UTC. A query changes nothing, so a timeout or a
-// missing answer is reported as [ErrNoDispatcher] rather than as an uncertain change.
+// status sends the status query r, and converts the times of the result, which are decoded in the local zone, to UTC. A
+// query changes nothing, so a timeout or a missing answer is reported as [ErrNoDispatcher] rather than as an uncertain
+// change.
 func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 	a, err := c.Ask(ctx, r)
 	if err != nil && ctx.Err() != nil || errors.Is(err, ErrUnanswered) {

@@ -125,6 +125,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 			stored, queueErr = awaitQueue()
 			canceled += stored.Count
 		}
+		// Leftovers are runs that are still queued, except those assigned to a silent node, which no round would reach.
 		foundNothingNew := round > 0 && canceled == before && !hasLeftovers(&list, silent)
 		if foundNothingNew || err != nil || ctx.Err() != nil {
 			break

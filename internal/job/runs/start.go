@@ -33,9 +33,10 @@ func (s Starter) client() Client { return Client{Node: s.Node, Me: s.Me} }
 
 func (s Starter) queueClient() *queue.Client { return queue.ClientOf(s.Node.Journal()) }
 
-// Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes
-// from [cluster.Node.As], whose uuid becomes the id of the run. So within [cluster.Node.Spread],
-// the run gets the worker that a pool holds for it. Refusals of the manager count as those of p.
+// Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes from
+// [cluster.Node.As], whose uuid becomes the id of the run. [cluster.Node.Spread] reserves a worker under that same id,
+// so a run that starts within it gets that worker. If the service that keeps the run is busy or draining, that is
+// reported as if the actor had refused.
 //
 // If the run has started, Start returns it even if ctx is done by then. If another run has the [job.Spec.Key], Start
 // returns that one. After an [*UnconfirmedError], the run may exist.

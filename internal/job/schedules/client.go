@@ -120,9 +120,10 @@ func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 	return d
 }
 
-// scheduleOf builds the schedule whose runs do spec, and refuses endpoints that only nodes may call. No client attends
-// these runs, so they get no input and may stay unattended forever. They share a group, which keeps them from
-// overlapping and gives them a lease. origin identifies the token of the client that adds the schedule, or is empty.
+// scheduleOf builds the schedule whose runs do spec, and refuses endpoints that only nodes may call. No client is
+// connected to these runs, so they get no input and are never canceled for lack of a reader. They share a group, which
+// keeps them from overlapping and, by default, has a run killed if its node loses the registrars for too long. origin
+// identifies the token of the client that adds the schedule, or is empty.
 func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec job.Spec, origin string) (*queue.Schedule, error) {
 	if err := job.CheckPublic(actor, spec.Wanted()); err != nil {
 		return nil, err
@@ -148,7 +149,8 @@ func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queu
 	return state, err
 }
 
-// ask sends r to the dispatcher, with a new id and in the name of the caller. It returns times in UTC.
+// ask sends r to the dispatcher, with a new id and in the name of the caller. Times are decoded in the local zone, so
+// it converts them to UTC.
 func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer, error) {
 	r.ID, r.By = identity.New(), c.By
 	a, err := queue.ClientOf(c.Node.Journal()).Ask(ctx, &r)

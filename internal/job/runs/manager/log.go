@@ -163,6 +163,7 @@ func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) p
 		c.pieces = c.pieces[1:]
 	}
 	if len(c.pieces) == 0 || c.pieces[0].first != after+1 {
+		// Printed text has a log of its own, so the log with these frames, c.log, may differ from id.
 		c.pieces = l.splitSegment(c.log, after)
 	}
 	// The log has nothing older than the frames in memory.

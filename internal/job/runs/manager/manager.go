@@ -119,24 +119,31 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 // share m.mu.
 func (m *Manager) createParts() {
 	n, limits := m.node, m.limits
+	// A run with a lease is killed unless the registrars keep confirming this node.
 	m.leases = &leaseTable{
 		node: n.ID().Node, dispatcher: m.dispatcher, now: m.now, changed: make(chan struct{}, 1),
 		mu: &m.mu, byRun: make(map[identity.UUID]*lease),
 	}
-	// Unstored ends may take a quarter of the memory limit, but at least minNotes bytes.
+	// The outbox keeps the ends of runs until the registrars have stored them. They may take a quarter of the memory
+	// limit, but at least minNotes bytes.
 	m.outbox = &outbox{
 		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
 		mu: &m.mu, ends: make(map[identity.UUID]*pendingEnd),
 		isHeld:   func(id identity.UUID) bool { return m.consumer.holds(id) },
 		argBytes: func() int { return m.argBytes },
 	}
-	// Only a node with a state directory has a successor, and notes its runs on disk for crash recovery.
+	// Only a node with a state directory has m.successor. It notes the runs on disk, so that the next start can report
+	// them after a crash.
 	if m.successor != nil {
 		m.outbox.notes = m.successor.CreateNotes(n.ID().Node)
 	}
+	// standIns receives cancels on behalf of queued runs, and declarer tells the queue which pools this node has.
+	// access finds out whether clients can reach the cluster, so that an outage does not cancel runs for lack of a
+	// reader.
 	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
 	m.declarer = newDeclarer(n, m.dispatcher)
 	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}
+	// The consumer takes runs from the queue. One with more than maxArgs bytes of arguments can never start here.
 	m.consumer = &consumer{
 		host: m, node: n, dispatcher: m.dispatcher, actors: &m.actors, leases: m.leases, outbox: m.outbox, now: m.now,
 		maxArgs: min(limits.Memory, cmp.Or(limits.OwnerArgs, limits.Memory)), working: &m.working, wake: make(chan struct{}, 1),
@@ -164,6 +171,8 @@ func (m *Manager) serve() error {
 		return err
 	}
 	m.stopExchanges = sync.OnceFunc(func() { stop(); unsubscribe() })
+	// These goroutines fetch runs from the queue, tell it which pools this node has, renew the leases without which
+	// jobs are killed, and see to it that the ends of runs get stored.
 	m.working.Go(func() { m.consumer.exchangeAll(exchanging) })
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })

@@ -86,8 +86,9 @@ type content struct {
 	isDamaged  bool
 }
 
-// decode parses a file of notes. It fails only if the first line or the header is unreadable. A bad note is skipped and
-// marks the content as damaged, so that the other notes can still be used.
+// decode parses the file in which a node notes the starts and ends of its runs, for recovery after a crash. It fails
+// only if the first line or the header is unreadable. A note that is unreadable, incomplete or of an unknown kind is
+// skipped and marks the content as damaged, so that the other notes can still be used.
 func decode(data []byte) (*content, error) {
 	c := &content{runs: make(map[identity.UUID]note)}
 	data, ok := bytes.CutPrefix(data, []byte(magic))

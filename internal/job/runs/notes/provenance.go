@@ -42,10 +42,10 @@ func (d *Dir) provenanceOf(disk *os.File, hasLocks bool) provenance {
 	return p
 }
 
-// fateOf decides what became of the author of an unlocked file, by comparing where the file was written with where it
-// is now. A copy proves nothing, because the author may still hold the original. Within one boot, the free lock proves
-// a crash. Another boot of the same machine proves a reboot (N3). An id that is unknown on either side is neither equal
-// nor different.
+// fateOf decides what became of the process that wrote a file, which is now unlocked. That author holds a lock on the
+// file for as long as it lives. fateOf compares where the file was written with where it is now. A copy proves nothing,
+// because the author may still hold the original. Within one boot, the free lock proves a crash. Another boot of the
+// same machine proves a reboot. An id that is unknown on either side is neither equal nor different.
 func fateOf(was, now provenance) Fate {
 	isSameBoot := equal(was.Machine.Boot, now.Machine.Boot)
 	// A live author's lock would be visible only on the same file system, and if locking worked for both sides.
@@ -67,6 +67,8 @@ func fateOf(was, now provenance) Fate {
 // neither, the host name and the system id must both match. An id that is unknown on either side is neither a match nor
 // a conflict.
 func isSameMachine(a, b machine, shareLocalDisk bool) bool {
+	// Board is the id from the firmware, Cards has the addresses of network cards, and Disks has serial numbers. Disks
+	// serve only to tell machines apart, such as a clone from its original.
 	isOtherHardware := differ(a.Board, b.Board) || areDisjoint(a.Cards, b.Cards) || areDisjoint(a.Disks, b.Disks)
 	if isOtherHardware || differ(a.ID, b.ID) {
 		return false
