@@ -5,10 +5,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/lease"
 )
 
-// startVoter lets the registrar vote on leases. A singleton or an entity holds its name by a lease from a majority of
-// registrars, so that only one instance runs. The callback supplies the current members and the expected size of the
-// cluster, both of which can change.
+// startVoter lets the registrar vote on leases. An actor of which only one instance may run holds its name by a lease
+// from a majority of registrars. The callback supplies the current members and the expected size of the cluster, both
+// of which can change.
 func (r *registrar) startVoter() (err error) {
+	// Fresh says that the cluster is new, so the voter need not wait for earlier leases to expire. Joins says that it
+	// was told of other registrars, so it is not alone even if none answers.
 	r.voter, err = lease.Serve(lease.ServerConfig{
 		Bus: r.bus, Realm: r.cfg.Realm, Name: r.cfg.Name, MaxLease: r.cfg.MaxLease, Fresh: r.cfg.Fresh,
 		Voters: r.cfg.Voters, Joins: len(r.cfg.Join) > 0,
@@ -30,8 +32,9 @@ func (r *registrar) voters() int {
 	return max(r.cfg.Voters, r.cfg.MoreVoters())
 }
 
-// othersOf returns the other registrars in s. One at this registrar's own address is its predecessor, whose death
-// gossip has not noticed yet.
+// othersOf returns the names of the other registrars in s: those that are alive, and those that vanished without
+// announcing it. A member at this registrar's own address, addr, is left out. It is a dead predecessor, which gossip
+// still lists as alive.
 func othersOf(s discovery.Status, addr string) (o lease.Others) {
 	for _, m := range s.Members {
 		if m.ID != s.ID && m.Addr != addr {

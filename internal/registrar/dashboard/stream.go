@@ -77,8 +77,8 @@ func (d *Dashboard) poll(w http.ResponseWriter, at cursor) {
 }
 
 // stream sends the state of the cluster and then its changes, until the client disconnects or the registrar stops.
-// After each update, it pauses in proportion to the update's cost, and then waits for an event or the next tick. A
-// request with the parameter after gets a single JSON answer instead.
+// After each update, it pauses in proportion to the update's cost, so that a stream uses only a small share of a core.
+// It then waits for an event or the next tick. A request with the parameter after gets a single JSON answer instead.
 func (d *Dashboard) stream(w http.ResponseWriter, r *http.Request) {
 	if q := r.URL.Query(); q.Has("after") {
 		d.poll(w, parseCursor(q.Get("after")))

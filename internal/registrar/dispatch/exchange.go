@@ -19,8 +19,8 @@ type pick struct {
 }
 
 // take picks runs for the free workers that nodes report in calls, and removes them from the dispatch order. The number
-// is limited by the size of an answer and of a round. A node on which runs keep failing is throttled (isFree is false),
-// and gets at most one trial run.
+// is limited by the size of an answer, and by how many assignments one commit may have. A node on which runs keep
+// failing is throttled (isFree is false), and gets at most one trial run.
 //
 // Each answer says how many more runs the actor could take. For a throttled node that is zero, so that it stops asking.
 func (s *queueState) take(calls []*call) map[identity.UUID]pick {
@@ -39,6 +39,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 				if !ok {
 					break
 				}
+				// Remember who asked for the run, and the order in which the runs were picked.
 				taken[id] = pick{c, x, i, len(taken)}
 			}
 			left := 0
@@ -48,16 +49,17 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 				}
 			}
 			c.answer.Left = append(c.answer.Left, left)
-			// An actor that emptied the subqueue stops asking, and needs a new offer when more runs arrive.
+			// An actor that emptied the subqueue stops asking, and must be notified again when more runs arrive.
 			s.offers.noteWant(&w, isFree && left == 0)
 		}
 	}
 	return taken
 }
 
-// addNeeds extends w to the ready runs that need more than their endpoint, such as a lease or another node. The order
-// has them under longer names, which nodes do not know. A name goes into w.Endpoints if the actor can do these runs, and
-// into w.Lacks if it cannot. A retry that avoids this node goes into neither, unless a job there waits for it.
+// addNeeds extends w to the ready runs that need more than their endpoint, such as another node, or a lease: the node
+// must kill the run if it loses the registrars for the time set by lost-after. The dispatch order has them under longer
+// names, which nodes do not know. A name goes into w.Endpoints if the actor can do these runs, and into w.Lacks if it
+// cannot. A retry that avoids this node goes into neither, unless a job there waits for it.
 func (s *queueState) addNeeds(w *queue.Want) {
 	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
 		endpoint, needs := order.Split(name)
@@ -99,7 +101,7 @@ func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok b
 }
 
 // assign stores the picked runs as assigned to their nodes, and adds them to the answers in the order in which they
-// were picked. The round must have read the runs.
+// were picked. The current transaction, s.round, must have read the runs.
 //
 // A stored entry may disagree with the dispatch order. A run that already started or finished is then tracked as such,
 // and a run whose entry is unusable is forgotten. An expired run ends instead of being assigned.
@@ -128,7 +130,7 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 			continue
 		}
 		// The node's copy of the request includes any extra time that the client has to reconnect, and names the
-		// endpoint without its internal suffix.
+		// endpoint without the suffix that keeps older registrars from assigning the run.
 		waiting := s.readers.withReaderTime(e)
 		waiting.Endpoint = endpointOf(&waiting)
 		s.dequeue(e)
@@ -139,10 +141,13 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		e = revise(e, 1)
 		run := &e.Record.Run
 		run.Node = x.Node
+		// To says where the run may have begun, although it is still stored as queued.
 		run.To = x.Node
 		run.Actor = x.Wants[picked.want].Actor
+		// The retries and time limits are fixed only now, because the function on that node provides their defaults.
 		s.retries.prepareAttempt(e, &x.Wants[picked.want], &waiting)
 		s.round.write(e)
+		// Watch the run, so that it is given up if its node stays silent.
 		s.track(e)
 		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{Want: picked.want, Run: *publicRun(e), Waiting: waiting})
 	}

@@ -93,6 +93,7 @@ func (d nameData) with(p queue.Pool) nameData {
 	} else if p.Endpoints != nil {
 		d.Variants = append(d.Variants, variant{Pool: p})
 	}
+	// The variants are ordered by age, so this drops the oldest.
 	d.Variants = d.Variants[max(0, len(d.Variants)-maxVariants):]
 	return d
 }
@@ -109,9 +110,9 @@ func (d nameData) poolFor(owner, endpoint string) (queue.Pool, bool) {
 	return d.Pool, false
 }
 
-// adopt loads the stored declarations for one actor name, and ignores a damaged note. A note without variants, as
-// release 0.4 wrote it, gets one from its last declaration. A new revision of the known note always applies; of two
-// different notes for one name, the newer wins.
+// adopt loads the stored record n, which has what pools declared under one actor name. It ignores a damaged record.
+// Release 0.4 stored only the last declaration, which then becomes the only one in d.Variants. A new revision of the
+// known record always applies; of two different records for one name, the newer wins.
 func (pt *poolTable) adopt(n *store.Note) {
 	var d nameData
 	if queue.Unmarshal(n.Data, &d) != nil {
@@ -125,15 +126,16 @@ func (pt *poolTable) adopt(n *store.Note) {
 	}
 }
 
-// save stores the declarations d, unless they are nameless or unchanged, or a new name would exceed maxNames. A new
-// name invalidates the cache of live actors, which was filtered by the names known before.
+// save stores the declarations d, unless they are nameless or unchanged, or a new name would exceed maxNames. Runs for
+// such a name are accepted only while it has a live actor. A new name invalidates the cache of live actors, which was
+// filtered by the names known before.
 func (pt *poolTable) save(d nameData) {
 	old, isKnown := pt.names[d.Name]
 	hasRoom := isKnown || len(pt.names) < maxNames
 	if d.Name == "" || !hasRoom || reflect.DeepEqual(d, old.nameData) {
 		return
 	}
-	// Write the next revision of the name's note, and load it into pt.names.
+	// Write the next revision of the name's stored record, and load it into pt.names.
 	pt.adopt(pt.round.writeNote(old.note, store.NotePool, queue.Marshal(d)))
 	if !isKnown {
 		pt.invalidateActors()
@@ -146,6 +148,7 @@ func (pt *poolTable) declare(p queue.Pool) {
 	pt.save(pt.names[p.Name].with(p))
 	for _, endpoint := range p.Endpoints {
 		if pt.mayBeTypo(p.Name, endpoint) {
+			// true records that an actor has the endpoint.
 			pt.noteEndpoint(p.Name, endpoint, true)
 		}
 	}
@@ -215,9 +218,9 @@ func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 	return queue.Answer{}
 }
 
-// expire ages the stored declarations. A recently written note only loses its outdated variants. An older note is
-// rewritten if its name has waiting runs or live actors, which resets its age. A name that stays unused for keepName is
-// forgotten.
+// expire ages the stored records (notes) of what pools declared under each name. A recently written record only loses
+// the declarations of nodes that are long gone. An older one is rewritten if its name has waiting runs or live actors,
+// which resets its age. A name that stays unused for keepName is forgotten.
 func (pt *poolTable) expire() {
 	for name, n := range pt.names {
 		switch age := pt.round.now.Sub(n.note.Changed); {
@@ -232,9 +235,10 @@ func (pt *poolTable) expire() {
 	}
 }
 
-// expireVariants drops the variants of a pool's declaration whose nodes have been gone for too long. That time counts
-// only while other nodes serve the name, so an outage of the whole pool drops nothing. A sole variant always stays. The
-// newest one was not superseded by an update, so it stays for as long as a run may wait.
+// expireVariants drops outdated declarations of a pool. Nodes may declare one name with different endpoints or owners,
+// and d.Variants has each such variant, the oldest first. A variant is dropped when its node has been gone for too
+// long. That time counts only while other nodes serve the name, so an outage of the whole pool drops nothing. A sole
+// variant always stays. The newest one was not superseded by an update, so it stays for as long as a run may wait.
 func (pt *poolTable) expireVariants(d nameData) {
 	actors, all := pt.actorsOf(d.Name), d.Variants
 	if len(all) < 2 {
@@ -273,6 +277,8 @@ func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	case !pool.Allows(subqueue.Owner):
 		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
 	case !a.Checked:
+		// Nobody has confirmed the endpoint. If an actor is alive, the client is told to ask it. Otherwise the pool's
+		// last declaration decides.
 		return pt.checkName(subqueue, a.Waiting.Endpoint)
 	}
 	return refused

@@ -60,9 +60,10 @@ func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 	return nil
 }
 
-// askPast completes c with facts from the history. For a tree, these are its roots and, on request, the runs that it
-// shares with other trees. A tree needs several roots only if lineages are so deep that they omit ancestors. For a new
-// run with a dependency, askPast finds out whether the id names a batch.
+// askPast completes c with facts from the history. A tree is a run with all its descendants, which are found by the
+// ancestors that they list. Deeply nested runs omit some ancestors, so the search then needs further starting points,
+// c.roots. WithShared adds the runs that the tree asked for but others started. For a new run that waits for the id in
+// After, askPast finds out whether that id names a batch.
 func (s *queueState) askPast(ctx context.Context, c *call) (err error) {
 	switch r := c.request.(type) {
 	case *queue.Tree:

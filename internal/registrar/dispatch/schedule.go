@@ -65,9 +65,9 @@ type scheduleData struct {
 	DaysAccepted bool `cbor:"38,keyasint,omitempty"`
 }
 
-// adopt loads a schedule from its stored note, at the start of a leader term and after each change. It ignores a
-// damaged note. The cron expression is parsed again only if it changed or is not parsed yet, and the cached next tick
-// is dropped.
+// adopt loads a schedule from its stored record n, when this registrar becomes the leader and after each change. It
+// ignores a damaged record. The cron expression is parsed again only if it changed or is not parsed yet, and the cached
+// next tick is dropped.
 func (st *scheduleTable) adopt(n *store.Note) {
 	var d scheduleData
 	// Past has the periods whose ticks are used up. A valid schedule has at least one, from when it was added.
@@ -75,7 +75,7 @@ func (st *scheduleTable) adopt(n *store.Note) {
 		return
 	}
 	c := st.all[d.ScheduleKey]
-	// The notes in st.replaced are deleted by the next round.
+	// The records in st.replaced are deleted with the next commit.
 	if c == nil {
 		c = new(schedule)
 		st.all[d.ScheduleKey] = c
@@ -150,9 +150,10 @@ func (c *schedule) isDue(now time.Time) bool {
 	return !tick.IsZero() && !tick.After(now)
 }
 
-// serve does a round's work on schedules. It deletes the stored duplicates that newer versions replaced, and handles
-// calls: a node declares the schedules in its code, the cancel of an owner pauses that owner's schedules, or a client
-// manages one. During maintenance, it also applies the declarations and queues the runs that are due.
+// serve does the work on schedules within one transaction of the dispatcher. It deletes the stored duplicates that
+// newer versions replaced, and handles calls: a node declares the schedules in its code, the cancel of an owner pauses
+// that owner's schedules, or a client manages one. If the periodic timer has fired (isMaintenanceDue), it also applies
+// the declarations and queues the runs that are due.
 func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenanceDue bool) (err error) {
 	for _, n := range st.replaced {
 		st.round.deleteNote(n)
@@ -179,7 +180,8 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 	return st.tickAll(ctx)
 }
 
-// tickAll handles the ticks that are due, the oldest first. Those that do not fit into the round stay due.
+// tickAll handles the ticks that are due, the oldest first. Once the current transaction (st.round) has written
+// roundBytes, the rest stay due for a later one.
 func (st *scheduleTable) tickAll(ctx context.Context) error {
 	var due []*schedule
 	for _, c := range st.all {
@@ -223,8 +225,8 @@ func (st *scheduleTable) followClock(c *schedule) {
 	}
 }
 
-// lastRuns returns the entry of each schedule's latest run, or an empty entry if there is none. The round's own copy
-// takes precedence, because it may have uncommitted changes.
+// lastRuns returns the entry of each schedule's latest run, or an empty entry if there is none. The copy in the current
+// transaction, st.round, takes precedence, because it may have uncommitted changes.
 func (st *scheduleTable) lastRuns(ctx context.Context, of ...*schedule) ([]*store.Entry, error) {
 	if len(of) == 0 {
 		return nil, nil

@@ -196,8 +196,9 @@ func (c *Client) Sweep(ctx context.Context) {
 	}
 }
 
-// clear asks one server to delete its archive if that has the given id, and otherwise to set it aside. The outcome is
-// discarded, or the path of the archive that was set aside, or empty if the server holds none.
+// clear asks one server to stop offering its archive. The server deletes the archive if it has the given id, and
+// otherwise sets it aside for an operator to restore. outcome is the constant discarded after a deletion, the new path
+// of an archive that was set aside, or empty if the server holds none.
 func (c *Client) clear(ctx context.Context, addr, id string) (outcome string, err error) {
 	// The caller's cancel is ignored, because an abandoned request could arrive late and set the next upload aside.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), 3*dialTimeout)

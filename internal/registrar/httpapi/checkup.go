@@ -21,7 +21,8 @@ type Checkup struct {
 	Status Status `json:"status"`
 }
 
-// checkupOperation describes GET /v1/registrars/{uuid}/checkup for OpenAPI.
+// checkupOperation describes GET /v1/registrars/{uuid}/checkup for OpenAPI. The registrar that gets the request
+// forwards it to the one with that uuid.
 func checkupOperation() huma.Operation {
 	op := readOperation("get-checkup", "/v1/registrars/{uuid}/checkup", "Show the state of any registrar, and what it cannot reach",
 		http.StatusNotFound, http.StatusBadGateway, http.StatusServiceUnavailable)

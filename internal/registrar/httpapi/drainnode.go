@@ -86,7 +86,8 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 }
 
 // isLastServer reports whether n is the only server among all that is up and not draining. IsServer is nil if the
-// registrar does not belong to a server.
+// registrar does not belong to a server. A server is a machine that runs a registrar beside its node, and no job can
+// start without one.
 func (s *Server) isLastServer(n *discovery.NodeRecord, all []discovery.NodeRecord) bool {
 	if s.cfg.IsServer == nil {
 		return false

@@ -77,8 +77,9 @@ func (g *Guard) Close() {
 // lookupSubject is where registrars ask each other about a uuid. Nodes can neither publish nor subscribe there.
 func (g *Guard) lookupSubject() string { return g.prefix + "reg.login" }
 
-// answerLookup tells a registrar whether the node with that uuid is trusted or a machine. It answers only if the node is a
-// client of this broker, whose label is the uuid, a space, and the hash of its machine if it has one.
+// answerLookup tells a registrar whether the node with that uuid may ask anything (roleTrusted), or runs on an enrolled
+// machine, whose requests are restricted. It answers only if the node is a client of this broker, whose label is the
+// uuid, a space, and the hash of its machine if it has one.
 func (g *Guard) answerLookup(_, reply string, node []byte) {
 	labels := g.broker.Labels()
 	// The labels are sorted, so this finds the first that may begin with the uuid.
@@ -94,9 +95,9 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 	_ = g.bus.Publish(reply, "", []byte(answer))
 }
 
-// Protect wraps handle, the handler for subject, with the access rules for machines. Subjects without a rule are not
-// wrapped. A request passes at once if its sender is known to be trusted, if any machine may make it, or if the guard
-// is not needed.
+// Protect wraps handle, the handler for subject, with the rules that restrict the nodes of enrolled machines. All other
+// nodes are trusted. Subjects without a rule are not wrapped. A request passes at once if its sender is known to be
+// trusted, if any machine may make it, or if no machine is enrolled (isNeeded is false).
 //
 // Otherwise the sender is looked up in the background, so handle may be called concurrently. A machine's request is
 // then reduced to an allowed one, or refused. An unidentified sender gets no answer.
@@ -168,8 +169,9 @@ func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
 	}
 }
 
-// lookUp asks the servers whether node is trusted or a machine, and returns "" without a valid answer. A node's role
-// never changes, so answers are cached. A full cache is cleared to bound its memory.
+// lookUp asks the servers whether node may ask anything (roleTrusted), or runs on an enrolled machine, whose requests
+// are restricted. It returns "" without a valid answer. A node's role never changes, so answers are cached. A full
+// cache is cleared to bound its memory.
 func (g *Guard) lookUp(node identity.UUID) string {
 	if sender := g.cachedRole(node); sender != "" {
 		return sender

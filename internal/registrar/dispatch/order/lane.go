@@ -23,8 +23,8 @@ func (l *lane) len() int { return len(l.ready) + len(l.parked) }
 
 func (l *lane) cost() int { return laneCost + len(l.Actor) + len(l.Endpoint) + len(l.By) }
 
-// startable returns how many runs of l could start now: none if they are on hold or not due, and no more than their
-// batch allows.
+// startable returns how many runs of l could start now: none if they wait for an operator's release (Held) or for a
+// time or other runs (Later), and no more than their batch allows.
 func (l *lane) startable() int {
 	switch {
 	case l.Held || l.Later:

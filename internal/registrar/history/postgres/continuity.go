@@ -97,9 +97,11 @@ type location struct{ origin, server, timeline string }
 func (l location) witness(id identity.UUID) string { return id.String() + "@" + l.server }
 
 // judge decides whether the database may have lost commits, in which case queued runs could run twice. It returns the
-// reason to put them on hold, or "". seen is the highest commit stamp that this registrar saw. After a change of the
-// server, each registrar compares its own stamp and signs as a witness; mustWait says that one of awaited has yet to
-// sign. After a failover, the last leader and all of known must sign, because they may have seen later commits.
+// reason to make them wait for an operator, or "". seen is the number of the last commit that this registrar saw, and
+// sum.stamp that of the database. After a change of the server, each registrar compares the two, and signs in
+// sum.witnesses. mustWait says that one of awaited, the registrars still worth waiting for, has yet to sign. After a
+// failover, the last leader (sum.holder) and the registrars from before it (known) must all have signed, because they
+// may have seen later commits.
 func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (holdReason string, mustWait bool) {
 	hasNotSigned := func(id identity.UUID) bool { return !slices.Contains(sum.witnesses, sum.witness(id)) }
 	// accepted is where the tables were last used, and is empty for new ones. The origin changes when a dump is
@@ -133,9 +135,10 @@ WITH meta AS (
 ), term AS (` + endLeaderTerm + ` FROM meta WHERE $2) ` + addStamp + ` FROM meta WHERE $2`
 
 // settle reports whether the tables can be used as sum describes them. Otherwise it takes one step toward that, and the
-// caller reads them again. After a restart or failover of PostgreSQL, each registrar signs as a witness that the new
-// server has the commits it saw. Then settle records the new location and the cluster's key fingerprints, and puts the
-// open runs on hold if commits may be lost. seen is the number of the last commit seen before sum was read.
+// caller reads them again. After a restart or failover of PostgreSQL, each registrar confirms that the new server has
+// the commits it saw, by adding itself to the column witnesses. Then settle records where the tables now are, and the
+// fingerprints of the cluster's keys. If commits may be lost, queued runs may have run already, so it makes them wait
+// until an operator releases them. seen is the number of the last commit seen before sum was read.
 func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []identity.UUID) (isSettled bool, err error) {
 	since, isNew := s.seen.enter(sum.server)
 	if isNew {
@@ -158,9 +161,11 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	case mustWait:
 		_, err := db.Exec(ctx, `UPDATE tandem_meta SET witnesses = witnesses || $1::text`, sum.witness(s.cfg.ID))
 		return false, err
-	// Nothing is left to record. The present registrars are the ones that must sign after the next failover.
+	// The recorded location (accepted) and the fingerprints are up to date. The present registrars are the ones that
+	// must confirm after the next failover.
 	case holdReason == "" && sum.accepted == sum.location && len(cluster) == len(sum.cluster):
 		s.known = others
+		// Remember the number of the database's last commit, to notice if it is ever lost.
 		return true, s.seen.add(sum.server, sum.stamp)
 	}
 	// The statement does nothing if the metadata changed since sum.revision. It reports a row only if it put runs on

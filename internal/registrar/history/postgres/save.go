@@ -71,8 +71,8 @@ FROM unnest($1::uuid[], $2::bigint[], $3::boolean[]) n (id, version, needs) JOIN
 	LATERAL (SELECT e.version < n.version OR e.state = 'lost') m (matters)`
 
 // merge reads the stored versions of entries, and returns the merged rows that differ from them. Each row names the
-// version that it is based on, so that the write detects a concurrent change. The query omits the head of a row that
-// the entry cannot change. Runs that were declared lost are collected in s.declared.
+// version that it is based on, so that the write detects a concurrent change. Runs that the registrars, rather than
+// their nodes, called lost (IsVerdict) are collected in s.declared.
 func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row, err error) {
 	ids := make([]pgtype.UUID, len(entries))
 	versions := make([]int64, len(entries))
@@ -90,6 +90,7 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 	}
 	for i, next := range entries {
 		was, exists := earlier[ids[i].Bytes]
+		// head is the encoded entry without its body. The query omits it if next cannot change the row.
 		if exists && was.head == nil {
 			continue
 		}
@@ -147,8 +148,8 @@ var upsert = sync.OnceValue(func() string {
 })
 
 // write upserts rows in one transaction, and returns the entries that conflicted with a stored version and must be
-// merged again. With a leader term, the same transaction checks that the term lasts and that no idempotency key changed
-// hands.
+// merged again. If s writes for the leading registrar (leaderTerm is set), the same transaction checks that it still
+// leads and that no idempotency key changed hands.
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
 	// The statement takes one array for each column.
 	ages := make([]pgtype.Interval, len(rows))
@@ -157,7 +158,7 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 		arrays[c] = make([]any, len(rows))
 	}
 	for i, r := range rows {
-		// The request of a started run and the data of a released note are no longer needed.
+		// Leave out what the queue no longer needs, such as the request of a run that has started.
 		r.Entry = r.WithoutSpent()
 		ages[i] = pgtype.Interval{Microseconds: max(r.age, 0).Microseconds(), Valid: true}
 		for c, value := range r.values() {
@@ -175,6 +176,7 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 			for _, r := range rows {
 				s.leaderTerm.guardKey(b, r.Entry)
 			}
+			// Number the commit, so that registrars notice if the database loses it. This fails if the term is over.
 			s.leaderTerm.addStamp(b)
 			args[0] = uuid(s.leaderTerm.id)
 		}

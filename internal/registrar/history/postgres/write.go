@@ -30,8 +30,8 @@ func (s *Store) Put(entries []*store.Entry, done func(error)) {
 }
 
 // PutReport buffers the entries of a node's report, and calls done with the result of their commit. Before that, it
-// calls lost for each run that the node reports as open although it was declared lost. Without isQuick, the entries
-// wait briefly to share a write with others.
+// calls lost for each run that the node reports as open although the registrars have given it up as lost. The write
+// collects such runs in s.declared. Without isQuick, the entries wait briefly to share a write with others.
 func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store.Entry), done func(error)) {
 	var open []identity.UUID
 	for _, e := range entries {
@@ -112,11 +112,12 @@ func (s *Store) flush() error {
 	return err
 }
 
-// writeRound writes entries in chunks, and removes them from the outbox. After a failed or slow round, it also waits
-// for the synchronous standbys. Entries may then be visible from an interrupted commit, which a failover would still
-// lose.
+// writeRound writes entries in chunks, and removes them from the outbox. If the previous call failed or this one is
+// slow, it also waits for the synchronous standbys. Entries may then be visible from an interrupted commit, which a
+// failover would still lose.
 func (s *Store) writeRound(entries []*store.Entry) error {
-	// The round collects those of its runs that are stored as declared lost, for the callbacks of PutReport.
+	// Collect the runs among entries that the registrars have already given up as lost. PutReport tells its caller if a
+	// node still reports one of them as open.
 	s.declared = make(batch)
 	to := saver{db: s.background, declared: s.declared}
 	began, wasDurable := time.Now(), s.isDurable

@@ -58,7 +58,8 @@ func (l *link) addLane(address string) {
 	l.lanes[address] = new(lane)
 }
 
-// enqueue queues p for paced sending, so that bulk data does not delay heartbeats. It reports false if the caller
+// enqueue queues p for paced sending, so that bulk data does not delay heartbeats. Each peer that acknowledges data has
+// a send queue, its lane, with a window that limits the unacknowledged bytes. enqueue reports false if the caller
 // should send p at once: there is no lane, p is a small control message, or the lane is idle and p fits into its
 // window. Repeats and messages for a full lane are dropped, and reported as queued; their senders retry.
 func (l *link) enqueue(address string, p parcel) bool {

@@ -86,8 +86,8 @@ func prefer(a, b bool) int {
 }
 
 // byKnowledge orders the registrars of one group so that the best-informed comes last: a leader, then one with a usable
-// file, then the most applied entries, then the latest round of release 0.4. The oldest registrar wins a tie, so that
-// all make the same choice.
+// file, then the most applied entries, then the latest round of the consensus that release 0.4 used, then a file that
+// has lost none of those rounds. The oldest registrar wins a tie, so that all make the same choice.
 func byKnowledge(a, b hello) int {
 	return cmp.Or(
 		prefer(a.leads(), b.leads()),
@@ -100,8 +100,8 @@ func byKnowledge(a, b hello) int {
 }
 
 // best returns the best-informed registrar of the Raft group that all should join. A working group of several voters
-// wins, then the latest generation, the most voters, and the oldest group. Files without a group count as one group,
-// which ranks lowest.
+// wins, then the latest generation, the most voters, and the oldest group. A group has a higher generation than those
+// it replaced. Registrars that are in no group count as one group, which ranks lowest.
 func (v *view) best() hello {
 	bestOfGroup := make(map[identity.UUID]hello)
 	// The best-informed registrar of each group sorts last, and so stays in the map.
@@ -126,8 +126,9 @@ func (v *view) best() hello {
 	})
 }
 
-// isCopy reports whether this file is a duplicate or an old copy, and so must not vote (L3). Either an older registrar
-// has the same member id, or the file believes it is alone in a group that another member leads.
+// isCopy reports whether this registrar's history file is a duplicate or an old copy, and so must not vote in the Raft
+// group. Either an older registrar has the same member id, or the file believes it is alone in a group that another
+// member leads.
 func (v *view) isCopy() bool {
 	own := v.self.Log
 	// Member is zero for a file in no group. Ids of registrars begin with their time, so the older one has the lower
@@ -150,9 +151,9 @@ func (v *view) size() int {
 }
 
 // founding reports whether a new Raft group is needed and possible: no group can elect a leader, and a majority of the
-// registrars has usable files (L5). wait is how long that must hold first. It is long while a file is missing whose
-// return could spare the queued runs a hold. It is short if a registrar was silent, or the answers may be from
-// different moments.
+// registrars has usable files. wait is how long that must stay true first. It is long while a registrar's history file
+// is missing, because without it queued runs may have to wait for an operator's release. It is short if a registrar was
+// silent, or the answers may be from different moments.
 func (v *view) founding() (wait time.Duration, ok bool) {
 	best, size := v.best(), v.size()
 	able := v.count(func(h hello) bool { return h.IsAble })
@@ -168,7 +169,7 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	switch {
 	case !isNew && able < max(size, last) && witnesses < majority(max(size, last)):
 		return foundAfter, true
-	// A queued run that only the missing file has would go on hold when that file joins later (L6).
+	// A queued run that only the missing file has would need that release when the file joins later.
 	case able < last:
 		return foundAfter, true
 	// If a group existed (Generation > 0), it may only seem dead, because its members answered at different moments.
@@ -197,14 +198,14 @@ type follower struct {
 	isCurrent bool   // It also has nearly the whole log.
 }
 
-// nextChange returns what the leader changes about r, or nil (L3). A member that was removed joins again if it returns. A
-// new member begins as a learner, and votes once it has caught up. A silent voter is removed if a learner replaces it, or
-// there are too many.
+// nextChange returns the leader's next change to the members r of the Raft group, or nil. v has the answers to the
+// latest poll of all registrars. A member that was removed joins again if it returns. A new member begins as a learner,
+// and votes once it has caught up. A silent voter is removed if a learner replaces it, or there are too many.
 func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb.ConfChange {
 	change := func(kind raftpb.ConfChangeType, id uint64, name string) *raftpb.ConfChange {
 		return &raftpb.ConfChange{Type: &kind, NodeId: &id, Context: []byte(name)}
 	}
-	// Add a file that took a member id in this group, and is not in the roster yet.
+	// Add a registrar whose history file took a member id in this group, and is not in the roster yet.
 	for _, h := range v.others {
 		isListed := slices.ContainsFunc(r.Members, func(m store.Member) bool { return m.ID == h.Log.Member })
 		if h.Log.Group == r.Group && h.Log.Member != 0 && !isListed {
@@ -232,7 +233,8 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 		return change(raftpb.ConfChangeRemoveNode, silent[i].ID, silent[i].Name)
 	}
 	hasReplacement := next != nil && voters%2 == 1 // With an even number of voters, the learner fills a vacancy instead.
-	// v.Voters is the configured number, or zero. v.Size counts the known registrars.
+	// v.Voters is the configured number, or zero. v.Size counts the known registrars. Three voters are the fewest that
+	// survive a failure.
 	hasTooMany := voters > cmp.Or(v.Voters, max(v.Size, 3))
 	switch {
 	case len(silent) > 0 && (hasReplacement || hasTooMany):

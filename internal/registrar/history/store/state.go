@@ -49,12 +49,13 @@ func (s *state) lostCommits() uint64 {
 	return s.LostCommits
 }
 
-// dateOldEntries sets the moments that entries of an earlier release get, and returns the Unix milliseconds that stand
-// for now. Unless isKnown, s is not from the file, and begins anew.
+// dateOldEntries sets how the times of entries from an earlier release map to the file's own clock, by which entries
+// age, and returns the Unix milliseconds that stand for now. If isKnown is false, the file had no readable state, and s
+// is reset.
 //
-// Such a release has only times of wall clocks. The newest entry shows when it last ran, unless that lies in the future.
-// So the registrar's clock alone cannot make entries older than they are. But each entry has the time of its node: if
-// that clock was behind, the entry counts as older by as much (S20).
+// Such a release has only times of wall clocks. The newest entry shows when it last ran, unless that lies in the
+// future. So the registrar's clock alone cannot make entries older than they are. But each entry has the time of its
+// node: if that clock was behind, the entry counts as older by as much.
 func (s *state) dateOldEntries(n latest, isKnown bool, wall time.Time) (last int64) {
 	// n has the latest times among the entries. Its time is zero without any.
 	if last = n.time; last == 0 || last > wall.UnixMilli() {
@@ -91,6 +92,8 @@ func (t *txn) loadState(wall time.Time) (s state) {
 	}
 	// Zero makes the batches be counted again.
 	s.Tallied = identity.UUID{}
+	// The stored usage of each owner lacks what an earlier release wrote. Start from their sum; a background pass over
+	// the entries adds the rest.
 	s.IsUncounted, s.Bytes = true, [classes]int64{}
 	for _, u := range t.usages() {
 		for c, n := range u.bytes {
@@ -107,7 +110,8 @@ type latest struct {
 }
 
 // add raises n to the times of e, unless e is nil. A pinned entry, such as an open run, does not age and has no real
-// stamp, so only the creation time in its id counts.
+// stamp, so only the creation time in its id counts. n.time is in Unix milliseconds, and n.stamp is by the file's own
+// clock. touched is when e was created or its run ended.
 func (n *latest) add(e *stored) {
 	if e == nil {
 		return
@@ -138,8 +142,9 @@ func (t *txn) firstBorn() time.Time {
 	return time.Time{}
 }
 
-// stampOf returns the time from which the age of e counts. Pinned entries do not age. Entries of earlier releases have
-// no stamp, so their wall-clock time is converted, but to no later than when this release adopted the file.
+// stampOf returns the time from which the age of e counts. That time, the stamp, is by the file's own clock. Pinned
+// entries, such as unfinished runs, do not age. Entries of earlier releases have no stamp, so their wall-clock time is
+// converted, but to no later than when this release took over the file.
 func (s *state) stampOf(e *stored) moment {
 	switch {
 	case e.IsPinned():

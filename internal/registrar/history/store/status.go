@@ -59,7 +59,8 @@ func (s *Status) AddWarning(err error) {
 	s.Problem = fmt.Errorf("%w; also, %w", s.Problem, err)
 }
 
-// Status returns the size and the reach of the history, and the problems that an operator should know of.
+// Status returns the size of the history, how far back it is complete, and the problems that an operator should know
+// of.
 func (s *Store) Status() Status {
 	s.mu.Lock()
 	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Lost: s.missing.count(), Failure: s.failure}
@@ -83,6 +84,8 @@ func (s *Store) Status() Status {
 		status.IsTrimmed = st.Expired > st.Since || st.Evicted > 0
 		// The history is short if the size limit removed entries that the age limit would still keep.
 		status.Short, status.Evicted = st.Evicted > 0 && st.Evicted >= st.Clock.ago(s.cfg.Age), st.Evictions
+		// SetAside counts the entries lost with a damaged file. They are reported until they would have expired anyway,
+		// or the operator removes that file.
 		if s.hasUnacceptedLoss(st) {
 			status.Lost += st.SetAside
 			status.AddWarning(fmt.Errorf("the history was damaged and has lost records; check the disk, and then restore a backup, "+
@@ -129,19 +132,20 @@ func (s *Store) reportRoom(f *file, st *state, status *Status) {
 	// Test the worst case, in which one owner has all idempotency keys.
 	case !HasRoomForKey(limit, st.Bytes[keyed], st.Bytes[keyed]):
 		status.AddFault(fmt.Errorf("the history has no room for more keys, so starts with a new Idempotency-Key are refused; %s", advice))
+	// The size limit removed entries that the age limit would still keep.
 	case status.Short:
 		add(fmt.Errorf("the history is full, and reaches back only to %s; %s, or lower --history-age", status.Oldest.Format(time.RFC3339), advice))
 	case f.fullDiskLimit.Load() > 0:
 		add(fmt.Errorf("the disk of the history is full, so old results and records make room for new ones; %s, or lower --history-size", advice))
-	// The classes from keyed up cannot be evicted. Report them if they take more than the queue is allowed.
+	// The difference is the size of what cannot be evicted, such as open runs and entries with idempotency keys. Report
+	// it if it is more than the queue is allowed.
 	case status.Bytes > limit && bytesBelowClass(st.Bytes, classes)-bytesBelowClass(st.Bytes, keyed) > QueueShare(limit):
 		add(fmt.Errorf("open runs and keys make the history larger than its limit; %s", advice))
 	}
 }
 
 // reach returns since when the file has all entries, and how long ago that was at least. That is the latest of the
-// file's start, the end of what expired, and the moment after evicted, the newest entry that the size limit removed
-// (S11).
+// file's start, the end of what expired, and the moment after evicted, the newest entry that the size limit removed.
 func (t *txn) reach(evicted moment) (oldest time.Time, ago time.Duration) {
 	st := &t.state
 	oldest, latest := st.Clock.wall(max(st.Since, st.Expired, evicted+1))
@@ -170,12 +174,14 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 		if q.By != "" {
 			evicted = t.usage(ownerOf(q.By)).evicted
 		}
+		// The file is complete since it began, or since the limits on age and size last removed something.
 		oldest, _ = t.reach(evicted)
 		// With too many damaged entries to compare, assume that q selects one.
 		isDamaged = len(ids) == maxDamagedCompared
 		for _, id := range ids {
-			// Seek the highest candidate for q up to id. If that is id, the index selects an entry that may be
-			// unreadable.
+			// t.runs searches the indexes for the highest match below its argument, and successor(id) is the id just
+			// above id. So found equals id if q may select the entry. get, here without the body, returns nil if the
+			// entry is still unreadable.
 			found, _ := t.runs(&q)(successor(id))
 			isDamaged = isDamaged || found == id && t.get(id, false) == nil
 		}
