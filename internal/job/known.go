@@ -38,8 +38,8 @@ func (k *knownEndpoints) get(p *cluster.Portal, name string) endpointKind {
 	return k.kinds[endpoint{p.ID().UUID, name}]
 }
 
-// set caches what a refusal revealed about an endpoint of the actor of p. A full cache is emptied, which costs only one
-// more round trip per endpoint.
+// set remembers why the actor of p refused a plain call of the endpoint name: it is missing, or must be opened as a
+// stream. A full cache is emptied, which costs only one more round trip per endpoint.
 func (k *knownEndpoints) set(p *cluster.Portal, name string, kind endpointKind) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -84,7 +84,8 @@ func (t *Table) Begin(ctx context.Context, n *cluster.Node, r Request) (*Job, er
 	if t.Slots != nil && j.Role != Canceler {
 		// The word "running" is for the error message.
 		err := t.Slots.TakeRequest(Owner(r.By), "running")
-		// A running job may always have one request, because all holders of slots may be waiting for that job.
+		// A request may come from a job that already runs in a pool. That job may have one request at a time even
+		// without a slot, because all holders of slots may be waiting for it.
 		if err != nil && !t.isOnlyRequest(j) {
 			return nil, err
 		}

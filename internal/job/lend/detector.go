@@ -37,10 +37,11 @@ type detector struct {
 	lastUrgentLoan time.Time     // When a scan last found the need for an urgent loan.
 }
 
-// watch scans for lenders and deadlocks while work may be waiting for a worker, until t is closed.
+// watch scans the work that this node's jobs wait for, until t is closed. A scan finds deadlocks, and pools that can
+// run the work on an extra worker because one of their own jobs waits for it.
 //
 // Only work that has waited for minPause causes a scan, so that short calls cost nothing. Younger waits are checked
-// again after the pause. A lender is a waiting job whose pool can run the awaited work on an extra worker.
+// again after the pause.
 func (t *Table) watch() {
 	d := detector{Table: t}
 	for pause := minPause; sleep.For(t.life, pause) == nil; {
@@ -53,6 +54,7 @@ func (t *Table) watch() {
 		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun }):
 			chans.Signal(t.changed)
 		}
+		// A slow scan is followed by a longer pause, to limit the cost of scanning.
 		pause = d.pauseAfter(time.Since(began))
 		select {
 		case <-t.changed:
@@ -107,9 +109,9 @@ func describe(waits []Wait) (all []*poolView) {
 // until the next scan.
 //
 // Each local wait without a loan gets one from a waiting ancestor in the pool that it needs. A deadlock is broken by an
-// urgent loan if a pool can grant one. Otherwise the chosen wait is refused by its own node, but only after the
-// deadlock has lasted, because the graph is no consistent snapshot. A loan is an extra worker that a pool grants in
-// place of one of its waiting jobs, the lender.
+// urgent loan if a pool can grant one. Otherwise one wait in the cycle is ended with an error by its own node, but only
+// after the deadlock has lasted, because the graph is no consistent snapshot. A loan is an extra worker that a pool
+// grants in place of one of its waiting jobs, the lender.
 func (d *detector) scan(waits []Wait) time.Duration {
 	g := newGraph()
 	g.add(describe(waits))
@@ -121,7 +123,7 @@ func (d *detector) scan(waits []Wait) time.Duration {
 		w, lender := d.find(view), g.lender(view)
 		// This does nothing if the wait has ended and w is nil. Otherwise it also requests the loan that is set here.
 		w.change(func() {
-			// Await may now stop hoping for a lender on another node.
+			// A caller may be holding the work back until other nodes have been searched for a lender.
 			w.isScanned = true
 			switch {
 			case found != nil && found.wait == view && found.lender != nil:

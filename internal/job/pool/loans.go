@@ -34,8 +34,8 @@ func (c Config) furtherWorkers() int {
 }
 
 // Lend gets a worker for the work of l, which a running job of this pool waits for, so that the two cannot deadlock. It
-// calls held once a worker is reserved. It returns when the loan or ctx ends, and reports whether the work started
-// here. It implements [lend.Pool].
+// calls held once a worker is reserved. It returns when the work arrives, the reservation is given up or ctx is done,
+// and reports whether the work started here. It implements [lend.Pool].
 func (p *Pool) Lend(ctx context.Context, l lend.Loan, held func(lend.Hold)) (hasBegun bool) {
 	// j is a placeholder in the scheduler. It is notified of the reservation, and ends as Done when the work arrives.
 	j := &job{ctx: ctx, borrower: l.Work.ID, notify: make(chan struct{}, 1), ended: make(chan struct{}), activeCtx: ctx, cancelActive: func() {}}
@@ -57,8 +57,9 @@ func (p *Pool) addLoan(j *job, l lend.Loan) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	loan, cfg := scheduler.Loan{IsUrgent: l.IsUrgent}, p.config()
-	// A stream soon gives the lender's place back, so that the lender's other calls can start. Plain programs stream
-	// too, but do not count: most end by themselves, and many at once would overload the host.
+	// The work takes the lender's place among the jobs that may run at once. A stream may last long, so it soon gives
+	// that place back, and the lender's other calls can start. Plain programs (Lines) stream too, but do not count:
+	// most end by themselves, and many at once would overload the host.
 	loan.IsStream = cfg.Protocol != Lines && slices.Contains(cfg.serves, worker.Declared{Name: l.Work.Endpoint, Streams: true})
 	for id, other := range p.jobs {
 		switch known := &other.grant.Waiter.Job; {
@@ -88,8 +89,8 @@ func (p *Pool) hasLoan(ctx context.Context) bool {
 	return false
 }
 
-// Room says whether p could begin more work, and why it cannot grant an urgent loan. Deadlock detection needs both, to
-// decide whether waiting work can ever get a worker.
+// Room says whether p could begin more work, and why it cannot start an extra worker to break a deadlock. Deadlock
+// detection needs both, to decide whether waiting work can ever get a worker.
 func (p *Pool) Room() lend.Room {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,7 +98,8 @@ func (p *Pool) Room() lend.Room {
 	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Tick})
 	isFull, obstacle := p.scheduler.Room()
 	r := lend.Room{Running: p.scheduler.Stats().Running, IsFull: isFull}
-	// For an entity, also report the actor that hosts its kind, if known yet, and how many keys that may run.
+	// An entity is a pool that is started on demand for one key. Also report the actor that starts such pools, if known
+	// yet, and how many of them it may run.
 	if p.entity != nil {
 		if host := p.entity.kind.host.Load(); host != nil {
 			r.Host, r.Keys = *host, p.entity.kind.cfg.Workers

@@ -61,6 +61,7 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 		}
 	}
 	if e, ok := errors.AsType[*storageError](err); ok {
+		// This fails the job, removes w, and tells the scheduler about the disk.
 		p.notStored(w, j, e)
 		return
 	}
@@ -70,6 +71,7 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	// The arguments are too long, so no other pool could start the program either.
 	case errors.Is(err, syscall.E2BIG):
 		j.fail(&cluster.BadMessage{What: "argument", Endpoint: j.endpoint, Want: "arguments of a program", Why: err.Error() + "; use stdin"})
+	// No other pool may take a job that is canceled, invalid or out of time, or that may have run already.
 	case ctx.Err() != nil || isFinalStartError(err):
 		j.fail(err)
 	default:
@@ -153,9 +155,12 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 
 // superviseProgram connects the streams of the program of j with its client. It returns the error of the job
 // when the program has ended and its output has been passed on.
+//
+// A cancel ends j.activeCtx at once. j.outputCtx lasts a little longer, so that the client gets the last output.
 func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.Stdio) error {
 	to := j.program.client
 	to.started(j.activeCtx)
+	// The output is scanned for lines that report progress or ask for a retry.
 	stdout, stderr := j.watchReports(s.Out, s.Errs)
 
 	failed := make(chan error, 4) // There is room for each stream, and for the program.
@@ -182,7 +187,7 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 			_ = s.In.Close()
 		}
 	})
-	wg.Go(func() { // Ends with the program, whose end the Ladder limits.
+	wg.Go(func() { // Ends with the program, which is killed if it does not stop in time.
 		// Leftovers are processes that outlived the program and were killed. With a full pipe, they probably had more
 		// to write.
 		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.Out) || process.IsFull(s.Errs)) {

@@ -96,6 +96,7 @@ func (r *reportReader) scan(data []byte, isLast bool) []byte {
 func (t *Tracker) readLine(line string) {
 	switch verb, rest, _ := strings.Cut(line, " "); verb {
 	case "no-retry":
+		// The first argument forbids a retry, so no delay is needed.
 		t.setRetryHint(true, 0)
 	case "retry":
 		if delay, err := duration.Parse(rest); err == nil && delay >= 0 {

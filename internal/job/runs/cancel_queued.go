@@ -75,7 +75,7 @@ func (c Client) beginQueueCancel(ctx context.Context, cancel journal.KeptCancel)
 }
 
 // cancelAssigned cancels the runs of owner that nodes have got from the queue and that still go on, and returns their
-// ids. A search for running work misses those that are on their way.
+// ids. A search for running work misses those that have left the queue but have not started yet.
 func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids []identity.UUID, err error) {
 	list, err := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunQueued + "," + journal.RunRunning, Limit: math.MaxInt32})
 	// A failed list is ignored unless ctx is done. StopOwner lists the runs again later, and reports it then.

@@ -47,7 +47,8 @@ func (c Client) cancelLater(ctx context.Context, what string, cancel journal.Kep
 	if cancel.By.IsZero() {
 		cancel.By = c.self(ctx)
 	}
-	// Each distinct node gets a copy with its own ID. The common Wave identifies the copies as one cancel.
+	// oldestFirst removes duplicates, so each node gets one copy with its own ID. The common Wave identifies the copies
+	// as one cancel.
 	cancel.Wave = cmp.Or(cancel.Wave, identity.New())
 	var cancels []journal.KeptCancel
 	for _, cancel.Node = range oldestFirst(slices.Clone(nodes)) {
@@ -58,8 +59,8 @@ func (c Client) cancelLater(ctx context.Context, what string, cancel journal.Kep
 }
 
 // StopOwner cancels all work of owner, waits for its end, and returns what it has stopped. Queued runs are canceled
-// first, so that they do not take the freed workers, and are returned as requests. For nodes that do not answer, the
-// cancel is left with the registrars, and the error is a [*SilentError].
+// first, so that they do not take the freed workers. For nodes that do not answer, the cancel is left with the
+// registrars, and the error is a [*SilentError].
 func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {
 	if identity.CheckName(owner) != nil {
 		// The node rejects the invalid name with the proper error, and cancels nothing.
@@ -79,6 +80,7 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 		queueAnswer.Ended = append(queueAnswer.Ended, ids...)
 	}
 	for _, id := range queueAnswer.Ended {
+		// A Target with an Opener but no Context describes an accepted request, rather than work in an actor.
 		request := identity.ActorID{Name: owner, UUID: id}
 		stopped = append(stopped, journal.Target{Actor: request, Opener: request})
 	}
@@ -110,6 +112,7 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	list, err := c.List(ctx, q)
 	isSilent := func(r journal.Run) bool { return r.IsSilent() }
 	if (err != nil || list.Doubt != "") && !slices.ContainsFunc(list.Runs, isSilent) {
+		// ListAll keeps asking for a few seconds, and fails if the list stays incomplete.
 		list, err = ListAll(ctx, c.List, q)
 	}
 	var nodes []identity.NodeID

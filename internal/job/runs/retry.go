@@ -93,8 +93,9 @@ func (e *NotKeptError) Error() string { return e.why }
 // SpecOf returns the spec for a run that repeats the one of record. env has the values of its variables. If noInput is
 // set, input that the run had is replaced with none. The error is a [*NotKeptError].
 //
-// The new run does not replace others of its group, because these may be newer than the job. It stays in its tree, and
-// waits for no time. It keeps its After only with AfterAny, because such a job expects to learn of that end.
+// The new run never cancels others with the same Group (Replace), because these may be newer than the original. It
+// keeps the original's ancestors, but not its delay or start time. It keeps its After only with AfterAny, because such
+// a job expects to learn of that end.
 func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job.Spec, error) {
 	var o options
 	switch {

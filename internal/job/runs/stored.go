@@ -47,6 +47,8 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
 	q, data := s.queueClient(), queue.Marshal(StoredRequest{r.Spec, traceOf(ctx), work.OriginOf(ctx)})
+	// Checked says that the run was validated against a live actor, which Pool describes. Wanted returns the endpoint
+	// that the actor must declare, and Plan the scheduling options, such as retries and delays.
 	add := &queue.Add{
 		Record:  *RecordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
 		Checked: r.IsChecked,
@@ -89,7 +91,8 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 var errNoRunInAnswer = &refusalError{"the answer of the registrars lacks the run; try again later", cluster.ErrUnreachable}
 
 // Add sends a run and its idempotency key directly to the dispatcher, which stores them in the queue. If another
-// request holds the key, the result has that request's run or claim. After an [*UnconfirmedError], the run may exist.
+// request holds the key, the result has that request's run, or else its reservation of the key. After an
+// [*UnconfirmedError], the run may exist.
 func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	add, err := s.PrepareAdd(ctx, r)
 	if err != nil {
@@ -106,7 +109,7 @@ func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By):
 		return none, ErrKeyReused
 	case err != nil:
-		// Holder is the claim of the request that holds the key, or nil if err has another cause.
+		// Holder is the reservation of the request that holds the key, or nil if err has another cause.
 		return Started{Holder: a.Holder}, err
 	default:
 		return Started{Run: *a.Run}, nil

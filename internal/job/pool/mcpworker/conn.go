@@ -241,6 +241,7 @@ func (c *conn) handle(m message) bool {
 			}
 		}
 	case m.Method == "notifications/tools/list_changed":
+		// The count shows whether the tools changed while they were being listed.
 		c.changes.Add(1)
 	case m.Method == "notifications/message":
 		c.print(m.Params)

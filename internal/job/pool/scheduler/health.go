@@ -57,8 +57,9 @@ type streak struct {
 // recordOutcome updates the failure rate and the failure streak of w's slot with the outcome of j. Workers from before
 // a reload are ignored. A success ends the streak.
 //
-// A probe is a job that a suspect slot gets after other slots have succeeded. When so many probes have failed that the
-// failure rate of the other slots cannot explain it, w is replaced.
+// A slot is suspect if its streak is too long to be chance. A probe is a job that a suspect slot gets after other slots
+// have succeeded. When so many probes have failed that the failure rate of the other slots cannot explain it, w is
+// replaced.
 func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 	g, s := w.gen, &w.gen.slots[w.slot]
 	// A neutral outcome, such as a caller's mistake, says nothing about the worker.
@@ -86,6 +87,8 @@ func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 	s.length++
 	// The pool's count of successes is noted, so that the next probe can wait for successes elsewhere.
 	s.failedAt, s.successesAtLatest = m.now, g.successes
+	// This count freezes once the streak is long enough to raise suspicion. Only successes after that show that other
+	// slots do better.
 	if s.length <= minStreak {
 		s.successesAtStart = g.successes
 	}
@@ -178,7 +181,8 @@ func (g *generation) retryTime(s *slot) time.Time {
 // mayTry reports whether the slot s, which is suspect because its jobs keep failing, may get a trial job now: after
 // enough successes in other slots, or after enough time.
 func (m *Machine) mayTry(s *slot) bool {
-	// Very short jobs reach the number of successes at once. A growing pause prevents constant restarts of the worker.
+	// Very short jobs reach the number of successes at once. So once these failures have cost more than one worker, a
+	// growing pause prevents constant restarts.
 	if s.replaced > 1 && m.now.Sub(s.failedAt) < pause(s.replaced) {
 		return false
 	}

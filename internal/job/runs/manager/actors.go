@@ -38,7 +38,7 @@ func (c *actorCatalog) enforcement(actor identity.UUID, endpoints []string) *que
 		return new(queue.Enforcement)
 	}
 	// The default lease of a run is that of its endpoint, else the machine's (LostAfter), else InGroup if it is in a
-	// group.
+	// group, whose runs execute one at a time.
 	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: c.lostAfter, InGroup: job.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
 	for _, endpoint := range endpoints {
 		policy := local.RunPolicy(endpoint)

@@ -31,11 +31,14 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	if r == nil {
 		return none, err
 	}
+	// If r is about to get a worker, wait briefly, so that the reader sees it running.
 	m.awaitBegin(ctx, r)
 	var broken error // Why the stream from the reader has ended.
+	// Readers are counted, because a run may be canceled after some time without one.
 	m.countReader(ctx, r, a.View, +1, nil)
 	defer func() { m.countReader(ctx, r, a.View, -1, errors.Join(err, broken)) }()
 	at, state := m.newCursor(r, a.View), m.stateForClient(r)
+	// A reader that saw the run queued is told to attach again when it begins.
 	at.wasQueued = state.State == journal.RunQueued
 	if err := c.Started(ctx, state); err != nil {
 		return none, err
@@ -123,6 +126,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	size := next.Size() + logged.size
 	if !s.pace.allows(size) {
 		s.at.At = before
+		// The next step comes after the reader has accepted the offer, and may then send this many bytes.
 		s.pace.grant(size)
 		return s.answers, s.to.Send(ctx, runs.Update{Offer: size})
 	}

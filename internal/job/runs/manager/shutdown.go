@@ -55,10 +55,12 @@ func (m *Manager) Drain(ctx context.Context) error {
 // holdsUpDrain reports whether r has just ended, and its result or output would be lost with the node. That is also so
 // while no registrar has stored its record. m.mu is held.
 func (m *Manager) holdsUpDrain(r *run) bool {
+	// Nothing is lost once a client has read the result and the output. Clients get keepUnread to do so.
 	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
 		return false
 	}
-	// The history record is too small for the output, or still waits to go through the journal or the dispatcher.
+	// The history record is too small for the output, or the journal has yet to deliver it, or the dispatcher has yet
+	// to confirm the end.
 	return !r.fitsRecord || !m.node.Journal().IsReported(r.id) || m.consumer.holds(r.id)
 }
 
@@ -89,13 +91,15 @@ func (m *Manager) Stop(why error) {
 func (m *Manager) CancelAll(why error) {
 	why = m.canceledByNode(why)
 	m.mu.Lock()
+	// This refuses new runs, and ends the manager's background work.
 	m.stop()
 	// The first cause is kept, to recognize later which runs were ended only by the stop.
 	m.stopCause = cmp.Or(m.stopCause, why)
+	// Tell the registrars to assign no more queued runs to this node.
 	m.stopTaking()
 	for _, r := range m.all {
 		r.stop(why)
-		// transition reports false for a run that is over, and for a direct start that has not begun.
+		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun.
 		if !r.holdsUpOthers() && r.transition(nodeStopped) {
 			m.conclude(r, runs.End{}, why) // Now, since the node may be gone before the work has ended.
 		}
@@ -113,8 +117,8 @@ func (r *run) holdsUpOthers() bool {
 	if r.state.isFinal() || r.assignment == nil {
 		return false
 	}
-	// For other actors, it is assumed if a successor must not overlap with r, or r is in a batch, whose runs may wait
-	// for a free place.
+	// For other actors, it is assumed if a retry, or a run with the same Group or Unique, must not overlap with r, or
+	// if r is in a batch, whose runs may wait for a free place.
 	return r.pool != nil || r.mustBeAlone() || r.Run.Batch != identity.UUID{}
 }
 
@@ -131,10 +135,10 @@ func (m *Manager) hasNone(selects func(*run) bool) bool {
 	return true
 }
 
-// Leave is called after [Manager.CancelAll], and gives every remaining run an end (R14). It first waits for work whose
-// end lets other runs begin: in local pools until ctx is done, which means that the pools stopped, and then for
-// groupTimeout. A run that is still working and must not overlap with its successor becomes lost. Finally Leave waits
-// briefly for the registrars to store the records.
+// Leave is called after [Manager.CancelAll], and gives every remaining run an end. It first waits for work whose end
+// lets other runs begin: in local pools until ctx is done, which means that the pools stopped, and then for
+// groupTimeout. A run that is still working becomes lost if a retry, or a run with the same Group or Unique, must not
+// overlap with it. Finally Leave waits briefly for the registrars to store the records.
 func (m *Manager) Leave(ctx context.Context) {
 	m.await(ctx, func() bool {
 		return m.hasNone(func(r *run) bool { return r.holdsUpOthers() && r.pool != nil })
@@ -148,7 +152,7 @@ func (m *Manager) Leave(ctx context.Context) {
 		if r.mustBeAlone() {
 			why = errAbandoned
 		}
-		// transition reports false for a run that is over, and for a direct start that has not begun.
+		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun.
 		if r.transition(nodeStopped) {
 			m.conclude(r, runs.End{}, why)
 		}

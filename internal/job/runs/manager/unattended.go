@@ -45,9 +45,9 @@ func (m *Manager) resetUnattended(r *run) {
 	m.working.Go(func() { m.countDown(ctx, r, client) })
 }
 
-// countDown cancels r when it was without a reader for too long, unless ctx is done first. It checks regularly whether
-// the client could attach at all, so that an outage does not count against the run. ctx is checked again under the
-// lock, because a reader may just have arrived.
+// countDown cancels r, and forbids its retry, when it was without a reader for too long, unless ctx is done first. It
+// checks regularly whether the client could attach at all, so that an outage does not count against the run. ctx is
+// checked again under the lock, because a reader may just have arrived.
 func (m *Manager) countDown(ctx context.Context, r *run, client clientState) {
 	// The dispatcher may have promised the client more time to get here. isCut adds time after a lost link to its
 	// gateway.
@@ -57,6 +57,7 @@ func (m *Manager) countDown(ctx context.Context, r *run, client clientState) {
 		if sleep.For(ctx, min(clock.Left(), accessEvery)) != nil {
 			return
 		}
+		// The clock stands still while there is no dispatcher, and for a limited time while the gateway is away.
 		access := m.access.ask(client.gateway)
 		clock.Pass(time.Since(begun), access)
 	}

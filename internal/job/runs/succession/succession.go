@@ -87,9 +87,10 @@ func killLineage(ctx context.Context, processes string) (killed int, err error) 
 	return l.End(ctx)
 }
 
-// Run reports to the store, in the name of self, what became of the runs of earlier instances, as their notes show. It
-// retries periodically until ctx is done, and logs only the first failure for each instance. It also picks up the notes
-// of nodes that share the directory and end later.
+// Run reports to the store, in the name of self, what became of the runs of earlier instances of this node. Each
+// instance leaves notes about its runs in the state directory. It retries periodically until ctx is done, and logs only
+// the first failure for each instance. It also picks up the notes of nodes that share the directory and end later, and
+// kills the processes that they left behind in a crash.
 func (s *Successor) Run(ctx context.Context, q *queue.Client, self identity.NodeID) {
 	for {
 		s.unsettled = slices.DeleteFunc(s.unsettled, func(p *predecessor) bool {
@@ -108,8 +109,9 @@ func (s *Successor) Run(ctx context.Context, q *queue.Client, self identity.Node
 	}
 }
 
-// scanAndKill scans the directory for the notes of further instances, and kills the processes that crashed ones left
-// behind. A reboot or an orderly stop leaves none.
+// scanAndKill scans the state directory for new files left by nodes that have ended, adds these nodes to those whose
+// runs must be reported, and kills the processes that crashed ones left behind. A reboot or an orderly stop leaves
+// none.
 func (s *Successor) scanAndKill(ctx context.Context) {
 	for _, left := range s.dir.Scan() {
 		s.unsettled = append(s.unsettled, &predecessor{Left: left})
@@ -121,7 +123,8 @@ func (s *Successor) scanAndKill(ctx context.Context) {
 	}
 }
 
-// killProcesses tries once to kill what p has left. It records in p whether some may live, and whether to try again.
+// killProcesses tries once to kill the processes that p, an earlier instance of the node, left behind. It records in p
+// whether some may live, and whether to try again.
 func (s *Successor) killProcesses(ctx context.Context, p *predecessor) {
 	ctx, stop := context.WithTimeout(ctx, killTimeout)
 	defer stop()
