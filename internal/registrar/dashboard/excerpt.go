@@ -84,8 +84,9 @@ func (e *excerpt) add(f runs.Frame) error {
 }
 
 // addGap notes that the frames up to the number to are no longer kept, or returns errFull. A gap adds nothing to the
-// size, because a frame with the same number may follow, and must be in the same excerpt. An excerpt of the log's tail
-// is never full, because it drops its oldest pieces instead.
+// size, because it may stand for the lost start of a frame. The rest then follows under the same number, and must be in
+// this excerpt, since the next one begins after that number. An excerpt of the log's tail is never full, because it
+// drops its oldest pieces instead.
 func (e *excerpt) addGap(_, to uint64) error {
 	if e.size >= maxExcerpt && !e.isTail {
 		return errFull
@@ -111,8 +112,9 @@ func (e *excerpt) put(p piece) {
 }
 
 // finish marks the end of the log. A UTF-8 character that is still incomplete becomes a replacement character. If
-// lacksEnd is set, later output may be lost, which a final gap shows.
+// lacksEnd is set, later output may be lost, which a final gap and Gone tell the page.
 func (e *excerpt) finish(lacksEnd bool) {
+	// e.After is the position after the last frame. It has the incomplete bytes of stdout (0) and stderr (1).
 	for i, begun := range e.After.partialRunes {
 		if begun != "" {
 			e.put(piece{e.After.seq, kindNames[runs.Stdout+runs.Kind(i)], "\uFFFD"})

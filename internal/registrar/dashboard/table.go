@@ -69,8 +69,8 @@ func tableOf(actors []discovery.Record, filter, order string, down bool) table {
 const minID = 6
 
 // matches reports whether each of the lowercase words occurs in the actor's name, node, state, endpoints or uuid. Short
-// words are not compared with the uuid, where they would match by chance. The name of a group, like feed-#, matches its
-// members.
+// words are not compared with the uuid, where they would match by chance. A # stands for any number, so feed-# matches
+// feed-17. The name is searched both in its escaped form and as it is shown to people.
 func matches(r *discovery.Record, words []string) bool {
 	if len(words) == 0 {
 		return true

@@ -47,8 +47,8 @@ func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 }
 
 // endAttempt either stores the result of an attempt as final, or queues a retry, and reports whether the run is
-// retried. Both take one commit, so no client sees a result that is retried later. If the run has retries, the round
-// must have read its entry.
+// retried. Both take one commit, so no client sees a result that is retried later. If the run has retries, the current
+// transaction (s.round) must have read its entry.
 //
 // If the stored run has earlier attempts and a higher version (Moves), the report is a duplicate whose retry is already
 // queued. A report from a node that does not hold the assignment is only merged into the store. A canceled or already
@@ -83,14 +83,16 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	s.noteHealth(a, end.Record)
 	s.retries.keepAttempt(merged.Record)
 	next := s.retries.nextAttempt(template, merged.Record)
-	// The retry of a run from a backup is on hold, because it may have run or been canceled since the backup (Q7).
+	// The retry of a run from a backup waits for an operator to release it, because it may have run or been canceled
+	// since the backup.
 	next.Restored = stored.Restored
 	s.requeue(next)
 	return true
 }
 
 // lose marks the listed attempts of a dead node as lost, which may queue retries, and answers with their number. It
-// skips runs that finished or moved to another node meanwhile, and stops when the round's commit is full.
+// skips runs that finished or moved to another node meanwhile, and stops when the current transaction has grown too
+// large.
 func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 	for _, id := range l.Runs {
 		if s.round.isFull() {
@@ -106,9 +108,9 @@ func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 
 // finish releases everything that an assigned run occupied, now that the run is over.
 //
-// The processes of a lost run may live a little longer, and runs of one group must not overlap. So a lost run from the
-// queue keeps its assignment, and blocks its group, for lostPause. Maintenance calls finish again until that time is
-// up.
+// The processes of a lost run may live a little longer, and runs with the same Group must not overlap. So a lost run
+// from the queue keeps its assignment, and blocks its group, for lostPause. Maintenance calls finish again until that
+// time is up.
 func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
 	// Delete the stored pieces of the run's request, including those kept for a retry.
@@ -116,7 +118,7 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	a.parts = nil
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
-	// Free the run's unique text, and wake whatever waits for the run.
+	// Let a new run use the text that prevented duplicates of this one (Unique), and wake whatever waits for the run.
 	s.unindexEndedRun(&a.run)
 	if a.run.Stored && r.State == journal.RunLost && a.run.Group != "" {
 		if a.freeGroupAt.IsZero() {
@@ -168,6 +170,8 @@ func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 		return
 	}
 	// The new version is always ReturnVersionStep above that of the assignment, with or without a cancel in between.
+	// The higher version wins in the store, and the steps are fixed because the node and the dispatcher write without
+	// asking each other.
 	s.requeue(revise(e, queue.ReturnVersionStep-gained))
 }
 
@@ -200,10 +204,10 @@ func (s *queueState) requeue(e *store.Entry) {
 // checkAssigned reconciles the assignments ids with their stored entries during maintenance, because nodes also report
 // directly to the store.
 //
-// A run that bypassed the queue gets joinWithin to appear in the store. Any other run that is missing or over is
-// released. An entry without Waiting shows that the run started. Otherwise the node gets a reminder, because the answer
-// with the assignment may have been lost. For each open run, checkAssigned updates the failure detector, applies a
-// cancel of the run's tree, and resends a pending cancel.
+// A run that bypassed the queue gets joinWithin to appear in the store. Any other run that is missing or over gives up
+// its assignment. An entry without Waiting shows that the run started. Otherwise the node gets a reminder, because the
+// answer with the assignment may have been lost. For each open run, checkAssigned updates the failure detector, applies
+// a cancel of the run's tree, and resends a pending cancel.
 func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 	for i, e := range entries {
 		a := s.assigned.of(ids[i])
@@ -220,6 +224,7 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 		case e.Waiting == nil:
 			s.noteBegun(a)
 		case s.round.now.Sub(a.since) >= maintainEvery:
+			// One message reminds a node of at most roundRuns runs.
 			if n := s.round.noticeFor(a.run.Node); len(n.Unbegun) < roundRuns {
 				n.Unbegun = append(n.Unbegun, queue.Return{Run: ids[i], Version: a.version})
 			}

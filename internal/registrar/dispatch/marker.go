@@ -43,6 +43,8 @@ type markerTable struct {
 	byKey    map[markerKey][]*cancelMarker
 }
 
+// newMarkerTable returns an empty table of stored cancels, which keep canceled jobs from starting new runs. It writes
+// through the transaction rd. ancestry and assigned tell it which runs are unfinished.
 func newMarkerTable(rd *round, ancestry *tree.Index, assigned *assignmentTable) *markerTable {
 	return &markerTable{
 		round: rd, ancestry: ancestry, assigned: assigned,
@@ -73,8 +75,8 @@ func (m *cancelMarker) keys() (keys []markerKey) {
 	return keys
 }
 
-// find returns the newest cancel marker with that key which applies to the work of the caller by, or nil. A cancel that
-// names no owner applies to everyone.
+// find returns the newest stored cancel of the run, batch or tree in key that applies to the work of the caller by, or
+// nil. A cancel that names no owner applies to everyone.
 func (mt *markerTable) find(key markerKey, by string) (found *cancelMarker) {
 	for _, m := range mt.byKey[key] {
 		if m.Cancel.Owner != "" && !journal.IsOwnedBy(by, m.Cancel.Owner) {
@@ -87,8 +89,8 @@ func (mt *markerTable) find(key markerKey, by string) (found *cancelMarker) {
 	return found
 }
 
-// findTree returns the marker of a cancel that covers the tree below any of roots and applies to the work of the caller
-// by, or nil.
+// findTree returns a stored cancel that covers the tree below any of roots and applies to the work of the caller by, or
+// nil.
 func (mt *markerTable) findTree(by string, roots ...identity.UUID) *cancelMarker {
 	for _, id := range roots {
 		if m := mt.find(markerKey{ofTree, id}, by); m != nil {
@@ -119,7 +121,8 @@ func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UU
 	mt.adopt(mt.round.writeNote(nil, store.NoteCancelMarker, queue.Marshal(m)))
 }
 
-// adopt indexes a stored marker. It ignores a damaged note, and a second one for the same cancel.
+// adopt decodes the cancel that is stored in n, and indexes it by its id and by the runs, batch or trees that it
+// covers. It ignores damaged data, and a second copy of the same cancel.
 func (mt *markerTable) adopt(n *store.Note) {
 	m := &cancelMarker{note: n, lastActive: mt.round.now}
 	if queue.Unmarshal(n.Data, m) != nil || mt.byCancel[m.Cancel.ID] != nil {
@@ -131,7 +134,7 @@ func (mt *markerTable) adopt(n *store.Note) {
 	}
 }
 
-// remove deletes m from the store and from the indexes.
+// remove deletes the cancel m from the store and from the indexes.
 func (mt *markerTable) remove(m *cancelMarker) {
 	mt.round.deleteNote(m.note)
 	delete(mt.byCancel, m.Cancel.ID)
@@ -150,8 +153,9 @@ func (mt *markerTable) hasOpenRun(m *cancelMarker) bool {
 	})
 }
 
-// leastNeeded returns the marker that has been without an open run for longest. If all have some, it returns any. The
-// caller evicts that marker from a full table.
+// leastNeeded returns the stored cancel to evict from a full table. A cancel is stored to keep its runs from starting
+// new ones, so this is the one whose runs have all been over for longest. If each still has unfinished runs, it returns
+// any.
 func (mt *markerTable) leastNeeded() *cancelMarker {
 	var oldest, last *cancelMarker
 	for _, m := range mt.byCancel {
@@ -163,8 +167,8 @@ func (mt *markerTable) leastNeeded() *cancelMarker {
 	return cmp.Or(oldest, last)
 }
 
-// expire deletes the cancel markers that have covered no open run for keepMarker. If the commit is full, the rest wait
-// for the next call.
+// expire deletes the stored cancels whose runs have all been over for keepMarker. If the current transaction grows too
+// large, the rest wait for the next call.
 func (mt *markerTable) expire() {
 	for _, m := range mt.byCancel {
 		if mt.hasOpenRun(m) {
@@ -175,7 +179,8 @@ func (mt *markerTable) expire() {
 	}
 }
 
-// ofTreeWith returns the marker of a canceled tree whose root is the open run r or one of its ancestors, or nil.
+// ofTreeWith returns the stored cancel of a tree of runs whose root is the unfinished run r or one of its ancestors, or
+// nil.
 func (mt *markerTable) ofTreeWith(r *journal.Run) *cancelMarker {
 	if m := mt.findTree(r.By, r.ID); m != nil {
 		return m
@@ -185,7 +190,7 @@ func (mt *markerTable) ofTreeWith(r *journal.Run) *cancelMarker {
 
 // cancelOf returns the stored cancel of a batch, an owner or a tree that covers the open run r, or nil.
 func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
-	// The marker of a batch or an owner is indexed under each selected run that was on a node.
+	// The cancel of a batch or an owner is indexed under each selected run that was on a node.
 	m := mt.find(markerKey{ofRun, r.ID}, r.By)
 	if m == nil {
 		m = mt.ofTreeWith(r)
@@ -196,19 +201,20 @@ func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
 	return &m.Cancel
 }
 
-// forbidding returns the cancel marker that forbids the new run r, because the job that starts r was canceled, or nil.
-// callers has the nearest ancestors of r, back to a run if there is one, and above has the ancestors of that run. They
-// are passed in because the lineage of r may be too short for all of them.
+// forbidding returns the stored cancel that forbids the new run r, because the job that starts r was canceled, or nil.
+// callers has the nearest ancestors of r, back to a run if there is one, and above has the ancestors of that run. Both
+// list the oldest first, and callers is not empty. They are passed in because r.Ancestors may lack room for all of
+// them.
 //
-// The job counts as canceled if a tree above it was, or if a marker lists it. A job that bypassed the queue is also
-// covered by a later cancel of its batch or its owner (the zero batch). A queued job that ends with its caller is
+// The job counts as canceled if a tree above it was, or if a stored cancel lists it. A job that bypassed the queue is
+// also covered by a later cancel of its batch or its owner (the zero batch). A queued job that ends with its caller is
 // covered by a later cancel of the caller's batch.
 func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID) *cancelMarker {
 	if m := mt.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m
 	}
 	// The job to check is the nearest caller that is a run. If all are plain calls, which have no records, the
-	// outermost stands in, with the start time from its id.
+	// outermost is checked, with the start time from its id.
 	parent := &journal.Run{ID: callers[0], By: r.By, Since: identity.Born(callers[0])}
 	for _, id := range callers {
 		parent = cmp.Or(mt.round.ownRun(id, r.By), parent)
@@ -216,7 +222,7 @@ func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID
 	if m := mt.find(markerKey{ofRun, parent.ID}, parent.By); m != nil {
 		return m
 	}
-	// Markers reliably list only runs that came through the queue (Stored). Any other job is covered if it was
+	// Stored cancels reliably list only runs that came through the queue (Stored). Any other job is covered if it was
 	// requested before the cancel.
 	var batches []identity.UUID
 	if !parent.Stored {

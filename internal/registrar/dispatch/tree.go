@@ -78,7 +78,7 @@ func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 func namedAncestors(r *journal.Run) []identity.UUID { return r.Ancestors.With(r.Parent).IDs() }
 
 // ancestorsOf returns the ancestors of the run id, or nil unless it belongs to the owner of the caller by. It prefers
-// the entry that the round read, which also covers finished runs, to the index of open runs.
+// the entry that the current transaction read, which also covers finished runs, to the index of open runs.
 func (tt *treeTable) ancestorsOf(id identity.UUID, by string) []identity.UUID {
 	if r := tt.round.ownRun(id, by); r != nil && r.Ancestors != "" {
 		return r.Ancestors.IDs()
@@ -86,7 +86,8 @@ func (tt *treeTable) ancestorsOf(id identity.UUID, by string) []identity.UUID {
 	return tt.ancestry.Ancestors(id, spread.OwnerOf(by))
 }
 
-// sizeOf returns the first ancestor of r, if it has any, and how many open descendants that has.
+// sizeOf returns the oldest ancestor of r, and how many unfinished descendants with the owner of r it has. root is zero
+// if r has no ancestors.
 func (tt *treeTable) sizeOf(r *journal.Run) (root identity.UUID, open int) {
 	if ids := r.Ancestors.IDs(); len(ids) > 0 {
 		root = ids[0]

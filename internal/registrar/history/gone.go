@@ -56,8 +56,9 @@ func (t *goneTable) how(node identity.UUID) string {
 }
 
 // takeGone handles the notice that a node ended, in the background: it marks the node's open runs as lost, and answers
-// with their number. A node is believed about itself. A notice from its successor is refused while the node still
-// answers, because the two may wrongly share a state directory (H3). Without an answer, the sender repeats the notice.
+// with their number. A node is believed about itself. A notice from the next node in its state directory is refused
+// while the node still answers, because the two may wrongly share a state directory. Without an answer, the sender
+// repeats the notice.
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 	// A worker runs the function. If the backlog is full, the notice is dropped.
 	chans.TrySend(h.deathNotices, func() {
@@ -121,9 +122,9 @@ func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err erro
 
 var errNoRetries = errors.New("no run may be retried")
 
-// loseAttempts reports the runs with retries left to the dispatcher as lost, and returns how many it settled. runs must
-// belong to one node, and not be empty. The error is errNoRetries if none may be retried. how describes the node's end,
-// such as "has died".
+// loseAttempts reports the runs with retries left to the dispatcher as lost, and returns how many of them the
+// dispatcher ended or queued again. runs must belong to one node, and not be empty. The error is errNoRetries if none
+// may be retried. how describes the node's end, such as "has died".
 func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err error) {
 	node := runs[0].Record.Run.Node
 	loss := queue.Loss{Node: node.UUID, How: how}
@@ -145,6 +146,7 @@ func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err e
 // back. An unchanged run is an error, because a caller that loops over open runs would never finish. ended is the time
 // of their end, or zero if unknown. how follows the node's name in the reason, such as "has died".
 func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost int, err error) {
+	// Decide nothing until all registrars are known to use the same database.
 	if err := h.checkSameStore(); err != nil {
 		return 0, err
 	}
@@ -157,6 +159,7 @@ func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost i
 	}
 	stored, err := h.readBack(runs)
 	for i, e := range stored {
+		// stored is in the order of runs, with nil for a run that the store no longer has.
 		if e == nil {
 			continue
 		}

@@ -41,8 +41,8 @@ func IsDue(cert *x509.Certificate) bool {
 	return time.Until(cert.NotAfter) < min(ExpiryNotice, cert.NotAfter.Sub(cert.NotBefore)/4)
 }
 
-// certificate returns when the first certificate of the TLS chain expires, or zero without TLS. The error is a problem
-// with the TLS files, or else says that renewal is due.
+// certificate returns the earliest expiry of any certificate in the TLS chain, or zero without TLS. The error is a
+// problem with the TLS files, or else says that renewal is due.
 func (s *Server) certificate() (expires time.Time, err error) {
 	cert, err := s.cfg.Certificate()
 	if cert == nil {

@@ -177,9 +177,11 @@ func (in *eventsInput) selected(events []journal.Entry[journal.Event], from, to 
 // registrar process is ignored, because each process numbers its events anew.
 func (s *Server) happenings(v view, in *eventsInput) Happenings {
 	all := s.cfg.Journal.Ring().All()
+	// Staleness is the time since the listed nodes were heard from. Answers about events leave it at zero.
 	head := v.headWithStaleness(0)
 	// The head has an index of the registry's events. The journal numbers its own, and 0 is before the first.
 	head.Index = index{s.journalEpoch, 0}.String()
+	// Missed counts the events that nodes left out under load, or that were lost on the way.
 	list := Happenings{Head: head, Missed: s.cfg.Journal.Missed(), Events: []Happening{}}
 	if len(all) == 0 {
 		return list

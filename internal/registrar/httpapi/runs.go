@@ -130,6 +130,7 @@ func (s *Server) listRuns(ctx context.Context, in *runsInput) (*headed[Runs], er
 	q.By = cmp.Or(q.By, s.ownerMeant(ctx, runs.NamedID(&q)))
 	q.Waits = q.States == "" || strings.Contains(q.States, journal.RunQueued)
 	v := s.currentView()
+	// Staleness is the time since the listed nodes were heard from. Answers about runs leave it at zero.
 	list := Runs{Head: v.headWithStaleness(0), RunList: s.findRuns(q)}
 	if list.More && len(list.Runs) > 0 {
 		list.Next = list.Runs[len(list.Runs)-1].ID
@@ -161,6 +162,7 @@ func (s *Server) getRun(ctx context.Context, in *runInput) (*headed[RunDetails],
 	if err != nil {
 		return nil, err
 	}
+	// Staleness is the time since the listed nodes were heard from. Answers about runs leave it at zero.
 	answer := RunDetails{Head: v.headWithStaleness(0), Run: run}
 	if viewer.Of(ctx).Reads(run.By) {
 		answer.RunFailure = s.failureOf(run)
@@ -175,6 +177,7 @@ func (s *Server) runOutput(ctx context.Context, in *runInput) (*headed[RunOutput
 	if err != nil {
 		return nil, err
 	}
+	// Staleness is the time since the listed nodes were heard from. Answers about runs leave it at zero.
 	answer := RunOutput{Head: v.headWithStaleness(0), Run: run}
 	if refusal := web.RequireOwner(ctx, answer.Run.By, keys.Admin); refusal != nil {
 		return nil, refusal

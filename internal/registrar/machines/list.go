@@ -112,9 +112,10 @@ func (t *Tracker) recent() map[string][]observation {
 	return all
 }
 
-// describeOthers describes the live nodes that belong to no machine with its own key. A node is listed as a server if
-// it has a server's name. It is listed with the shared key if it described itself with no enrolled key, or sent no
-// description but hosts pools. Servers without a live node are added as absent.
+// describeOthers describes the live nodes that belong to no enrolled machine. An enrolled machine connects with a key
+// of its own, while others use the cluster's shared key. A node may publish a description, which has the hash of its
+// key. A node is listed as a server if it has a server's name. It is listed with the shared key if it described itself
+// with no enrolled key, or sent no description but hosts pools. Servers without a live node are added as absent.
 func (t *Tracker) describeOthers(nodes map[identity.UUID]discovery.NodeRecord, roster *enroll.Roster) (all []Machine) {
 	// No server has the empty name, so these are all servers.
 	servers := t.cfg.Service.Recent().Others("")

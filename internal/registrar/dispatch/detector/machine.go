@@ -100,9 +100,10 @@ func (m *Machine) Watch(r Run) {
 // Forget removes a run that has ended or waits again.
 func (m *Machine) Forget(run identity.UUID) { delete(m.runs, run) }
 
-// Renew restarts the lease of run, if node has it. An unknown run needs no renewal, because its lease starts when it is
-// first watched. A renewal also extends the time in which an unstarted run may start, and as a sign of life restarts
-// the time for which the node counts as silent.
+// Renew restarts the lease of run, if node has it. The lease is how long a run may go without word from its node before
+// it is lost. An unknown run needs no renewal, because its lease starts when it is first watched. A renewal also
+// extends the time in which an unstarted run may start, and as a sign of life restarts the time for which the node
+// counts as silent.
 func (m *Machine) Renew(node, run identity.UUID) {
 	w := m.runs[run]
 	if w == nil || w.Node != node {
@@ -152,7 +153,8 @@ func (m *Machine) Left(run identity.UUID) (time.Duration, Cause) {
 	silentFor, _ := m.SilentFor(w.Node)
 	since := m.now - silentFor
 	due, cause := since+MaxSilence, Silence
-	// LostAfter is the lease, and KilledAfter the timeout. Zero means none.
+	// LostAfter is the lease: how long the run may work after its node last renewed it. KilledAfter is the timeout.
+	// Zero means none. withMargin adds Margin, and a little more in case the node's clock is slow.
 	if at := w.renewed + withMargin(w.LostAfter); w.LostAfter > 0 && at < due {
 		due, cause = at, Lease
 	}
@@ -191,8 +193,8 @@ type Checkpoint struct {
 
 // Checkpoint returns the elapsed times that the next leader should continue from: how long started runs with a timeout
 // have run, and how long nodes have been silent. It omits times below least, and names at most limit runs and as many
-// nodes. Runs on silent nodes come first, because only they can be lost by timeout. Times inherited from the previous
-// leader and not yet applied are passed on.
+// nodes. Runs on silent nodes come first, because a node that answers reports a timeout itself. Times inherited from
+// the previous leader and not yet applied (m.earlier) are passed on.
 func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 	p := Checkpoint{make(map[identity.UUID]time.Duration), make(map[identity.UUID]time.Duration), make(map[identity.UUID]int)}
 	for _, wantsSilent := range [...]bool{true, false} {
@@ -221,8 +223,10 @@ func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 	return p
 }
 
-// Resume continues from the checkpoint of an earlier leader. Call it after Watch for the stored runs, and before
-// SetSilent. An elapsed time applies only to a started run that is still in the same attempt.
+// Resume continues from the checkpoint of an earlier leader. The checkpoint says how long runs have worked, and how
+// long nodes have not answered. Call Resume after Watch for the stored runs, because it skips unknown ones, and before
+// SetSilent, which applies the times of nodes. An elapsed time applies only to a started run that is still in the same
+// attempt.
 func (m *Machine) Resume(p Checkpoint) {
 	for id, worked := range p.Worked {
 		// BeginsWithin is zero once the run has started.

@@ -19,6 +19,9 @@ const (
 // Wanted returns the key under which the runs of k wait: their endpoint, with a suffix for each further requirement. So
 // a node can be given only the runs whose requirements it meets. Registrars send these keys to each other, so the
 // format must not change.
+//
+// A node may have to stop runs when it loses contact (Lease), support scheduling options such as retries (Plan), or not
+// have a certain name (Avoid).
 func (k *Kind) Wanted() string {
 	name := k.Endpoint
 	if k.Needs.Lease {
@@ -33,7 +36,9 @@ func (k *Kind) Wanted() string {
 	return name
 }
 
-// Split parses a key made by [Kind.Wanted] into the endpoint and the further requirements.
+// Split parses a key made by [Kind.Wanted]. The key is an endpoint with up to three suffixes, in this order: the node
+// must stop runs when it loses contact (Lease), must support scheduling options such as retries (Plan), and must not
+// have a certain name (Avoid).
 func Split(name string) (endpoint string, n Needs) {
 	name, n.Avoid, _ = strings.Cut(name, avoidPart)
 	name, n.Plan = strings.CutSuffix(name, planPart)

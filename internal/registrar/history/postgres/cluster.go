@@ -72,7 +72,8 @@ func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) 
 	return nil
 }
 
-// checkRealm returns an error if the tables have a realm that is not the wanted one (P7).
+// checkRealm returns an error if the tables belong to another realm than the wanted one. A realm is the name that keeps
+// clusters apart. has is empty if the tables have none yet.
 func checkRealm(has, wanted string) error {
 	if has != "" && has != wanted {
 		return fmt.Errorf("it belongs to the realm %q, not to %q; %s", has, wanted, ownDatabase)
@@ -80,8 +81,8 @@ func checkRealm(has, wanted string) error {
 	return nil
 }
 
-// Assign transfers an unused database to the cluster with the given key fingerprint. It puts the queued runs on hold
-// until an operator releases them, and returns their number.
+// Assign transfers an unused database to the cluster with the given key fingerprint. It returns the number of queued
+// runs. Like runs from a backup, these do not start until an operator releases them.
 func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, err error) {
 	// The tables must exist already. transact would create them, even in a database that was named by mistake.
 	if err := a.withConnection(ctx, commandTimeout, func(db executor) error { return needTables(ctx, db) }); err != nil {

@@ -104,7 +104,8 @@ func (s *Store) check(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	// Fingerprints of the cluster's earlier keys are kept, because the database may have missed a key rotation.
+	// The database recognizes its cluster by the fingerprints of the cluster's keys. Those of earlier keys are kept,
+	// because the database may have missed a key rotation.
 	s.member.fingerprints = union(s.cfg.Cluster(), s.member.fingerprints)
 	sum, err := s.inspect(ctx)
 	// With the number of the last commit on disk, the next start can notice lost commits.
@@ -198,6 +199,8 @@ func (s *Store) inspect(ctx context.Context) (sum summary, err error) {
 			// look lost.
 			seen := s.seen.last()
 			if sum, err = s.describe(ctx, s.background, &s.member); err == nil {
+				// settle reports true if the tables are ready for use. Otherwise it writes one missing fact, such as
+				// this registrar's confirmation or the identity of a new server.
 				isSettled, err = s.settle(ctx, &sum, seen, others)
 			}
 			return err
@@ -207,8 +210,11 @@ func (s *Store) inspect(ctx context.Context) (sum summary, err error) {
 }
 
 // describe reads the summary of db: its server, last commit, sizes and leader. It fails if the tables belong to another
-// realm, or if m, which has this cluster's key fingerprints, finds that they belong to another cluster.
+// realm (the name that keeps clusters apart), or if m, which has this cluster's key fingerprints, finds that they
+// belong to another cluster.
 func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summary, err error) {
+	// xmin changes with each update of the row, and so serves as its revision. The history is complete only from just
+	// after the newest evicted entry, hence the added millisecond.
 	const sql = `
 		SELECT ` + thisServer + `, coalesce(origin, ''), server, timeline, m.xmin::text,
 			coalesce(realm, ''), cluster, witnesses, ` + lastStamp + `, has_queue AND voters > 0 AND 2 * cardinality(moved) <= voters,
@@ -280,6 +286,7 @@ func (s *Store) Status() store.Status {
 	switch {
 	case status.Failure != nil:
 		status.Problem = fmt.Errorf("%w; the history, keys and the queue wait for it", status.Failure)
+	// origin identifies the database, and is empty until a check succeeds.
 	case sum.origin == "":
 		status.Problem = fmt.Errorf("database %v has not answered yet", s.cfg.Address)
 	// A registrar that this cluster does not know leads the queue.
@@ -289,7 +296,7 @@ func (s *Store) Status() store.Status {
 		status.Problem = fmt.Errorf("this registrar cannot serve the queue: %w", h.leadErr)
 	case h.pruneErr != nil:
 		status.Problem = fmt.Errorf("old records are not removed: %w", h.pruneErr)
-	// This tests the worst case, in which one owner has all keys.
+	// This tests the worst case, in which one owner has all idempotency keys.
 	case !store.HasRoomForKey(s.cfg.Size, sum.keyBytes, sum.keyBytes):
 		status.Problem = errors.New("the history has no room for more keys, so starts with a new Idempotency-Key are refused; raise --history-size")
 	case sum.isShort:

@@ -25,8 +25,8 @@ func (s *Store) lastRound() lastRound {
 
 // recoverDecisions returns the last queue changes that registrars of release 0.4 agreed on. rounds has the last
 // consensus round in each available file, and size is the number of registrars, for a round that does not state it. If
-// isSure is false, a missing file may have a later round. The runs that have not started are then on hold, so that none
-// runs twice.
+// isSure is false, a missing file may have a later round. The runs that have not started then wait for an operator to
+// release them, so that none runs twice.
 func recoverDecisions(rounds []lastRound, size int) (decisions []*store.Entry, isSure bool) {
 	last := slices.MaxFunc(rounds, func(a, b lastRound) int { return a.Round.Compare(b.Round) })
 	// mustHold says that this round is unreadable, or itself records that decisions may be lost.

@@ -21,9 +21,11 @@ const (
 	helloTimeout = time.Second
 )
 
-// watchGroup polls the registrars and maintains the Raft group, until the store closes. Only the best-informed
-// registrar founds a group, and only after the conditions held without a break for the required time. Polls are
-// frequent until all registrars are working voters. A lasting outage is logged every ten minutes.
+// watchGroup polls the registrars and maintains the Raft group, until the store closes. A new group is founded if none
+// can elect a leader, and a majority of the registrars has usable files. That must hold without a break for some time,
+// so that missing registrars can return. Only the registrar with the most up-to-date file (best) founds it. Polls are
+// frequent until all live registrars answer, have a vote, and got their last write into the log (IsServed). A lasting
+// outage is logged every ten minutes.
 func (s *Store) watchGroup() {
 	var couldFoundSince time.Time // Since when, or zero.
 	var warned time.Time
@@ -93,16 +95,20 @@ func (s *Store) leave() error {
 	if err := s.file.Leave(s.life); err != nil {
 		return err
 	}
-	// Forget the node only after success: the reason for its stop may be what makes resume try again.
+	// Forget the node only after success: if it stopped because the file contradicts the group's log, the next attempt
+	// to start Raft must see that cause, and call leave again.
 	s.node.Store(nil)
 	return nil
 }
 
-// act does the next step toward one group of all registrars: it founds a group, joins the best one, or stops a node
-// whose file is a copy. Within a group, the leader changes the members, and each member fetches what its file lacks.
-// The best-informed member starts the first election. A leader proposes a change only after applying an entry of its
-// own term, so that it knows the current members.
+// act takes the next step toward one Raft group of all registrars. It founds a group, joins one, or stops Raft if this
+// history file is a duplicate or an old copy, which must not vote. Within a group, the leader changes the members, and
+// each member fetches what its file lacks. The best-informed member starts the first election, once a majority of the
+// voters answers. A leader proposes a change only after applying an entry of its own term, so that it knows the current
+// members.
 func (s *Store) act(v *view, mayFound bool) error {
+	// best is the best-informed registrar of the group that all should join: its leader, or else the one that has
+	// applied the most entries. Among groups, a working one with several voters wins. n is nil unless Raft runs here.
 	n, best := s.runningNode(), v.best()
 	switch {
 	case mayFound:
@@ -135,13 +141,15 @@ func (s *Store) act(v *view, mayFound bool) error {
 	return s.repair(v, n)
 }
 
-// join imports the file into the group of leader, and makes it a new member (L6). The leader then adds it.
+// join sends the Raft group of leader the entries that it lacks of this history file, and gives the file a new member
+// id. The leader then adds that member.
 func (s *Store) join(v *view, leader hello) error {
 	if err := s.leave(); err != nil {
 		return err
 	}
-	// Imported queued runs go on hold, because they may have run elsewhere. The exception is a file whose entries no
-	// other file ever had (IsSolo). If it names the leader's group, it is just an old copy, and that claim is stale.
+	// Imported queued runs wait for an operator to release them, because they may have run elsewhere. The exception is
+	// a file whose entries no other file ever had (IsSolo). If it names the leader's group, it is just an old copy, and
+	// IsSolo is out of date.
 	if err := s.push(leader, v.self.Log.IsSolo && v.self.Log.Group != leader.Log.Group); err != nil {
 		return fmt.Errorf("give registrar %s what it lacks: %w", leader.Name, err)
 	}
@@ -149,8 +157,8 @@ func (s *Store) join(v *view, leader hello) error {
 	return s.enter(v, store.LogState{Roster: leader.Log.Roster, Member: newMember()})
 }
 
-// enter saves the initial Raft state of a new member in one transaction with further entries, and starts its node. It
-// fails if the file was replaced since the poll v.
+// enter saves the initial Raft state of a new member in one transaction with further entries, and starts Raft. v has
+// the id that the history file had when the registrars were last polled. SaveLog fails if the file was replaced since.
 func (s *Store) enter(v *view, state store.LogState, further ...*store.Entry) error {
 	if err := s.file.SaveLog(s.life, store.Log{File: v.self.File, LogState: state}, further...); err != nil {
 		return err
@@ -169,12 +177,14 @@ func (s *Store) nodeState() nodeState {
 	return nodeState{LogState: s.file.Log().LogState}
 }
 
-// hello describes this registrar's file and Raft state for the others. A file that was never in a group adds its last
-// round of release 0.4, which helps to choose the founder. The decisions of that round are fetched separately.
+// hello describes this registrar's file and Raft state for the others. A file that was never in a Raft group
+// (Generation is zero) adds the last consensus round that it accepted under release 0.4, so that the most up-to-date
+// registrar founds the group. The entries of that round (Decisions) are fetched separately.
 func (s *Store) hello() hello {
 	status, state := s.file.Status(), s.nodeState()
 	// IsAble says that the file is readable (it has an id), writable, and not being rebuilt from a damaged one.
 	// IsServed says that the last write reached the Raft log. A snapshot is pending while the leader's file is copied.
+	// Reach is how far back the history goes.
 	h := hello{
 		Registrar: s.cfg.Self, Log: state.LogState, File: status.ID, Leader: state.leader, Reach: status.Reach, IsTrimmed: status.IsTrimmed,
 		IsAble:   status.ID != identity.UUID{} && status.Failure == nil && !status.IsSalvaging,

@@ -37,7 +37,8 @@ func (e *Entry) IsCall() bool {
 
 // Call returns the failed call e without the rest of its record. It is zero if e is something else.
 func (e *Entry) Call() journal.Run {
-	// A failed call is a note whose data is an encoded run record. Only the first field of that is decoded.
+	// A call to an actor that failed is stored in e.Note, encoded like the record of a run. Only the first field of
+	// that is decoded.
 	var head struct {
 		Run journal.Run `cbor:"1,keyasint"`
 	}
@@ -81,6 +82,8 @@ type CallSearch struct {
 
 // SearchCalls translates q into index terms and a range of ids for failed calls. The result yields candidates, which
 // the caller must still check against q. It reports false if no failed call can match.
+//
+// A candidate has at least one term of each list in s.Words.
 func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 	isOnlyForRuns := q.Active || q.Label != "" || q.Batch != (identity.UUID{}) // A failed call is over, and has no label or batch.
 	if isOnlyForRuns || q.ID != "" && !journal.IsID(q.ID) {
@@ -93,6 +96,7 @@ func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 			states = append(states, "s"+state)
 		}
 	}
+	// Calls are indexed by the last digits of their id, so that a shortened id finds them too.
 	if q.ID != "" {
 		s.Words = append(s.Words, []string{tailWord(q.ID)})
 	}

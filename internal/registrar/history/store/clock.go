@@ -80,8 +80,9 @@ func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) cl
 	return c
 }
 
-// ago returns the file's time d ago. Trusted forward jumps of the wall clock, such as short restarts, count as elapsed
-// time, although the file's own time stood still.
+// ago returns what c.Now was d ago. c.Now stands still while the history file is closed, so downtime appears as a
+// forward jump of the wall clock. Small jumps (Counts) are taken for elapsed time. Large ones are not, because the wall
+// clock may be wrong. c.Jumps has the oldest first.
 func (c clock) ago(d time.Duration) moment {
 	m := c.Now.minus(d)
 	for _, j := range slices.Backward(c.Jumps) {
@@ -93,10 +94,12 @@ func (c clock) ago(d time.Duration) moment {
 	return m
 }
 
-// wall converts the file's time m to the range of wall-clock times that it may stand for. Each forward jump of the wall
-// clock since m was either downtime, which puts m earlier, or a correction of the clock, which does not. earliest takes
-// all jumps for downtime, and latest only the small, trusted ones (Counts).
+// wall converts m, a reading of a clock that runs only while the history file is open, to the range of wall-clock times
+// that it may stand for. Each forward jump of the wall clock since m was either downtime, which puts m earlier, or a
+// correction of the clock, which does not. earliest takes all jumps for downtime, and latest only the small, trusted
+// ones (Counts).
 func (c clock) wall(m moment) (earliest, latest time.Time) {
+	// Offset is the wall clock minus c.Now, in milliseconds.
 	first := int64(min(m, c.Now)) + c.Offset
 	last := first
 	for _, j := range c.Jumps {

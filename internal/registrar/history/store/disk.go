@@ -81,9 +81,9 @@ func (f *file) keepReserve() error {
 	return f.update(func(t *txn) error { return t.Bucket(bucketReserve).Put(bucketReserve, make([]byte, wants)) })
 }
 
-// roomToCount makes sure that the usage index of a file from an earlier release can be built. That could take the last
-// free pages of a full disk, after which nothing could be removed. So a large file with few free pages must get its
-// reserve first.
+// roomToCount makes room to index how many bytes each owner uses, in a file from an earlier release. The index could
+// take the last free pages of a full disk, and even removing entries needs free pages. So a large file with few of them
+// first gets its reserve, a filler value that can be deleted when the disk is full.
 func (f *file) roomToCount() error {
 	// Nothing is needed if the index is complete, the file is small, or it has enough free pages.
 	if s := f.space(); !f.snapshot().IsUncounted || s.used <= minCeiling || s.size-s.used >= 4*minReserve {
@@ -140,19 +140,21 @@ func (f *file) noteFailure(err error) {
 }
 
 // isFragmented reports whether a write has failed with err although the file, which cannot grow, has many free pages.
-// bbolt needs adjacent pages for a leaf, and a leaf may have four large bodies.
+// bbolt needs adjacent pages for a leaf of its B-tree, and a leaf may have four large bodies. A body has the arguments,
+// result and output of a run.
 func (f *file) isFragmented(err error) bool {
 	if f.fullDiskLimit.Load() == 0 || !f.lacksRoom(err) {
 		return false
 	}
 	s := f.space()
-	// The remedy is to evict bodies, which needs a complete usage index. maxBytes is the size of the largest
-	// transaction.
+	// The remedy is to evict bodies, which needs a complete index of the bytes that each owner uses. maxBytes is the
+	// size of the largest transaction.
 	return !f.snapshot().IsUncounted && s.size-s.used > maxBytes
 }
 
-// removeBodies removes the oldest bodies of runs that are over, and reports whether there were any. It removes many at
-// once, because a leaf from which only one goes must be written again.
+// removeBodies removes the oldest bodies (arguments, result and output) of runs that are over, and reports whether
+// there were any. It removes many at once, because bbolt needs free pages to rewrite a B-tree leaf that loses only some
+// of its values.
 func (f *file) removeBodies() (hasRemoved bool, err error) {
 	_, err = f.shrink(func(t *txn, b *budget) (err error) {
 		// On a full disk, shrink rolls back and calls this function again.

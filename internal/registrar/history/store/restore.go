@@ -23,13 +23,15 @@ func configWithoutEviction(dir string) Config {
 // Restore makes a new file in the empty directory dir. r is a backup, or a copy of the file of a stopped store. If it is
 // neither, or is not whole, the error is a [*BadBackupError]. After any error, dir holds nothing of use.
 //
-// The file is in no group, so a group imports what it lacks of it. It claims to reach back only
-// to its own start, because it lacks what happened after the backup. Its open runs are marked as [Entry.Restored].
+// The new file belongs to no Raft group. When it joins one, the group copies the entries that it lacks. It claims to
+// reach back only to its own start, because it lacks what happened after the backup. Its open runs are marked as
+// [Entry.Restored].
 func Restore(ctx context.Context, r io.Reader, dir string) (b Backup, err error) {
 	s := Open(configWithoutEviction(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
 	b, err = read(ctx, r, dir, func(e *Entry) error {
-		// An unfinished run may have begun or ended since the backup. The hold keeps it from running twice.
+		// An unfinished run may have begun or ended since the backup. So that it cannot run twice, it does not start
+		// until an operator releases it.
 		if e.Record != nil && !e.Record.Run.IsOver() {
 			e = e.Held()
 		}
@@ -56,7 +58,8 @@ func DirHasRuns(dir string) bool {
 	return dirHas(dir, func(s *Store) bool { return s.mayHave("", func(e *Entry) bool { return e.Record != nil }) })
 }
 
-// dirHas opens the stopped store in dir, and returns what finds says. It returns true if the file cannot be read whole.
+// dirHas opens the stopped store in dir, and returns what finds says. It returns true if the file cannot be read whole,
+// so that callers do not treat a file that may have runs as empty.
 func dirHas(dir string, finds func(*Store) bool) bool {
 	if !mayHaveData(filepath.Join(dir, FileName)) {
 		return false
@@ -160,8 +163,9 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 }
 
 // export calls yield for each entry, and returns a description of the file. It includes entries that are only in the
-// Raft log, or in the register, where release 0.4 kept its last round of decisions. A queued run whose latest change is
-// uncertain is exported on hold, so that it cannot run twice.
+// Raft log, or in the register, where release 0.4 kept the last changes to the queue that the registrars voted on
+// (decisions). A queued run whose latest change is uncertain is marked to wait for an operator's release (Held), so
+// that it cannot run twice.
 func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, error) {
 	l, register := s.Log(), s.Register()
 	if l.unreadable > 0 {
@@ -173,7 +177,7 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 	if !l.IsVoter() && register.Voters == 0 {
 		b.File = identity.UUID{}
 	}
-	// The last round may not be committed. mustHold says that decisions may be lost, which affects all queued runs.
+	// These last changes may not be committed. mustHold says that decisions may be lost, which affects all queued runs.
 	decisions, mustHold := register.Decided()
 	for i, e := range decisions {
 		if e.IsUnbegun() {
