@@ -35,6 +35,8 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	// Within a series of attempts, a refusal counts as an error in metrics only if it is final.
 	seriesCtx, endSeries := attempts.Begin(ctx)
 	r := &runner{ctx: seriesCtx, work: w, job: j, known: &j.table.known}
+	// This finds a worker and runs the work. The work may take the place of a job that waits for it, so that nested
+	// calls cannot deadlock a full pool.
 	j.failure = r.waitOrBorrow()
 	endSeries(j.failure)
 	end := r.conclude(j.failure)

@@ -65,8 +65,8 @@ type search struct {
 }
 
 // search returns the ids of the batches that have runs matching q, the one with the newest run first. In a search by
-// label, the zero id stands for runs outside any batch. The started runs are listed first only to bring the store up to
-// date, and to learn whether it may be incomplete.
+// label, the zero id stands for runs outside any batch. The runs that nodes work on are listed first, but only for the
+// side effects: such a listing brings their stored states up to date, and says why the store may be incomplete (Doubt).
 func (s *Source) search(ctx context.Context, q search) (answer, error) {
 	wanted := journal.RunQuery{Label: q.Label, By: q.By, Active: q.Active}
 	list, err := s.List(ctx, onlyStarted(wanted))

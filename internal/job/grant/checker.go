@@ -214,8 +214,9 @@ func (f checkResult) renew(ctx context.Context, from source) checkResult {
 	return f
 }
 
-// err returns an error if the token is revoked or expired. While nobody answers, the expiry recorded with the job
-// decides, unless the token was seen to be valid after that time.
+// err returns an error if the token is revoked or expired. If the latest check got no definite answer from a registrar
+// or gateway, the expiry recorded with the job decides, unless the token was seen to be valid after that time
+// (isExtended).
 func (f checkResult) err() error {
 	switch {
 	// A token is revoked by removing it from the token file.

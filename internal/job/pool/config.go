@@ -343,12 +343,15 @@ func (c Config) checkLifetime(wrong func(format string, args ...any)) {
 	if c.IdleTimeout < 0 || c.Ping.Timeout < 0 {
 		wrong("idle_timeout, ping.timeout: negative; leave a setting out to use its default")
 	}
+	// With Lines, each job has its own process, and Check rejects any drain_timeout with another message.
 	if c.Protocol != Lines && c.DrainTimeout != 0 && c.Concurrency == 0 {
 		wrong("drain_timeout: applies only to a worker that runs several jobs at once; set concurrency, or leave it out")
 	}
 	if c.Ping.Interval < 0 && c.Ping.Busy {
 		wrong("ping.busy: a negative ping.interval turns pings off; leave out one of the two")
 	}
+	// Keep says whether a worker may stay after a cancel, and is nil if unset. To stay, the worker must answer the
+	// cancel within Ladder.Ask. If that is negative, the worker is not asked.
 	switch {
 	case c.Protocol == MCP && c.Keep != nil && *c.Keep:
 		wrong("keep: an MCP server does not confirm a cancel, so it is always replaced after one; leave keep out")
@@ -378,7 +381,7 @@ func (c Config) program() string {
 func (c Config) withDefaults() Config {
 	c.Protocol = cmp.Or(c.Protocol, Worker)
 	c.Concurrency = max(1, c.Concurrency)
-	// With PerKey, Workers is the number of keys that a node may run.
+	// With PerKey, each key that callers name gets its own worker, and Workers limits how many of these a node runs.
 	if c.PerKey {
 		c.Workers, c.IdleTimeout = cmp.Or(c.Workers, c.defaultWorkers(defaultKeys)), cmp.Or(c.IdleTimeout, defaultKeyIdle)
 	}
@@ -419,6 +422,7 @@ func (c Config) withDefaults() Config {
 	} {
 		*d = min(*d, maxTime)
 	}
+	// A plain program cannot declare endpoints, so it gets a default one.
 	if c.Protocol == Lines && len(c.Endpoints) == 0 {
 		c.Endpoints = []string{"run"}
 	}
@@ -448,7 +452,8 @@ func (c Config) defaultWorkers(cores int) int {
 }
 
 // rules translates c, whose defaults must be filled in, into the settings of the scheduler. A plain program (Lines)
-// starts once for each job, and the worker of a key is never replaced.
+// starts once for each job. With PerKey, each worker has a scheduler of its own, which closes when that worker ends
+// (Once). Further limits the extra workers that may start for work that the pool's own jobs wait for.
 func (c Config) rules() scheduler.Rules {
 	r := scheduler.Rules{
 		Workers: c.Workers, Concurrency: c.Concurrency, Queue: c.Queue, PerJob: c.Protocol == Lines, Once: c.PerKey,

@@ -70,7 +70,8 @@ type parentProc struct {
 }
 
 // startForker prepares s to fork its workers from parent processes, which load the program once. It does nothing
-// without Fork, or if s shares the forker of a pool with per_key. s.release then also ends the parents.
+// without Fork, or if s already has a forker, as in a pool that starts a worker for each key (per_key), where all keys
+// share one. s.release then also ends the parents.
 func (s *settings) startForker(group *process.Group, log *slog.Logger, wg *sync.WaitGroup) {
 	if !s.Fork || s.forker != nil {
 		return
@@ -150,7 +151,8 @@ func (p *parentProc) isUsable() bool {
 // run supervises p, the preloaded process from which a slot's workers are forked. It closes p.ready when the process
 // can fork or failed to start, and returns when the process is gone: by itself, or because p.life ended.
 func (f *forker) run(p *parentProc, slot int) {
-	// Keep the gateway for jobs running. That cannot fail, because a worker or the settings already hold it.
+	// Jobs call other actors through a local HTTP gateway. Keep it running as long as p, which may outlast a reload.
+	// That cannot fail, because the gateway already runs for a worker or for the pool.
 	_, release, _ := f.cfg.holdGateway()
 	defer release()
 	// w is no worker. It collects the parent's output and exit, for error messages.
@@ -234,13 +236,13 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	return err
 }
 
-// Preload starts the process from which the workers of keys are forked, and waits until it is ready, so that the first
-// key need not wait. Without [Config].Fork, it does nothing.
+// Preload starts the process from which k forks a worker for each key that callers name, and waits until it is ready,
+// so that the first key need not wait. Without [Config].Fork, it does nothing.
 func (k *Keyed) Preload(ctx context.Context) error {
 	if k.cfg.forker == nil {
 		return nil
 	}
-	// A pool with keys has no slots, so its only parent is that of slot 0.
+	// Such a pool cannot give workers different variables (Slots), so all share the parent process with number 0.
 	if _, err := k.cfg.forker.parent(ctx, 0); err != nil {
 		return fmt.Errorf("pool: start %s: %w", k.cfg.commandLine(), err)
 	}

@@ -44,6 +44,7 @@ func (p *Pool) setFetchLimit(w *proc) {
 // reference to a large argument. If this node can fetch such values, the reference is returned, to be resolved when the
 // job has a worker.
 func (s served) decodeArgument(sent value.Undecoded, opener *child) (payload, error) {
+	// Kept reports whether sent is such a reference. opener is the stream to the caller, and is nil for a function.
 	if arg, ok := sent.Kept(); ok && opener == nil && s.pool.config().Values != nil {
 		return arg, nil
 	}

@@ -16,7 +16,8 @@ import (
 // This file gives each job what its worker prints for it; see [output.Router].
 
 // beginOutput registers j with the router that passes the output of w to its jobs, just before w gets the call. IsApp
-// marks a job of the pool's own schedules, whose output users must not see.
+// marks a job that stems from a schedule in the pool's code. Its output may contain any user's data, so users must not
+// see it.
 func (w *proc) beginOutput(j *job) {
 	j.printed = output.Job{ID: j.id, Owner: j.owner, IsApp: isApp(j.owner)}
 	// Only a run, or a caller that watches the output, has a tracker and gets the output live.
@@ -24,7 +25,7 @@ func (w *proc) beginOutput(j *job) {
 		j.printed.To = j.tracker.attempt.OnOutput
 	}
 	j.getsOutput = true
-	// Processes left by earlier scheduled jobs may have ended, so that untagged output need no longer be withheld.
+	// While processes left by such jobs run, output that names no job is withheld. Check whether they have ended.
 	w.checkAppLeftovers(nil)
 	w.router.Begin(&j.printed)
 }
@@ -33,7 +34,8 @@ func (w *proc) beginOutput(j *job) {
 func (w *proc) endOutput(j *job) {
 	if j.getsOutput {
 		j.getsOutput = false
-		// A job of the pool's own schedules may have left processes, whose output users must not see.
+		// The job stems from a schedule in the pool's code, so it may handle any user's data. If it left processes
+		// running, their output must not reach the callers of later jobs.
 		if j.printed.IsApp {
 			w.checkAppLeftovers(new(j.startMark))
 		}
@@ -43,9 +45,9 @@ func (w *proc) endOutput(j *job) {
 	}
 }
 
-// checkAppLeftovers tells the output router whether processes still run that were left by jobs of an app's schedules.
-// Their output has no tag and may contain any user's data, so untagged text is withheld from users until they are gone.
-// began is the start of such a job that just ended, or nil.
+// checkAppLeftovers tells the output router whether processes still run that were left by jobs of the schedules in the
+// pool's code. Their output does not say which job wrote it, and may contain any user's data. So all text that names no
+// job is withheld from users until they are gone. began is the start of such a job that just ended, or nil.
 func (w *proc) checkAppLeftovers(began *process.Mark) {
 	w.appMu.Lock()
 	defer w.appMu.Unlock()

@@ -32,13 +32,13 @@ const (
 // Repeated returns the run that an earlier request with the idempotency key of spec started on the actor name. It
 // starts nothing. Callers use it so that a repeated request need not wait for a worker.
 //
-// A claim of the key counts only if its run is stored, or a node is starting it. So ok may be false although there is a
-// run, which Start and Queue then find.
+// A request reserves the key before it starts its run. The reservation counts here only if its run is stored, or a node
+// is starting it. So ok may be false although there is a run, which Start and Queue then find.
 func (s Starter) Repeated(ctx context.Context, name string, spec job.Spec) (run journal.Run, ok bool, err error) {
 	// In place of a start, the callback only looks up who holds the key. startOrFind then waits for that run.
 	run, err = s.startOrFind(ctx, name, &spec, func() (started Started, _ error) {
 		// Started says that the run is stored, and Keeps that a node is starting it. A failed lookup counts as no
-		// claim.
+		// reservation.
 		if holder, _ := s.Node.Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
 			started.Holder = holder
 		}
@@ -78,8 +78,9 @@ func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Sp
 	return Started{Run: run}, err
 }
 
-// startOrFind calls try, which starts a run for the actor name, and returns that run. If another request holds the key of
-// spec, it returns the run of that request instead, and calls try again while it waits for that run.
+// startOrFind calls try, which starts a run for the actor name, and returns that run. If another request has already
+// reserved the idempotency key of spec, it returns the run of that request instead, and calls try again while it waits
+// for that run.
 func (s Starter) startOrFind(ctx context.Context, name string, spec *job.Spec, try func() (Started, error)) (run journal.Run, err error) {
 	key := s.newKeyWait(name, spec)
 	err = RepeatStart(ctx, findPause, func() (TryResult, error) {
@@ -112,10 +113,12 @@ func (s Starter) newKeyWait(actor string, spec *job.Spec) keyWait {
 func (w *keyWait) restart() { w.deadline, w.isLastTry = time.Now().Add(keyTimeout), false }
 
 // resolve turns the answer and the error of one try into the result of the start: the new run, or the one that holds
-// the idempotency key. If isBusy is set, the holder's run is not listed yet, and the caller should try again.
+// the idempotency key. If isBusy is set, another request, the holder, has reserved the key but its run cannot be found
+// yet, and the caller should try again.
 //
-// At the deadline, resolve asks the registrars to list the holder's run if that was abandoned, and allows one more try.
-// For an old claim that names no node, nobody can tell whether its run began, and the error is [ErrKeyInDoubt].
+// At the deadline, resolve asks the registrars to store a placeholder for that run if its node is unreachable or has
+// long lacked it, and allows one more try. For an old reservation that names no node, nobody can tell whether its run
+// began, and the error is [ErrKeyInDoubt].
 func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none journal.Run, isBusy bool, _ error) {
 	holder := answer.Holder
 	switch {
@@ -153,7 +156,8 @@ func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none
 // nobody can be asked what became of the run. claim may be nil.
 func isBareClaim(claim *journal.Claim) bool { return claim != nil && !claim.Keeps && !claim.Started }
 
-// listAbandoned asks the registrars to list the run of claim if its node is unreachable, or has long had no such run.
+// listAbandoned asks the registrars to store a record of the run for which claim reserves an idempotency key. It does
+// so only if the node that was to start the run is unreachable, or still lacks it abandonedAfter after the reservation.
 // The run may have begun there, so the key cannot be released. With a record, repeated requests get that run instead of
 // waiting for ever.
 func (s Starter) listAbandoned(ctx context.Context, name string, spec *job.Spec, claim *journal.Claim) {
@@ -161,8 +165,8 @@ func (s Starter) listAbandoned(ctx context.Context, name string, spec *job.Spec,
 	if !claim.Keeps {
 		return
 	}
-	// The record is a placeholder: it has no arguments, lacks the node's report (Partial), and takes its time from the
-	// id of the claim.
+	// The record is a placeholder: it has no arguments (true omits them), lacks the node's report (Partial), and takes
+	// its time from the id of the claim.
 	record := RecordOf(claim.Run, identity.ActorID{Name: name}, claim.Owner, spec, true)
 	record.Run.Since, record.Partial = identity.Born(claim.Attempt).UTC(), true
 	has, err := HasRun.Call(s.Node.As(ctx, claim.Owner, identity.New()), s.Node.Service(claim.Node, Service), claim.Run)
@@ -173,9 +177,10 @@ func (s Starter) listAbandoned(ctx context.Context, name string, spec *job.Spec,
 	}
 }
 
-// claimByVotes claims a key in a cluster without a queue, such as one whose registrar is part of a Go program. It
-// returns nil if the run may begin, and otherwise the claim that holds the key. It updates claim.Attempt, which is zero
-// if nothing was stored.
+// claimByVotes reserves an idempotency key for claim.Run by a vote of the registrars. It is for a cluster without a
+// queue, such as one whose registrar is part of a Go program. It returns nil if the run may begin, and otherwise the
+// earlier reservation of the key. It updates claim.Attempt, the id of the reservation, which is zero if nothing was
+// stored.
 func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journal.Claim, error) {
 	holder, err := s.Node.Journal().ClaimKey(ctx, *claim)
 	claim.Attempt = holder.Attempt
@@ -189,9 +194,10 @@ func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journ
 	return &holder, err
 }
 
-// Share is called when a keyed start finds an existing run. It adds that run to the trees of the calling job and its
-// ancestors, so that a wait for their descendants includes the run. Nothing is needed if no job is calling, or the run
-// is its child already. After an error, the start must be repeated, or these trees could succeed without run.
+// Share is called when a start finds that a run with its idempotency key exists already. It adds that run to the
+// descendants of the calling job and its ancestors, so that a wait for their descendants includes the run. Nothing is
+// needed if no job is calling, or the run is its child already. After an error, the start must be repeated, or such a
+// wait could succeed without run.
 func (s Starter) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
 	if spec.Parent == (identity.UUID{}) || spec.Parent == run.Parent {
 		return nil

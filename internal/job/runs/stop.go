@@ -146,8 +146,8 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.causeOf(ctx, o))
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
-		// An incomplete list of runs is acceptable, because a request that waits for a silent node leaves its own
-		// cancel with the registrars.
+		// The lookup may miss a run on a node that does not answer. That is acceptable, because a canceled request that
+		// waits for such a node has the registrars deliver the cancel later.
 		var unacceptable []uncertainty
 		// No answer at all is an error if the request ended while it still waited. A request with an Endpoint was
 		// already doing its work directly, and starts no run.
@@ -169,7 +169,8 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 }
 
 // mayStop returns an error unless o may cancel all targets. Permission for the empty name covers everything. Without
-// it, each target must be a job of a permitted owner, and not work that an actor opened.
+// it, each target must be a job of a permitted owner, and not a call that an actor made. The Opener of a target is its
+// caller.
 func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target) error {
 	refusal := o.may("")
 	if refusal == nil {
@@ -184,7 +185,7 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 		if idtext.EndsWith(id, o.ID) {
 			continue
 		}
-		// The order names a context, whose opener may be an actor that has the same name as the owner.
+		// The order names a single call (t.Context), whose caller may be an actor that has the same name as the owner.
 		openers, err := c.Node.Locate(ctx, id.String())
 		if err != nil {
 			return err
@@ -352,9 +353,10 @@ type Work struct {
 	Opener   identity.ActorID `json:"opener,omitzero" doc:"Who has started a job, a request or a context."`
 }
 
-// workOf describes the running work t, which a search for id has found. A target without a context is a request that a
-// node accepted, or else an actor. A target with a context is one attempt of a job. It stands for that attempt if id
-// matches the context, and otherwise for the job, whose id is that of the opener.
+// workOf describes the running work t, which a search for id has found. A context is one call of an actor's endpoint,
+// and its opener is the caller. A target without a context is a request that a node accepted, or else an actor. A
+// target with a context is one attempt of a job. It stands for that attempt if id matches the context, and otherwise
+// for the job, whose id is that of the opener.
 func workOf(t journal.Target, id string) Work {
 	switch {
 	case t.IsRequest():
@@ -381,7 +383,7 @@ type Stopped struct {
 
 // String says in one line what was stopped, for people. Names and reasons in it may contain control characters.
 func (s Stopped) String() string {
-	// Replace the internal names of entities with the form that users know.
+	// Actors that are started for a key have internal names like "entity:KIND:KEY". Show them as users know them.
 	text := actorname.InText(s.describe())
 	switch {
 	case s.Descendants == 1:

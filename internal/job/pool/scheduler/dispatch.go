@@ -8,10 +8,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
-// submit adds a job or a waiting caller to the queue, or ends it if the pool is closed or down.
+// submit adds a job or a waiting caller to the queue, or ends it if the pool is closed or cannot start any worker.
 //
-// A caller waits either for one job, or as a backlog for many, and sends a job only when invited. A job that arrives
-// takes the place of its waiting caller, whose entry then ends.
+// A caller waits either for one job, or as a backlog for many, and sends a job only when the pool asks for it. A job
+// that arrives takes the place of its waiting caller, whose entry then ends.
 func (m *Machine) submit(in Input) {
 	switch {
 	case m.closed:
@@ -22,10 +22,12 @@ func (m *Machine) submit(in Input) {
 	case in.Demand != nil:
 		m.queue.JoinBacklog(m.now, in.Job, in.Caller.Owner)
 		m.update(in)
+	// The caller waits for one job.
 	case in.Event == Joined:
 		m.queue.Join(m.now, in.Job, in.Caller, in.Ask)
 	default:
-		// The job itself has arrived. The queue tracks whether jobs come from one node or from several.
+		// The job itself has arrived. The queue tracks whether jobs come from one node or from several, which helps it
+		// decide whether callers may send jobs without being asked.
 		m.queue.SentBy(m.now, in.Node)
 		if replaced := m.queue.Add(m.now, in.Job, in.Caller); replaced != 0 {
 			m.end(replaced, Done)
@@ -58,8 +60,9 @@ func (m *Machine) prefetch() int {
 // has left the queue.
 func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 	capacity := m.current.Workers * m.current.Concurrency
+	// prefetch is how many jobs the pool may ask for before a worker is free.
 	s, ok = m.queue.Status(now, id, capacity, m.prefetch())
-	// Busy out of Of places are taken, including those that are held for invited callers.
+	// Busy out of Of places are taken, including those that are held for callers that were asked to send their jobs.
 	s.Busy = min(capacity, m.Stats().Running+m.queue.Held())
 	s.Of = capacity
 	// Soon says that a worker is on its way. Slots that the idle timeout emptied do not count.
@@ -102,7 +105,8 @@ func (m *Machine) dispatchToSuspects() {
 	for i := range g.slots {
 		for s := &g.slots[i]; m.isWantedByOthers(s); {
 			w, room := m.roomIn(i)
-			// s.owner is the owner whose jobs failed. Room that is lent to nested calls is not offered to the queue.
+			// s.owner is the owner whose jobs failed. leftForQueue subtracts the places that only look free, because
+			// their job has ended but a call that it made still runs on an extra worker.
 			id, isInvite, ok := m.queue.NextOfOthers(m.now, s.owner, m.leftForQueue(room))
 			if !ok {
 				break
@@ -187,7 +191,8 @@ func (w *worker) takesJobs() bool {
 func (w *worker) isIdleAndPinged() bool { return len(w.jobs) == 0 && !w.pinged.IsZero() }
 
 // isServing reports whether any worker is ready for the queue, even if it takes no job at the moment. Workers that a
-// reload has outdated do not count. Neither do further workers, which run only work that other jobs wait for.
+// reload has outdated do not count. Neither do the extra workers beyond the pool's size (isFurther), which run only
+// work that other jobs wait for.
 func (m *Machine) isServing() bool {
 	for _, w := range m.workers {
 		if w.state == ready && w.retiring != Outdated && !w.gen.isFurther {
@@ -197,18 +202,19 @@ func (m *Machine) isServing() bool {
 	return false
 }
 
-// room returns how many more jobs of the queue w can take now. A further worker takes none: it is only for work that
-// running jobs wait for.
+// room returns how many more jobs of the queue w can take now. An extra worker beyond the pool's size (isFurther) takes
+// none: it is only for work that running jobs wait for.
 func (m *Machine) room(w *worker) int {
 	if w.gen.isFurther {
 		return 0
 	}
+	// A regular worker has as much room for queued jobs as for work that running jobs wait for.
 	return m.roomForLoans(w)
 }
 
-// roomForLoans returns how many more jobs w can take now, even if it is a further worker. A suspect slot, whose jobs
-// keep failing, takes a single trial job, and only when it is idle and a trial is due. A further worker is an extra one
-// for loans, which run the work that other jobs wait for.
+// roomForLoans returns how many more jobs w can take now, for work that running jobs wait for. Such work may also use
+// the extra workers beyond the pool's size. If the jobs in the slot of w keep failing (suspect), w takes a single trial
+// job, and only when it is neither busy nor reserved, and a trial is due.
 func (m *Machine) roomForLoans(w *worker) int {
 	if !w.takesJobs() {
 		return 0
@@ -223,7 +229,7 @@ func (m *Machine) roomForLoans(w *worker) int {
 }
 
 // unusedPlaces returns how many more jobs w may take within Concurrency and its lifetime limit MaxJobs, less the places
-// that are reserved for loans. A loan runs work that another job waits for. A MaxJobs of zero means no limit.
+// that are reserved for work that running jobs wait for. A MaxJobs of zero means no limit.
 func (w *worker) unusedPlaces() int {
 	n := w.gen.Concurrency - len(w.jobs)
 	if w.gen.MaxJobs > 0 {
@@ -279,10 +285,11 @@ func (m *Machine) limitQueue(in Input) {
 		m.surplus = 0
 		return
 	}
-	// The limit grows by the free workers that are held for invited callers, who may not need them, and by the workers
-	// on their way, including those of slots that must first wake up.
+	// The limit grows by the free workers that are held for callers that were asked to send their jobs, and may not do
+	// so, and by the workers on their way, including those of slots that the idle timeout emptied (the argument true).
 	limit := m.current.Queue + min(m.freePlaces(), m.queue.Held()) + m.expectedPlaces(true)
-	// Only these events add waiting jobs.
+	// Only these events add waiting jobs: a job arrives, a caller lines up without sending its job yet, or a caller
+	// with many jobs reports their number.
 	if in.Event == Submitted || in.Event == Joined || in.Event == Updated {
 		if m.queue.RefuseOwner(in.Job) {
 			m.rejectQueued(in.Job, OverShare)
@@ -293,6 +300,7 @@ func (m *Machine) limitQueue(in Input) {
 	for id, ok := m.queue.Trim(limit + m.surplus); ok; id, ok = m.queue.Trim(limit + m.surplus) {
 		m.rejectQueued(id, Refused)
 	}
+	// Len counts entries, whereas Waiting counts jobs. A caller that waits at n pools counts as 1/n of a job.
 	m.surplus = min(m.surplus, max(0, m.queue.Waiting()-m.current.Queue))
 }
 

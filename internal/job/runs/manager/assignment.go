@@ -41,6 +41,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
+		// Stop telling the registrars that this node has the run.
 		c.leases.remove(a.Run.ID)
 		return
 	}
@@ -70,6 +71,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, c.maxArgs)
 	}
 	if err == nil {
+		// If the assignment is old by now, ask the dispatcher again, because the run may have been canceled meanwhile.
 		err = c.confirmLate(ctx, s.ID, taken)
 	}
 	if err == nil {
@@ -101,9 +103,10 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	c.addEnd(taken, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})
 }
 
-// releaseWorker frees the reserved worker and wakes its reserver, because the run has begun, or never will. The
-// manager's lock is held.
+// releaseWorker ends the reservation of a worker for the run, because the run has begun, or never will. It wakes
+// a.reserver, which finds workers for further runs. The manager's lock is held.
 func (a *assignment) releaseWorker() {
+	// Only a pool of this node can reserve a worker. For other actors, a.worker is nil.
 	if a.worker != nil {
 		a.worker.Release()
 	}
@@ -114,7 +117,7 @@ func (a *assignment) releaseWorker() {
 // giveBack returns a run that certainly did not begin to the queue, with the next request to the dispatcher. It pauses
 // the search for workers, so that the run does not come straight back. c.mu is held.
 func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
-	// Drop the run's note on disk and its lease.
+	// This node no longer answers for the run, so it deletes its record on disk and stops renewing its lease.
 	c.outbox.release(id)
 	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version})
 	c.decrementBusy(taken.reserver.pool)
@@ -122,9 +125,10 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	chans.Signal(c.wake)
 }
 
-// addEnd saves the end of a queued run in the outbox, and adds it to the next request to the dispatcher. A large record
-// is sent through the journal instead, and the request carries only its state. That is not done if a retry may follow,
-// because only the dispatcher may get such an end. c.mu is held.
+// addEnd saves the end of a queued run in the outbox, which keeps it until the store has it, and adds it to the next
+// request to the dispatcher. A large record is sent through the journal instead, and the request carries only its
+// state. That is not done if a retry may follow, because only the dispatcher can tell whether such an end is final.
+// c.mu is held.
 func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	// Trim the record to the limits of the history and of one message.
 	c.dispatcher.Fit(&record)
@@ -137,8 +141,8 @@ func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	chans.Signal(c.wake)
 }
 
-// forbidRetry marks the unconfirmed end of an attempt as final, also on disk, because a cancel has arrived just after it.
-// c.mu is held.
+// forbidRetry handles a cancel that arrives after an attempt of the run id has ended, but before the dispatcher has
+// acknowledged that end. It marks the end as final, also on disk, so that the run is not retried. c.mu is held.
 func (c *consumer) forbidRetry(id identity.UUID) {
 	for i := range c.ended {
 		if end := &c.ended[i].record; end.Run.ID == id && !end.NoRetry {
@@ -148,7 +152,9 @@ func (c *consumer) forbidRetry(id identity.UUID) {
 	}
 }
 
-// appendFinalEnds appends the unconfirmed end of a run to list, unless a retry may still follow. c.mu is held.
+// appendFinalEnds appends the run id to list if it has ended on this node, and the dispatcher has yet to acknowledge
+// that. It skips a run with a retry left, because only the dispatcher can tell whether such an end is final. c.mu is
+// held.
 func (c *consumer) appendFinalEnds(list []journal.Run, id identity.UUID) []journal.Run {
 	for _, e := range c.ended {
 		if e.record.Run.ID == id && !e.record.Run.MayRetry() {
@@ -211,8 +217,8 @@ func isTemporaryRefusal(err error) bool {
 }
 
 // confirmLate asks the dispatcher whether a run may still begin, if its assignment is no longer new. During a slow
-// download of its request or a sleep of the machine, the run may have been canceled or declared lost (R13). After an
-// error, the run must be returned.
+// download of its request or a sleep of the machine, the run may have been canceled or declared lost. After an error,
+// the run must go back to the queue.
 func (c *consumer) confirmLate(ctx context.Context, id identity.UUID, taken *assignment) error {
 	sent := c.now()
 	if sent.Sub(taken.confirmed) <= queue.AnswerTimeout {

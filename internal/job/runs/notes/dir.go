@@ -80,10 +80,10 @@ type Left struct {
 	changed time.Time
 }
 
-// Scan returns the notes that other instances of nodes left in d, and no longer lock. It returns each file once, and
-// logs those that it cannot read. Other nodes may get the same files.
+// Scan returns the files in d in which other node processes recorded the starts and ends of their runs, and which they
+// no longer lock. It returns each file once, and logs those that it cannot read. Other nodes may get the same files.
 func (d *Dir) Scan() (found []*Left) {
-	// The writer of this node's own notes logs it if the directory is unusable.
+	// The writer of this node's own file logs it if the directory is unusable.
 	entries, _ := os.ReadDir(d.cfg.Path)
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), suffix) || !e.Type().IsRegular() || d.seen[e.Name()] {
@@ -107,9 +107,9 @@ func (d *Dir) Scan() (found []*Left) {
 	return found
 }
 
-// read reads the notes of another instance, and works out what became of that instance. The error is
-// [statedir.ErrInUse] while the author holds the file's lock. If locking fails for another reason, the file is still
-// read, but cannot prove a crash.
+// read reads the file in which another node process, its author, recorded the starts and ends of its runs. It also
+// works out whether the author has stopped or crashed. The error is [statedir.ErrInUse] while the author holds the
+// file's lock. If locking fails for another reason, the file is still read, but cannot prove a crash.
 func (d *Dir) read(path string) (*Left, error) {
 	disk, err := os.Open(path)
 	if err != nil {
@@ -155,8 +155,9 @@ func statCurrent(disk *os.File) (fs.FileInfo, error) {
 	return opened, err
 }
 
-// leftAt sorts the notes into ended and open runs, and judges the fate of their author by where the file is now. The
-// notes count as complete only if they are undamaged, and the author crashed within this boot or stopped in order. A
+// leftAt sorts the runs that an earlier node, the author, recorded in its file into ended and unfinished ones. It
+// judges how the author ended by comparing the machine, boot and file that it recorded with the present ones, here. The
+// records count as complete only if they are undamaged, and the author crashed within this boot or stopped in order. A
 // reboot may have lost writes.
 func (c *content) leftAt(here provenance) *Left {
 	left := &Left{Author: c.Author, Fate: fateOf(c.Provenance, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
@@ -174,13 +175,14 @@ func (c *content) leftAt(here provenance) *Left {
 	return left
 }
 
-// warn logs if the notes in left are damaged or come from elsewhere, because some runs then cannot be settled.
+// warn logs if left, the file in which an earlier node recorded the starts and ends of its runs, is damaged or comes
+// from elsewhere. The file then cannot show what became of all these runs.
 func (d *Dir) warn(left *Left, isDamaged bool) {
 	if isDamaged {
 		// Log: A power cut, a full disk or damage has cost some notes. Runs whose ends were among them become `lost`.
 		d.log.Warn("notes of an earlier node are incomplete", slog.String("file", left.path))
 	}
-	// The author's fate is unknown if the file is not provably the original on the same machine.
+	// Nobody can tell whether that node has ended if the file is not provably the original on the same machine.
 	if left.Fate == Unknown {
 		// Log: The state directory is a copy, or is shared with another machine. The node delivers the ends in the file, but
 		// does not say that `node` has ended.
@@ -188,9 +190,11 @@ func (d *Dir) warn(left *Left, isDamaged bool) {
 	}
 }
 
-// Discard removes the file. It is called when the store has all that the notes prove. A file that may belong to another
-// machine or cluster stays for 30 days after its last change, because it may still be needed there.
+// Discard removes the file in which an earlier node recorded the starts and ends of its runs. It is called once the
+// store has all that the file shows. A file that may belong to another machine or cluster stays for 30 days after its
+// last change, because it may still be needed there.
 func (l *Left) Discard() error {
+	// The fate of that node is Unknown if the file may be a copy, or from another machine.
 	if (l.Fate == Unknown || l.MayBeOfOtherCluster) && time.Since(l.changed) < keepForeign {
 		return nil
 	}
