@@ -114,7 +114,8 @@ func (m *mesh) splitReason() string {
 // routeOf returns the route that this registrar gossips.
 func routeOf(addr, server string) string { return addr + " " + server }
 
-// run keeps the links in step with the gossip members until ctx is done.
+// run keeps this registrar's NATS server connected to those of the registrars that gossip reports, and watches for a
+// network partition, until ctx is done.
 func (m *mesh) run(ctx context.Context, status func() discovery.Status) {
 	ticker := time.NewTicker(meshEvery)
 	defer ticker.Stop()
@@ -166,7 +167,8 @@ func (m *mesh) update(s discovery.Status) {
 	m.log.Info("linked to the NATS of other registrars", slog.Any("routes", all))
 }
 
-// renewPasswords updates the passwords of missing links, since keys may have been replaced.
+// renewPasswords updates the passwords for the NATS servers of other registrars that are not connected. The passwords
+// depend on the cluster's secret keys, which may have been replaced.
 func (m *mesh) renewPasswords() {
 	for server, route := range m.routes {
 		if !m.broker.IsLinked(server) {

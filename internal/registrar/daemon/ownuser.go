@@ -17,8 +17,9 @@ func (r *registrar) restrictListener(l net.Listener) net.Listener {
 	return l
 }
 
-// gossipKeys returns the keys of the gossip between registrars, or nil if it has none. The kernel does not tell who has sent
-// a datagram, so with Config.OwnUserOnly the gossip has a key that nobody else knows.
+// gossipKeys returns the keys of the gossip between registrars, or nil if it has none. The kernel does not tell who has
+// sent a datagram, so with Config.OwnUserOnly the gossip has a key that nobody else knows. That also shuts out all
+// other registrars, as the setting intends.
 func (r *registrar) gossipKeys() func() [][]byte {
 	if !r.cfg.OwnUserOnly {
 		return r.keys.gossip(keys.Registrar, r.cfg.Logger)

@@ -32,8 +32,8 @@ type batchStats struct {
 	wasRetried map[identity.UUID]bool
 }
 
-// read adds the newest n runs that match q and one of the states. Runs that were retried are skipped, so each page is
-// enlarged by their number.
+// read adds the newest n runs that match q and one of the states. Failed runs that were retried no longer count as
+// failures. They are skipped, so each page is enlarged by their number.
 func (s *batchStats) read(q journal.RunQuery, n int, states ...string) {
 	// Private includes the summaries of arguments. add hides them from users who may not read them.
 	q.States, q.Private = strings.Join(states, ","), true
@@ -59,7 +59,8 @@ func (s *batchStats) add(run *journal.Run) {
 		s.spans = append(s.spans, span{run.Begun.UnixMilli(), run.Ended.UnixMilli()})
 	}
 	if run.State != journal.RunOK {
-		// Show removes the fields that the user may not see.
+		// Show removes the fields that the user may not see. Failures are grouped by pattern, their message with
+		// numbers and paths masked. The callback supplies the error type or error line.
 		s.failures.add(new(viewer.Show(s.user.Viewer, *run)), func(pattern string) cause { return s.causeOf(run, pattern) })
 	}
 }

@@ -25,8 +25,8 @@ func hasCause(run *journal.Run, u user) bool {
 }
 
 // causeOf reads from the record of a failed run what its reason lacks: the error type of a function, or the error line
-// of a program. Only programs have an exit status. The result is empty if u may not read the record, or if it is
-// unavailable.
+// of a program. Only programs have an exit status. The result is empty if the run did not fail, if u may not read the
+// record, or if it is unavailable.
 func causeOf(h History, run *journal.Run, u user) cause {
 	if !hasCause(run, u) {
 		return cause{}
@@ -38,6 +38,7 @@ func causeOf(h History, run *journal.Run, u user) cause {
 		return cause{Type: runs.RecordedEnd(*run, record).ErrorType}
 	default:
 		line := errorLine(record.Output)
+		// Failures are grouped by pattern. It masks file names, so that one error for different files forms one group.
 		return cause{Line: line, pattern: withoutFiles(line, record.Args)}
 	}
 }

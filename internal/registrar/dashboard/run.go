@@ -49,14 +49,14 @@ func cacheKeyOf(r *http.Request, u user, detail string) cacheKey {
 	return cacheKey{u, r.Pattern, r.PathValue("id"), detail}
 }
 
-// showRun returns the data for the page of a run. If u may not read the run's contents, the answer says why. Without a
-// token there is no owner, so the guard's own reason is shown instead.
+// showRun returns the data for the page of a run. If u may not read the run's contents, the answer says why. A request
+// without a token cannot be the owner's, so it is told why it lacks the rights of an admin instead.
 func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 	q := cacheKeyOf(r, u, "")
 	details, err := loadCached(r.Context(), d.logCache, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
 	if err == nil && !u.Viewer.Reads(details.Run.By) {
 		details.Unreadable = "only its owner and admins may read its arguments, its result and its log"
-		// The guard is the HTTP middleware that checks scopes. An empty owner means that the request has no token.
+		// An empty owner means that the request has no token.
 		if refusal := web.Require(r.Context(), keys.Admin); refusal != nil && web.Owner(r.Context()) == "" {
 			details.Unreadable = refusal.Detail
 		}
@@ -83,6 +83,7 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	details.Arguments, details.ArgumentsCut = clipValue(tagged.ShowArguments(c.args))
 	details.Result, details.ResultCut = clipValue(d.formatterFor(run)(c.end.Result))
 	details.ArgumentsGone, details.ResultGone = c.noArgs, c.end.NoResult && c.incomplete == nil
+	// Doubt tells the user why parts may be missing. It is empty if all reads succeeded.
 	details.Error, details.Doubt = errorOf(&c.end), uncertain.Reason(c.incomplete)
 	return details, nil
 }

@@ -74,7 +74,8 @@ func (bt *bulkTable) joinCancel(e *store.Entry) bool {
 	return false
 }
 
-// find returns the bulk change of the request with that key, or nil.
+// find returns the change of many runs that a client's request started, or nil. key is what all repeats of the request
+// have in common, such as the id of a cancel.
 func (bt *bulkTable) find(key any) *bulkChange {
 	if i := slices.IndexFunc(bt.active, func(change *bulkChange) bool { return change.key == key }); i >= 0 {
 		return bt.active[i]
@@ -82,8 +83,9 @@ func (bt *bulkTable) find(key any) *bulkChange {
 	return nil
 }
 
-// nextRuns returns the runs to change in this round, so that it can read them. Short changes come first, because a huge
-// cancel must not hold up the others.
+// nextRuns returns the runs, at most roundRuns, that unfinished changes such as the cancel of a batch will touch in the
+// next commit. The caller reads them from the store first. Changes with few runs left come first, because a huge cancel
+// must not hold up the others.
 func (bt *bulkTable) nextRuns() (ids []identity.UUID) {
 	slices.SortStableFunc(bt.active, func(a, b *bulkChange) int { return cmp.Compare(len(a.ids), len(b.ids)) })
 	for _, change := range bt.active {
@@ -92,8 +94,9 @@ func (bt *bulkTable) nextRuns() (ids []identity.UUID) {
 	return ids
 }
 
-// applyNext advances the bulk changes by up to roundRuns runs in total, or until the commit is full. The round must
-// have read these runs. If a client waits for a change (its key is set), some of the changed ids are kept for the
+// applyNext continues the changes that affect too many runs for one commit, such as the cancel of a batch. It stops
+// after roundRuns runs in total, or when the commit is full. bt.round, which prepares that commit, must have read these
+// runs from the store. If a client waits for a change (its key is set), some of the changed ids are kept for the
 // answer.
 func (bt *bulkTable) applyNext() {
 	room := roundRuns
@@ -117,8 +120,9 @@ func (bt *bulkTable) applyNext() {
 	}
 }
 
-// ofRequest returns the bulk change that request, or an earlier copy of it, started, or nil. A cancel is identified by
-// its id, and the release of held runs by its selection. A Tree request without a cancel is only a query.
+// ofRequest returns the change of many runs that request, or an earlier copy of it, started, or nil. A cancel is
+// identified by its id, and a Release, which lets runs from a backup start, by the runs that it selects. A Tree request
+// without a cancel is only a query.
 func (bt *bulkTable) ofRequest(request queue.Request) *bulkChange {
 	switch r := request.(type) {
 	case queue.CancelRuns:
@@ -133,8 +137,9 @@ func (bt *bulkTable) ofRequest(request queue.Request) *bulkChange {
 	return nil
 }
 
-// reportProgress tells each call what its change has done since the last answer, and whether to ask again. It then drops
-// the finished changes, except those whose client may still come for the last answer.
+// reportProgress answers the requests that change too many runs for one commit, such as the cancel of a batch. It tells
+// each client how many runs were changed since the last answer, and whether to ask again. It then drops the finished
+// changes, except those whose client may still come for the last answer.
 func (bt *bulkTable) reportProgress(calls []*call) {
 	for _, c := range calls {
 		change := bt.ofRequest(c.request)

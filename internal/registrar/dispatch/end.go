@@ -34,14 +34,15 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	r.Replaced = how.isReplaced
 	r.Ended = s.round.now.UTC()
 	e.Waiting = nil
-	// A run from a backup is on hold only while it is open.
+	// Restored makes a run from a backup wait for an operator's approval, which an ended run does not need.
 	e.Restored = false
 	s.round.write(e)
 	s.unindexEndedRun(r)
 }
 
-// endAll starts a bulk change that ends the runs ids over the next rounds, and returns it, or nil if ids is empty. The
-// caller already removed the runs from the dispatch order. A run that stops waiting before its turn is left alone.
+// endAll starts to end the runs ids, a portion in each of the next commits. It returns that pending change, or nil if
+// ids is empty. The caller already removed the runs from the dispatch order. A run that stops waiting before its turn
+// is left alone.
 func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 	if len(ids) == 0 {
 		return nil
@@ -74,8 +75,9 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	}
 }
 
-// cancelMany starts the cancel of a batch or an owner, unless c is a repeat. It stores a marker, so that the jobs on nodes
-// start no further runs, and leaves the runs that have not begun to a bulk change.
+// cancelMany starts the cancel of a batch or an owner, unless c is a repeat. It stores the cancel, so that jobs which
+// have not heard of it yet cannot start further runs. The runs that have not begun may be too many for one commit, so
+// s.bulk cancels them in portions.
 func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 	if s.bulk.find(c.ID) != nil {
 		return queue.Answer{}
@@ -137,8 +139,9 @@ func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 	}
 }
 
-// replace cancels the runs that a newer run of the same group supersedes. Waiting runs end in a bulk change, and the
-// group stays blocked until that is done. For a running run, the node gets a cancel, unless one is already pending.
+// replace cancels the runs that a newer run of the same group supersedes. A group is a name under which clients submit
+// runs that must take turns. Its waiting runs may take several commits to end, and it starts no run until that is done.
+// For a running run, the node gets a cancel, unless one is already pending.
 func (s *queueState) replace() {
 	for _, r := range s.order.Replacements() {
 		// The canceller is the newer run, under its owner's name. The shared Wave makes these cancels appear as one.

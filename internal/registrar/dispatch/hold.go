@@ -43,9 +43,9 @@ func matches(of queue.Selection, k *order.Kind) bool {
 	return of.Owner == "" || journal.IsOwnedBy(k.By, of.Owner)
 }
 
-// releaseOne lifts the hold of the restored run e, and reports whether it did. It skips a run that no longer waits, is
-// not on hold, or was taken out of the dispatch order by a cancel. A released run is exempt from the limit on waiting
-// time.
+// releaseOne lets the run e start, and reports whether it did. A queued run from a backup (Restored) needs this
+// approval by an operator, because it may have run already. releaseOne skips a run that no longer waits, needs no
+// approval, or was taken out of the dispatch order by a cancel.
 func (s *queueState) releaseOne(e *store.Entry) bool {
 	// If a node reported the run since the backup, it must be tracked rather than queued again.
 	s.dropHeld(e)
@@ -56,14 +56,16 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 	// Change a copy with the next version, which supersedes the stored entry.
 	e = revise(e, 1)
 	e.Restored = false
+	// The run had to wait for the operator, so the limit on waiting time no longer applies.
 	e.Waiting.Released = true
 	s.round.write(e)
 	s.enqueue(e)
 	return true
 }
 
-// checkHeld rereads the next page of the runs that are on hold after a restore, and starts over after the last page. A
-// node may have reported to the store that such a run started or finished after the backup, which ends the hold.
+// checkHeld rereads the next page of the queued runs from a backup, and starts over after the last page. These wait for
+// an operator's approval, because they may have run already. A node may have reported to the store that such a run
+// started or finished after the backup, which ends the wait.
 func (s *queueState) checkHeld(ctx context.Context) error {
 	if len(s.maintenance.held) == 0 {
 		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.Held })
@@ -81,8 +83,9 @@ func (s *queueState) checkHeld(ctx context.Context) error {
 	return err
 }
 
-// dropHeld ends the hold of the restored run e if the store shows that it no longer waits, because its node has reported
-// it since the backup. e may be nil.
+// dropHeld stops treating e as a run that waits for an operator's approval, if the store shows that it no longer waits.
+// Queued runs from a backup need that approval because they may have run already, but a later report from a node
+// removes the doubt. e may be nil.
 func (s *queueState) dropHeld(e *store.Entry) {
 	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
 		// Track the run in its reported state.

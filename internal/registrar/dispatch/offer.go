@@ -38,6 +38,8 @@ type offerTable struct {
 	reportedFullAt map[recipient]time.Time      // When each node has last said that it is at its limit.
 }
 
+// newOfferTable returns an empty table, which tracks which actors were told about runs that are ready to start, and why
+// they do not take them.
 func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poolTable) *offerTable {
 	return &offerTable{
 		round: rd, order: o, health: health, pools: pools,
@@ -67,11 +69,11 @@ type refusals struct {
 	why    string
 }
 
-// announce tells actors about ready runs that they do not know of. An ordinary round covers only the subqueues that have
-// changed, and tells a random few actors, so that one run does not wake a whole fleet. Maintenance covers all subqueues
-// and actors.
+// announce tells actors about ready runs that they do not know of. A subqueue holds the runs of one owner for one actor
+// name. Normally, announce covers only the subqueues that have changed, and tells a random few actors, so that one run
+// does not wake a whole fleet. With isMaintenanceDue, it covers all subqueues and actors.
 func (ot *offerTable) announce(isMaintenanceDue bool) {
-	// Forget the backlogs that are cleared, and outdated reports that a node is full.
+	// Forget how long offers have waited if no ready run is left, and drop outdated reports that a node is full.
 	if isMaintenanceDue {
 		maps.DeleteFunc(ot.backlogSince, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
 		maps.DeleteFunc(ot.reportedFullAt, func(_ recipient, said time.Time) bool { return ot.round.now.Sub(said) > fullTimeout })
@@ -108,8 +110,9 @@ func (ot *offerTable) announce(isMaintenanceDue bool) {
 // repeatAll forgets who has been told, so that all offers are sent again.
 func (ot *offerTable) repeatAll() { clear(ot.told) }
 
-// offerFor returns the offer for the actor a. ready counts the subqueue's startable runs by endpoint and requirements.
-// The offer leaves out retries that avoid the actor's node, and runs that the actor refused within refusalTimeout.
+// offerFor returns the message that tells the actor a how many runs it could take, and for which endpoints. subqueue
+// names the owner and the actor of these runs, and ready counts those that can start, by endpoint and requirements. The
+// offer leaves out retries that avoid the actor's node, and runs that the actor refused within refusalTimeout.
 func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, ready map[string]int) queue.Offer {
 	o := queue.Offer{Subqueue: queue.Subqueue(subqueue), Actor: a}
 	for name, n := range ready {
@@ -128,9 +131,9 @@ func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, read
 	return o
 }
 
-// send adds o to the next notice for the node that takes runs for o.Actor. It returns false if there is no such node,
-// or the notice is full. The time of the first offer is kept, because a long-unanswered offer shows that the workers
-// are busy.
+// send adds o, which tells an actor that runs are ready for it, to the next message for the node that takes runs for
+// o.Actor. It returns false if there is no such node, or the message is full. The time of the first offer is kept,
+// because a long-unanswered offer shows that the workers are busy.
 func (ot *offerTable) send(o queue.Offer) bool {
 	node := ot.pools.takerFor(o.Actor.Node)
 	if node == (identity.NodeID{}) {
@@ -148,8 +151,9 @@ func (ot *offerTable) send(o queue.Offer) bool {
 }
 
 // noteWant updates the table after an actor asked for runs. isDone says that the actor was told that no runs are left,
-// so it needs a new offer when more arrive. An empty subqueue no longer counts as backlogged. noteWant also records
-// whether the node is at its limit, and which endpoints the actor refuses; both serve to explain why runs wait.
+// so it needs a new offer when more arrive. A subqueue holds the runs of one owner for one actor name. Once none of
+// them is ready, the table forgets since when they have waited. noteWant also records whether the node is at its limit,
+// and which endpoints the actor refuses; both serve to explain why runs wait.
 func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 	subqueue := order.Subqueue(w.Subqueue)
 	if isDone {
@@ -174,8 +178,8 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 }
 
 // checkRefusals fails runs whose endpoint is probably a typo: all live actors of the name refused it for
-// refusalTimeout, and no actor ever had it. The runs end through endAll, except those that are on hold or not due.
-// Other refused runs wait for a suitable pool.
+// refusalTimeout, and no actor ever had it. The runs end through endAll, except those that are not due yet (Later), or
+// come from a backup and await an operator's approval (Held). Other refused runs wait for a suitable pool.
 //
 // Refusals expire unless actors repeat them. The timeout restarts while there is no actor, while some actor did not
 // refuse, or while a pool is loading and may yet bring the endpoint.

@@ -64,8 +64,8 @@ func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
 	return queue.Answer{}
 }
 
-// fetch answers with the data of one part of a large request, which the round must have read. It refuses an id that is
-// missing, deleted, or belongs to another kind of entry.
+// fetch answers with the data of one part of a large request. The part must already have been read from the store into
+// pt.round. fetch refuses an id that is missing, deleted (Released), or belongs to another kind of entry.
 func (pt *partTable) fetch(id identity.UUID) queue.Answer {
 	if e := pt.round.entries[id]; e != nil && isPart(e) && !e.Released {
 		return queue.Answer{Data: e.Note.Data}

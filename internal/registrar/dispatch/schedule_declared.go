@@ -67,9 +67,9 @@ func (st *scheduleTable) addDeclared(all []queue.Schedule) {
 	}
 }
 
-// updateDeclared changes or removes the declared schedule c once its pool is up and no node declares it in its stored
-// form. It waits while a node may still send its declaration. A paused schedule is not removed, because a rollback
-// would bring it back without its pause.
+// updateDeclared changes or removes c, a stored schedule that a pool declared in its code, once its pool is up and no
+// node declares it in its stored form. It waits while a node may still send its declaration. A paused schedule is not
+// removed, because a rollback of the code would bring it back without its pause.
 func (st *scheduleTable) updateDeclared(c *schedule) {
 	p := st.compareDeclarations(c)
 	if !p.isUp || p.isConfirmed {
@@ -102,9 +102,10 @@ type declarationCheck struct {
 
 func (p declarationCheck) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
 
-// compareDeclarations compares c with the latest declarations of the live nodes that have its pool. One node with the
-// same timing confirms c, so a rolling update does not flip it back and forth. A node that declared nothing yet makes
-// the result unsure, but only until c has been unconfirmed for declareWithin.
+// compareDeclarations compares the stored schedule c with the schedules that its pool's code defines, as each live node
+// last reported them. One node with the same timing confirms c, so a rolling update does not flip it back and forth. A
+// node that declared nothing yet makes the result unsure, but only until c has been unconfirmed for declareWithin.
+// p.isUp says that some node runs the pool. p.changed is a definition of c with another timing, or nil.
 func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 	pool := c.Template.Record.Run.Actor.Name
 	for _, a := range st.pools.actorsOf(pool) {

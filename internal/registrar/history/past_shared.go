@@ -38,7 +38,8 @@ func (p past) Shared(ctx context.Context, root identity.UUID, owner string) (*di
 	if owner == "" {
 		w.result.Owner = spread.OwnerOf(run.By)
 	}
-	// Ancestors never count as shared: their jobs may wait for this tree, which would be a deadlock.
+	// A wait for root and its descendants includes their shared runs. An ancestor may be the one that waits, so it
+	// never counts as shared, or it would wait for itself.
 	for _, id := range run.Ancestors.IDs() {
 		w.seen[id] = true
 	}
@@ -89,8 +90,9 @@ func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []id
 	return next, nil
 }
 
-// rootsOf returns the ids under which the descendants of run are indexed. A run near the top of its tree stays in every
-// list of ancestors, so its own id is enough. A deeper run takes a search, and the number of those is limited.
+// rootsOf returns the ids under which the descendants of run are indexed. A long list of ancestors keeps only its first
+// and last LineageEnd ids. A run with fewer ancestors than that is in the list of every descendant, so its own id is
+// enough. A deeper run takes a search, and the number of those is limited.
 func (w *linkWalk) rootsOf(ctx context.Context, run identity.UUID, ancestors journal.Lineage) ([]identity.UUID, error) {
 	if len(ancestors.IDs()) < journal.LineageEnd {
 		return []identity.UUID{run}, nil
@@ -133,8 +135,9 @@ func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []
 	return runs, nil
 }
 
-// readPages returns the stored pages that list the existing runs which the trees of roots share. Each tree has page 0,
-// and overflows into LinkBuckets further pages once that is full. Empty pages are nil.
+// readPages returns the stored pages that list which existing runs were handed, in place of new ones, to the jobs in
+// roots and their descendants. Each root has page 0, and overflows into LinkBuckets further pages once that is full.
+// Empty pages are nil.
 func (w *linkWalk) readPages(ctx context.Context, roots []identity.UUID) ([]*store.Entry, error) {
 	var firstIDs, bucketIDs []identity.UUID
 	for _, root := range roots {
@@ -194,7 +197,8 @@ func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.
 
 // runsWithShared returns the newest q.Limit runs that q selects, and whether there are more. A query for a tree
 // includes its shared runs, the existing ones that its jobs got in place of new runs, with their descendants. After an
-// error, the result may still have the tree's own runs.
+// error, the result may still have the tree's own runs. c tells which nodes are alive, because unfinished runs on other
+// nodes match the state unknown.
 func (p past) runsWithShared(ctx context.Context, q journal.RunQuery, c nodeSnapshot) ([]*store.Entry, bool, error) {
 	own, more, err := p.runs(ctx, q, c)
 	if err != nil || q.Tree == (identity.UUID{}) {

@@ -57,6 +57,7 @@ func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machine
 	v := s.currentView()
 	all, incomplete := s.cfg.Machines.List(ctx)
 	v.degraded = cmp.Or(v.degraded, uncertain.Reason(incomplete))
+	// The argument is the longest time since a listed node was heard from. This answer does not report one.
 	head := v.headWithStaleness(0)
 	return answerWith(v, head, Machines{head, append([]machines.Machine{}, all...)}), nil
 }

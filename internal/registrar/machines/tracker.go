@@ -91,8 +91,8 @@ func Start(cfg Config) (*Tracker, error) {
 	return t, nil
 }
 
-// newTracker returns a tracker that is not started. Machines that were removed earlier count as unsettled, so that
-// their cleanup is repeated.
+// newTracker returns a tracker that is not started. It schedules the cleanup of all removed machines again: their nodes
+// are evicted, their runs declared lost, and their records deleted.
 func newTracker(cfg Config) *Tracker {
 	t := &Tracker{cfg: cfg, descriptions: make(map[identity.UUID]described), present: make(map[Login]observation)}
 	t.unsaved = make(map[string]record)
@@ -167,11 +167,11 @@ func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Ti
 }
 
 // scanClients compares the broker's clients with the previous scan, and queues the arrivals, changes and departures of
-// machines' nodes for saving. Listing clients is costly, and is skipped in a cluster without machines. Descriptions
-// that nodes stopped repeating expire.
+// machines' nodes for saving. Listing clients is costly, and is skipped in a cluster without machines. Nodes publish
+// descriptions of themselves periodically, and a description is dropped after three missed periods.
 //
-// A node that uses the shared key although its machine has its own is disconnected, after the lock is released, so that
-// it logs in again with that key (M4).
+// A node that logged in with the cluster's shared key although its machine has its own is disconnected, after the lock
+// is released, so that it logs in again with the machine's key.
 func (t *Tracker) scanClients(now time.Time) {
 	roster := t.cfg.Service.State.Roster()
 	var logins []Login
@@ -227,9 +227,10 @@ func (t *Tracker) addUnsaved(machine string, s observation) {
 	t.unsaved[machine] = t.unsaved[machine].mergedWith([]observation{s})
 }
 
-// store cleans up after removed machines, and saves the changed records of the others. A removed machine is cleaned up
-// again if another of its nodes was seen since. A failure is logged only at debug level, because the next call retries
-// and the store's status shows the problem.
+// store cleans up after removed machines, and saves the changed records of the others. The cleanup (settle) evicts a
+// machine's nodes, declares their runs lost, and deletes its record. A removed machine is cleaned up again if another
+// of its nodes was seen since. A failure is logged only at debug level, because the next call retries and the store's
+// status shows the problem.
 func (t *Tracker) store(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, storeTimeout)
 	defer stop()
@@ -261,8 +262,9 @@ func (t *Tracker) readRecords(ctx context.Context, all []*enroll.Machine) ([]his
 	return t.cfg.Store.MachineNotes(ctx, ids)
 }
 
-// save merges the unsaved observations into the stored records of these machines. Another server may overwrite a record
-// at the same time, so an observation stays unsaved until a later read shows that the store has it (M2).
+// save merges what this server has observed about the nodes of these machines into the machines' stored records.
+// Another server may overwrite a record at the same time, so an observation stays unsaved until a later read shows that
+// the store has it.
 func (t *Tracker) save(ctx context.Context, changed []*enroll.Machine) error {
 	notes, err := t.readRecords(ctx, changed)
 	if err != nil {

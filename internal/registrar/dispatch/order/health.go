@@ -69,7 +69,8 @@ type streak struct {
 // longEnough returns how long a run must keep running to count as healthy: much longer than the latest failure took.
 func (s *streak) longEnough() time.Duration { return max(minWork, workFactor*s.took) }
 
-// findRecord returns nil if there is no such record.
+// findRecord returns the failure statistics of node for the actor name and the owner in subqueue, or nil if there are
+// none.
 func (h *Health) findRecord(subqueue Subqueue, node identity.NodeID) *record {
 	if n := h.actors[subqueue.Actor][node]; n != nil {
 		return n.owners[subqueue.Owner]
@@ -134,6 +135,7 @@ func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o
 	r.failures++
 	// A run that later lasts much longer than this failure took shows that the node works again.
 	r.took = now.Sub(o.Began)
+	// Only runs that are seen working after this failure speak for the node.
 	r.longestRun = 0
 }
 
@@ -184,6 +186,7 @@ func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 	compareWith := func(other *record) {
 		if other.failures < minFailures && math.Pow(other.failureRate, float64(r.failures)) < unlikely {
 			isWorse = true
+			// An unfinished run counts as going well once it has lasted much longer than the latest failure of r took.
 			isProven = isProven || other.hasSucceeded || other.longestRun >= r.longEnough()
 		}
 	}
@@ -196,6 +199,8 @@ func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 			}
 		}
 	}
+	// A node that has succeeded before stays trusted for its first few trial runs, unless enough of its failed runs
+	// succeeded elsewhere.
 	return isWorse, isProven && !r.isTrusted()
 }
 

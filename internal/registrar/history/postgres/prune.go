@@ -106,8 +106,8 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 			accounts, keys = append(accounts, u.Account), append(keys, u.Keys)
 		}
 	}
-	// Besides storing the totals, this deletes all commit stamps but the last, and the accounts that have neither keys
-	// nor an eviction within the age limit.
+	// Besides storing the totals, this deletes the sequence numbers of all commits but the last, and the accounts that
+	// have neither keys nor an eviction within the age limit.
 	_, err = s.background.Exec(ctx, `
 		WITH n AS (SELECT * FROM unnest($2::text[], $3::bigint[]) n (account, key_bytes)),
 		keyed AS (INSERT INTO tandem_accounts TABLE n ON CONFLICT (account) DO UPDATE SET key_bytes = excluded.key_bytes),
@@ -225,11 +225,13 @@ func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64)
 	return nil
 }
 
-// byWeight orders accounts for eviction, with the first victim last: events of routine ends go first, and then the
-// largest account. Accounts with nothing removable sort lowest.
+// byWeight orders accounts for eviction, with the first victim last: the events of ends that nobody asked for go first,
+// because there may be millions, and then the data of the owner who uses most. Accounts with nothing removable sort
+// lowest.
 func byWeight(a, b *usage) int {
 	weight := func(u *usage) int64 {
 		switch {
+		// These are the removable bytes in the arguments, results and output of runs, and in the entries themselves.
 		case u.Bodies <= 0 && u.Plain <= 0:
 			return -1
 		case u.Account == routineAccount:

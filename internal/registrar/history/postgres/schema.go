@@ -59,7 +59,7 @@ func migrate(ctx context.Context, db executor, timeout time.Duration) error {
 }
 
 // versionOf returns the number of the last applied migration, or zero without tables. newest is the last one that this
-// release knows. It fails if the encoding cannot hold UTF-8, or the tables need a later release (P7).
+// release knows. It fails if the encoding cannot hold UTF-8, or the tables need a later release.
 func versionOf(ctx context.Context, db executor, newest int) (version int, err error) {
 	var exists bool
 	var encoding string
@@ -68,6 +68,7 @@ func versionOf(ctx context.Context, db executor, newest int) (version int, err e
 	switch err := db.Query(ctx, look).Scan(&exists, &encoding); {
 	case err != nil:
 		return 0, err
+	// SQL_ASCII stores bytes unchanged, so it can hold UTF-8, too.
 	case encoding != "UTF8" && encoding != "SQL_ASCII":
 		return 0, fmt.Errorf("its encoding is %s; create the database with ENCODING UTF8", encoding)
 	case !exists:
@@ -104,8 +105,8 @@ const holdAll = `
 WITH meta AS (UPDATE tandem_meta SET epoch = epoch + 1, since = now()), term AS (` + endLeaderTerm + `), stamp AS (` + addStamp + `)
 SELECT count(*) FROM tandem_entries WHERE state = 'queued'`
 
-// Hold marks all open runs of a database as restored ones, so those that are queued wait for an operator. It returns
-// how many of them are queued.
+// Hold marks all unfinished runs of a database as restored from a backup. The queued ones may have run since the
+// backup, so they then wait for an operator's approval. Hold returns how many of them are queued.
 func Hold(ctx context.Context, a *Address) (queued int, err error) {
 	err = a.withConnection(ctx, commandTimeout, func(db executor) error {
 		if err := needTables(ctx, db); err != nil {
@@ -123,8 +124,9 @@ func (a *Address) withConnection(ctx context.Context, timeout time.Duration, use
 	conn, err := pgx.ConnectConfig(ctx, a.config(ctx, commandName, timeout))
 	if err == nil {
 		defer closeConn(conn)
-		// The name keeps registrars from terminating the session as a frozen registrar's. The idle timeout is long,
-		// because an import reads its input within a transaction.
+		// planOnce makes PostgreSQL reuse one plan for each prepared statement. The name keeps registrars from
+		// terminating the session as a frozen registrar's. The idle timeout is long, because an import reads its input
+		// within a transaction.
 		more := planOnce + setting("application_name", commandName) + setting("idle_in_transaction_session_timeout", "10min")
 		err = use(executor{conn: conn, extraSettings: more})
 	}

@@ -52,6 +52,8 @@ func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 		return s.answerCommit(ctx, q)
 	case q.After != nil:
 		a.Versions, err = s.versions(ctx, *q.After)
+	// Release 0.4 had no Raft log. The registrar that founds the Raft group recovers that release's last changes to the
+	// queue from these answers.
 	case q.WantsPast:
 		a.Past = s.lastRound()
 	default:
@@ -79,7 +81,8 @@ func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err er
 	case state.Member != q.Member || !state.leads() || state.AppliedTerm != state.Term:
 		err = errNoLeader
 	case c.IsImport:
-		// IsSolo says that no other file ever had these entries, so their queued runs need no hold.
+		// IsSolo says that no other file ever had these entries, so their queued runs cannot have run elsewhere, and
+		// may start without an operator's approval.
 		if c.Entries = s.admit(c.Entries, q.IsSolo); len(c.Entries) > 0 {
 			err = n.commit(ctx, state.epoch, c)
 		}
@@ -91,13 +94,13 @@ func (s *Store) answerCommit(ctx context.Context, q *question) (a answer, err er
 	return answer{Applied: n.state().Applied}, cmp.Or(err, context.Cause(state.epoch))
 }
 
-// admit returns the entries of a joining file that the Raft group lacks (L6). An entry that differs only by being on
-// hold is skipped, because the group knows best about its own runs. Queued runs may have run elsewhere, so they go on
-// hold, unless isSolo says that no other file ever had them.
+// admit returns those entries of a joining registrar's file that the Raft group lacks. Queued runs may have run
+// elsewhere, so they are marked to wait for an operator's approval, unless isSolo says that no other file ever had
+// them. An entry that differs only by that mark is skipped, because the group knows best about its own runs.
 func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.Entry) {
 	held := 0
 	for _, e := range entries {
-		// Restored marks a hold, and raises the version. Compare without it.
+		// Restored is that mark, and raises the version. Compare without it.
 		released := *e
 		released.Restored = false
 		if s.file.Has(e.ID(), released.Version()) {
@@ -218,7 +221,8 @@ func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID, writ
 }
 
 // push sends the leader the entries that are missing or older in its file, before this file joins its group. isSolo
-// says that no other file ever had them, so their queued runs need no hold.
+// says that no other file ever had them, so their queued runs cannot have run elsewhere, and may start without an
+// operator's approval.
 func (s *Store) push(leader hello, isSolo bool) error {
 	return s.compare(s.life, leader, func(page []difference) (err error) {
 		for ids := idsWhere(page, difference.isAhead); len(ids) > 0 && err == nil; {
@@ -231,9 +235,9 @@ func (s *Store) push(leader hello, isSolo bool) error {
 	})
 }
 
-// catchUp copies the leader's file for a member that is too far behind for the log, and then gives Raft the snapshot
-// message that was held back (L4). It fails if the sender of that message is gone or its term is over; Raft then sends
-// another. The copy may include later entries, which the log harmlessly repeats.
+// catchUp copies the leader's file for a member that is too far behind for the log, and then gives Raft the leader's
+// snapshot message, which had to wait until the file has the data. It fails if the sender of that message is gone or
+// its term is over; Raft then sends another. The copy may include later entries, which the log harmlessly repeats.
 func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
 	defer n.withRaft(func() {
 		n.snapshot = nil
@@ -253,7 +257,8 @@ func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
 	if err != nil {
 		return fmt.Errorf("copy the history of registrar %s: %w", leader.Name, err)
 	}
-	// The file now reaches back as far as the leader's. true says that the copy also made up for earlier losses.
+	// The file now reaches back as far as the leader's. true says that the copy also made up for any entries that were
+	// lost to a damaged file or log.
 	return s.file.Copied(s.life, leader.Reach, true)
 }
 

@@ -106,8 +106,9 @@ func FirstID(t time.Time) (id identity.UUID) {
 func isOlder(a, b identity.UUID) bool { return bytes.Compare(a[:], b[:]) < 0 }
 
 // Version orders the entries that have one id. The highest wins, so registrars agree in whatever order they get them.
-// Notes are ordered by revision, and a released entry beats the unreleased one. Runs are ordered by Moves, then by
-// stage (queued, running, over), and then by how detailed their source is.
+// Notes, which hold other data such as schedules, are ordered by revision. An entry that is marked as no longer needed
+// (Released) beats its unmarked copy. Runs are ordered by Moves, then by stage (queued, running, over), and then by how
+// detailed their source is.
 func (e *Entry) Version() uint32 {
 	if e.Record == nil {
 		// Zero stands for an absent entry. Revisions count double, to leave room for the release of each.
@@ -138,7 +139,8 @@ func (e *Entry) Version() uint32 {
 	if r.Stored && e.Source == FromReport {
 		detail++
 	}
-	// A queued run on hold beats the same run without the hold, so that the hold reaches all registrars.
+	// A queued run from a backup may have run already, so it must wait for an operator. The copy with that mark wins,
+	// so that the mark reaches all registrars.
 	if e.Restored && e.IsUnbegun() {
 		detail |= 8
 	}
@@ -210,8 +212,8 @@ func Merge(old, next *Entry) *Entry {
 	return old
 }
 
-// isRevisionOf reports whether old and next are both claims, both cancels, or both notes. These are the kinds that a
-// higher version replaces whole.
+// isRevisionOf reports whether old and next are both reservations of an idempotency key (Claim), both cancels, or both
+// other data such as a schedule (Note). These are the kinds that a higher version replaces whole.
 func isRevisionOf(old, next *Entry) bool {
 	switch {
 	case old.Claim != nil:
@@ -226,9 +228,11 @@ func isRevisionOf(old, next *Entry) bool {
 // With equal versions, a whole record replaces a damaged one.
 func mergeRuns(old, next *Entry) *Entry {
 	was, now := &old.Record.Run, &next.Record.Run
-	// The node of a run that was declared lost came back, and canceled the run as it was told to.
+	// IsVerdict says that the registrars declared the run lost. Here, its node then came back, and canceled the run as
+	// it was told to.
 	obeysVerdict := old.IsVerdict() && now.State == journal.RunCanceled && now.Reason == VerdictCancel
-	// Only a node's report and a copy from another store, which has an age, include the body.
+	// Only a node's report and a copy from another store, which alone has a nonzero Age, include the body: the
+	// arguments, result and output.
 	isWhole := !next.hasDamagedBody && (next.Source == FromReport || next.Age > 0)
 	switch sameNode := was.Node.UUID == now.Node.UUID; {
 	// Another node may report the run only after it moved there, which raises Moves. A registrar's declaration is
@@ -249,8 +253,8 @@ func mergeRuns(old, next *Entry) *Entry {
 }
 
 // complete returns the newer record e, with the fields that it lacks filled in from earlier. A node's report is
-// complete, except perhaps for the idempotency key. Records from lists and events lack the arguments and several
-// options.
+// complete, except perhaps for the idempotency key. Records that a registrar built from a node's list of runs, or from
+// an event about the run, lack the arguments and several options.
 func complete(e, earlier *Entry) *Entry {
 	if e.Source == FromReport && earlier.HasKey() && !e.HasKey() {
 		return e.withKey(earlier.Record.Key, earlier.Record.Request)
@@ -285,6 +289,7 @@ func complete(e, earlier *Entry) *Entry {
 		r.Run.Inherit(&from.Run)
 	}
 	r.Run.Repeats = cmp.Or(r.Run.Repeats, from.Run.Repeats)
+	// Moves rises whenever the run changes hands. It orders the versions of the record, so it must not fall.
 	r.Run.Begun, r.Run.Moves = cmp.Or(r.Run.Begun, from.Run.Begun), max(r.Run.Moves, from.Run.Moves)
 	return &whole
 }

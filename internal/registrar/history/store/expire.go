@@ -29,8 +29,10 @@ func HasRoomForKey(limit, all, own int64) bool {
 
 // Excess returns how many bytes to evict from a store with that size limit. Of the used bytes, removable may be
 // evicted; these include routineEnds, the events of normal ends, which may always go. Other removable entries keep a
-// quarter of the capacity, so the store exceeds its limit rather than lose them all to open runs and keys (S9).
+// quarter of the capacity, so the store exceeds its limit rather than lose them all to unfinished runs and idempotency
+// keys, which cannot be evicted.
 func Excess(limit, used, removable, routineEnds int64) int64 {
+	// The capacity is the limit less a reserve for the pages that a transaction needs before it frees others.
 	over := used - capacity(limit)
 	if over <= 0 {
 		return 0
@@ -72,8 +74,8 @@ func (t *txn) isOccupied(s slot, e *item) bool {
 }
 
 // vacate frees what the row s of the eviction index stands for, and charges that to b. The row of a body removes only
-// the body. An entry whose key expired merely loses its protection, unless it is a claim, which has no other use.
-// isWhole reports that a whole entry was removed.
+// the run's arguments, result and output. An entry whose idempotency key expired merely loses its protection from
+// eviction, unless it served only to reserve that key (Claim). isWhole reports that a whole entry was removed.
 func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	before := bytesBelowClass(t.state.Bytes, classes)
 	defer func() { b.spend(before - bytesBelowClass(t.state.Bytes, classes)) }()
@@ -91,9 +93,9 @@ func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	return true, t.remove(s.id, e)
 }
 
-// expire removes entries older than age, and ends the protection of idempotency keys older than KeyAge, until b is
-// spent (S2, S4). Keys age only while the file is open, so that no jump of the clock frees one early. Owners with
-// nothing left are forgotten.
+// expire removes entries older than age, and ends the protection of idempotency keys older than KeyAge, until the
+// budget b for this transaction is spent. Keys age only while the file is open, so that no jump of the clock frees one
+// early. Owners with nothing left are forgotten.
 func (t *txn) expire(age time.Duration, b *budget) error {
 	// Expired is the cutoff, which never moves back.
 	t.state.Expired = max(t.state.Expired, t.state.Clock.ago(age))
@@ -132,8 +134,9 @@ func byWeight(a, b usage) int {
 }
 
 // evict frees about size bytes, within the budget b: of failed calls if isOfCalls is set, and otherwise of other
-// entries. Routine events go first, and then the data of whoever uses most, so the owners are reordered after each
-// removal. Keys and open runs stay.
+// entries. Events of ends that nobody asked for go first, and then the data of whoever uses most, so the owners are
+// reordered after each removal. Unfinished runs stay, and so do entries whose idempotency keys still keep work from
+// running twice.
 func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	// The classes below keyed are the removable ones.
 	hasNothing := func(u usage) bool { return bytesBelowClass(u.bytes, keyed) == 0 }
@@ -144,6 +147,7 @@ func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	}
 	// The next victim sorts last.
 	slices.SortFunc(owners, byWeight)
+	// classes is the number of classes, so these sums cover all entries.
 	for goal := bytesBelowClass(t.state.Bytes, classes) - size; len(owners) > 0 && bytesBelowClass(t.state.Bytes, classes) > goal && !b.isSpent(); {
 		u, err := t.evictOne(owners[len(owners)-1], b)
 		if err != nil {
@@ -169,9 +173,9 @@ func (t *txn) recount() {
 	}
 }
 
-// evictOne removes the oldest entry or body of an owner's least valuable class (S8), and returns the new usage. It
-// records the time of what it removed, so that copies from other registrars do not bring that back. Only the loss of an
-// ordinary entry counts as shortening the history.
+// evictOne removes the oldest item of an owner's least valuable class, and returns the new usage. An item is a whole
+// entry, or the body of a run: its arguments, result and output. It records the time of what it removed, so that copies
+// from other registrars do not bring that back. Only the loss of an ordinary entry counts as shortening the history.
 func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	// Classes are numbered from the least valuable. The caller ensures that a removable one has bytes.
 	c := class(slices.IndexFunc(u.bytes[:], func(n int64) bool { return n > 0 }))
@@ -198,8 +202,8 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	return u, cmp.Or(err, t.setUsage(u))
 }
 
-// relieve makes room in a file of an earlier release whose disk is too full to count its entries. It removes the first
-// entries if they have expired, or else, with mayEvict, their large bodies or themselves.
+// relieve makes room in a file of an earlier release whose disk is too full to build the index that normal expiry
+// needs. It removes the first entries if they have expired, or else, with mayEvict, their large bodies or themselves.
 func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 	var ids []identity.UUID
 	c := t.Bucket(bucketEntries).Cursor()
@@ -209,6 +213,7 @@ func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 		if e == nil {
 			continue
 		}
+		// The stamp is the time from which an entry's age counts. Entries from before t.state.Expired have expired.
 		stamp := t.state.stampOf(e)
 		// Earlier releases write no stamp. So a previous call removed this body, and the rest stays until it expires.
 		wasStripped := e.Stamp != 0 && !e.HasBody
@@ -228,6 +233,7 @@ func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 		case size > t.pages.size:
 			err = t.deleteBody(ids[i])
 		default:
+			// Record that the owner's history no longer reaches back to this entry.
 			u := t.usage(e.owner())
 			t.noteEviction(&u, e.stamp)
 			err = cmp.Or(t.setUsage(u), t.remove(ids[i], e))

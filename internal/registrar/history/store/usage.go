@@ -42,8 +42,8 @@ func (e *Entry) owner() owner {
 	return ownerOf(e.Owner())
 }
 
-// Owner returns the owner of a run, a claim or a note, or who asked for the cancel in an event. Otherwise it returns
-// "".
+// Owner returns the owner of a run, of the reservation of an idempotency key (Claim), or of other data of the queue
+// (Note). For an event, it returns who asked for the cancel. Otherwise it returns "".
 func (e *Entry) Owner() string {
 	switch {
 	case e.Record != nil:
@@ -60,7 +60,8 @@ func (e *Entry) Owner() string {
 }
 
 // IsPinned reports whether e is exempt from expiry and eviction: it is an unfinished run, a cancel that its node has
-// not received, or a note that the queue has not released. Kinds of notes that expire by age are never pinned.
+// not received, or other data (Note) that is still needed, such as a schedule. Data that expires by age, such as the
+// record of an earlier attempt, is never pinned.
 func (e *Entry) IsPinned() bool {
 	if e.Note != nil {
 		return !e.Released && !e.Note.Kind.ages()
@@ -69,8 +70,8 @@ func (e *Entry) IsPinned() bool {
 }
 
 // HasKey reports whether e keeps work from running twice, and so must last for KeyAge. That applies to a run with an
-// idempotency key, an unreleased claim of such a key, and a released cancel. Until its release, a cancel is pinned, and
-// needs no such protection.
+// idempotency key, a reservation of such a key (Claim) that was not given up, and a cancel that no longer awaits
+// delivery. A cancel that still awaits delivery is never removed, and needs no such protection.
 func (e *Entry) HasKey() bool {
 	switch {
 	case e.Record != nil:
@@ -186,7 +187,8 @@ func (t *txn) setUsage(u usage) error {
 	return t.Bucket(bucketUsage).Put(u.owner[:], value)
 }
 
-// bytesBelowClass returns the bytes of the classes below end.
+// bytesBelowClass sums the bytes of the classes before end. Classes group stored data by how early it is evicted, and
+// lower ones go first.
 func bytesBelowClass(all [classes]int64, end class) (n int64) {
 	for _, b := range all[:end] {
 		n += b
@@ -228,7 +230,8 @@ const overhead = 512
 // because it is evicted earlier.
 func (t *txn) addToUsage(e *item) error {
 	s := slot{e.owner(), t.state.classOf(e.Entry, e.stamp), e.stamp, e.ID()}
-	// The idempotency key has expired, so remove the row that e may still have in the protected class keyed.
+	// An entry with an idempotency key is in the class keyed, which is safe from eviction, until the key expires. It is
+	// then plain, and the size zero deletes any row that it still has as keyed.
 	if s.class == plain && e.HasKey() {
 		if err := t.setSlot(slot{s.owner, keyed, s.stamp, s.id}, 0); err != nil {
 			return err
@@ -254,8 +257,9 @@ func (t *txn) removeFromUsage(e *item) error {
 	return nil
 }
 
-// classes returns the classes in which e may have a row of the eviction index. An entry whose idempotency key just
-// expired may still be listed as keyed, and a run has a further row for its body.
+// classes returns the classes in which e may have a row of the eviction index. The class decides how early a row is
+// evicted. An entry whose idempotency key just expired is ordinary (plain), but may still be listed as protected
+// (keyed). A run has a further row for its arguments, result and output.
 func (e *item) classes(s *state) []class {
 	all := []class{s.classOf(e.Entry, e.stamp)}
 	if all[0] == plain && e.HasKey() {
