@@ -126,6 +126,7 @@ func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 	case Program:
 		err = r.openProgram(ctx, &spec)
 	case Handover:
+		// Start turns the work into a run, which can outlive its client.
 		err = r.work.Start(ctx, r.portal, spec)
 	}
 	if spec.Program != nil && err != nil {
@@ -190,8 +191,8 @@ func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {
 	if err != nil {
 		return err
 	}
-	// A large argument that stays here (IsKept) and a large result (Download) travel outside the call. The actor may
-	// access them only while the call lasts.
+	// The actor fetches a large argument from this process in pieces (IsKept). A large result (Download) travels
+	// outside the call, too. The actor may access them only while the call lasts.
 	if arg.IsKept || r.work.Download != nil {
 		r.beginCall(r.portal.ID().UUID)
 		// endCall also decides whether a job whose upload was partly consumed may be sent again.
@@ -202,7 +203,7 @@ func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {
 }
 
 // openTask runs the endpoint of spec as a streaming task that is connected to the client, and stores its result in
-// r.end.
+// r.end. If the client reads slowly, the task waits for it.
 func (r atActor) openTask(ctx context.Context, spec *Spec) error {
 	arg, err := r.argument(ctx, spec, Task)
 	if err != nil {
@@ -213,7 +214,8 @@ func (r atActor) openTask(ctx context.Context, spec *Spec) error {
 	return err
 }
 
-// openProgram runs the program of spec, connected to the client, and stores its exit status in r.end.
+// openProgram runs the program of spec, connected to the client, and stores its exit status in r.end. If the client
+// reads slowly, the program waits for it.
 func (r atActor) openProgram(ctx context.Context, spec *Spec) error {
 	exit, err := Open(ctx, r.withBackpressure(), ExecOf(spec.Endpoint), *spec.Program, r.serveProgram)
 	if err == nil {
@@ -240,9 +242,10 @@ func (r *runner) serveProgram(ctx, reading context.Context, program *programStre
 // sending. reading outlasts a cancel, so that the last output arrives.
 func (r *runner) serve(ctx, reading context.Context, s *Stream) error {
 	r.hasStarted = true
-	// The work has a worker now, so it need not borrow one from a calling job.
+	// A job that waits for this work could let it use the job's own worker. That is no longer needed.
 	r.wait.Begun()
-	// Other goroutines use j.started to await the end and to read the last output. Under RunOn there is no job.
+	// Other goroutines use j.started to await the end and to read the last output. r.job is nil if the caller chose the
+	// actor itself.
 	if j := r.job; j != nil {
 		j.mu.Lock()
 		j.started = s

@@ -57,8 +57,8 @@ func endsByOwnCancel(s cluster.State) bool {
 	return s.CancelCalled && !s.Returned && !isCanceledByOther
 }
 
-// stackOf returns the stack trace that the work of a context reported when it was canceled, or "". s is the final state
-// of that context.
+// stackOf returns the stack trace that a remote call or task reported when it was canceled, or "". s is the final state
+// of that call or task.
 func stackOf(s cluster.State) string {
 	if c, ok := s.Failure.(*cluster.Canceled); ok { //nolint:errorlint // A wrapped Canceled belongs to other work.
 		return c.Stack

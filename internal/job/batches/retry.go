@@ -188,8 +188,8 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 }
 
 // failureOf summarizes the failed run r. It sets kind if r is retried only on request: a lost run may have done its
-// work, and a replaced or canceled run was stopped on purpose. That does not apply to a run that never started, or that
-// only the drain of its node canceled.
+// work, and a canceled run was stopped on purpose, as was one that a newer run of its group replaced. That does not
+// apply to a run that never started, or that only the drain of its node canceled.
 func failureOf(r *journal.Run) failure {
 	f := failure{repeat: repeat{r.ID, job.Owner(r.By)}, hasGroup: r.Group != "", isDrained: r.Drained}
 	switch {
@@ -240,9 +240,9 @@ func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner strin
 	return x, nil
 }
 
-// repeatAll retries the given runs concurrently, and collects the outcome in x.result. It leaves out optional kinds of
-// failures that the request does not name. Runs that belong to a group are queued one at a time, to keep their order.
-// An error that is not specific to one run stops further retries.
+// repeatAll retries the given runs concurrently, and collects the outcome in x.result. It leaves out lost, replaced and
+// canceled runs, for which kind is set, unless the request names that kind in Also. The runs of a group take turns, so
+// they are queued one at a time to keep their order. An error that is not specific to one run stops further retries.
 func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 	g, untilFailure := errgroup.WithContext(ctx)
 	g.SetLimit(maxAtOnce)
@@ -288,8 +288,8 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 	}
 	run, spec, err := x.queue(ctx, f.run, id)
 	switch {
-	// The run's request cannot be rebuilt, its unique text is in use, its actor or endpoint is gone, or it is
-	// forbidden.
+	// The run's request cannot be rebuilt, another open run has its deduplication key, the work that it waited for is
+	// forgotten, its actor or endpoint is gone, or it is forbidden.
 	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, errEntity), errors.Is(err, errUnique), errors.Is(err, errAfter),
 		errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoEndpoint), job.IsNotAllowed(err), queue.IsRefused(err, queue.NotAllowed):
 		x.skip(f, err.Error())
@@ -338,7 +338,7 @@ var (
 // An idempotency key lets each run be retried only once: a later request gets the first retry, which has another id.
 //
 // It fails if the key of the run's entity cannot be recovered, if the work that the run waited for is no longer known,
-// or if the queue returns an unrelated open run with the same unique text.
+// or if the queue returns an unrelated open run with the same deduplication key (Unique).
 func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journal.Run, spec job.Spec, err error) {
 	record, err := x.client.Record(ctx, journal.Run{ID: ended})
 	if err != nil {
@@ -356,7 +356,8 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	}
 	// The batch's current concurrency limit overrides the recorded one.
 	spec.AtOnce = cmp.Or(x.atOnce, spec.AtOnce)
-	// No client reads the new run, so it must not be canceled for lack of a reader.
+	// No client reads the retry of a lone run, so it must not be canceled for lack of a reader. A run of a batch keeps
+	// its recorded setting.
 	if old.Batch == (identity.UUID{}) {
 		spec.Unattended = runs.Forever
 	}
@@ -370,7 +371,8 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 		spec.Parent, spec.Ancestors = identity.UUID{}, ""
 		run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
 	}
-	// A retry keeps its dependency only with AfterAny. The queue refuses an unknown dependency as invalid.
+	// A retry keeps its dependency only with AfterAny, which starts a job however the awaited work ended. Such a job
+	// expects to be told of that end. The queue refuses an unknown dependency as invalid.
 	if spec.AfterAny && queue.IsRefused(err, queue.Invalid) {
 		return journal.Run{}, spec, errAfter
 	}

@@ -49,7 +49,8 @@ func (s *Sender) begin(ctx context.Context, v *Value) (end func()) {
 	}
 }
 
-// failIfIncomplete ends v because of err, unless all of it has arrived. An earlier error is kept.
+// failIfIncomplete ends v because of err, unless all of it has arrived. An earlier error is kept. It wakes the sender
+// and the receiver, and frees the buffer unless one of them still uses it.
 func (v *Value) failIfIncomplete(err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -83,6 +84,7 @@ func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
 		}
 		v.mu.Lock()
 		v.written = written
+		// Wake the receiver if there is enough to read.
 		v.wakeAndRecycle()
 		v.mu.Unlock()
 	}
@@ -146,6 +148,7 @@ func (v *Value) add(payload []byte) (isLast bool) {
 			v.written += n
 		}
 	}
+	// Wake the receiver if it can go on. After a failure, the buffer is freed once nobody uses it.
 	v.wakeAndRecycle()
 	return v.err != nil || v.written == v.size
 }

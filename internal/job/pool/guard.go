@@ -170,8 +170,8 @@ func (g *Guard) deadlineError(w *proc) error {
 }
 
 // registerDeadline registers the kill deadline of j with the shim, the process that supervises w. After an error, j
-// must not begin. A worker with one job at a time uses a cheaper call, which must be made for every job, even without a
-// deadline.
+// must not begin. A worker with one job at a time uses a cheaper call, whose deadline may stay with the shim briefly
+// after its job. So that call is made even for a job without a deadline.
 func (j *job) registerDeadline(w *proc) error {
 	return j.guard.begin(j.id, func(kill process.Instant) (*process.Tree, error) {
 		switch {

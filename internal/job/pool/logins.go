@@ -16,8 +16,8 @@ import (
 const envUse = "TANDEM_USE"
 
 // loginEnv returns the variables that keep a job from acting with the logins that the node's user has saved, unless the
-// pool's settings choose one. If the caller's args contain --use, that flag is disabled too. isSaved says that saved
-// logins exist.
+// pool's settings choose one. If the caller's args contain --use, which selects a saved login, that flag is disabled
+// too. isSaved says that saved logins exist.
 func (c Config) loginEnv(slot int, args []string, isSaved bool) (env []string) {
 	if slices.ContainsFunc(args, func(arg string) bool { return arg == "--use" || strings.HasPrefix(arg, "--use=") }) {
 		env = append(env, grant.EnvNoUse+"=1")
@@ -26,8 +26,8 @@ func (c Config) loginEnv(slot int, args []string, isSaved bool) (env []string) {
 		return env
 	}
 	// Clients of earlier releases ignore EnvNoLogin, and skip the saved login only with TANDEM_USE=local. That also
-	// keeps them from the default ports, so it is set only where needed: not if the job has a token, through Calls or a
-	// variable, because a token replaces the login.
+	// keeps them from the default ports, so it is set only where needed: not if the job has a token, which replaces the
+	// login. A job has one if a variable supplies it, or if the job may call other actors (Calls).
 	if isSaved && len(c.Calls) == 0 && cmp.Or(c.variable(slot, "TANDEM_TOKEN"), c.variable(slot, "TANDEM_TOKEN_FILE")) == "" {
 		env = append(env, envUse+"=local")
 	}

@@ -86,7 +86,8 @@ func (a Attacher) withResult(ctx context.Context, end End) (End, error) {
 		return end, nil
 	}
 	record, _ := a.Client().Record(ctx, end.Run) // Without it, the result stays missing.
-	// Wait until the reader has memory for the record. Nothing needs to be done before that wait.
+	// Only the record tells how much memory the reader must reserve. If that means waiting, makeRoom drops the record
+	// and fetches it again afterwards. Nothing needs to be done before that wait.
 	err := a.makeRoom(ctx, end.Run.ID, &record, func() error { return nil })
 	if record.Result != nil {
 		end.Result = record.Result
@@ -282,5 +283,6 @@ func (a Attacher) Await(ctx context.Context, run journal.Run, timeout time.Durat
 	if run.IsSilent() && ctx.Err() == nil {
 		return End{Run: run}, nil
 	}
+	// OnlyEnd leaves out the output, and NoFollow asks for the state without waiting for the end.
 	return a.Attach(ctx, run, View{OnlyEnd: true, NoFollow: true}, Reader{})
 }

@@ -30,7 +30,7 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 	record, err := c.Node.Journal().FindRecord(ctx, id)
 	switch {
 	case err == nil:
-		// The record may be stored under a derived id, but readers know only that of the run.
+		// An earlier attempt is stored under an id of its own, but readers know only that of the run.
 		record.Run.ID = run.ID
 		return record, nil
 	case ctx.Err() != nil:
@@ -38,6 +38,7 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 	case errors.Is(err, journal.ErrNoHistory), errors.Is(err, cluster.ErrNotFound):
 		return journal.RunRecord{Run: run, Partial: true}, nil
 	}
+	// Any other failure keeps its text, and counts as an unreachable history.
 	return record, &refusalError{err.Error(), cluster.ErrUnreachable}
 }
 
@@ -65,7 +66,8 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 		frames.Data = AppendFrame(frames.Data, Kind(f.Kind), f.Data)
 	}
 	at := v.Cursor(record.Frames, slices.Values([]Block{frames}))
-	// The reader misses the start of a frame that was cut, unless its first line begins later.
+	// The reader misses the start of a frame that was cut, unless its first line begins later. That line begins at.skip
+	// bytes into the frame at.partial.
 	skipsStart := at.partial == frames.First && at.skip != 0
 	isCut := record.Cut && at.At < frames.First && !skipsStart
 	lacksOutput := isCut || at.At+1 < frames.First

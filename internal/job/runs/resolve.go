@@ -130,6 +130,7 @@ func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
 	if err != nil {
 		return idAnswer{Uncertainty: unanswered, Why: err.Error()}
 	}
+	// Times are decoded in the local zone, but runs are reported in UTC.
 	inUTC(a.Runs)
 	inUTC(a.Batches)
 	return a

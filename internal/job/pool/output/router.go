@@ -137,7 +137,8 @@ func (r *Router) route(id uint64, isStderr bool, text []byte) {
 		return
 	}
 	isWorkers := r.IsShared || id != untagged
-	// The scheduled jobs of an app may print any user's data, so users must not get their text.
+	// Jobs that an application's own schedules start may print any user's data. So users must not get text that may
+	// come from such a job.
 	mayBeApps := r.audience.mayBeApps(id, r.jobs)
 	for _, j := range r.jobs {
 		if r.audience.mayReadStray(j, mayBeApps) {

@@ -38,6 +38,7 @@ func policyOf(local enforcer, endpoint string) queue.Policy {
 // therefore refuses input, and uploaded files count as input that forbids a retry. m.mu is held.
 func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	policy := policyOf(r.pool, spec.Wanted())
+	// Only a run from the queue has an assignment.
 	if t := r.assignment; t != nil {
 		r.state = assigned
 		r.client = t.client
@@ -48,6 +49,7 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 		r.Run.Moves = t.version + queue.ReportVersionStep
 		// Copy what the queue decided: the attempt number, the retries, the times and the related runs.
 		r.Run.Inherit(&t.run)
+		// The copied times were decoded in the local zone, but runs are reported in UTC.
 		r.Run.InUTC()
 		policy.Timeout = cmp.Or(t.timeout, policy.Timeout)
 	}
@@ -89,8 +91,8 @@ func (r *run) forbidsRetry(err error) bool {
 	return errors.Is(err, errAbandoned) // The work may still be running.
 }
 
-// cancelForGood cancels r and forbids a retry, unlike a timeout or the stop of the node (R16). If the attempt just
-// ended and the dispatcher has yet to decide about a retry, that end is marked as final. m.mu is held.
+// cancelForGood cancels r and forbids a retry, unlike a timeout or the stop of the node. If the attempt just ended and
+// the dispatcher has yet to decide about a retry, that end is marked as final. m.mu is held.
 func (m *Manager) cancelForGood(r *run, why error) {
 	r.isCanceled = true
 	r.stop(why)

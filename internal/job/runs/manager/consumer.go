@@ -98,7 +98,8 @@ func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	}
 }
 
-// close stops reserving workers. Ends and returns are still sent. c.mu is held.
+// close stops reserving workers. The dispatcher is still told of runs that end, or that go back to the queue. c.mu is
+// held.
 func (c *consumer) close() {
 	c.isClosed.Store(true)
 	for _, s := range c.reservers {
@@ -148,8 +149,8 @@ type request struct {
 }
 
 // exchange sends the dispatcher one request with the ended runs, the returned runs and the free workers, and starts the
-// runs in the answer. If the request fails, the ends also go to the journal, and exchange waits briefly for a
-// dispatcher. It returns false if there was nothing to send, or ctx is done.
+// runs in the answer. If the request fails, the ended runs are also reported straight to the registrars' history, and
+// exchange waits briefly for a dispatcher. It returns false if there was nothing to send, or ctx is done.
 func (c *consumer) exchange(ctx context.Context) bool {
 	q := c.dispatcher
 	// Wait a few milliseconds, so that the ends of short runs can share this request.
@@ -169,6 +170,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	if err == nil {
 		c.mu.Lock()
 		c.lastRoundTrip = time.Since(sent)
+		// Forget what the dispatcher has now stored, and apply its decisions about retries.
 		c.settleRequest(req, &a)
 		c.mu.Unlock()
 		for i := range a.Assigned {
@@ -176,6 +178,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 		}
 	}
 	c.mu.Lock()
+	// Free the workers that got no run, and wake those who wait for the answer.
 	c.endRequest(req, err != nil)
 	if err != nil {
 		c.reportEnded()
@@ -211,9 +214,9 @@ func (c *consumer) linger(ctx context.Context) {
 	}
 }
 
-// reportEnded sends the unconfirmed ends through the journal, too, because there may be no dispatcher. It sends each
-// end once. It skips partial records, which have only a state, and attempts that may be retried, whose ends only the
-// dispatcher may get. c.mu is held.
+// reportEnded reports ended runs straight to the registrars' history, because the dispatcher has not confirmed them and
+// may be gone. It sends each end once. It skips partial records, which have only a state, and attempts that may be
+// retried, because only the dispatcher decides whether such an end is final. c.mu is held.
 func (c *consumer) reportEnded() {
 	for i := range c.ended {
 		if e := &c.ended[i]; !e.isReported && !e.record.Partial && !e.record.Run.MayRetry() {
@@ -224,7 +227,7 @@ func (c *consumer) reportEnded() {
 }
 
 // awaitDispatcher delays the retry of a failed request. It pauses briefly, and then waits until a dispatcher answers a
-// ping, for holdLasts in all.
+// ping, but in all no longer than a pool keeps a worker reserved (holdLasts).
 func awaitDispatcher(ctx context.Context, q *queue.Client) {
 	limited, stop := lag.WithTimeout(ctx, holdLasts)
 	defer stop()
@@ -236,11 +239,12 @@ func awaitDispatcher(ctx context.Context, q *queue.Client) {
 }
 
 // nextRequest builds the next request to the dispatcher, or returns nil if there is nothing to send. The request has as
-// many ends as fit into room bytes, but at least one if any waits. If the last answer was lost, it may have assigned
-// runs, so the request asks about these and wants no new ones. c.mu is held.
+// many records of ended runs as fit into room bytes, but at least one if any waits. If the last answer was lost, it may
+// have assigned runs, so the request asks about these and wants no new ones. c.mu is held.
 func (c *consumer) nextRequest(room int) *request {
 	// The dispatcher asked about these assigned runs. No request is under way, so one that the node lacks will never
-	// arrive, and is returned. It counts as held until the return is confirmed.
+	// arrive, and is returned to the queue. It stays in c.held, the runs that this node answers for, until the return
+	// is confirmed.
 	for id, version := range c.unbegun {
 		if !c.held[id] {
 			c.held[id], c.returned = true, append(c.returned, queue.Return{Run: id, Version: version})
@@ -275,9 +279,10 @@ func (c *consumer) nextRequest(room int) *request {
 	return req
 }
 
-// addWants moves the usable reservations of workers into req, with one Want for each reserver. It releases a
-// reservation if the node drains, the pool no longer holds the worker, or no runs are left. A reservation waits while
-// its pool is full of runs whose ends are not sent yet, so that a crash loses no more runs than there are workers.
+// addWants moves the usable reservations of workers into req, as requests for runs (Wants). A reserver finds workers
+// for one set of runs that the dispatcher offered, and all of its workers share a Want. addWants releases a reservation
+// if the node drains, the pool no longer holds the worker, or no runs are left. A reservation waits while its pool is
+// full of runs whose ends are not sent yet, so that a crash loses no more runs than there are workers.
 //
 // busy counts the runs of each pool, without those that req ends. c.mu is held.
 func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
@@ -312,8 +317,8 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 	})
 }
 
-// giveUp frees the worker of p, which gets no run, and wakes the reserver so that it can find another. The manager's
-// lock is held.
+// giveUp frees the worker of p, which gets no run, and wakes the goroutine that reserved it, so that it can find
+// another. The manager's lock is held.
 func (p *reservation) giveUp() {
 	// Only a local pool holds a worker for a reservation.
 	if p.worker != nil {
@@ -323,9 +328,10 @@ func (p *reservation) giveUp() {
 	chans.Signal(p.reserver.changed)
 }
 
-// settleRequest applies the dispatcher's answer a to req. It forgets the ends and returns that are now stored, passes
-// on the decisions about retries, starts the leases of the new runs, and updates how many runs each offer has left. An
-// end that was sent only in part stays in the outbox until its whole record is stored. c.mu is held.
+// settleRequest applies the dispatcher's answer a to req. It forgets the ended runs and those given back to the queue,
+// which are now stored, passes on the decisions about retries, starts the leases of the new runs, and updates how many
+// more runs the node could get. An end that was sent only in part stays in the outbox until its whole record is stored.
+// c.mu is held.
 func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	for _, e := range c.ended[:len(req.Ended)] {
 		delete(c.held, e.record.Run.ID)
@@ -352,7 +358,8 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	// This answer settles which runs an earlier, lost answer assigned.
 	c.hasLostAnswer = false
 	c.ended, c.returned = slices.Delete(c.ended, 0, len(req.Ended)), slices.Delete(c.returned, 0, len(req.Returned))
-	// a.Left has the number of runs still waiting for each Want. The Wants with reservations come first.
+	// a.Left has the number of runs still waiting for each Want, which is the request for runs of one owner and actor.
+	// The Wants with reservations come first.
 	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
 		s := req.reservations[i][0].reserver
 		if s.offerCount != req.offers[i] { // A later offer may have overtaken the answer.
@@ -375,7 +382,7 @@ func (c *consumer) endRequest(req *request, hasFailed bool) {
 	c.hasLostAnswer = c.hasLostAnswer || hasFailed && len(req.reservations) > 0
 	for _, reservations := range req.reservations {
 		for _, p := range reservations {
-			// Stop reserving until the next offer, so that other work gets the workers.
+			// Stop reserving until the dispatcher next says that runs wait, so that other work gets the workers.
 			if hasFailed {
 				p.reserver.offer.Runs = 0
 			}

@@ -41,8 +41,8 @@ func (l *lease) isDue(now process.Instant) bool {
 
 // confirm extends l after the dispatcher confirmed a renewal. The lease counts from when the request was sent, so it
 // never ends later here than in the store. A lease that was revoked, or that ran out during the work, stays ended,
-// because the work is already being stopped (R12). l.guard holds the deadline in the pool, and is nil before and after
-// the work.
+// because the work is already being stopped. l.guard holds the deadline in the pool, and is nil before and after the
+// work.
 func (l *lease) confirm(sent, now process.Instant) {
 	if l.isOver || l.guard != nil && now >= l.end() {
 		return

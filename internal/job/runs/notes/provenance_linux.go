@@ -77,8 +77,8 @@ func locate(disk *os.File, dir string) provenance {
 	if unix.Fstat(fd, &file) != nil || unix.Stat(dir, &parent) != nil || unix.Fstatfs(fd, &system) != nil {
 		return provenance{}
 	}
-	// Notes that prove a crash get the processes named in them killed. Root must not trust another user's file for
-	// that.
+	// If the file proves that its author crashed, the processes named in it are killed. Root must not trust another
+	// user's file for that.
 	if os.Geteuid() == 0 && file.Uid != 0 {
 		return provenance{}
 	}

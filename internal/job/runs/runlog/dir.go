@@ -193,8 +193,8 @@ func (d *Dir) warn(err error) {
 	}
 }
 
-// Segments returns the numbers of the first frames of the segments of a run, in order. ok is false if the run has no
-// file. A nil Dir has none.
+// Segments returns the number of the first frame in each of the files (segments) that hold a run's output, in order. ok
+// is false if the run has no file. A nil Dir has none.
 func (d *Dir) Segments(id identity.UUID) (firsts []uint64, ok bool) {
 	if d == nil {
 		return nil, false
@@ -214,8 +214,8 @@ func (d *Dir) Segments(id identity.UUID) (firsts []uint64, ok bool) {
 	return firsts, len(l.files) > 0
 }
 
-// Read returns a segment of a run or, if first is 0, what was passed to [Writer.Close]. It returns nil if the file is
-// missing, or has another version.
+// Read returns the content of the run's log file that begins with frame first. If first is 0, it returns the run's end,
+// as passed to [Writer.Close]. It returns nil if the file is missing, or has another version.
 func (d *Dir) Read(id identity.UUID, first uint64) []byte {
 	data, err := os.ReadFile(d.name(id, first))
 	rest, ok := bytes.CutPrefix(data, []byte(header))
