@@ -106,7 +106,7 @@ func (r *registrar) probe(ctx context.Context) []string {
 			case slices.Contains(s.Missing, m):
 				f.addf("registrar %s at %s answers neither by gossip nor by NATS: start it, or check its network", m.Name, m.Addr)
 			case r.broker != nil && (errors.Is(err, context.DeadlineExceeded) || !r.broker.IsLinked(server)):
-				// The request would have used this route, so probe it.
+				// With embedded NATS (r.broker), the request would have used this route, so probe it.
 				r.probePorts(ctx, &f, m, ports{Route: route})
 			}
 		})
@@ -187,8 +187,9 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 	}
 }
 
-// toProbe returns up to maxSilent of the silent nodes. If there are more, it pings up to maxPinged and picks those that
-// answer, because dead nodes can stay in the registry for minutes and would crowd out the live ones.
+// toProbe returns up to maxSilent of the silent nodes, which are not heard over NATS but may still answer a gossip
+// ping. If there are more, it pings up to maxPinged and picks those that answer, because dead nodes can stay in the
+// registry for minutes and would crowd out the live ones.
 func toProbe(silent []discovery.RingMember, ping func(id identity.UUID, addr string) bool) (picked []discovery.RingMember) {
 	if len(silent) <= maxSilent {
 		return silent

@@ -77,7 +77,7 @@ func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 		s.read(selected.Query(), min(failed, maxGrouped), journal.RunFailed, journal.RunCanceled, journal.RunDeadline, journal.RunLost)
 		details.Failures, details.MoreFailures = s.failures.largest()
 		details.Ungrouped = max(failed-maxGrouped, 0)
-		// Paused batches and runs on hold wait for a person, so their time cannot be estimated.
+		// Paused batches and runs restored from a backup (Held) wait for a person, so their time cannot be estimated.
 		if !details.Paused {
 			details.LeftSeconds = math.Ceil(timeLeft(s.spans, details.Counts.Open()-details.Held, time.Now()).Seconds())
 		}

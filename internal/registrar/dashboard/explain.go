@@ -26,7 +26,7 @@ func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, erro
 		if err != nil {
 			return nil, lookup.RegistrarExplain.Problem(err)
 		}
-		// A call opens contexts under its own id, so the opener's uuid identifies the call.
+		// A context is one attempt of a job. A call opens these under its own id, so Opener identifies the call.
 		if x.Of == "context" && !x.Opener.IsZero() {
 			if call, ok := d.explainCall(x.Opener.UUID.String(), u); ok {
 				return call, nil

@@ -96,7 +96,8 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 }
 
 // filterOf parses the query parameters of r into a filter of runs. The batch is left to the caller, because an
-// abbreviated id needs a lookup.
+// abbreviated id needs a lookup. The parameter actor is another name for pool, and tree selects a run with its
+// descendants.
 func filterOf(r *http.Request, u user) (f runFilter, err error) {
 	p := r.URL.Query()
 	// Private asks for the summaries of arguments, and Waits for the reasons why queued runs wait.

@@ -167,6 +167,7 @@ func prune(all []dir, host string) {
 		if !isOld && d.label.Host != host {
 			continue
 		}
+		// Do not wait for the lock: a registrar that holds it still uses the directory.
 		lock, err := lockDir(d.path, 0)
 		if err != nil {
 			continue

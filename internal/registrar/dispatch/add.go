@@ -11,12 +11,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// add validates a new run and queues it. If an earlier start has the same idempotency key, id or unique text, add
-// answers with the existing run or a refusal. The trees of the calling job then share the existing run, so that waits
-// for these trees include it.
+// add validates a new run and queues it. If an earlier start has the same idempotency key, id or deduplication key, add
+// answers with the existing run or a refusal. A wait for the descendants of the calling job, or of its ancestors, then
+// includes the existing run.
 //
-// The arguments stay private if the client, the matching pool or the latest declaration says so. If the run is not
-// queued, the uploaded parts of its request are deleted.
+// The arguments stay private if the client, the matching pool or the pool of that name that last declared its settings
+// says so. If the run is not queued, the uploaded parts of its request are deleted.
 func (s *queueState) add(a *queue.Add) queue.Answer {
 	// Queuing the run attaches its parts, and this then deletes nothing.
 	defer s.parts.releaseLoose(a.Waiting.Parts...)
@@ -32,7 +32,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	}
 	// A run that ends with its calling job remembers that job's batch, whose cancel covers it.
 	r.CallerBatch = s.trees.callerBatch(a)
-	// An owner can have only one open run with a given unique text.
+	// An owner can have only one open run with a given deduplication key.
 	if e := s.holderOf(r); e != nil {
 		s.trees.share(r, e.ID())
 		return queue.Answer{Run: publicRun(e)}
@@ -64,8 +64,8 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 // accept stores a validated run and queues it. It resets the fields that only the queue may set, and keeps private
 // arguments out of the record. Once per leader term, it warns if the storage is temporary.
 //
-// The limit on waiting normally counts from the timestamp in the run's id. A client may bring an old id, so such a run
-// records the current time instead. A run in a group goes behind the group's other runs.
+// The time that a run may spend in the queue normally counts from the timestamp in the run's id. A client may bring an
+// old id, so such a run records the current time instead. A run in a group goes behind the group's other runs.
 func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	r.State = journal.RunQueued
@@ -97,7 +97,9 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	if r.Group != "" {
 		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.round.now.UnixMicro())
 	}
+	// A large request was uploaded in parts, which must no longer expire.
 	s.parts.attach(a.Waiting.Parts)
+	// A repeat with the same idempotency key must find this run even before the write is committed.
 	s.keys.markKeyTaken(&a.Record)
 	s.round.write(e)
 	s.enqueue(e)
@@ -114,7 +116,8 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 
 // check returns the reason to refuse the new run, or the zero Answer. isDeclared says that pool declared the run's
 // endpoint and allows its owner. The actor name is checked only if neither such a declaration nor the client vouches
-// for it. If the queue is full and the run belongs to a large tree, the refusal names that tree as a likely cause.
+// for it. If the queue is full and the run descends from a job with many open descendants, the refusal names that job
+// as a likely cause.
 func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
 	switch r := &a.Record.Run; {
 	case r.ID == identity.UUID{} || r.Actor.Name == "":

@@ -142,7 +142,8 @@ func (d *Dispatcher) serve(ctx context.Context, term LeaderTerm) error {
 
 // receive handles a message to the queue. All registrars get each message, and only the leader has an inbox and
 // answers. Unreadable messages and those without a reply address are dropped. Pings and reports of dead nodes need none
-// of the queue's state, and are handled directly. All other requests wait in the inbox for the next round.
+// of the queue's state, and are handled directly. All other requests wait in the inbox to be handled and committed
+// together.
 func (d *Dispatcher) receive(_, reply string, data []byte) {
 	in := d.inbox.Load()
 	if in == nil || reply == "" {
@@ -170,8 +171,8 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 	}
 }
 
-// namesTooManyRuns reports whether r asks about so many runs that it would hold up the other requests of its round.
-// Forecast and Waiters are lists of run ids, and Renew lists the runs whose leases a node extends.
+// namesTooManyRuns reports whether r asks about so many runs that it would hold up the other requests that are handled
+// together with it. Forecast and Waiters are lists of run ids, and Renew lists the runs whose leases a node extends.
 func namesTooManyRuns(r queue.Request) bool {
 	switch r := r.(type) {
 	case queue.Forecast:

@@ -39,8 +39,9 @@ func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
 	tt.share(asked, found)
 }
 
-// storeLinks writes the links that this round collected, each from a tree to an existing run that the tree shares. They
-// are committed before the answers go out, so no job learns of a run before its tree waits for that run.
+// storeLinks writes the links that the current requests produced. A link arises when a job gets an existing run in
+// place of a new one. It makes a wait for a job and its descendants (a tree) include that run. Links are committed
+// before the answers go out, so no job learns of a run before its tree waits for that run.
 func (tt *treeTable) storeLinks(ctx context.Context) error {
 	var pages []identity.UUID
 	for _, l := range tt.links {
@@ -57,9 +58,10 @@ func (tt *treeTable) storeLinks(ctx context.Context) error {
 	return nil
 }
 
-// storeLink adds l to the stored list of the runs that a tree shares, unless the list has it. The first links go on one
-// page, and later ones into buckets chosen by run id. If the bucket is full, the link is dropped; readers treat a full
-// bucket as a tree that is too large to follow.
+// storeLink records that a job was given the existing run l.run in place of a new one, so that a wait for a job and its
+// descendants (a tree) includes that run. Each tree has a stored list of such links, without duplicates. The first
+// links go on one page, and later ones into buckets chosen by run id. If the bucket is full, the link is dropped;
+// readers treat a full bucket as a tree that is too large to follow.
 func (tt *treeTable) storeLink(l link) {
 	page := l.firstPage()
 	runs := tt.round.entries[page].Links()
@@ -74,6 +76,6 @@ func (tt *treeTable) storeLink(l link) {
 	for _, id := range append(runs, l.run) {
 		data = append(data, id[:]...)
 	}
-	// A page is the concatenated ids, in a note that the store expires by itself.
+	// A page is the concatenated ids, in an entry that the store expires by itself.
 	tt.round.writeAging(page, l.owner, data)
 }

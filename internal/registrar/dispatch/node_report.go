@@ -32,8 +32,9 @@ func (d *Dispatcher) Tell(v NodeReport) bool {
 	}
 }
 
-// applyNodeReport tells the failure detector which nodes are silent, and follows the reported runs. These may be out of
-// date, but maintenance reads a run again before it is declared lost.
+// applyNodeReport tells the failure detector which nodes are silent, and starts to track the reported runs that began
+// without the dispatcher's knowledge. The report may be out of date, but the periodic check reads a run again before it
+// is declared lost.
 func (s *queueState) applyNodeReport(v NodeReport) {
 	s.detector.Advance(time.Now())
 	s.detector.SetSilent(v.Silent)

@@ -32,11 +32,13 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 	return queue.Answer{Run: r}
 }
 
-// cancelTree starts the cancel of the tree t, unless the request is only a query or repeats a cancel that is under way.
-// It stores a marker, so that the tree takes no new runs, and stops the root if that is a run of the owner. Descendants
-// on nodes get the cancel at once, and count if it is their first. Waiting descendants are left to a bulk change. roots
-// has t.Root and, in a very deep tree, further ids through which distant descendants are found.
+// cancelTree starts the cancel of the tree t, which is t.Root with its descendants, unless the request is only a query
+// or repeats a cancel that is under way. It stores a marker, so that the tree takes no new runs, and stops the root if
+// that is a run of the owner. Descendants on nodes get the cancel at once, and count if it is their first. Waiting
+// descendants are left to a bulk change. roots has t.Root and, in a very deep tree, further ids through which distant
+// descendants are found.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
+	// The owner is empty if the request names none, and the root is not a stored run.
 	owner := s.trees.ownerOf(t)
 	switch {
 	case t.Root == identity.UUID{} || owner == "":
@@ -66,9 +68,10 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	return a
 }
 
-// resumeTrees finishes the cancels of trees that a previous leader began. It finds the open runs below a stored cancel
-// marker, takes the waiting ones out of the dispatch order, and cancels them over the next rounds. Runs on nodes get
-// their cancels from the periodic maintenance instead.
+// resumeTrees finishes the cancels of jobs with all their descendants that a previous leader began. Each left a marker
+// in the store. resumeTrees finds the open descendants of the marked jobs, takes the waiting ones out of the dispatch
+// order, and cancels them in portions, between other requests. Runs on nodes get their cancels from the periodic
+// maintenance instead.
 func (s *queueState) resumeTrees() {
 	ids := s.ancestry.Below(func(r tree.Root) bool { return s.markers.findTree(r.Owner, r.ID) != nil })
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
@@ -79,8 +82,9 @@ func (s *queueState) resumeTrees() {
 	}})
 }
 
-// describeTree counts the open runs of the tree t, and those among them whose nodes are silent. A very deep tree has
-// several roots whose descendants overlap, so its runs are listed to count each once.
+// describeTree counts the open runs that descend from t.Root (its tree), and those among them whose nodes are silent. A
+// run records only its first and last few ancestors, so in a very deep tree, roots has further ids that lead to the
+// distant runs. Their descendants overlap, so the runs are listed to count each once.
 //
 // Unless shared is nil, the count includes the runs that the tree shares with others. If a job asks, its wait is then
 // recorded, because shared runs can form a cycle of waiting jobs.

@@ -44,8 +44,8 @@ func (rt *readerTable) grantGrace() {
 // timeout starts shortly after until, when the poll is answered. If the polls stop without the gateway reporting that
 // the client left, the connection counts as cut, and the client gets time to reconnect.
 func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
-	// Left is zero while the client is still there. The timeout runs only if no further poll replaces it, so it can
-	// assume a cut. A client without a gateway is a node itself.
+	// Left is zero while the client is still there, and Vanished if its machine stopped answering. The timeout runs
+	// only if no further poll replaces it, so it can assume a cut. A client without a gateway is a node itself.
 	isCut := w.Gateway != "" && w.Left == 0
 	rt.due[e.ID()] = &readerTimeout{
 		clock: unattended.Start(e.Waiting.Unattended, isCut), countedUntil: until.Add(maintainEvery),
@@ -90,7 +90,8 @@ func (rt *readerTable) liveNames() liveNames {
 
 // access reports whether the run's client can currently reach the cluster, so that an outage is not held against the
 // client. A client without a gateway is a node itself, and always can. Otherwise the gateway must be alive. If the
-// client vanished and only one of several nodes is left, the gateway is presumably cut off from the network.
+// gateway said that the client's machine stopped answering, and only one of several nodes is left, the gateway is
+// presumably cut off from the network.
 func (a *readerTimeout) access(names func() liveNames) unattended.Access {
 	if a.gateway == "" {
 		return unattended.Open

@@ -39,8 +39,8 @@ func (u *uniques) remove(run identity.UUID) {
 }
 
 // holderOf returns the open run that has the same owner and deduplication key (unique text) as the new run r, or nil.
-// The round must have read that run, because its node may have reported its end only to the store. If the run is over,
-// holderOf frees the key.
+// That run must already have been read from the store into s.round, because its node may have reported its end only to
+// the store. If the run is over, holderOf frees the key.
 func (s *queueState) holderOf(r *journal.Run) *store.Entry {
 	id := s.uniques.runs[uniqueKeyOf(r)]
 	if e := s.round.runAt(id); e != nil && e.IsOpen() {

@@ -166,6 +166,8 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 			n.gauge.Add(time.Now(), time.Since(began), true)
 			n.unansweredSince = time.Now()
 			n.answered = true
+			// Keeps says that the node's service for runs is up, and Reports that it reports them unasked. Confirms
+			// says that it checks with the registrars for a stored cancel of each run in a batch.
 			n.managesRuns = n.managesRuns || answer.Keeps
 			n.reportsRuns = answer.Reports
 			// An answer without Keeps does not say whether the node takes queued runs, so the old value stays.
@@ -202,7 +204,8 @@ func (h *History) watchNodes() {
 	for sleep.For(h.lifetime, watchEvery) == nil {
 		c := h.nodeSnapshot()
 		hasCancels, err := h.entries.NodesWithCancels(h.lifetime)
-		// Cancels from the store count only if it is known to be the cluster's. Otherwise the next pass tries again.
+		// Stored cancels count only once this registrar has verified that the others use the same database. Otherwise
+		// the next pass tries again.
 		if err == nil && h.checkSameStore() == nil {
 			forEachParallel(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		}

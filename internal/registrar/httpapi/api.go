@@ -150,7 +150,9 @@ func listHeaders() map[string]*huma.Param {
 // listOperation describes GET /v1/actors. Its handler writes the response itself, so the schema must be declared here.
 func (s *Server) listOperation(api huma.API) huma.Operation {
 	op := readOperation("list-actors", "/v1/actors", "List actors", http.StatusServiceUnavailable)
+	// An index is the position in the registry's changes that an earlier answer gave the client.
 	op.Description = "The list has all actors, unless there is a limit. With an index, the answer waits for a change."
+	// With true, Schema may return a reference. The type has a name, so it needs no hint for one.
 	op.Responses = map[string]*huma.Response{"200": {
 		Description: "The actors.",
 		Headers:     listHeaders(),
@@ -165,8 +167,8 @@ type listInput struct {
 	Blocking
 }
 
-// listActors returns a page of the selected actors. If the request has an index, it first waits for a change after that
-// index. The list may be long, so it is encoded while it is sent.
+// listActors returns a page of the selected actors. If the request has the index of an earlier answer, it first waits
+// until the registry has changed since that answer. The list may be long, so it is encoded while it is sent.
 func (s *Server) listActors(ctx context.Context, in *listInput) (*huma.StreamResponse, error) {
 	reset, err := s.wait(ctx, in.Query, in.Blocking)
 	if ctx.Err() != nil {
@@ -253,6 +255,7 @@ func (s *Server) getActor(_ context.Context, in *actorInput) (*headed[Actor], er
 		because = ", as far as this registrar knows: " + v.degraded
 	}
 	h := http.Header{}
+	// Staleness is the time since the actor's node was heard from. Without an actor, it is zero.
 	v.setHeaders(h, v.headWithStaleness(0))
 	return nil, huma.ErrorWithHeaders(web.Problemf(http.StatusNotFound, "not-found", "no actor has uuid %s%s", id, because), h)
 }
@@ -275,6 +278,7 @@ func (s *Server) listNodes(context.Context, *struct{}) (*headed[Nodes], error) {
 // listRegistrars returns the live registrars, and marks the one that answers.
 func (s *Server) listRegistrars(context.Context, *struct{}) (*headed[Registrars], error) {
 	v := s.currentView()
+	// Staleness is the age of data about nodes, of which this list has none. Known also counts missing registrars.
 	list := Registrars{Head: v.headWithStaleness(0), Known: v.known(), Registrars: []Peer{}}
 	for _, m := range v.Members {
 		list.Registrars = append(list.Registrars, Peer{m, m.ID == v.ID})

@@ -86,6 +86,7 @@ type poolsInput struct {
 func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], error) {
 	v := s.currentView()
 	list := s.pools.shared(in.Name, func() Pools { return s.describePools(in.Name) })
+	// Staleness is the age of the registry's data about nodes. These numbers come from a poll, so it is zero.
 	list.Head = v.headWithStaleness(0)
 	if in.History {
 		list.Pools = s.pools.withHistory(list.Pools, in.Name, in.Function)
@@ -229,7 +230,7 @@ func (s *Server) poolJobs(pools []journal.PoolLoad) []PoolJob {
 			jobs, contexts = append(jobs, job), append(contexts, Running{Context: j.Context, Opener: j.Opener})
 		}
 	}
-	// Pools know a job only by its context. Derive the id that its client knows.
+	// Pools know a job only by the id of its current attempt (Context). Derive the id that its client knows.
 	s.setJobIDs(contexts)
 	for i := range jobs {
 		jobs[i].Job = contexts[i].Job

@@ -154,7 +154,8 @@ func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []Name
 // or any pool if name is empty. Nodes that are not up or do not answer are reported as silent.
 //
 // It remembers the pools of each node, so that later polls can skip nodes. That list is trusted only if the poll began
-// at least settleTime after the node's newest actor was seen.
+// at least settleTime after the node's newest actor was seen, because a node may take that long to report a new actor
+// as a pool.
 func (w *poolWatch) collect(name string, look func(context.Context) (queue.Status, error)) *poolReport {
 	ctx, stop := context.WithTimeout(w.ctx, pollTimeout)
 	defer stop()
@@ -229,7 +230,7 @@ func (w *poolWatch) noteActors(actors []discovery.Record) {
 	now := time.Now()
 	for i := range actors {
 		a := &actors[i]
-		// Entities come and go all the time, and none is reported as a pool.
+		// Entities, the actors for single keys, come and go all the time, and none is reported as a pool.
 		if strings.HasPrefix(a.Actor.Name, "entity:") {
 			continue
 		}

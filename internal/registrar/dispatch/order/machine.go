@@ -130,8 +130,9 @@ func (m *Machine) Has(r *Run) bool {
 	return l != nil && (l.ready.has(r.ID) || l.parked.has(r.ID))
 }
 
-// Add queues a run that the machine does not have. The newest run with AtOnce sets the limit of its batch. A run in a
-// group is parked until it is first in line.
+// Add queues a run that the machine does not have. AtOnce, if set, limits how many runs of the batch work at a time,
+// and the newest run's value wins. The runs of a group take turns, so such a run is parked until it is first in line.
+// Reindexing updates which runs can start.
 func (m *Machine) Add(r *Run) {
 	// A lane has the runs that differ only in their ids. While loading, ids are appended, and sorted later.
 	l := m.laneOf(r.Kind)
@@ -158,7 +159,7 @@ func (m *Machine) Remove(r *Run) {
 }
 
 // RemoveAll removes the waiting runs among ids, which must be sorted. Runs without a group go in one pass over all
-// lanes. Members of groups go one by one, because each removal may let the next member start.
+// lists of waiting runs. Members of groups go one by one, because each removal may let the next member start.
 func (m *Machine) RemoveAll(ids []identity.UUID) {
 	if len(ids) == 0 {
 		return
@@ -178,8 +179,8 @@ func (m *Machine) RemoveAll(ids []identity.UUID) {
 	}
 }
 
-// RemoveHeld removes the run with that id if it is on hold, and reports whether it was. It searches each lane (list of
-// similar runs) that is on hold, including the runs parked behind others of their group.
+// RemoveHeld removes the run with that id if it waits for an operator's release, as after a restore, and reports
+// whether it did. It searches each list of such runs, including those that wait behind others of their group.
 func (m *Machine) RemoveHeld(id identity.UUID) bool {
 	for _, l := range m.lanes {
 		if l.Held && (l.ready.has(id) || l.parked.has(id)) {
@@ -202,8 +203,8 @@ func (m *Machine) remove(l *lane, id identity.UUID) {
 	}
 }
 
-// noteRemoved updates the counts after n runs were removed from the lane l, and then the lane's place in the dispatch
-// order.
+// noteRemoved updates the counts after n runs were removed from l, a list of similar waiting runs, and then the place
+// of l in the dispatch order.
 func (m *Machine) noteRemoved(l *lane, n int) {
 	m.memoryBytes -= n * runCost
 	if m.waiting[l.Actor] -= n; m.waiting[l.Actor] == 0 {
@@ -212,9 +213,10 @@ func (m *Machine) noteRemoved(l *lane, n int) {
 	m.reindexLane(l)
 }
 
-// Take removes the next startable run of a subqueue for one of the endpoints, and marks it as running. ok is false if
-// there is none.
+// Take removes the next startable run of one owner and actor name (subqueue) for one of the endpoints, and marks it as
+// running. ok is false if there is none.
 func (m *Machine) Take(subqueue Subqueue, endpoints []string) (id identity.UUID, ok bool) {
+	// This is the list of similar runs that begins with the next one, by priority and then by age.
 	first := m.firstLane(subqueue, endpoints)
 	if first == nil {
 		return id, false
@@ -226,8 +228,9 @@ func (m *Machine) Take(subqueue Subqueue, endpoints []string) (id identity.UUID,
 	return id, true
 }
 
-// Next returns up to n runs that Take will probably return soon, for prefetching. It looks only at the best lane (list
-// of similar runs), although runs of other lanes may come in between.
+// Next returns up to n runs that Take will probably return soon, for prefetching. It looks only at the list of similar
+// runs whose first has the highest priority and then the greatest age, although runs of other lists may come in
+// between.
 func (m *Machine) Next(subqueue Subqueue, endpoints []string, n int) []identity.UUID {
 	first := m.firstLane(subqueue, endpoints)
 	if first == nil {
@@ -248,7 +251,7 @@ func (m *Machine) firstLane(subqueue Subqueue, endpoints []string) (first *lane)
 }
 
 // TakeRun marks the waiting run id as running, even if it is not next. It returns false unless the run could start now,
-// and belongs to the subqueue and one of the endpoints.
+// and has the owner and actor name in subqueue and one of the endpoints.
 func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUID) bool {
 	for _, endpoint := range endpoints {
 		// This heap has the lanes (lists of similar runs) that can start a run. It is nil if there are none.
@@ -268,7 +271,8 @@ func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUI
 	return false
 }
 
-// Work adds a run that is already on a node, so that it occupies its batch and its group.
+// Work adds a run that is already on a node, so that it counts against the concurrency limit of its batch, and keeps
+// the other runs of its group waiting.
 func (m *Machine) Work(r *Run) {
 	w := runningRun{kind: r.Kind, batch: m.batchOf(r.Kind)}
 	if r.Group != "" {
@@ -338,8 +342,8 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 // begin with a timestamp, so they compare by time.
 func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 	for _, l := range m.lanes {
-		// Runs that are on hold, not due (Later) or released from a hold (Lasts) did not spend their time waiting for a
-		// worker.
+		// Runs that wait for an operator's release (Held), once did so (Lasts), or are not due (Later) did not spend
+		// their time waiting for a worker.
 		if l.Held || l.Later || l.Lasts {
 			continue
 		}
@@ -358,7 +362,8 @@ func (m *Machine) IsReady() bool { return len(m.subqueues) > 0 }
 // HasReady reports whether a run of the subqueue could begin now.
 func (m *Machine) HasReady(subqueue Subqueue) bool { return m.subqueues[subqueue] != nil }
 
-// Ready returns roughly how many runs of a subqueue could begin now, for each endpoint that has some.
+// Ready returns roughly how many of one owner's runs for one actor name could begin now, for each endpoint that has
+// some.
 func (m *Machine) Ready(subqueue Subqueue) map[string]int {
 	// A lane is a list of similar runs, of which at least one can start. Counting this many is enough to keep the
 	// workers of a node busy.
@@ -398,9 +403,11 @@ type Count struct {
 }
 
 // Counts returns the numbers of waiting and running runs for each actor name that has any. Later counts the waiting
-// runs that are not due, which Oldest ignores.
+// runs that are not due, which Oldest ignores. Held counts those that wait for an operator's release, and Ready those
+// that could start now.
 func (m *Machine) Counts() map[string]Count {
 	counts := make(map[string]Count)
+	// A lane has the waiting runs that differ only in their ids.
 	for _, l := range m.lanes {
 		c := counts[l.Actor]
 		// While Waiting equals Later, no due run was seen yet, so Oldest is still unset.
@@ -440,9 +447,10 @@ func (m *Machine) laneOf(k Kind) *lane {
 }
 
 // reindexLane must follow each change to the lane l. A lane is in its endpoint's heap exactly while one of its runs can
-// start, so it adds, moves or removes it, and flags the subqueue for new offers. Empty heaps and lanes are deleted,
-// unless a nested call already did that. While loading, the lanes are unsorted and it does nothing. A lane has the
-// waiting runs that differ only in their ids, and Wanted is their endpoint with any further requirements.
+// start, so it adds, moves or removes it, and flags the owner's queue for that actor (the subqueue), so that nodes are
+// told of its runs. Empty heaps and lanes are deleted, unless a nested call already did that. While loading, the lanes
+// are unsorted and it does nothing. A lane has the waiting runs that differ only in their ids, and Wanted is their
+// endpoint with any further requirements.
 func (m *Machine) reindexLane(l *lane) {
 	if m.isLoading {
 		return
@@ -476,7 +484,8 @@ func (m *Machine) reindexLane(l *lane) {
 	}
 }
 
-// heapOf returns the heap for an endpoint of a subqueue, which it adds if necessary.
+// heapOf returns the heap that orders the startable runs of one owner and actor name (subqueue) for an endpoint. It
+// adds the heap if necessary.
 func (m *Machine) heapOf(subqueue Subqueue, endpoint string) *laneHeap {
 	if m.subqueues[subqueue] == nil {
 		m.subqueues[subqueue] = make(map[string]*laneHeap)

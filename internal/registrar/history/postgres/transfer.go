@@ -16,7 +16,8 @@ import (
 )
 
 // Backup writes all entries to w, up to the newest one at the time of the call. It reads them in pages, so no
-// connection is in use while w blocks. b describes the backup.
+// connection is in use while w blocks. Writes that are still buffered in memory are not awaited. b describes the
+// backup.
 func (s *Store) Backup(ctx context.Context, w io.Writer, b store.Backup) error {
 	return store.WriteBackup(w, b, func(_ *store.Backup, yield func(*store.Entry) error) error {
 		last, err := s.ids(ctx, `SELECT id FROM tandem_entries ORDER BY id DESC LIMIT 1`)
@@ -80,7 +81,8 @@ func Restore(ctx context.Context, a *Address, from Source, replace bool) (b stor
 			return err
 		}
 		// A new epoch marks all open runs as restored. The history lacks what happened after the backup, so it claims
-		// to reach back only to now. The last three columns track imports of registrars' files, and are reset.
+		// to reach back only to now. That supersedes expired and evicted, the times up to which the age and size limits
+		// removed entries. The last three columns track imports of registrars' files, and are reset.
 		_, err = tx.Exec(ctx, `UPDATE tandem_meta SET epoch = epoch + 1, since = now(), expired = NULL, evicted = NULL, moved = '{}', voters = 0, has_queue = false`)
 		return err
 	})
@@ -90,8 +92,9 @@ func Restore(ctx context.Context, a *Address, from Source, replace bool) (b stor
 // Move merges the file of a stopped registrar into a database that no registrar uses. After an error nothing has changed.
 //
 // One registrar of several may have missed that a run has begun. So missing is how many more of their files the
-// database needs before a registrar starts. Otherwise the queued runs are on hold. Once a registrar has used the
-// database, its queue stays as it is, and only the queued runs that a file adds or changes are on hold.
+// database needs before a registrar starts. Otherwise the queued runs wait for an operator to release them, so that
+// none runs twice. Once a registrar has used the database, its queue stays as it is, and only the queued runs that a
+// file adds or changes wait that way.
 func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing int, err error) {
 	err = a.transact(ctx, func(tx executor) (err error) {
 		var isUsed, hasQueue bool
@@ -101,8 +104,9 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 		if b, hasQueue, err = copyFrom(ctx, saver{db: tx, holdsQueued: isUsed}, from); err != nil || isUsed {
 			return err
 		}
-		// moved is the set of imported files that had a vote; b.File is zero for any other. A majority of the voters is
-		// needed, unless no file had a vote or a queued run, as in releases without a queue.
+		// moved is the set of imported files whose registrars had a vote in the Raft group; b.File is zero for any
+		// other. A majority of the voters is needed, unless no file had a vote or a queued run, as in releases without
+		// a queue.
 		const sql = `
 			UPDATE tandem_meta SET moved = array_remove(array_remove(moved, $1) || $1::uuid, NULL),
 				voters = greatest(voters, $2), since = least(since, $3), has_queue = has_queue OR $4
@@ -112,8 +116,8 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 	return b, missing, err
 }
 
-// transact calls change in a transaction during which no registrar writes (P9). It first creates or updates the tables. It
-// fails with [ErrInUse] while a registrar has the leader term.
+// transact calls change in a transaction during which no registrar writes. It first creates or updates the tables. It
+// fails with [ErrInUse] while a registrar is the leader.
 func (a *Address) transact(ctx context.Context, change func(executor) error) error {
 	return a.withConnection(ctx, commandTimeout, func(db executor) error {
 		if err := migrate(ctx, db, commandTimeout); err != nil {
@@ -152,8 +156,8 @@ func (a *Address) transact(ctx context.Context, change func(executor) error) err
 	})
 }
 
-// copyFrom merges all entries of a source, and reports whether it has queued runs. The tables get the realm of the source;
-// it fails if they have another.
+// copyFrom merges all entries of a source, and reports whether it has queued runs. The tables get the source's realm,
+// which is the namespace of its cluster. It fails if they have another.
 func copyFrom(ctx context.Context, to saver, from Source) (b store.Backup, hasQueue bool, err error) {
 	entries, size := make(batch), 0
 	flush := func() error {

@@ -76,7 +76,8 @@ func (l *link) pieceSize() int { return max(l.bus.MaxPayload()-1<<10, 1<<10) }
 func (l *link) send(address string, m message) {
 	data := store.Marshal(m)
 	p := piece{Message: rand.Uint64(), Size: len(data)}
-	// If enqueue reports true, the lane (a queue for bulk data) took over the message.
+	// If enqueue reports true, the lane (a queue for bulk data) took over the message. Only Raft appends have a log
+	// position, by which the lane recognizes repeats.
 	if l.enqueue(address, parcel{p.Message, data, m.position}) {
 		return
 	}
@@ -112,6 +113,7 @@ func (l *link) listen(address string, step func([]byte)) (stop func(), err error
 			l.meter.Moved(time.Since(partialAt))
 		}
 		if len(data) < p.Size {
+			// A message that lost a piece would stay forever. Dropping the others with it is safe, as senders retry.
 			if len(partial) == maxPartial {
 				clear(partial)
 			}

@@ -73,7 +73,7 @@ func Open(cfg Config) *Store {
 const answerers = 16
 
 // Serve subscribes to the polls and requests of other registrars. It starts the goroutines that answer them, maintain
-// the Raft group, and commit the two outboxes. Close ends all of these, also after an error.
+// the Raft group, and commit the records and events that wait in memory. Close ends all of these, also after an error.
 func (s *Store) Serve() error {
 	for _, subscribe := range []func() (func(), error){s.serveHellos, s.link.serve} {
 		stop, err := subscribe()
@@ -98,7 +98,8 @@ const closeTimeout = time.Second
 func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
-	// Flushing needs a leader. Errors are ignored, because nodes repeat the reports that were not confirmed.
+	// Await with no new entries flushes those that wait, which needs a leader. Errors are ignored, because nodes repeat
+	// the reports that were not confirmed.
 	if n := s.runningNode(); n != nil && n.state().leader != 0 {
 		_ = s.records.Await(ctx, nil) // Nodes repeat what was not confirmed.
 		_ = s.events.Await(ctx, nil)

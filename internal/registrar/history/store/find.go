@@ -202,7 +202,8 @@ func (t *txn) ending(id string) seeker {
 	}
 }
 
-// startingWith returns the seeker for the entries of all keywords that start with prefix, at most limit.
+// startingWith collects at most limit ids from the index rows that start with prefix. It returns a function that steps
+// through them from new to old.
 func (t *txn) startingWith(prefix keyword, limit int) seeker {
 	var ids []identity.UUID
 	c := t.index(prefix).Cursor()
@@ -252,13 +253,14 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 	}
 	var inState []seeker
 	for _, state := range journal.RunStates {
+		// With q.Active, only the states of runs that are not over count.
 		isOpen := state == journal.RunQueued || state == journal.RunRunning
 		switch mayBeUnknown := slices.Contains(states, journal.RunUnknown); {
 		case slices.Contains(states, state) && (isOpen || !q.Active), state == journal.RunRunning && mayBeUnknown:
 			inState = append(inState, t.seeker(hashedKeyword(byState, state)))
 		case state == journal.RunQueued && mayBeUnknown:
 			// Only a queued run that a node has can be unknown. The index by node omits those that wait at the
-			// registrars.
+			// registrars, so all of its rows are read.
 			inState = append(inState, t.startingWith(byNode, math.MaxInt))
 		}
 	}
@@ -311,8 +313,9 @@ func Explains(id string) func(*Entry) bool {
 	}
 }
 
-// WithKey returns the runs and unreleased claims that hold an idempotency key, the newest first. A key expires KeyAge
-// after the entry's last change. The index has only a short hash, so each candidate's key is compared.
+// WithKey returns the runs and unreleased claims that hold an idempotency key, the newest first. A claim reserves the
+// key for a run that is about to start. A key expires KeyAge after the entry's last change. The index has only a short
+// hash, so each candidate's key is compared.
 func (s *Store) WithKey(key journal.Hash) []*Entry {
 	found, _ := s.find(search{
 		in: func(t *txn) seeker { return t.seeker(hashedKeyword(byKey, string(key[:]))) }, limit: maxMatches,
@@ -325,8 +328,9 @@ func (s *Store) WithKey(key journal.Hash) []*Entry {
 	return found
 }
 
-// Holder returns the claim that holds an idempotency key, or nil. It prefers one whose run started. If an entry indexed
-// under the key is unreadable, the key counts as taken, so that its work cannot run twice.
+// Holder returns the run for which an idempotency key is reserved, in the form of a claim, or nil. It prefers a run
+// that started. If an entry indexed under the key is unreadable, the key counts as taken, so that its work cannot run
+// twice.
 func (s *Store) Holder(key journal.Hash) (holder *journal.Claim) {
 	for _, e := range s.WithKey(key) {
 		if r := e.Record; r != nil {

@@ -216,7 +216,7 @@ func (t *txn) get(id identity.UUID, whole bool) *Entry { return t.load(id, whole
 // load reads an entry with the time of its last change. It returns nil if the entry is absent or unreadable. With
 // whole, it adds the body of a run, or marks the run if that is unreadable. All damage is recorded in t for repair.
 func (t *txn) load(id identity.UUID, whole bool) *item {
-	// The counts of reads and bytes decide when mapped pages are released.
+	// Reading maps pages of the file into memory. These counts decide when that memory is released.
 	t.reads++
 	value := t.Bucket(bucketEntries).Get(id[:])
 	if value == nil {
@@ -230,6 +230,7 @@ func (t *txn) load(id identity.UUID, whole bool) *item {
 	}
 	found := &item{Entry: &e.Entry, stamp: t.state.stampOf(e)}
 	e.Age = t.state.ageOf(found.stamp)
+	// Only a run has a Record. Its body is its arguments, result and output, stored apart with a checksum.
 	if e.Record != nil && whole {
 		sealed := t.Bucket(bucketBodies).Get(id[:])
 		t.bytesRead += len(sealed)

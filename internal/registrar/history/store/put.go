@@ -12,8 +12,9 @@ import (
 )
 
 // put merges next into the file, and reports whether anything changed. Pinned entries, such as open runs, do not age,
-// and no update makes an entry older. A run without an idempotency key gets that of its claim. A copy from another
-// registrar does not bring back what the limits removed here, unless it still holds a key.
+// and no update makes an entry older. A run without an idempotency key gets it from its claim, the entry that reserved
+// the key for the run. A copy from another registrar does not bring back what the limits removed here, unless it still
+// holds a key.
 func (t *txn) put(next *Entry) (changed bool, err error) {
 	old := t.load(next.ID(), withBody)
 	// WithoutSpent drops data that the queue no longer needs. The stamp is the time of the last change, backdated by
@@ -32,7 +33,7 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 		e.Entry = t.withKey(e.Entry)
 	}
 	// Only a copy has an age. Compare it with the expiry cutoff, and with the newest entry (evicted) and body
-	// (stripped) that the size limit took from its owner (S10).
+	// (stripped) that the size limit took from its owner.
 	if next.Age > 0 && !e.IsPinned() {
 		u := t.usage(e.owner())
 		isGone := e.stamp < t.state.Expired || e.stamp <= u.evicted
@@ -49,8 +50,9 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 	return true, cmp.Or(t.replace(old, e), t.passKey(e))
 }
 
-// passKey copies the idempotency key of e, if that is an unreleased claim, to the record of its run, if that was stored
-// first and has no key. The record must hold the key for longer than the claim does.
+// passKey acts if e is a claim, which reserves an idempotency key for a run, and was not given up. If the run's record
+// was stored first and has no key, passKey copies the key to it. The record must hold the key for longer than the claim
+// does.
 func (t *txn) passKey(e *item) error {
 	if e.Claim == nil || e.Released {
 		return nil
@@ -63,8 +65,8 @@ func (t *txn) passKey(e *item) error {
 	return t.replace(run, &item{Entry: t.withKey(run.Entry), stamp: run.stamp})
 }
 
-// withKey returns the run e with the key that a claim has for it. Lists and events of nodes have no
-// keys, and the record must hold the key for longer than the claim does (S4).
+// withKey returns the run e with the idempotency key that a separate entry, a claim, reserved for it. A run that was
+// learned from a node's list or event lacks its key, and the record must hold the key for longer than the claim does.
 func (t *txn) withKey(e *Entry) *Entry {
 	// Claims are indexed by their run. Each row is this prefix, followed by the id of the claim.
 	prefix := []byte(claimKeyword(e.ID()))
@@ -87,7 +89,7 @@ func (e *Entry) withKey(key, request journal.Hash) *Entry {
 }
 
 // Stripped returns a copy of the run e without its arguments, result and output. NoArgs and NoResult then say that the
-// run had these and lost them (S8); an empty result is no loss. Other kinds of entries are returned as they are.
+// run had these and lost them; an empty result is no loss. Other kinds of entries are returned as they are.
 func (e *Entry) Stripped() *Entry {
 	if e.Record == nil {
 		return e
@@ -106,8 +108,8 @@ func isResult(result []byte) bool {
 }
 
 // replace writes e in place of old, which may be nil, and updates the indexes, usage and batch counts. A new, changed
-// or repaired entry also gets a new row in the bucket changes, which serves to detect lost pages. The body of a run is
-// stored apart, so that lists need not read it.
+// or repaired entry also gets a new row in the bucket changes, where a row without its entry later reveals that the
+// file lost pages. The body of a run is stored apart, so that lists need not read it.
 func (t *txn) replace(old, e *item) (err error) {
 	id := e.ID()
 	h := t.header(id)
@@ -129,7 +131,7 @@ func (t *txn) replace(old, e *item) (err error) {
 		head.HasBody = true
 		err = cmp.Or(err, t.denseBucket(bucketBodies).Put(id[:], sealWithCRC(body{r.Args, r.Result, r.Details, r.Output})))
 	} else if r != nil {
-		// A run that claims a body and has none keeps loading as damaged, until a copy replaces it (S16).
+		// With HasBody set and no body, the run keeps loading as damaged, until an intact copy replaces it.
 		head.HasBody = e.hasDamagedBody
 		if e.hasDamagedBody {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})
