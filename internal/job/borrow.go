@@ -12,13 +12,15 @@ import (
 // errLent ends the search for a worker, because a pool holds one for the work.
 var errLent = errors.New("a job has lent its seat")
 
-// waitOrBorrow waits for a worker and runs the work. If a job has sent the request, the work may also borrow the seat of
-// a job that waits for it. Otherwise nested calls could fill a pool with waiting jobs, and deadlock.
+// waitOrBorrow waits for a worker and runs the work. If a job has sent the request, the work may also run on an extra
+// worker, in place of a job that waits for it (the lender). Otherwise nested calls could fill a pool with waiting jobs,
+// and deadlock.
 func (r *runner) waitOrBorrow() error {
 	// A request has a grant only if a job sent it. That job can lend only if it has a table of waits.
 	granted := grant.Of(r.job.ctx)
 	callerLends := granted != nil && granted.Waiter.Table != nil
-	// Work that must not wait, or that rules out certain actors, does not borrow.
+	// Work that must not wait, or that rules out certain actors, does not borrow. A loan may take time, and the work
+	// has no say in which actor lends.
 	if !callerLends || r.work.NoWait || len(r.work.Avoid) > 0 {
 		return r.waitForWorker(r.ctx)
 	}

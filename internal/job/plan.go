@@ -158,6 +158,7 @@ func inOption(name string, err error) error {
 
 // Plan returns the scheduling options of s for the queue, or nil if s has none.
 func (s *Spec) Plan() *queue.Plan {
+	// == also compares the zones of times. In UTC, every zero time equals that of the empty plan.
 	p := queue.Plan{
 		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, Delay: s.Delay, At: s.At.UTC(),
 		ExpiresIn: s.ExpiresIn, ExpiresAt: s.ExpiresAt.UTC(), AfterTree: s.AfterTree, AfterAny: s.AfterAny,

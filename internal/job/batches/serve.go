@@ -91,6 +91,7 @@ func (s *Source) answer(ctx context.Context, q question) (a answer, err error) {
 	case !journal.IsID(q.Digits):
 		err = errors.New("an empty question about batches")
 	default:
+		// By limits the lookup to one owner. Doubt tells the asker why ids may be missing.
 		ids, incomplete := s.Store.Batches(q.Digits, q.By)
 		a.IDs, a.Doubt = ids, uncertain.Reason(incomplete)
 	}

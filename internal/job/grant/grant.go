@@ -96,9 +96,9 @@ func (g *Grant) AddRun(id identity.UUID) {
 	g.add(id)
 }
 
-// AddShared lets the job read a unique run that already existed when the job tried to start it. If the run is recorded
-// already, the job keeps the rights that it has. A shared run was started by somebody else, so the job may only read
-// it.
+// AddShared lets the job read the run id, which it got in place of a new run because it tried to start a duplicate.
+// Somebody else started that run, so the job may only read it. If the run is recorded already, the job keeps the rights
+// that it has.
 func (g *Grant) AddShared(id identity.UUID) {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()

@@ -66,7 +66,8 @@ func newGraph() *graph {
 }
 
 // add adds pools with their waiting jobs to g, and sets the back pointers, which nodes do not send. The pool of an
-// entity is also counted at its host, which has room for only so many entities.
+// entity, an actor that is started for one key, is also counted at the host that starts it, which has room for only so
+// many entities.
 func (g *graph) add(pools []*poolView) {
 	for _, p := range pools {
 		g.pools[p.Site] = p
@@ -87,8 +88,9 @@ func (g *graph) add(pools []*poolView) {
 	}
 }
 
-// addKey counts the pool of one entity (a key) at its host, so that a deadlock is found when a new entity cannot start
-// because all existing ones wait.
+// addKey counts the pool of an entity at its host. An entity is an actor that the host starts for one key, and a host
+// has room for only Room.Keys of them. This reveals the deadlock in which a new entity cannot start because all
+// existing ones wait.
 //
 // The host is modeled as a full pool with one running job for each entity that it may have. It thus blocks work only if
 // that many jobs are listed as waiting. An entity's jobs are listed only if all of them wait; otherwise the entity
@@ -98,6 +100,7 @@ func (g *graph) addKey(key *poolView) {
 	if g.pools[s] == nil {
 		g.pools[s] = &poolView{Site: s, Room: Room{Running: key.Room.Keys, IsFull: true}}
 	}
+	// Jobs has only the running jobs that wait for other work.
 	if key.Room.Running == len(key.Jobs) {
 		g.pools[s].Jobs = append(g.pools[s].Jobs, key.Jobs...)
 	}
@@ -183,9 +186,9 @@ type deadlock struct {
 	cycle  []*jobView // From a job that is in the way to the job of the wait.
 }
 
-// findDeadlock returns where to break a deadlock, or nil. A job that only polls a run may stop at any time, so its wait
-// justifies an extra worker but no refusal. If no pool has such a worker, the search is therefore repeated without
-// polls.
+// findDeadlock returns where to break a deadlock, or nil. A deadlock is broken by starting an extra worker, or else by
+// refusing the work that a job waits for. A job that only polls a run may stop at any time, so its wait justifies an
+// extra worker but no refusal. If no pool has such a worker, the search is therefore repeated without polls.
 func (g *graph) findDeadlock() *deadlock {
 	// d.lender is set if a pool can break the deadlock with an extra worker.
 	if d := g.chooseDeadlock(); d == nil || d.lender != nil {
@@ -195,10 +198,11 @@ func (g *graph) findDeadlock() *deadlock {
 	return g.chooseDeadlock()
 }
 
-// chooseDeadlock returns where to break a deadlock among the waits that count now, or nil. Nodes that see the same waits
-// make the same choice.
+// chooseDeadlock returns where to break a deadlock, or nil if there is none. With g.ignoresPolls, polling a run does
+// not count as waiting for it. Nodes that see the same waits make the same choice.
 //
-// A further worker is better than a refusal. The deepest work comes first, because it is the closest to freeing a worker.
+// Starting an extra worker for the awaited work is better than refusing that work. The deepest work comes first,
+// because it is the closest to freeing a worker.
 func (g *graph) chooseDeadlock() *deadlock {
 	g.markStuck()
 	var lendable, others []*deadlock

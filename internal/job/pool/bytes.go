@@ -20,8 +20,9 @@ const maxChunk = 32 << 10
 // chunks has buffers for output. Allocating two for each job would keep the garbage collector busy.
 var chunks = sync.Pool{New: func() any { return new([maxChunk]byte) }}
 
-// execs returns, for each endpoint of a plain program, the variant that tandem exec calls, which streams raw bytes. It
-// skips a variant whose name is invalid, or is already configured as an endpoint.
+// execs returns, for each endpoint of a program that uses standard input and output instead of the worker protocol, the
+// variant that tandem exec calls, which streams raw bytes. It skips a variant whose name is invalid, or is already
+// configured as an endpoint.
 func (e *Entrance) execs() (all []cluster.Endpoint) {
 	for _, d := range e.serves {
 		task := jobs.ExecOf(d.Name)

@@ -115,10 +115,11 @@ func (w *proc) isKeepable() bool {
 
 // awaitClean reports whether the canceled job j, which w answered, left nothing running. If something is left, the
 // scheduler is told, and gives w no new jobs. awaitClean keeps looking until w is stopped, because leftovers may still
-// end, or turn out to belong to another job.
+// end, or turn out to belong to another job. The last argument of reportLeftover says whether the worker will report
+// when the leftover is gone.
 func (p *Pool) awaitClean(w *proc, j *job) bool {
-	// An HTTP server never confirms that it stopped a request. After the end of a run's lease, other work may start in
-	// place of the run, so the server must be replaced (D6).
+	// An HTTP server never confirms that it stopped a request. When a run's lease ends, its node has been cut off for
+	// so long that other work may start in its place. So the server must be replaced (package rule D6).
 	if w.cfg.Protocol == HTTP && j.guard != nil && errors.Is(j.guard.Err(), ErrLeaseEnded) {
 		p.reportLeftover(w, j, "a request without a lease", false)
 		return false

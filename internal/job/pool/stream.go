@@ -152,11 +152,13 @@ func (p *Pool) startStream(w *proc, j *job) {
 // worker may send, is returned in batches of half a window.
 func (p *Pool) forward(w *proc, j *job) {
 	s, owed := j.stream, 0
+	// next frees the buffer space of the message that it is given, and waits for another.
 	for m, ok := s.next(message{}); ok; m, ok = s.next(m) {
 		err := m.err
 		if err == nil && s.forwardErr == nil { // After a lost message, the rest would be a stream with a gap.
 			err = j.opener.Send(j.outputCtx, m.value)
 		}
+		// Only the first error counts, and none after the job was canceled, which ends activeCtx.
 		if err != nil && j.activeCtx.Err() == nil && s.forwardErr == nil {
 			s.forwardErr = err // It is too large, for example.
 			p.cancelJob(j)
@@ -174,8 +176,9 @@ func (p *Pool) forward(w *proc, j *job) {
 
 // pump sends the messages of the caller to the worker, until they end or ctx is done.
 //
-// A worker with flow control gets a message only while it has granted credit. A message that cannot be read or encoded
-// cancels the job. The worker is told of the end of the input only if the input is complete.
+// A worker with flow control gets a message only while it has room for more bytes (credit). spent is the size of the
+// previous message, which awaitCredit deducts. A message that cannot be read or encoded cancels the job. The worker is
+// told of the end of the input only if the input is complete.
 func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
 	s, spent := j.stream, 0
 	for sent, err := range j.opener.All(ctx) {
@@ -244,6 +247,7 @@ func (j *job) finishStream() {
 		return
 	}
 	s.update(func() { s.closed = true })
+	// Stop passing input to the worker. forwarded is closed once all output has been passed to the caller.
 	s.stopPump()
 	select {
 	case <-s.forwarded:

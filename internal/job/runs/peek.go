@@ -27,14 +27,17 @@ func (e *Excerpt) isOf(run *journal.Run) bool {
 // Peek gives r the output that run has so far, including what a function has printed, and does not wait for more. It is
 // meant for readers that poll. Its result has only the Run, and it calls only r.Frame and r.Gap.
 //
-// It leaves no events and does not keep an unattended run going, unless it has to attach: for a large frame, or if the
-// manager lacks the run.
+// Peek asks the run's node with plain calls, which leave no events and do not count as a reader that keeps the run
+// going. If they do not suffice, as for a large frame or a run that the node lacks, it attaches to the run as a regular
+// reader.
 func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow, v.Logs = true, true
-	// A plain call works only for the current attempt, and only while a node has the output (Kept).
+	// A plain call works only for the current attempt, and only while a node has the output (Kept). So v must neither
+	// name an attempt nor begin in an earlier one.
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsInQueue(&run); {
 		excerpt, err := PeekLog.Call(ctx, a.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
+		// Attach instead if the answer is empty, or is about another run or attempt.
 		if err != nil || !excerpt.isOf(&run) {
 			break
 		}

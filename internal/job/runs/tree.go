@@ -79,7 +79,7 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 	return state.Descendants, err
 }
 
-// countFailed returns how many runs of the tree of root have ended without a success.
+// countFailed returns how many runs of the tree of root have ended without a success. It stops counting at maxFailed.
 func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error) {
 	list, err := c.List(ctx, journal.RunQuery{Tree: root.ID, By: job.Owner(root.By), States: strings.Join(failedStates, ","), Limit: maxFailed})
 	// Doubt says why the list may be incomplete. If the cause is a node that does not answer (Silent), no failure is
@@ -140,7 +140,8 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 }
 
 // incompleteCancelError adds to err, with which the cancel of a tree has failed, that its runs may go on. A timeout
-// then also matches [cluster.ErrUnreachable].
+// then also matches [cluster.ErrUnreachable]. As with an unreachable node, it is unknown whether the cancel took
+// effect.
 func incompleteCancelError(root identity.UUID, err error) error {
 	err = fmt.Errorf("runs of tree %s may go on: %w", journal.Short(root), err)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -191,6 +192,7 @@ func (c Client) findEndedJob(ctx context.Context, o *Order, searchErr error) (no
 	if err != nil || len(list.Runs) == 0 {
 		return none, cmp.Or(err, searchErr)
 	}
+	// Opener says who started the job. Callers take the job's owner from its name.
 	opener := identity.ActorID{Name: list.Runs[0].By, UUID: id}
 	return Stopped{Work: Work{Kind: KindJob, ID: id, Opener: opener}, HadEnded: true}, nil
 }

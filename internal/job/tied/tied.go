@@ -53,7 +53,8 @@ func (c *Call) Watch(ctx context.Context, n *cluster.Node, w *parent.Watcher) (e
 		if !errors.As(cause, new(*cluster.Canceled)) {
 			return
 		}
-		// The run must not reveal who canceled another owner's job, or why, unless the call is trusted.
+		// The run must not reveal who canceled another owner's job, or why, unless the caller of Watch allows that with
+		// IsTrusted.
 		isForeign := !c.IsTrusted && job.Owner(jobCaller) != job.Owner(c.Run.By)
 		request := Cancellation(c.Run.ID, cause, isForeign)
 		request.Kill = request.Kill || c.Kill
@@ -102,11 +103,14 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 func Provide(n *cluster.Node) error {
 	w := new(parent.Watcher)
 	return n.Offer(service, watch.Serve(func(ctx context.Context, s *cluster.Child[cluster.None, cluster.None, cluster.None], c Call) (none cluster.None, err error) {
+		// Until end is called, the run is canceled if the job is canceled or fails. The process that asked, the
+		// follower, keeps the stream open while it reads the run.
 		end := c.Watch(n.As(context.Background(), c.Run.By, identity.New()), n, w)
 		err = s.Started(ctx, none)
 		for _, broken := range s.All(ctx) { // The follower sends nothing.
 			err = broken
 		}
+		// If the process vanished, end waits a moment to learn whether its job died too.
 		end(err != nil)
 		return none, nil
 	}))

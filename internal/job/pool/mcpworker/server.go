@@ -211,8 +211,8 @@ func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, fa
 			// Withhold the answer, so that the pool reports the server's exit status, which says more.
 			case errors.Is(err, errEnded):
 				<-ctx.Done()
-			// MCP does not confirm a cancel, but the pool would keep a shared server that answers one. So ask for a
-			// replacement, and withhold the answer.
+			// MCP does not confirm a cancel, so the tool may still run. If the job answered, the pool would take it for
+			// stopped, and keep a server that several jobs share. So ask for a replacement, and withhold the answer.
 			case jobCtx.Err() != nil && concurrency > 1:
 				worker.Retire(jobCtx, "a call was canceled")
 				<-ctx.Done()

@@ -69,13 +69,14 @@ const (
 )
 
 // Room reports, for deadlock detection, whether the pool is full, and what would keep it from providing an extra worker
-// for an urgent loan.
+// to break a deadlock.
 //
 // Full means that no job can start until another ends: no loan is under way, and either no worker is free or expected,
 // or jobs wait under a limit per owner. A loan provides a worker, if need be a further (extra) one, for work that a
 // running job waits for.
 func (m *Machine) Room() (isFull bool, o Obstacle) {
-	// Policy.Workers is the limit per owner. A worker that is held for an invited caller means that a job is coming.
+	// Policy.Workers is the limit per owner. Len counts all jobs and callers in the queue. Held counts the workers that
+	// are reserved for callers, whose jobs are about to start.
 	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
 	// Slots that the idle timeout emptied count as expected, because they can wake up.
 	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expectedPlaces(true) == 0)
@@ -161,11 +162,12 @@ func (m *Machine) endLoan(l *loan, why Reason) {
 	m.end(l.id, why)
 }
 
-// serveLoans finds workers for the work that running jobs wait for. It first ends the loans that are over, and offers
-// the freed workers to the queue. It then grants what it can, oldest first, and starts the jobs that have already
-// arrived. isMoving tells deadlock detection that some loan advances.
+// serveLoans finds workers for the work that running jobs wait for. Each request for such a worker is a loan.
+// serveLoans first ends the loans that are over, and offers the freed workers to the queue. It then reserves (grants)
+// workers for the others, oldest first, and starts the jobs that their callers have already sent. isMoving tells
+// deadlock detection that some loan has a worker or can expect one.
 //
-// Each request for such a worker is a loan. settleLoan both ends loans and starts their jobs, so it runs twice.
+// settleLoan both ends loans and starts their jobs, so it runs twice.
 func (m *Machine) serveLoans() {
 	m.lending.isMoving = false
 	if len(m.lending.loans) == 0 {
@@ -196,7 +198,8 @@ func (m *Machine) settleLoan(l *loan) bool {
 		m.endLoan(l, Done)
 	case m.isPast(l.until), l.isGranted() && l.gen != m.current, l.worker != nil && !l.worker.takesJobs():
 		m.endLoan(l, Returned)
-	// Withdraw takes the job out of the queue. It fails while the job's caller has yet to confirm an invitation.
+	// Withdraw takes the job out of the queue. It fails while the queue has offered the job's caller a worker and
+	// awaits the confirmation, because that worker would stay reserved.
 	case l.isGranted() && isQueued && m.queue.Withdraw(l.Job):
 		m.beginLoan(l)
 		m.endLoan(l, Done)
@@ -206,9 +209,9 @@ func (m *Machine) settleLoan(l *loan) bool {
 	return true
 }
 
-// beginLoan starts the job of the granted loan l in the reserved worker, or with PerJob in a new process. A stream
-// occupies its lender's place only for streamTurn, because the lender may make other calls before it reads on. The
-// lender is the running job that waits for this one.
+// beginLoan starts the job for which l reserved a worker. The job runs in place of its lender, the running job that
+// waits for it, which normally lends to one job at a time. A stream counts as that one job only for streamTurn, because
+// the lender may make other calls before it reads on.
 func (m *Machine) beginLoan(l *loan) {
 	w := l.worker
 	// With PerJob, each job has its own process, so no worker was reserved.
@@ -242,17 +245,18 @@ func (s *loanCapacity) use(lender uint64, depth int) {
 	s.deepest = max(s.deepest, depth)
 }
 
-// countLoanCapacity counts the workers and seats that loans use now, and the room that is left for others.
+// countLoanCapacity counts what loans use now, and the room that is left for others. A loan runs work in place of its
+// lender, the job that waits for that work. It uses a spare ordinary worker or a further (extra) one.
 //
-// A seat is a job's right to run, which the job lends while it waits; a stream gives it back at turnEnd. With a limit
-// per owner, ordinary workers are spare only if the pool may have no further ones. A granted loan without a worker
-// (PerJob) counts as the process that it will start.
+// A lender normally has one loan at a time, which s.use records. takesSeat exempts loans in ordinary workers unless
+// owners have a limit, and a stream stops counting at turnEnd. With a limit per owner, ordinary workers are spare only
+// if the pool may have no further ones. A granted loan without a worker (PerJob) counts as the process that it will
+// start.
 func (m *Machine) countLoanCapacity() loanCapacity {
-	// A loan runs work that a job waits for, in a spare ordinary worker or in a further (extra) one.
 	s := loanCapacity{lenders: map[uint64]bool{}}
 	// Policy.Workers is the limit per owner, or 0. Under a limit, free workers are kept for the other owners.
 	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) {
-		// Workers that are held for invited callers are not spare.
+		// Workers that are reserved for callers who have yet to send their jobs are not spare.
 		s.spare = m.freePlaces() - m.queue.Held()
 	}
 	for _, w := range m.workers {
@@ -297,14 +301,16 @@ func (m *Machine) takesSeat(w *worker) bool {
 // Unless the loan is urgent, each lender gets one further worker at a time, and the second half of them is only for the
 // deepest loan. Otherwise all trees of calls could grow to the limit, and none could finish.
 func (m *Machine) provideWorker(l *loan, s *loanCapacity) bool {
-	// The lender is the job that waits for the loan's work, and lends its seat, or right to run. Further workers are
-	// extra ones for loans. An urgent loan breaks a deadlock.
+	// A loan runs work in place of its lender, the job that waits for that work, and its depth is how deeply the call
+	// is nested. Further workers are extra ones for loans. An urgent loan breaks a deadlock. s.use records in s.lenders
+	// that a job has lent its seat, which is its right to run.
 	g := m.current
 	// With a limit per owner, a job lends its seat only once at a time, unless that would leave a deadlock.
 	mayUseSpare := g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]
 	if s.spare > 0 && mayUseSpare {
 		s.spare--
 		m.grant(l, m.pickWorker())
+		// A spare worker adds no load beyond the pool's size, so it uses the seat only if owners have a limit.
 		if m.takesSeat(l.worker) {
 			s.use(l.Lender, l.depth)
 		}
@@ -337,11 +343,12 @@ func (m *Machine) provideWorker(l *loan, s *loanCapacity) bool {
 	return true
 }
 
-// grant reserves w for the job of l for loanHold, and invites the caller to send the job. With PerJob, w is nil,
-// because the process starts only with its job.
+// grant reserves w for l, a request for a worker for work that a running job waits for. It tells the caller to send
+// that work, and the reservation lasts for loanHold. With PerJob, w is nil, because the process starts only with its
+// job.
 func (m *Machine) grant(l *loan, w *worker) {
 	l.worker, l.until = w, m.now.Add(loanHold)
-	// The loan remembers the current rules, because a reload voids the reservation.
+	// l remembers the pool's current settings, because a reload voids the reservation.
 	l.gen = m.current
 	if w != nil {
 		w.reservedPlaces++
@@ -360,9 +367,9 @@ func (m *Machine) furtherWithRoom() *worker {
 	return nil
 }
 
-// startFurther starts an extra worker for loans, under the first free slot number above the ordinary ones. The worker
-// gets its own copy of the rules, with an idle timeout of at most furtherIdle. If id is not 0, the worker exists only
-// for that job.
+// startFurther starts an extra worker for work that running jobs wait for, under the first free slot number above the
+// ordinary ones. The worker gets its own copy of the pool's settings, with an idle timeout of at most furtherIdle. If
+// id is not 0, the worker exists only for that job.
 func (m *Machine) startFurther(id uint64) *worker {
 	g := &generation{Rules: m.current.Rules, slots: make([]slot, 1), isFurther: true, firstSlot: m.current.Workers}
 	g.IdleTimeout = min(cmp.Or(g.IdleTimeout, furtherIdle), furtherIdle)

@@ -94,7 +94,7 @@ func (m *Manager) enforceDeadlines(r *run, spec *job.Spec) {
 
 // checkLimits refuses a run with a lease or a promised kill time, unless its pool enforces these. Otherwise the store
 // could declare the run lost while it still works. local is nil unless the actor is a pool of this node, and t is nil
-// unless the run is from the queue.
+// unless the run is from the queue. A lease (LostAfter) is how long a run may work without contact to the registrars.
 func checkLimits(local enforcer, s *runs.StartRequest, t *assignment) error {
 	switch {
 	case local != nil && local.RunPolicy(s.Spec.Wanted()).IsEnforced:
@@ -111,7 +111,8 @@ func checkLimits(local enforcer, s *runs.StartRequest, t *assignment) error {
 }
 
 // unguard removes the deadlines of r from its pool, after the work ended with err. If the work failed after its timeout
-// or lease ran out, unguard returns that as the cause. Otherwise it returns err, so a success stays a success.
+// or lease ran out, unguard returns that as the cause. Otherwise it returns err, so a success stays a success. A lease
+// is how long a run may work without contact to the registrars.
 func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 	// Only a run whose pool enforces its deadlines has a guard.
 	if r.guard == nil {
@@ -122,6 +123,8 @@ func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 	passed := r.guard.Err()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// The lease has no more work to kill. It is still renewed, so that the run does not count as lost before its end is
+	// stored.
 	m.leases.endWork(r.id)
 	// The worker may notice the timeout before the guard does.
 	if passed == nil && errors.Is(err, context.DeadlineExceeded) && m.now() >= r.timeout {
@@ -134,8 +137,8 @@ func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 	return cmp.Or(context.Cause(r.ctx), causeOf(passed, &r.Run, spec))
 }
 
-// causeOf returns the cause with which to cancel run. passed is the pool's error, which says whether the lease or the
-// timeout ran out.
+// causeOf returns the cause with which to cancel run. passed is the pool's error, which says what ran out: the timeout,
+// or the lease, which lets the run work for LostAfter without contact to the registrars.
 func causeOf(passed error, run *journal.Run, spec *job.Spec) error {
 	if errors.Is(passed, pool.ErrLeaseEnded) {
 		return &leaseError{node: run.Node, length: run.LostAfter}

@@ -84,7 +84,7 @@ func (m *Manager) checkOwner(by string, size int) error {
 
 // roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
 func (m *Manager) roomFor(owner string) int {
-	// Too many ends are waiting for the store.
+	// The node holds too many results of runs that no registrar has stored yet.
 	if !m.outbox.hasRoom() {
 		return 0
 	}

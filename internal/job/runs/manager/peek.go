@@ -10,8 +10,8 @@ import (
 // maxExcerpt is how many bytes of frames an excerpt has at most.
 const maxExcerpt = 256 << 10
 
-// peek serves [runs.PeekLog]: it returns the first frames of a view that exist already, up to maxExcerpt bytes. An empty
-// excerpt tells the reader to attach instead.
+// peek serves [runs.PeekLog]: it returns the first frames of output that a.View selects and that exist already, up to
+// maxExcerpt bytes. An empty excerpt tells the reader to attach instead.
 func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excerpt, _ error) {
 	r, _ := m.find(a.ID) // Without the run, the reader attaches, and so learns more.
 	if r == nil {

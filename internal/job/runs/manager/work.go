@@ -69,7 +69,7 @@ type jobClient struct {
 }
 
 // work runs spec on the actor of p, and returns the result when the work has ended. It first waits until the run is
-// noted on disk, so that a crash cannot make it run twice. A function does not report its begin, so a quick one is
+// recorded on disk, so that a crash cannot make it run twice. A function does not report its begin, so a quick one is
 // marked as begun afterwards. isRefused says that nothing ran.
 func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
 	if err := m.outbox.awaitNote(); err != nil {
@@ -77,8 +77,9 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	}
 	c := jobClient{m, r, m.actors.pool(p.ID().UUID)}
 	f := function{p.ID().UUID, spec.Endpoint}
-	// RunOn may try the endpoint both as a task and as a function. These calls form one series, so that a refused try
-	// is no error in spans and metrics. endSeries gives the verdict.
+	// The name of an endpoint does not say whether it streams (a task) or answers once (a function), so RunOn may try
+	// both. These calls form one series, so that a refused try is no error in spans and metrics. endSeries gives the
+	// verdict.
 	trying, endSeries := attempts.Begin(ctx)
 	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.actors.endpoints.expect(f), Window: runs.Window, Prepare: c.prepare, Serve: c.serve})
 	// A refusal is no failure, because the run goes back to its client or to the queue. The exception is a queued run
@@ -113,8 +114,9 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 }
 
 // prepare implements [job.Work].Prepare. A function does not say when it has begun, so it counts as begun after
-// refusalTimeout, if its pool has a worker for it by then. Other actors than local pools cannot be asked, so the time
-// alone decides. Tasks and programs report their begin, and need nothing here.
+// refusalTimeout, the time that it has to refuse its argument, if its pool has a worker for it by then. Other actors
+// than local pools cannot be asked, so the time alone decides. Tasks and programs report their begin, and need nothing
+// here.
 func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Context, done func(), err error) {
 	if a.Kind != job.Function {
 		return ctx, func() {}, nil
@@ -128,8 +130,9 @@ func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Contex
 	}), nil
 }
 
-// serve is called when a task or a program has started. It marks the run as begun, forwards its input, and stores its
-// output until the stream ends. It implements [job.Work].Serve.
+// serve is called when a task (a streaming endpoint) or a program has started. It marks the run as begun, forwards its
+// input, and stores its output until the stream ends. It implements [job.Work].Serve. It sends with ctx and reads with
+// reading, which outlasts a cancel, so that the last output arrives.
 func (c jobClient) serve(ctx, reading context.Context, s *job.Stream) error {
 	c.m.begin(c.r)
 	if s.Spec.Program != nil {
@@ -145,7 +148,8 @@ func (c jobClient) serve(ctx, reading context.Context, s *job.Stream) error {
 	})
 }
 
-// storeOutput passes the input of the run to a program, and stores what that prints.
+// storeOutput passes the input of the run to a program, and stores what that prints. It sends with ctx and reads with
+// reading, which outlasts a cancel, so that the last output arrives.
 func (c jobClient) storeOutput(ctx, reading context.Context, s *job.Stream) error {
 	// A local pool sends its first, empty message when uploaded files are stored. Only then is the end of the input
 	// confirmed, which tells the sender that the files arrived.
@@ -180,7 +184,8 @@ func (m *Manager) write(r *run, kind runs.Kind, data []byte) {
 	// Write to disk first, so that a reader finds the frame there if the cache drops it at once.
 	m.logs.writeFrame(r, kind, data)
 	m.addFrame(r, r.output, kind, data)
-	// A function that printed text has a second output, which gets all frames, too.
+	// A function that printed text has a second output with both that text and its frames, so that readers of the first
+	// one never notice the text.
 	if r.printed != nil {
 		m.writePrinted(r, kind, data)
 	}

@@ -28,8 +28,8 @@ const (
 	repairPause = time.Second // Between attempts to write a file anew.
 )
 
-// writeAll writes notes as they come, until ctx is done, and replaces the file when it needs that. It does not wait for
-// the sync of a note.
+// writeAll writes records as they come, until ctx is done. It replaces the file to drop outdated records, or to repair
+// it after a failure. Syncing the appended records is left to syncAll.
 func (f *File) writeAll(ctx context.Context) {
 	var pause <-chan time.Time // Not nil after a rewrite has failed.
 	for {
@@ -50,9 +50,9 @@ func (f *File) writeAll(ctx context.Context) {
 // needsRewrite reports whether the file lacks notes after a failure, or consists mostly of outdated ones.
 func (f *File) needsRewrite() bool { return f.failed() != nil || f.length > 2*int64(f.Size())+slack }
 
-// write appends the pending notes, and wakes those who wait for them. If writing fails, it marks the file as
-// incomplete, so that a successor does not take a missing note for a run that never began (N1). If even that fails, the
-// waiters stay blocked.
+// write appends the pending notes, which record the starts and ends of runs, and wakes those who wait for them. If
+// writing fails, it marks the file as incomplete, so that the node's next process does not take a missing note for a
+// run that never began (package rule N1). If even that fails, the waiters stay blocked.
 func (f *File) write() {
 	f.mu.Lock()
 	data, taken := f.pending, f.lastAdded
@@ -88,7 +88,8 @@ func (f *File) syncAll(ctx context.Context) {
 		select {
 		case <-f.mustSync:
 			f.sync()
-			// Each call sleeps briefly, so that the notes of a busy node share the next sync.
+			// Wait for as long as the next sync is not urgent, so that the records of a busy node share it. The loop
+			// does not spin, because each call sleeps briefly.
 			for f.canPutOffSync(ctx) {
 			}
 		case <-ctx.Done():
@@ -97,9 +98,10 @@ func (f *File) syncAll(ctx context.Context) {
 	}
 }
 
-// canPutOffSync sleeps briefly, and reports whether the next sync can wait further. On a busy node, the store usually
-// gets an end so soon that its note needs no sync. The result is false if a caller waits for a sync, a note from before
-// the pause still needs one, or no new notes arrived.
+// canPutOffSync sleeps briefly, and reports whether the next sync can wait further. The file has a record (note) of
+// each run's result only until the registrars have stored it. On a busy node, that usually happens so soon that the
+// note needs no sync. The result is false if a caller waits for a sync, a note from before the pause still needs one,
+// or no new notes arrived.
 func (f *File) canPutOffSync(ctx context.Context) bool {
 	f.mu.Lock()
 	earlier := f.lastAdded
@@ -122,7 +124,8 @@ func (f *File) canPutOffSync(ctx context.Context) bool {
 	return !isNeeded && f.lastAdded > earlier
 }
 
-// sync flushes the written notes to disk, and wakes those who wait for that. A failure schedules a rewrite of the file.
+// sync flushes the records written so far to disk, and wakes those who wait for that. A failure schedules a rewrite of
+// the file.
 func (f *File) sync() {
 	f.mu.Lock()
 	disk, written := f.disk, f.written
@@ -177,8 +180,8 @@ func (f *File) rewrite() bool {
 }
 
 // install writes a header and frames to a temporary file, and renames that to f.path. The file is locked and synced
-// first, so that other nodes never see it unlocked or incomplete. In a configured directory, it also reserves room, so
-// that notes can be written when the disk is full.
+// first, so that other nodes never see it unlocked or incomplete. Unless the directory is the default one, install also
+// reserves room, so that running work can still be recorded when the disk is full.
 func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error) {
 	if err := os.MkdirAll(f.dir.cfg.Path, 0o700); err != nil {
 		return nil, 0, err
@@ -197,6 +200,7 @@ func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error)
 		length += int64(len(frame))
 	}
 	if !f.dir.cfg.IsDefault {
+		// slack is how many bytes of outdated records the file may always have, so it needs more room than that.
 		reserve(disk, length+2*slack)
 	}
 	if err = errors.Join(w.Flush(), f.dir.sync(disk)); err == nil {
@@ -208,7 +212,8 @@ func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error)
 	return disk, length, nil
 }
 
-// fail records that the file lacks notes from now on. Only the first failure in a row is logged.
+// fail records that the file cannot be written, so that it may lack the starts and ends of runs from now on. Only the
+// first failure in a row is logged.
 func (f *File) fail(err error) {
 	if f.failed() == nil {
 		// Log: The disk of the state directory is full or fails, so a crash would lose the ends that the store lacks. Make
