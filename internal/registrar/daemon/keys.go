@@ -99,7 +99,8 @@ func (r *registrar) clusterCertificate() (*x509.Certificate, error) {
 }
 
 // certificates returns the certificate that expires first, among those of the cluster and the one that the operator
-// supplied for the API. The error reports problems with either. The certificate is nil if the cluster itself has none.
+// supplied for the API. The error reports problems with either. The certificate is nil if the cluster itself has none,
+// because the API then does not use TLS at all.
 func (r *registrar) certificates() (*x509.Certificate, error) {
 	first, err := r.clusterCertificate()
 	brought, fault := r.cfg.Brought.Check()
@@ -159,6 +160,7 @@ func nodeAccess(realm string, node identity.UUID) *broker.Access {
 			all + "n.*.probe",      // Liveness probes of other nodes.
 			all + "reg.log." + id,  // The node's own registrations.
 			all + "reg.in.*." + id, // A copy of them for a registrar that asks, and claims of names.
+			// Lookups of actors and of gossip addresses, and reports that a node or an actor seems to be gone.
 			all + "reg.query", all + "reg.ring", all + "reg.evidence",
 			all + "events." + id, // The node's journal events.
 			all + "api.*",

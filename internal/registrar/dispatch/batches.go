@@ -87,14 +87,15 @@ func describeBatch(found []order.Batch) queue.Answer {
 	for _, b := range found {
 		sum.Limit, sum.Paused = max(sum.Limit, b.Limit), sum.Paused || b.Setting.Paused
 		sum.Waiting += b.Waiting
+		// Held counts the waiting runs that need an operator's release, because they may have run already.
 		sum.Held += b.Held
 		sum.Running += b.Working
 	}
 	return queue.Answer{Batch: &sum}
 }
 
-// save stores the pause and the limit of b, and puts them into effect. A field that is nil in c keeps its value. An
-// existing note is revised, so that each batch has only one.
+// save stores the pause and the limit of b, and puts them into effect. A field that is nil in c keeps its value. The
+// new stored record (note) replaces the batch's old one, so that each batch has only one.
 func (bt *batchTable) save(b *order.Batch, c *queue.BatchChange) {
 	data := batchData{b.Key.ID, b.Key.Owner, b.Setting.Limit, b.Setting.Paused}
 	if c.Limit != nil {

@@ -86,9 +86,9 @@ func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 // returns the answer and queues nothing. A true repeat gets the existing run. A start that only reports an abandoned
 // claim gets an empty answer.
 //
-// The start is refused if its key is claimed for a run that the store lacks, because a node may be running that run; a
-// mere reservation for this very run is no obstacle. The start is also refused if its key or id was used for a
-// different request, or if its id names something else, such as a batch.
+// The start is refused if its key is claimed for a run that the store lacks, because a node may be running that run. A
+// claim for this very run is no obstacle if it has not yet allowed any node to start it. The start is also refused if
+// its key or id was used for a different request, or if its id names something else, such as a batch.
 func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	if a.Abandoned != (identity.UUID{}) {
 		// A node claimed the key and went silent. It may have started the run, so the run is recorded as running there.
@@ -151,9 +151,9 @@ func isSameStart(a, b *journal.RunRecord) bool {
 	return a.Request == b.Request || a.Request == none || b.Request == none
 }
 
-// claim reserves an idempotency key for a run that does not pass through the queue. If a conflicting claim holds the
-// key, the answer has that claim. A further claim for the same run is stored, too, because the release of the first may
-// be on its way.
+// claim reserves an idempotency key for a run that does not pass through the queue. If the key is held for another run,
+// or c has Keeps and is not the claim that holds the key, the answer has the holder. A further claim for the same run
+// is stored, too, because a message that gives up the first may be on its way.
 //
 // A claim with Keeps lets a node start the run, so the run's id must be free. The claim is stored under c.Attempt,
 // which therefore must not be the id of another kind of entry or of a released claim. Only a new key counts against the

@@ -7,9 +7,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// refreshActors reloads the cache of live actors if it is older than offerEvery. Only names that are known or have
-// waiting runs are cached. It also picks the proxy, which takes runs on behalf of nodes that take none themselves.
-// Picking the lowest uuid keeps that choice stable.
+// refreshActors reloads the cache of live actors if it is older than offerEvery. It caches only the names that the
+// queue has stored, is configured for, or has waiting runs for. It also picks the proxy, which takes runs on behalf of
+// nodes that take none themselves. Picking the lowest uuid keeps that choice stable.
 func (pt *poolTable) refreshActors() {
 	if pt.round.now.Sub(pt.refreshed) < offerEvery {
 		return

@@ -135,9 +135,9 @@ func (rd *round) deleteNote(n *store.Note) {
 	rd.write(&store.Entry{Note: &store.Note{ID: n.ID, Kind: n.Kind, Revision: n.Revision}, Released: true})
 }
 
-// writeAging writes a note that the store expires by itself, such as the size of a batch. The round must have read id.
-// The revision is above that of the old note, and otherwise comes from the clock. So the new note also wins on a
-// replica that still has a revision which already expired here.
+// writeAging writes a piece of the queue's state (a note) that the store expires by itself, such as the size of a
+// batch. The round must have read id. The revision is above that of the old note, and otherwise comes from the clock.
+// So the new note also wins on a replica that still has a revision which already expired here.
 func (rd *round) writeAging(id identity.UUID, owner string, data []byte) {
 	// The version of a note is twice its revision, and has 32 bits. Whole seconds would overflow that in 2038.
 	const secondsPerRevision = 4

@@ -77,29 +77,31 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	return s
 }
 
-// load rebuilds the state from the store at the start of a term, and resumes the work that the previous leader left
-// unfinished.
+// load rebuilds the state from the store when this registrar becomes the leader, and resumes the work that the previous
+// leader left unfinished.
 func (s *queueState) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	// The runs arrived unsorted. After an error, the caller discards the whole state.
 	s.order.Loaded()
 	// The checkpoint says how long nodes were already silent under the previous leader.
 	s.losses.loadCheckpoint()
+	// Restore the cancels and ancestors of runs on nodes, and then continue unfinished cancels of whole trees of runs.
 	s.resumeRetries()
 	s.resumeTrees()
 	// Clients that were attached to waiting runs get time to reconnect.
 	s.readers.grantGrace()
 	// A group runs one run at a time. Its last run may just have been lost, with processes that are still dying. The
-	// store does not show that, so all idle groups pause for lostPause (Q8).
+	// store does not show that, so all idle groups pause for lostPause (package rule Q8).
 	s.maintenance.resumeGroups = s.order.PauseGroups()
 	s.maintenance.resumeAt = s.round.now.Add(lostPause)
 	return err
 }
 
-// readOpen yields all unfinished runs and undeleted notes of the store. Large requests are stored in separate parts;
-// readOpen also tells the part table which are in use, so that only orphaned ones expire.
+// readOpen yields all unfinished runs and the rest of the queue's stored state. Large requests are stored in separate
+// parts; readOpen also tells the part table which are in use, so that only orphaned ones expire.
 func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) error {
-	// Parts are used by waiting runs, by the templates for retries, and by this round's uncommitted runs.
+	// Parts are used by waiting runs, by the copies of assigned runs that are kept for retries, and by runs that are
+	// not committed yet.
 	var used []identity.UUID
 	use := func(w *queue.Waiting) {
 		if w != nil {
@@ -120,9 +122,10 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 	return err
 }
 
-// adopt adds a stored entry that the dispatcher does not know yet. A note goes to the table for its kind, and a
-// finished run only frees what waited for it. A run that bypassed the queue (Stored is false) is merely tracked. An
-// assigned run also occupies its group and batch. A waiting run is queued, provided that it still has its request.
+// adopt adds a stored entry that the dispatcher does not know yet. A note, which is queue state other than a run, goes
+// to the table for its kind, and a finished run only frees what waited for it. A run that bypassed the queue (Stored is
+// false) is merely watched until it ends. A run that the queue gave to a node also counts against the limits of its
+// group and batch. A waiting run is queued, provided that it still has its request.
 func (s *queueState) adopt(e *store.Entry) {
 	if e.Note != nil {
 		s.adoptNote(e)
@@ -144,7 +147,8 @@ func (s *queueState) adopt(e *store.Entry) {
 	}
 }
 
-// adoptNote passes a stored note to the table that owns its kind. A released note is a deleted one.
+// adoptNote passes a note, a stored piece of the queue's state other than a run, to the table that owns its kind. A
+// released note is a deleted one.
 func (s *queueState) adoptNote(e *store.Entry) {
 	if e.Released {
 		return
@@ -168,9 +172,9 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	}
 }
 
-// resumeRetries restores the cancels and the ancestors of assigned runs at the start of a term. The reports of a node
-// replace the entry of its run, so only the retry template may still have them. Templates of runs that no node has are
-// left to expire.
+// resumeRetries restores the cancels and the ancestors of assigned runs when this registrar becomes the leader. The
+// reports of a node replace the entry of its run, so only the template, the copy of the run that is stored for its next
+// attempt, may still have them. Templates of runs that no node has are left to expire.
 func (s *queueState) resumeRetries() {
 	for id, t := range s.retries.all() {
 		if a := s.assigned.of(id); a != nil {
@@ -263,7 +267,7 @@ func revise(e *store.Entry, step int) *store.Entry {
 // starts. If a run became due later than its id says, its age counts from that time instead.
 func orderOf(e *store.Entry) *order.Run {
 	r := &e.Record.Run
-	// A run restored from a backup is on hold, because it may have run already.
+	// A run restored from a backup is held until an operator releases it, because it may have run already.
 	o := &order.Run{ID: r.ID, Group: r.Group, Kind: order.Kind{Actor: r.Actor.Name, By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
 	if w := e.Waiting; w != nil {
 		o.Endpoint = endpointOf(w)
@@ -271,8 +275,10 @@ func orderOf(e *store.Entry) *order.Run {
 		o.Order = w.Order
 		o.Replace = w.Replace
 		o.AtOnce = w.AtOnce
-		// A run that was released from a hold is exempt from the limit on waiting time.
+		// A run that an operator released is exempt from the limit on waiting time.
 		o.Lasts = w.Released
+		// The run may need a node that stops work when cut off from the registrars (Lease), or that supports options
+		// such as retries (Plan). Avoid names a node that must not get it.
 		o.Needs = order.Needs{Lease: w.Limits.NeedsLease(), Plan: w.Plan != nil, Avoid: w.Avoid}
 		// Later means not due, as during a delay or an unfinished dependency.
 		o.Later = isLater(e)
@@ -295,6 +301,7 @@ func subqueueOf(r *journal.Run) queue.Subqueue {
 func publicRun(e *store.Entry) *journal.Run {
 	r := e.Record.Run
 	r.Summary, r.Kept = "", !r.IsOver()
+	// Stored times are decoded in the local zone.
 	r.InUTC()
 	return &r
 }

@@ -36,9 +36,10 @@ const (
 	callWait = 300 * time.Millisecond
 )
 
-// AddCall buffers the record of a failed call from source for storing. It implements [journal.CallKeeper]. The id of
-// the stored entry is derived from that of the call, which must be a UUIDv7 with a timestamp. Any other call is
-// dropped, because its entry could collide with a run or another note (C4).
+// AddCall buffers the record of a failed call for storing. source names the call's owner and function, and sources
+// share the buffer fairly. It implements [journal.CallKeeper]. The id of the stored entry is derived from that of the
+// call, which must be a UUIDv7 with a timestamp. Any other call is dropped, because its entry could collide with that
+// of a run or of other stored state (package rule C4).
 func (h *History) AddCall(source string, r *journal.RunRecord) {
 	// The high four bits of byte 6 are the version, and the first six bytes are the timestamp.
 	if id := r.Run.ID; id[6]>>4 != 7 || [6]byte(id[:]) == [6]byte{} {
@@ -106,9 +107,9 @@ func (h *History) storeCalls(records []*journal.RunRecord) {
 	}
 }
 
-// hidePrivate removes the details of failed calls, unless the actor's node confirms that they may be stored (C3). A
-// pool may be private, and only its node knows that, so no answer counts as a refusal. Nodes that are dead or silent
-// are not asked.
+// hidePrivate removes the details of failed calls, unless the actor's node confirms that they may be stored (package
+// rule C3). A pool may be private, and only its node knows that, so no answer counts as a refusal. Nodes that are dead
+// or silent are not asked.
 func (h *History) hidePrivate(records []*journal.RunRecord) {
 	c := h.nodeSnapshot()
 	actors := make(map[identity.NodeID][]identity.ActorID)
@@ -197,6 +198,7 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 	q.Calls = false
 	list := find(q)
 	for _, call := range calls {
+		// Stored times are decoded in the local zone, and answers use UTC.
 		call.InUTC()
 		if !q.Private {
 			call.Summary = ""
@@ -211,12 +213,13 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 	return list
 }
 
-// recordOfCall returns the record of the failed call e.
+// recordOfCall decodes the record of the failed call e, which is stored in e.Note.
 func recordOfCall(e *store.Entry) (*journal.RunRecord, error) {
 	record := new(journal.RunRecord)
 	if err := store.Unmarshal(e.Note.Data, record); err != nil {
 		return nil, err
 	}
+	// Stored times are decoded in the local zone, and answers use UTC.
 	record.Run.InUTC()
 	return record, nil
 }

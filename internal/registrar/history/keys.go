@@ -24,12 +24,14 @@ func (h *History) Vote(c journal.Claim, send func(journal.Vote)) {
 	chans.TrySend(h.claims, func() { h.vote(c, expires, send) })
 }
 
-// vote answers the claim of an idempotency key with the dispatcher's decision, which counts as a majority of one. If
-// the disk cannot be written, vote can still name another run that holds the key, but must refuse a new claim. After
-// other failures it sends nothing, and the node repeats the claim.
+// vote answers c, a node's request to reserve an idempotency key for a run (a claim). The node waits for a majority of
+// Voters. The dispatcher decides for all registrars, so the answer says that there is one voter. If the disk cannot be
+// written, vote can still name another run that holds the key, but must refuse a new claim. After other failures it
+// sends nothing, and the node repeats the claim.
 func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vote)) {
 	ctx, stop := context.WithDeadline(h.lifetime, expires)
 	defer stop()
+	// Stay silent until all registrars are known to use one database, because two could both give out the key.
 	if h.checkSameStore() != nil || ctx.Err() != nil {
 		return
 	}

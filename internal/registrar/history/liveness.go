@@ -151,6 +151,7 @@ func (h *History) forecast(runs []journal.Run) {
 	ctx, stop := context.WithTimeout(h.lifetime, shortWait)
 	defer stop()
 	a, _ := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Try(ctx, queue.Forecast(ids))
+	// SettlesIn has the time that each run has left, in the order of ids. It is empty after an error.
 	for i, left := range a.SettlesIn[:min(len(a.SettlesIn), len(silent))] {
 		// A negative duration means that the dispatcher does not know the run.
 		if left >= 0 {

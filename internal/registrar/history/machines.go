@@ -36,8 +36,8 @@ func (h *History) MachineNotes(ctx context.Context, ids []identity.UUID) (notes 
 	return notes, nil
 }
 
-// WriteMachineNotes stores the next revision of each note. A note with nil Data is deleted (released). After an error,
-// earlier pages stay written.
+// WriteMachineNotes stores notes, the records about machines. Each gets the next revision, so that it replaces the
+// stored one. A note with nil Data is deleted (released). After an error, earlier pages stay written.
 func (h *History) WriteMachineNotes(ctx context.Context, notes []MachineNote) error {
 	for page := range slices.Chunk(notes, journal.MaxPage) {
 		var entries []*store.Entry

@@ -102,9 +102,9 @@ func jitter(d time.Duration) time.Duration {
 
 // hasResultChanged reports whether events changed the result of the blocking query q.
 //
-// For a simple query, a relevant event is proof enough. Otherwise the result is hashed again and compared with before,
-// which is updated. An event that preceded the earlier hash cannot show up in that comparison, so it counts as a
-// change.
+// If q is simple, which means that it selects live actors by name and node alone, a relevant event is proof enough.
+// Otherwise the result is hashed again and compared with before, which is updated. An event that preceded the earlier
+// hash cannot show up in that comparison, so it counts as a change.
 func (s *Server) hasResultChanged(q Query, events []journal.Entry[discovery.Event], before *fingerprint) bool {
 	unclear := false
 	for i := range events {
@@ -175,6 +175,8 @@ func (s *Server) fingerprint(q Query) (f fingerprint) {
 		seq   uint64
 		state discovery.State
 	}
+	// The count of events keeps selected from using an older snapshot. Seq is the position of an actor's registration
+	// in the log of its node.
 	for _, r := range s.selected(q, s.cfg.Registrar.Status().Events) {
 		f.sum += maphash.Comparable(seed, part{r.Actor.UUID, r.Seq, r.State}) // A sum does not depend on the order.
 	}

@@ -34,8 +34,8 @@ func IsIndex(text string) bool {
 	return ok && err == nil
 }
 
-// parseIndex parses an index of the form RUN-N. Malformed text yields the zero index, which matches no registrar, so
-// its reader starts over.
+// parseIndex parses an index of the form RUN-N, where RUN identifies a registrar process and N is the number of one of
+// its events. Malformed text yields the zero index, which matches no registrar, so its reader starts over.
 func parseIndex(text string) index {
 	run, number, _ := strings.Cut(text, "-")
 	n, err := strconv.ParseUint(number, 10, 63)
@@ -65,8 +65,10 @@ type feed struct {
 
 // newFeed returns an empty feed. The caller must run follow to fill it.
 func newFeed(of Registrar) *feed {
+	// The 0 leaves no room for routine events, which readers may miss unnoticed. The feed has none.
 	f := &feed{Ring: journal.NewRing[discovery.Event](feedSize, 0), registrar: of, watcher: of.Watch()}
 	status := of.Status() // Call Status after Watch, so that the watcher gets every later event.
+	// The epoch identifies this registrar process, because each one numbers its events anew.
 	f.epoch = epochOf(status.ID)
 	// Continue the registrar's numbering of events.
 	f.Skip(status.Events)

@@ -23,7 +23,8 @@ type metrics struct {
 	handler  http.Handler
 }
 
-// newMetrics returns the metrics of the server, the Go runtime and the process, in a registry of their own.
+// newMetrics returns the metrics of the server, the Go runtime and the process, in a registry of their own. Its handler
+// serves up to four scrapes at once, and refuses any more.
 func newMetrics(of *Server) *metrics {
 	m := &metrics{server: of, requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tandem_http_requests_total", Help: "HTTP requests, by route and status code. Code 499 counts requests whose clients disconnected.",

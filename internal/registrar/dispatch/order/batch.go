@@ -61,6 +61,7 @@ func (m *Machine) batchOf(k Kind) *batch {
 	key := BatchKey{k.Batch, k.Owner()}
 	if m.batches[key] == nil {
 		b := &batch{key: key, setting: m.settings[key], lanes: make(map[*lane]bool)}
+		// hadRoom records whether runs of the batch may start, so that reindexBatch notices when that changes.
 		b.hadRoom = b.room() > 0
 		m.batches[key] = b
 		m.batchesWithID[key.ID]++
@@ -116,8 +117,9 @@ func (m *Machine) HasBatch(id identity.UUID) bool { return m.batchesWithID[id] >
 // IsOpen reports whether the owner in key has a waiting or running run in that batch.
 func (m *Machine) IsOpen(key BatchKey) bool { return m.batches[key] != nil }
 
-// Batches describes the batches with that id, one for each owner. Waiting includes the runs on hold. Both are summed
-// over the batch's lanes, its lists of waiting runs.
+// Batches describes the batches with that id, one for each owner. Waiting includes the Held runs, which need an
+// operator's release because they may have run already. Both are summed over the batch's lanes, its lists of waiting
+// runs.
 func (m *Machine) Batches(id identity.UUID) (found []Batch) {
 	for key, b := range m.batches {
 		if key.ID != id {

@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// read flushes the buffered writes and then calls query, so that a registrar reads its own writes (P2). The error is
-// safe to show to clients.
+// read flushes the buffered writes and then calls query, so that a registrar reads its own writes (package rule P2).
+// The error is safe to show to clients.
 func (s *Store) read(ctx context.Context, query func(context.Context) error) error {
 	return s.readUnflushed(ctx, func(ctx context.Context) error {
 		if s.outbox.Usage().Bytes > 0 {

@@ -10,9 +10,12 @@ import (
 )
 
 // foundGroup creates a new Raft group with this file as its only member, after merging the files of all usable
-// registrars (L5). The group serves only when enough others join, so two founders do no harm. The very first group also
-// recovers the last decisions of release 0.4. If commits may be lost, queued runs go on hold, so that none runs twice.
+// registrars (package rule L5). The group serves only when enough others join, so two founders do no harm. The very
+// first group also recovers the last queue changes that registrars of release 0.4 agreed on, from the last round of
+// voting in each file. If commits may be lost, queued runs are held until an operator releases them, so that none runs
+// twice.
 func (s *Store) foundGroup(v *view) error {
+	// Leave the old group, if there is one.
 	if err := s.leave(); err != nil {
 		return err
 	}
@@ -49,8 +52,9 @@ func (s *Store) foundGroup(v *view) error {
 }
 
 // gather merges another registrar's file into this one, before a group is founded. If only one file has a queued run,
-// and the other no longer reaches back that far, the run may have ended and expired there, so it goes on hold. gather
-// returns the last round in the other file, if that is of format 1.
+// and the other no longer reaches back that far, the run may have ended and expired there, so it is held until an
+// operator releases it. If the other file is from release 0.4, gather returns the last round of voting on the queue
+// that it recorded.
 func (s *Store) gather(self, other hello) (lastRound, error) {
 	mayHaveRemoved := func(h hello, id identity.UUID) bool { return h.IsTrimmed && time.Since(identity.Born(id)) > h.Reach }
 	err := s.compare(s.life, other, func(page []difference) error {
@@ -83,6 +87,7 @@ func (s *Store) hold(ids []identity.UUID) error {
 	return err
 }
 
+// logHeld logs how many queued runs, if any, must now wait until an operator releases them.
 func (s *Store) logHeld(runs int) {
 	if runs > 0 {
 		// Log: They may have run already: too many registrars have lost their history at once, or one has returned with

@@ -13,6 +13,7 @@ var errCatchingUp = errors.New("it is still catching up with the history of the 
 // unavailable says why this registrar cannot use the log, and what to do.
 func (s *Store) unavailable() error {
 	v := s.view.Load()
+	// best is the best-informed member of the Raft group that all registrars should join.
 	best := v.best()
 	answering := len(v.all())
 	switch _, isFounding := v.founding(); {
@@ -25,6 +26,7 @@ func (s *Store) unavailable() error {
 	case answering < v.votersNeeded() || !v.canHaveLeader(best.Log.Roster) && answering < majority(v.size()):
 		return fmt.Errorf("the history has no majority: only %d of %d registrars answer; start the others, "+
 			"or if they are gone for good, restart with --voters %[1]d", answering, v.size())
+	// No group can elect a leader, but enough registrars have usable files to start a new group.
 	case isFounding:
 		return errors.New("the history has no majority yet: the registrars are about to go on with the files that they have")
 	case !v.self.Log.IsVoter() || v.self.IsCopying:
@@ -59,8 +61,9 @@ func (s *Store) Status() store.Status {
 	return status
 }
 
-// Ready returns an error while the group could not yet bear the stop of another registrar, so a rolling update waits. It
-// does not wait for a majority that is gone, or for a disk.
+// Ready returns an error until this registrar has caught up with its Raft group, so that a rolling update does not stop
+// the next registrar too early. It returns nil if waiting would not help, because too few registrars run or the disk
+// fails.
 func (s *Store) Ready() error {
 	if !s.isReady() {
 		return errCatchingUp
@@ -75,11 +78,15 @@ func (s *Store) isReady() bool {
 	if len(s.cfg.Group().Others) == 0 || s.file.Failure() != nil {
 		return true
 	}
+	// best is a member of the Raft group that all should join. v.Others is empty until the first poll of the
+	// registrars.
 	if len(v.Others) == 0 || state.snapshot != nil || state.Group != v.best().Log.Group {
 		return false // It has yet to ask the others, to copy the leader's file, or to join.
 	}
 	// A voter is ready after its first successful write, or if no write can succeed until more registrars start.
 	if state.IsVoter() {
+		// allAnswered means that every live registrar has answered, so no further voter can be expected. v.all lists
+		// those that answered, and this one.
 		cannotElect := !v.canHaveLeader(state.Roster) && v.allAnswered()
 		leadsTooFew := state.leads() && len(v.all()) < v.votersNeeded()
 		return s.records.state().hasServed || cannotElect || leadsTooFew

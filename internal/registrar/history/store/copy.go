@@ -59,7 +59,8 @@ func (s *Store) Copies(ids []identity.UUID, size int) (entries []*Entry, damaged
 		if e == nil || e.hasDamagedBody && !e.Record.Run.Stored { // Stored says that it was queued at the registrars.
 			continue
 		}
-		// The source is part of the version. Lowering it lets an intact copy of the report replace this one.
+		// Source says whether the run's node reported it in full or only listed it, and a report has the higher
+		// version. Lowering it lets an intact copy of the report replace this one.
 		if e.hasDamagedBody && e.Source == FromReport {
 			e = new(*e)
 			e.Source = FromList
@@ -105,7 +106,8 @@ func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Ent
 // period too. isWhole says that the source lacks nothing, which clears the losses from a damaged file or log.
 func (s *Store) Copied(ctx context.Context, reach time.Duration, isWhole bool) error {
 	return s.writeAndApply(ctx, nil, func(t *txn) error {
-		// Since is where the history begins. Clock.ago allows for the downtime that reach includes.
+		// Since is where the history begins. The file's clock stands still while the registrar is down, but reach
+		// includes short downtimes. Clock.ago corrects for that.
 		t.state.Since = min(t.state.Since, t.state.Clock.ago(reach))
 		if isWhole {
 			t.state.SetAside = 0

@@ -89,8 +89,8 @@ func (e *Entry) nodeKeyword() keyword {
 	return ""
 }
 
-// keywords returns the index terms under which e is found. e may be nil. Released claims, cancels and notes have none,
-// because they are read only by id.
+// keywords returns the index terms under which e is found. e may be nil. Entries that are no longer needed (Released)
+// have none, because they are read only by id.
 func (e *Entry) keywords() (all []keyword) {
 	if e == nil {
 		return nil
@@ -122,10 +122,12 @@ func (e *Entry) keywords() (all []keyword) {
 	case e.IsCall():
 		all = e.callKeywords()
 	case e.Note != nil:
-		// A pinned note is one that the queue still needs, and that a new leader must list.
+		// A note is queue state other than a run. It is pinned while the queue needs it, and a new leader must then be
+		// able to list it.
 		if e.IsPinned() {
 			all = []keyword{byNote}
 		}
+	// This is a cancel that its node has not got yet.
 	case e.isPending():
 		all = []keyword{cancelKeyword(e.Cancel.Node.UUID)}
 	// The only kind left is the claim of an idempotency key.
@@ -136,7 +138,8 @@ func (e *Entry) keywords() (all []keyword) {
 }
 
 // Subjects returns the non-zero ids under which `tandem explain` finds the event e: those of its context, its cancel
-// (Wave) and its trace, and for some kinds that of an actor.
+// (Wave) and its trace, and for some kinds that of an actor. A context is one call or stream between two actors, and
+// its opener is the one that started it.
 func Subjects(e *journal.Event) [][16]byte {
 	ids := [][16]byte{e.Context, e.Wave, e.Trace}
 	switch {

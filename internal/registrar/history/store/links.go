@@ -20,11 +20,11 @@ const (
 	LinkBuckets = 256
 )
 
-// LinksID derives the id of a note that lists links of a tree: existing runs that its jobs asked for. Page 0 has the
-// first links, and the others are hash buckets for the rest.
+// LinksID derives the id of the entry that lists the links of a tree of runs: the existing runs that its jobs got when
+// they tried to start duplicates. Page 0 has the first links, and the others are hash buckets for the rest.
 func LinksID(root identity.UUID, owner string, page int) (id identity.UUID) {
 	sum := sha256.Sum256(fmt.Appendf(nil, "links %v %d %s", root, page, owner))
-	// The first six bytes, normally a time, stay zero.
+	// The first six bytes, normally a time, stay zero, because the id must depend on the arguments alone.
 	copy(id[6:], sum[:])
 	// This sets a UUID version of 8 or more, so the id cannot collide with that of a run.
 	id[6] |= 0x80
@@ -34,8 +34,8 @@ func LinksID(root identity.UUID, owner string, page int) (id identity.UUID) {
 // LinkBucket returns the page for the link to run, if the first page is full.
 func LinkBucket(run identity.UUID) int { return 1 + int(crc32.ChecksumIEEE(run[:])%LinkBuckets) }
 
-// Links decodes a note that lists the existing runs which jobs of a tree asked for. Its data is their ids, one after
-// the other. e is nil if there is no such note.
+// Links returns the runs that a tree of runs shares with others: its jobs tried to start duplicates, and got these
+// existing runs instead. The data of e is their ids, one after the other. e is nil if no such list is stored.
 func (e *Entry) Links() (runs []identity.UUID) {
 	if e == nil || e.Note == nil {
 		return nil

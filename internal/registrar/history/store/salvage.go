@@ -35,6 +35,7 @@ type damagedFile struct {
 func openDamagedFile(handle *os.File) *damagedFile {
 	length, _ := handle.Seek(0, io.SeekEnd) // After a failure, the file reads as no database.
 	p, meta := readPages(handle, length)
+	// tx is the number of the file's last transaction, and lost counts the unreadable pages below the root.
 	w := &damagedFile{pages: p, buckets: make(map[string][]byte), tx: int(native.Uint64(meta[metaTx:]))}
 	w.lost = w.walk(context.Background(), p.page(native.Uint64(meta[metaRoot:])), 0, make(map[uint64]bool), func(name, value []byte) {
 		if isValidBucket(value) {
@@ -137,7 +138,8 @@ func wasSalvaging(path string) bool {
 }
 
 // asidePath returns the path to which a damaged file is moved. While an earlier damaged file is still being salvaged,
-// it must not be overwritten, so a second name is used.
+// it must not be overwritten, so a second name is used. Otherwise a file with the second name is removed, so that the
+// coming salvage does not read it.
 func (s *Store) asidePath(isSalvaging bool) string {
 	first, second := filepath.Join(s.cfg.Dir, damagedName), filepath.Join(s.cfg.Dir, secondName)
 	if isSalvaging && mayHaveData(first) {
@@ -156,8 +158,9 @@ func (s *Store) startSalvage(ctx context.Context, f *file) (end func()) {
 	return func() { stop(); running.Wait() }
 }
 
-// salvage copies what is readable in the files that were set aside into f (S15). If ctx ends first, the next file or
-// the next start does it again. Only if nothing was lost does f claim to reach back as far as the old file.
+// salvage copies what is readable in the damaged files into f, which replaced them (package rule S15). If ctx ends
+// first, the next file or the next start does it again. Only if nothing was lost does f claim to reach back as far as
+// the old file.
 func (s *Store) salvage(ctx context.Context, f *file) {
 	var old state
 	var lost uint64
@@ -261,8 +264,9 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 // counts losses in w. A valid-looking page can hide entries, so their number is also compared with other buckets.
 func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) {
 	old, isKnown := w.state()
-	// If the state is damaged, or an earlier release wrote without updating it, estimate the file's clock from its
-	// entries.
+	// Ages are measured by the file's own clock, which is part of its state. Estimate that clock from the newest
+	// entries if the state is damaged, or if it is not from the last transaction because an earlier release wrote to
+	// the file.
 	if !isKnown || old.Tx != w.tx {
 		var n latest
 		w.each(ctx, bucketEntries, func(_, v []byte) { n.add(decode(nil, v)) })
