@@ -58,8 +58,9 @@ func (e *End) setError(err error) {
 	if err == nil {
 		return
 	}
-	// CodeOf treats a remote error as a plain failure unless it comes from blamed. If nothing ran, the error is a
-	// refusal whoever sent it, because a node or the manager of runs may refuse on the actor's behalf.
+	// CodeOf gives a remote error a specific code only if it comes from the actor blamed, and otherwise treats it as a
+	// failure of the work. If nothing ran, the error is a refusal whoever sent it, because a node or the manager of
+	// runs may refuse on the actor's behalf.
 	blamed := e.Actor
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
 	if isRemote && !e.MayHaveBegun {

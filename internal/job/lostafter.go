@@ -41,8 +41,8 @@ func ParseLostAfter(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// CheckLostAfter returns an error if d is a lease that is too short or too long. Zero (not set) and negative values (no
-// lease) are valid.
+// CheckLostAfter returns an error if d, the time for which a run may go on without contact to a registrar, is too short
+// or too long. Zero (not set) and negative values (no limit) are valid.
 func CheckLostAfter(d time.Duration) error {
 	if d > 0 && (d < MinLostAfter || d > MaxLostAfter) {
 		return errLostAfter

@@ -42,8 +42,9 @@ func (x IDs) Owns(id, owner string) (bool, error) {
 	return false, cmp.Or(incomplete, uncertain.Because(found.Doubt))
 }
 
-// IsContested reports whether owner and somebody else both have work with id. Either argument may be empty.
-// Work that the history cannot read counts as absent. Otherwise an outage would hide the work of others from operators.
+// IsContested reports whether owner and somebody else both have work with id. Callers then show only the work of owner.
+// It reports false if either argument is empty. Work that the history cannot read counts as absent. Otherwise an outage
+// would hide the work of others from operators.
 func (x IDs) IsContested(id, owner string) bool {
 	if owner == "" || !journal.IsID(id) {
 		return false

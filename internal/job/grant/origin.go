@@ -33,10 +33,12 @@ const originSize = 8 + 8 + 1
 // Attach returns a ctx whose calls and runs have the origin o.
 func (o Origin) Attach(ctx context.Context) context.Context { return work.WithOrigin(ctx, o.text()) }
 
-// text encodes o for calls to carry. The gateway is included only if the registrars do not know the token, because only
-// then is it asked. The text is stored, so the format must not change.
+// text encodes o, the reference to the client token that started a job, for the job's calls to carry. If the registrars
+// know the token (IsListed), they are asked whether it was revoked. Otherwise the gateway that admitted it is asked, so
+// only then is its id included. The text is stored, so the format must not change.
 func (o Origin) text() string {
 	var flags byte
+	// Such a token counts only while it has a name.
 	if o.NeedsLabel {
 		flags |= flagLabel
 	}
@@ -63,6 +65,8 @@ func parseOrigin(text string) (o Origin, ok bool) {
 	flags := data[originSize-1]
 	o.Prefix = [8]byte(data)
 	o.Expires = int64(binary.BigEndian.Uint64(data[len(o.Prefix):]))
+	// NeedsLabel says that the token counts only while it has a name. IsListed says that the registrars knew the token,
+	// so they, and not the gateway, are asked whether it was revoked.
 	o.NeedsLabel = flags&flagLabel != 0
 	o.IsListed = flags&flagListed != 0
 	copy(o.Gateway[:], data[originSize:])

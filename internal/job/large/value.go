@@ -76,7 +76,8 @@ func (v *Value) IsTaken() bool {
 func (v *Value) Close() { _ = v.fail(errClosed) }
 
 // Withhold closes v, and reports whether it is certain that no receiver has all of it. A receiver may have all if Copy
-// handed out the last part (hasGivenAll), or if Whole was called (wantsAll).
+// handed out the last part (hasGivenAll), or if it asked Whole for the entire buffer (wantsAll), which it may keep
+// after the close.
 func (v *Value) Withhold() bool {
 	v.Close()
 	v.mu.Lock()

@@ -42,6 +42,7 @@ func newEntrance(p *Pool, s *settings) *Entrance {
 			names = append(names, string(jobs.ExecOf(d.Name)))
 		}
 	}
+	// Waiting callers get the names as one text, so that they can leave a pool that lacks their endpoint.
 	e.names = strings.Join(names, "\n")
 	return e
 }
@@ -110,7 +111,8 @@ func (s served) acceptCall(ctx context.Context, arg value.Undecoded) (payload, e
 }
 
 // acceptJob serves a call or a stream: it decodes the argument, and runs the job unless the actor is draining. The Hold
-// hook may first delay or refuse a job that needs a worker. opener is nil for a call.
+// hook may first delay or refuse the job, for example while changed code is reloaded. That does not apply to a plain
+// program (isLines), which starts anew for each job. opener is nil for a call.
 func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecoded) (payload, error) {
 	arg, err := s.decodeArgument(sent, opener)
 	if err != nil {
@@ -125,8 +127,8 @@ func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecod
 			return null, err
 		}
 	}
-	// If the pool serves one entity, count the stream as a running call, so that the entity is not idle and a drain
-	// waits for it.
+	// An entity is a worker that keeps the state of one key. Count its stream as a running call, so that it is not
+	// stopped as idle, and a drain waits for it.
 	if s.pool.entity != nil && opener != nil {
 		defer cluster.KeepAlive(ctx)()
 	}

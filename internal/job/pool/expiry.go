@@ -67,9 +67,10 @@ func (d *Deadlines) killAt() (process.Instant, error) {
 	return d.earlier(d.Timeout.Add(d.Grace), d.Lease)
 }
 
-// cancelAt returns when and why the job is canceled; the error is nil if it never is. A revoked lease is due at once.
-// Otherwise the cancel precedes the end of the lease, at which the job is killed, by the time for cleanup, but by at
-// most a quarter of the lease.
+// cancelAt returns when and why the job is canceled; the error is nil if it never is. The cause is its timeout or its
+// lease, whichever comes first. The lease lets the job run for LostAfter without contact to a registrar, and the job is
+// killed when it ends. So the cancel comes earlier by Grace, the time for cleanup, but leaves at least three quarters
+// of the lease for work. If the lease is revoked, the cancel is due at once.
 func (e *expiry) cancelAt() (process.Instant, error) {
 	if e.isRevoked {
 		return 0, ErrLeaseEnded

@@ -142,8 +142,8 @@ func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, opener 
 	return j.result, nil
 }
 
-// schedule submits j to the scheduler, waits until it ends, and returns the error for its caller. Meanwhile gateways
-// can watch the job, so that its own requests end with it.
+// schedule submits j to the scheduler, waits until it ends, and returns the error for its caller. Meanwhile the HTTP
+// gateways through which the job calls other actors can watch it, so that these calls end with it.
 //
 // A job for a worker is driven from this goroutine, while a plain program has its own. A bad request is marked as not
 // worth a retry.
@@ -206,11 +206,12 @@ func (p *Pool) schedule(j *job) error {
 		p.reportOutput(j)
 	}
 	if IsBadRequest(err) {
+		// true forbids a retry, so no delay is given.
 		j.tracker.setRetryHint(true, 0)
 	}
 	failure = j.failure(err)
 	p.meter.tally.add(j, failure)
-	// The pool of an entity adds to the error if the entity's state is lost.
+	// If the worker keeps the state of one key (an entity), the error must also say when that state is lost.
 	if p.entity != nil {
 		return p.entity.explain(j, err)
 	}
@@ -247,7 +248,8 @@ func (j *job) failure(err error) error {
 }
 
 // callWorker runs j in w, and returns when the job has ended and its caller has the output. It first fetches a large
-// argument that the caller held back, and registers the job's kill deadline.
+// argument that the caller held back, and tells the worker's supervising process when to kill the job for taking too
+// long.
 //
 // If the call cannot be prepared, the job fails, but is reported as answered, so that the sound worker is free again.
 // Every path closes j.callSent, for which a cancel waits.
@@ -279,6 +281,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		<-j.ended
 		return
 	}
+	// The token lets the job call other actors until it ends.
 	call.Token = w.cfg.issueToken(j)
 	w.beginJob(j)
 	w.beginOutput(j)
@@ -296,7 +299,8 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		if j.answeredBeforeStop {
 			j.guard.removeDeadline()
 		}
-		// Revoke the token first, because conclude may wait long for the caller to read the job's messages.
+		// conclude passes the answer to the scheduler, which then ends the job. Revoke the token first, because
+		// conclude may wait long for the caller to read the job's messages.
 		j.revokeToken()
 		p.conclude(w, j)
 		<-j.ended
@@ -395,8 +399,9 @@ func (w *proc) assign(j *job) {
 
 // beginJob counts j as running in w, just before w gets its call frame.
 //
-// It notes the moment if the pool will later look for processes that j left behind: after a cancel, or after a job of
-// an app's schedules, whose output users must not see.
+// It notes the moment if the pool will later look for processes that j left behind: after a cancel, or after a job that
+// one of the pool's own schedules started (isApp). Users must not see what the processes of such a job print during
+// later jobs.
 func (w *proc) beginJob(j *job) {
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
@@ -418,7 +423,8 @@ func (w *proc) releaseJob(j *job) error {
 		return nil
 	}
 	w.stderr.End()
-	// The worker of a key keeps its files, which are part of the key's state.
+	// With PerKey, one worker serves all jobs with the same key, and keeps state between them. Its files are part of
+	// that state.
 	if w.cfg.PerKey {
 		return nil
 	}

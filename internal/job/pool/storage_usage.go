@@ -33,8 +33,9 @@ type usage struct {
 func (s *storage) newUsage() *usage { return &usage{storage: s, removedAtStart: s.removed.Load()} }
 
 // add counts n more bytes as stored by the job, unless it has failed and only skips input. It also updates peak, the
-// most that all jobs stored together, which estimates the room on the disk. While failed jobs remove their files, their
-// bytes are left out, and the total at their failure is a lower bound.
+// most that all jobs stored together, which estimates the room on the disk. Jobs that met a full disk remove their
+// files, so their bytes are left out. The disk did hold bytesWhenFull when they failed, so meanwhile peak is at least
+// that.
 func (u *usage) add(n int) {
 	if u.failed != nil {
 		return
@@ -89,6 +90,7 @@ func (u *usage) unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize 
 	case u.failed != nil:
 		return nil, u.failed
 	case ctx.Err() == nil && isDiskError(err):
+		// false says that the caller has already begun to send its files.
 		return nil, u.failure(err, false)
 	}
 	return all, err
@@ -112,6 +114,7 @@ func (u *usage) store(root *os.Root, e *archive.Entry, write func(*archive.Entry
 		}
 		// Adding nothing updates peak, because other jobs may have written meanwhile.
 		u.add(0)
+		// false says that the caller has already begun to send its files.
 		u.failed = u.failure(err, false)
 		// Tell the other jobs how much the disk held, and how much of that is about to be removed.
 		u.storage.bytesWhenFull.Store(u.peak)

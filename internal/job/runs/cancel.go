@@ -18,8 +18,8 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 	return c.CancelAs(ctx, run, Cancellation{ID: run.ID, Reason: reason, Kill: c.Kill})
 }
 
-// CancelAs cancels run with the canceller, the reason and the wave of request, and returns the run when its work has
-// ended. What it does depends on where the run is.
+// CancelAs cancels run with the canceller and the reason of request, under the id that links all effects of that cancel
+// (Wave), and returns the run when its work has ended. What it does depends on where the run is.
 //
 // A run that waits in the queue is canceled there, and never begins.
 //
@@ -51,7 +51,8 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 }
 
 // cancelOnNode cancels run on the node that has it. Without an error, the returned run is over or has moved elsewhere.
-// If the request may not have arrived, it is left with the registrars. queueErr is why the queue lacks the cancel, or nil.
+// If the request may not have arrived, it is left with the registrars, which deliver it when the node is back. queueErr
+// is why the queue lacks the cancel, or nil.
 func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cancellation, queueErr error) (journal.Run, error) {
 	now, err := c.cancelAt(ctx, run, request)
 	if err == nil {
@@ -73,7 +74,7 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 	if c.relocate(ctx, &run, err) {
 		return run, nil
 	}
-	// A silent node has offered the run to the node To, where it may have begun.
+	// The run's node no longer reports on it, but had offered it to the node To, where it may have begun.
 	isInTransit := run.IsSilent() && run.To != identity.NodeID{}
 	if isLinkLost || isInTransit {
 		return run, deliverLater()

@@ -56,6 +56,8 @@ func (d *Definition) work(name string) (*job.Work, error) {
 	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg, Retries: d.Retries, Priority: d.Priority, Label: d.Label}}
 	isProgram := len(d.Args)+len(d.Env) > 0
 	switch {
+	// An entity is an actor that keeps the state of one key. It is only called directly, and a schedule queues its
+	// runs.
 	case lease.IsEntity(d.Actor):
 		return nil, errors.New("an entity takes no queued runs; schedule a function that calls it")
 	case isProgram && d.Arg != nil:

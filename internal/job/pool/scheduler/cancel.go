@@ -7,9 +7,10 @@ import (
 
 // cancel ends a waiting job at once. If the job runs, its worker is asked to end it, or is stopped.
 //
-// A worker that is already stopping can only be hurried by a kill. There is no point in asking a worker that cannot be
-// kept after a cancel, or whose only job is killed: the job becomes overdue, which stops the worker. Any other worker
-// is asked once, and has CancelTimeout to answer.
+// A worker that is already stopping can only be hurried by a kill. There is no point in asking a worker whose only job
+// is killed, or one that is not reused after a cancel, for example because the pool cannot verify that nothing is left
+// running. The job's deadline is then set to now, which stops the worker. Any other worker is asked once, and has
+// CancelTimeout to answer.
 func (m *Machine) cancel(id uint64, kill bool) {
 	if m.queue.Remove(id) {
 		m.end(id, JobCanceled)
@@ -39,8 +40,8 @@ func (m *Machine) cancel(id uint64, kill bool) {
 }
 
 // enforceCancels stops w if it has an overdue job: one that was canceled, and did not end cleanly by its deadline. Only
-// the end of the worker can end such a job. The stop waits for the other jobs, at most until drainDeadline. If the
-// overdue job ends meanwhile, w is kept.
+// the end of the worker can end such a job. The stop waits for the other jobs, but at most DrainTimeout beyond that
+// deadline, and not at all if the overdue job was killed. If the overdue job ends meanwhile, w is kept.
 func (m *Machine) enforceCancels(w *worker) {
 	var culprit *job // The overdue job with the earliest drainDeadline.
 	mayWait := false
@@ -52,6 +53,7 @@ func (m *Machine) enforceCancels(w *worker) {
 		isOverdue := m.isPast(j.deadline)
 		w.draining = w.draining || isOverdue || j.settling
 		// A job is worth waiting for if it is not canceled, and so has no deadline, or if it still has time to end.
+		// settleDeadline includes the extra time that a job gets for its cleanup.
 		mayWait = mayWait || !m.isPast(w.settleDeadline(*j))
 		if isOverdue && (culprit == nil || w.drainDeadline(*j).Before(w.drainDeadline(*culprit))) {
 			culprit = j

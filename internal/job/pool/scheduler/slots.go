@@ -59,7 +59,8 @@ func (b *backoff) add(now time.Time) {
 // pause returns firstPause doubled n times, and at most maxPause.
 func pause(n int) time.Duration { return min(maxPause, firstPause<<min(n, 16)) }
 
-// start orders the start of a worker of g in a vacant slot. If id is not 0, the worker exists only for that job.
+// start orders the start of a worker in a vacant slot of the generation g, which is one version of the pool's rules. If
+// id is not 0, the worker exists only for that job.
 func (m *Machine) start(g *generation, slot int, id uint64) {
 	m.lastID++
 	w := &worker{id: m.lastID, gen: g, slot: slot, born: m.now}
@@ -72,7 +73,8 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 	g.live++
 	m.workers = append(m.workers, w)
 	// Trial tells the pool to use the rules of a pending reload. A further (extra) worker also has a generation of its
-	// own, but that is a copy of the current rules.
+	// own, but that is a copy of the current rules. slot is an index into g.slots, and the pool numbers these from
+	// firstSlot.
 	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: g.firstSlot + slot, Trial: g != m.current && !g.isFurther})
 }
 
@@ -86,11 +88,12 @@ func (m *Machine) markReady(w *worker, in Input) {
 	w.pingable = in.Pingable
 	w.lastUsedAt = m.now
 	w.lastHeardAt = m.now
+	// turn is a counter that orders the workers by their latest use.
 	w.turn = m.nextTurn()
 	g.slots[w.slot].startFailed = false
 	g.down = false
 	g.backoff = backoff{}
-	// This slot can now take the jobs of failing slots, which may make these suspect.
+	// Slots whose jobs keep failing are avoided only while another slot can take their jobs, which this one now can.
 	m.updateSuspects(g)
 	if m.trial != nil && g == m.trial.generation {
 		m.commitReload()
@@ -109,8 +112,8 @@ func (g *generation) resetStartBackoff(slot int) {
 // recordFailure records that w has died, is broken or is unresponsive.
 //
 // A failure without a job delays the next start in the slot; the backoff begins anew if the worker had lived for
-// stableAge. A further worker that never got a job pauses the start of all further workers. If starts fail in every
-// slot, the whole pool backs off, and after maxFailures such rounds it is down and refuses its waiting jobs.
+// stableAge. If starts fail in every slot, the whole pool backs off, and after maxFailures such rounds it is down and
+// refuses its waiting jobs.
 func (m *Machine) recordFailure(w *worker) {
 	if len(w.jobs) > 0 {
 		// A job may be to blame. No pause is needed, because this cannot repeat without another job.
@@ -120,7 +123,8 @@ func (m *Machine) recordFailure(w *worker) {
 		return
 	}
 	g, s := w.gen, &w.gen.slots[w.slot]
-	// A further worker is an extra one for work that running jobs wait for.
+	// The pool starts extra workers (isFurther) for work that its running jobs wait for. If one fails before its first
+	// job, no other is started for a while.
 	if g.isFurther && w.jobsGiven == 0 {
 		m.lending.pausedUntil = m.now.Add(furtherPause)
 	}
@@ -132,7 +136,8 @@ func (m *Machine) recordFailure(w *worker) {
 		return
 	}
 	s.startFailed = true
-	// This slot can no longer take the jobs of failing slots, so these may have to serve again.
+	// Slots whose jobs keep failing are avoided only while another slot can take their jobs, which this one no longer
+	// can.
 	m.updateSuspects(g)
 	// Workers that started together count as one failure.
 	if g.cannotStart() && (g.backoff.failures == 0 || !w.born.Before(g.failedAt)) {
@@ -193,10 +198,12 @@ func (m *Machine) endStartPause() {
 // the pool's rules. The pool and each slot back off after failures.
 func (m *Machine) mayStart(i int) bool {
 	g := m.current
+	// Even an empty slot is not vacant while a worker of another generation holds its device.
 	if m.closed || !m.isVacant(g, i) {
 		return false
 	}
 	isBackingOff := m.now.Before(g.backoff.until) || m.now.Before(g.slots[i].backoff.until)
+	// A reload first tries its new rules on one worker, whose place must stay free.
 	isReservedForReload := m.trial != nil && m.trial.reserves(g, i)
 	return !isBackingOff && !isReservedForReload
 }
@@ -237,12 +244,13 @@ func (m *Machine) wakeSlots() {
 		return
 	}
 	free := m.freePlaces()
-	// Some free workers are not even held for invited callers. So the jobs wait because of a limit per owner, and more
-	// workers would not help.
+	// Held counts the workers that are reserved for callers who have yet to send their jobs. Here more than these are
+	// free. So the jobs wait because of a limit per owner, and more workers would not help.
 	if free > m.queue.Held() {
 		return
 	}
-	// Sleeping slots do not count as expected here.
+	// Subtract the places that will soon be free, such as those of starting workers. false leaves out the sleeping
+	// slots.
 	need := m.queue.Demand() - free - m.expectedPlaces(false)
 	for _, suspect := range []bool{false, true} { // Healthy slots wake first.
 		for i := range g.slots {
@@ -250,7 +258,8 @@ func (m *Machine) wakeSlots() {
 			if need <= 0 || !s.asleep || s.suspect != suspect {
 				continue
 			}
-			// A suspect slot gets a job if a trial is due, or if only one owner's jobs failed there and others wait.
+			// A suspect slot gets a job if it is time to test whether it has recovered, or if only one owner's jobs
+			// failed there and others wait.
 			if !suspect || m.mayTry(s) || m.isWantedByOthers(s) {
 				s.asleep = false
 				need -= g.Concurrency

@@ -120,8 +120,9 @@ func (c *outputCache) trim() {
 }
 
 // victim chooses the output to shrink when the cache is full. It prefers the run that ended first, because its readers
-// had the most time. It spares the run that ended last, runs that use little memory and, once running work has half of
-// the cache, results. The next choice is the run with the most output.
+// had the most time. It spares the run that ended last, whose readers had the least, and runs that would free little
+// memory. Once running work has half of the cache, it spares results too, so that output does not push them all out.
+// The next choice is the run with the most output. c.all has the ended runs in the order of their ends.
 func (c *outputCache) victim() *output {
 	var largest, newest *output
 	running := 0

@@ -99,8 +99,9 @@ func (r *run) closePrinted() {
 	}
 }
 
-// recordedLog returns the tail of the output with printed text, for the history, or nil if r printed nothing. For a
-// private run, it has only the number of frames. The manager's lock is held.
+// recordedLog returns the tail of the output with printed text, for the history, or nil if r printed nothing. If the
+// run's data must stay out of the history (private), it has only the number of pieces of output. The manager's lock is
+// held.
 func (r *run) recordedLog() *runs.RecordedLog {
 	if r.printed == nil {
 		return nil

@@ -40,8 +40,9 @@ func (r *run) currentRecord() journal.RunRecord {
 }
 
 // report sends the current state of r to the registrars. The final record also has the result and the last output,
-// unless the pool keeps these private. It stays in the outbox until it is stored, and for a queued run it goes through
-// the dispatcher. report also records whether the history lacks anything, for which a drain would await a reader.
+// unless the pool keeps these private. The node keeps that record on disk (m.outbox) until the registrars have stored
+// it. For a run from the queue, it goes through the dispatcher. report also notes whether the record has the whole
+// result and output (fitsRecord). If not, a draining node waits for a client to read them.
 //
 // r.Result must still be set at the end. m.mu is held.
 func (m *Manager) report(r *run) {
@@ -113,12 +114,14 @@ func (m *Manager) stateForClient(r *run) journal.Run {
 	return run
 }
 
-// storeEnds sends the ends of these runs to the store, unless they are known to be there, and waits briefly. If that
-// fails, it syncs them to the local disk, and returns them, so that the client can pass them on.
+// storeEnds sends the final states of the finished runs among all to the registrars' store, unless they are known to be
+// there, and waits briefly. If that fails, it syncs them to the local disk, and returns them, so that the client can
+// pass them on.
 func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	m.mu.Lock()
 	for _, r := range all {
-		// An end may be unstored while it still waits to go through the dispatcher or through the journal.
+		// A run from the queue reports its end to the dispatcher, and m.consumer holds it until that is confirmed.
+		// Other runs report through the journal.
 		if r.Run.IsOver() && (m.consumer.holds(r.id) || !m.node.Journal().IsReported(r.id)) {
 			ends = append(ends, r.listed())
 		}
@@ -172,8 +175,9 @@ func (o *output) lastFrames() (frames []journal.RunFrame) {
 
 // announce waits briefly until registrars list the new run r, so that its client finds it.
 //
-// A list decides whether a batch has ended, and where its cancel goes. So for a new run of a batch, announce waits for
-// half of the registrars. isListed is false if they have not answered.
+// The registrars' list of a batch's runs decides whether the batch has ended, and which nodes get its cancel, so it
+// must not miss a run. For a run of a batch, announce therefore waits for half of the registrars, of which every
+// majority includes one. isListed is false if they have not answered.
 func (m *Manager) announce(ctx context.Context, r *run) (isListed bool) {
 	m.mu.Lock()
 	// r.firstRecord is a copy of the record that was reported when the run began. It is needed only once.

@@ -77,12 +77,13 @@ func (w *Writer) endFile(err error) {
 }
 
 // Close writes end, the outcome of the run, to a file of its own. From then on, the whole log may be removed to make
-// room.
+// room. A nil Writer keeps no log, and does nothing.
 func (w *Writer) Close(end []byte) {
 	if w == nil {
 		return
 	}
-	// Close the last segment, and then write and close file 0, which holds the end.
+	// Close the last segment, and then write and close file 0, which holds the end. endFile takes the error of the
+	// preceding write, if any, and logs it.
 	w.endFile(nil)
 	w.endFile(w.write(0, end))
 	w.dir.update(func() {
