@@ -27,6 +27,7 @@ func (r *registrar) canceller() func(context.Context, lookup.Cancel) (int, error
 		err = r.node.use(ctx, 0, func(n *cluster.Node) (err error) {
 			// Log: The user in `by` cancels something through the dashboard or the API.
 			r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.String("owner", c.Owner), slog.Bool("all", c.All), slog.Bool("tree", c.Tree), slog.String("by", c.By), slog.String("reason", c.Reason))
+			// The user is no actor and has no id, so a fresh one goes with the name.
 			goOn, err = c.Do(n.As(ctx, c.By, identity.New()), n)
 			return err
 		})

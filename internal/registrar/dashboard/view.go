@@ -73,7 +73,7 @@ type encoder struct {
 }
 
 // encode returns v as JSON, with hashes that tell whether a page already has it. The result is reused until the time of
-// the view changes. Its source is never zero, so it differs from that of an empty cursor.
+// the view changes. Its source is never zero, because zero stands for a page that has received nothing yet.
 func (e *encoder) encode(v View) *encodedView {
 	e.mu.Lock()
 	defer e.mu.Unlock()

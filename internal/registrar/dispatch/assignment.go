@@ -41,8 +41,8 @@ func newAssignmentTable(rd *round) *assignmentTable {
 	return &assignmentTable{round: rd, byRun: make(map[identity.UUID]*assignment)}
 }
 
-// cancelNow sends c to the node of a after this round. Maintenance repeats it until the run is over. An earlier cancel
-// stays in force, unless c kills. cancelNow reports whether c is the first cancel of the run.
+// cancelNow sends c to the node of a after the next commit. The cancel is repeated periodically until the run is over.
+// An earlier cancel stays in force, unless c kills. cancelNow reports whether c is the first cancel of the run.
 func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFirst bool) {
 	isFirst = a.cancel == nil
 	if isFirst || c.Kill {
@@ -71,7 +71,8 @@ func (at *assignmentTable) addJoined(r *journal.Run) {
 }
 
 // unbegunOn returns the runs that were assigned to node and are not known to have started, so that the node can return
-// those it never received. Lost runs are left out, because they remain in the table only to block their groups.
+// those it never received. Lost runs are left out, because they remain in the table only to keep the next run of their
+// group from starting until their processes are surely gone.
 func (at *assignmentTable) unbegunOn(node identity.NodeID) (runs []queue.Return) {
 	for id, a := range at.byRun {
 		if a.run.Node == node && a.isUnbegun() && !a.isLost() {
@@ -109,8 +110,9 @@ func (at *assignmentTable) add(e *store.Entry) {
 	at.byRun[r.ID] = a
 }
 
-// sendCancel adds the cancel of a to the next notice for its node, if there is one and it is due. If the notice is full,
-// maintenance tries again. A notice is the message that a node gets after the round is committed.
+// sendCancel adds the cancel of a, if any, to the message that its node gets after the next commit. A cancel is held
+// back until sendCancelAt, so that the canceling client can reach the node first and count the run as stopped. If the
+// message is full, the dispatcher's periodic maintenance tries again.
 func (at *assignmentTable) sendCancel(a *assignment) {
 	if a.cancel == nil || at.round.now.Before(a.sendCancelAt) {
 		return

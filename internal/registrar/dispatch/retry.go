@@ -37,7 +37,8 @@ type retryTemplate struct {
 // mayRetry reports whether the run has a retry left. t may be nil.
 func (t *retryTemplate) mayRetry() bool { return t != nil && t.Waiting != nil }
 
-// cost returns the bytes that the queue reserves for the run's next attempt, or zero if no retry is left. t may be nil.
+// cost returns the bytes that the queue reserves for the run's next attempt, or zero if no retry is left. That attempt
+// needs room for the run and its request (Waiting). A nil t stands for a run without retries.
 func (t *retryTemplate) cost() int64 {
 	if !t.mayRetry() {
 		return 0
@@ -67,8 +68,8 @@ func (rt *retryTable) all() iter.Seq2[identity.UUID, *retryTemplate] { return ma
 // reservedBytes returns how much of the queue's room is kept for retries.
 func (rt *retryTable) reservedBytes() int64 { return rt.reserved }
 
-// adopt adds a stored template, and reserves room for its retry. Of two for one run, that of the later attempt wins. It
-// ignores a damaged note.
+// adopt loads from the stored entry n the copy of a run from which its next attempt is made, and reserves room in the
+// queue for that attempt. Of two copies of one run, that of the later attempt wins. A damaged entry is ignored.
 func (rt *retryTable) adopt(n *store.Note) {
 	t := &retryTemplate{note: n}
 	if queue.Unmarshal(n.Data, t) != nil {
@@ -81,8 +82,9 @@ func (rt *retryTable) adopt(n *store.Note) {
 	}
 }
 
-// remove deletes the retry template of a run, if any, and frees the room reserved for the retry. A large request is
-// stored in separate parts; remove returns their ids, and leaves the parts to the caller.
+// remove deletes the stored copy of a run from which its next attempt would be made, if any, and frees the room
+// reserved for the retry. A large request is stored in separate parts; remove returns their ids, and leaves the parts
+// to the caller.
 func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
 	t := rt.templates[run]
 	if t == nil {
@@ -91,15 +93,16 @@ func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
 	rt.round.deleteNote(t.note)
 	delete(rt.templates, run)
 	rt.reserved -= t.cost()
-	// A template without a retry has no request: its Waiting is nil.
+	// A copy without a retry has no request: its Waiting is nil.
 	if t.mayRetry() {
 		return t.Waiting.Parts
 	}
 	return nil
 }
 
-// expire removes the retry templates of runs that no node has, because they ended during a change of the leader. It
-// reports whether any had a large request, whose separately stored parts the caller must then clean up.
+// expire removes the copies of runs that were stored for a retry, if no node has these runs any more. Such runs ended
+// during a change of the leader. It reports whether any had a large request, whose separately stored parts the caller
+// must then clean up.
 func (rt *retryTable) expire() (hasLeftParts bool) {
 	for id := range rt.templates {
 		if !rt.assigned.has(id) && len(rt.remove(id)) > 0 {
@@ -109,13 +112,13 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 	return hasLeftParts
 }
 
-// prepareAttempt sets the retries, the timeout and the lease of the run e, which goes to the actor of want. They are
-// settled only now, because the function on that node provides the defaults. given is the copy of the request that the
-// node gets.
+// prepareAttempt sets the retries, the timeout and the lease of the run e, which goes to the actor of want. The lease
+// is how long the run may go on without contact to a registrar. They are decided only now, because the function on that
+// node provides the defaults. given is the copy of the request that the node gets.
 //
-// The function's timeout applies unless the client set one. A run that is retried after a loss falls back to the
-// default lease of groups, because a lost attempt is retried only if its work is known to be dead. If a retry is left,
-// prepareAttempt stores the template for it.
+// The function's timeout applies unless the client set one. A run that is to be retried after the loss of its node
+// needs a lease, by default InGroup, because a lost attempt is retried only if its work is known to be dead. If a retry
+// is left, prepareAttempt stores a copy of the run (a template) from which to make that attempt.
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	// The client's options (Plan) override the defaults of the function.
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
@@ -145,9 +148,9 @@ func setRetries(r *journal.Run, retries int) {
 	}
 }
 
-// forbid stores the cancel of an assigned run in its retry template. So no retry follows, even if the attempt fails
-// before the cancel reaches it, or the leader changes. It does nothing if the run is not assigned, has no retry left,
-// or is already canceled.
+// forbid stores the cancel of a run that a node has in the run's template, the stored copy from which its next attempt
+// would be made. So no retry follows, even if the attempt fails before the cancel reaches it, or the leader changes. It
+// does nothing if the run is not assigned, has no retry left, or is already canceled.
 func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 	t, a := rt.templates[run], rt.assigned.of(run)
 	if a == nil || !t.mayRetry() || t.Cancel != nil {
@@ -183,9 +186,10 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 	rt.round.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, r.Attempt), Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
 }
 
-// nextAttempt returns the entry with which the run of t is queued again after the attempt end. The retry is delayed by
-// the backoff and avoids the node where it failed, unless the job chose the delay itself. After a loss, it waits at
-// least lostPause, for the old processes to die. Its version (Moves) exceeds that of any report about the old attempt.
+// nextAttempt returns the entry with which the run of t is queued again after the attempt end. t has the run and its
+// request as they were when that attempt went to its node. The retry is delayed by the backoff and avoids the node
+// where it failed, unless the job chose the delay itself. After a loss, it waits at least lostPause, for the old
+// processes to die. Its version (Moves) exceeds that of any report about the old attempt.
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
 	r, w := t.Run, *t.Waiting
 	w.Plan = cmp.Or(w.Plan, new(queue.Plan))
@@ -207,6 +211,7 @@ func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *sto
 	r.Moves += queue.ReturnVersionStep
 	r.Summary = end.Run.Summary
 	record := &journal.RunRecord{Run: r, Args: end.Args, NoArgs: end.NoArgs, Key: end.Key, Request: end.Request, Options: end.Options}
+	// FromReport marks a complete record, unlike one that was derived from an event or a list.
 	return &store.Entry{Record: record, Source: store.FromReport, Waiting: &w}
 }
 

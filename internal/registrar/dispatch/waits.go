@@ -64,6 +64,8 @@ type waitTable struct {
 	jobs       jobWaits
 }
 
+// newWaitTable returns an empty table of the runs that wait for other work to end. It hands them to q when that work
+// has ended.
 func newWaitTable(
 	cfg *Config, rd *round, o *order.Machine, ancestry *tree.Index,
 	assigned *assignmentTable, markers *markerTable, trees *treeTable, q waitQueue,
@@ -83,7 +85,8 @@ func hasOpenDependency(e *store.Entry) bool {
 	return e.Waiting.Plan != nil && e.Record.Run.After != identity.UUID{} && e.Waiting.AfterEnd == nil
 }
 
-// targetOf returns what the run r depends on: the batch, the whole tree or the single run with the id r.After.
+// targetOf returns what the run r depends on: the batch with the id r.After, the run with that id and all its
+// descendants (ofTree), or that run alone. w.Plan is nil if r has no scheduling options.
 func targetOf(r *journal.Run, w *queue.Waiting) target {
 	t := target{ofRun, r.After, spread.OwnerOf(r.By)}
 	if w.IsAfterBatch {
@@ -149,8 +152,9 @@ func (wt *waitTable) hasDue() bool { return len(wt.due) > 0 }
 // memory returns roughly how many bytes the table takes.
 func (wt *waitTable) memory() int { return afterCost * (wt.dependents + wt.shared.count) }
 
-// poll runs during maintenance. It schedules a check of the dependencies that can end without the dispatcher noticing,
-// and forgets the jobs that stopped polling for their trees.
+// poll is called periodically. It schedules a check of the dependencies in wt.polled, which can end without the
+// dispatcher noticing. A job that waits for a run and its descendants asks about them repeatedly, so poll also forgets
+// the jobs that have stopped asking.
 func (wt *waitTable) poll() {
 	for t := range wt.polled {
 		wt.markDue(t)
@@ -194,8 +198,8 @@ func (wt *waitTable) check(r *journal.Run, w *queue.Waiting) (refused queue.Answ
 }
 
 // findCycle reports whether the new run r would deadlock, and on what. It walks everything that cannot end before r:
-// its batch, its trees, and whatever waits for these. There is a cycle if the walk reaches the dependency of r, or a
-// run ahead of r in its group.
+// its batch, its trees (r or one of its ancestors, together with all descendants), and whatever waits for these. There
+// is a cycle if the walk reaches the dependency of r, or a run ahead of r in its group.
 //
 // A run without a dependency can close a cycle only by waiting in a group while other runs have dependencies, so most
 // starts skip the search.
@@ -220,11 +224,11 @@ func (wt *waitTable) findCycle(r *journal.Run, w *queue.Waiting) (_ target, isFo
 }
 
 // resolveDue checks the dependencies (targets) that may have ended, and hands the runs that waited for finished ones to
-// the queue. A target that is known to be open needs no read of the store. A tree that still waits for shared runs is
-// polled again later.
+// the queue. A target is a run, a batch, or a run with all its descendants. One that is known to be unfinished needs no
+// read of the store.
 //
-// Both phases stop after reviewFor, so that requests are not held up. resolveDue must precede the round's changes,
-// because the history sees only what is committed.
+// Both loops stop after reviewFor, so that requests are not held up. resolveDue must precede the changes of the current
+// transaction (round), because the history sees only what is committed.
 func (wt *waitTable) resolveDue(ctx context.Context) error {
 	var targets []target
 	var ids []identity.UUID
@@ -239,7 +243,8 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 			delete(wt.due, t)
 			continue
 		}
-		// Shared runs are existing ones that the tree's jobs got in place of new runs.
+		// A job that starts a run may get an existing one instead. The target must wait for that run too, although it
+		// is no descendant, so it is checked again periodically.
 		if _, mustWait := wt.checkShared(t); mustWait {
 			delete(wt.due, t)
 			wt.polled[t] = true
@@ -270,7 +275,8 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 	return nil
 }
 
-// isOpen reports whether the batch or the tree t is known to have an open run. That saves a read of the store.
+// isOpen reports whether the dependency t, a batch or a run with all its descendants (ofTree), is known to include an
+// unfinished run. That saves a read of the store.
 func (wt *waitTable) isOpen(t target) bool {
 	switch t.kind {
 	case ofBatch:
@@ -283,9 +289,9 @@ func (wt *waitTable) isOpen(t target) bool {
 }
 
 // endOf returns the outcome of the dependency t, or nil if it is unfinished. e is the entry with the id of t, or nil.
-// An open run is tracked from now on, so that its end is noticed. If the history fails or cannot tell yet, the next
-// maintenance checks t again. For an unsuccessful tree, a cancel of the whole tree takes precedence over the failure of
-// one run.
+// An unfinished run is tracked from now on, so that its end is noticed. If the history fails or cannot tell yet, the
+// next maintenance checks t again. A tree is a run with all its descendants. If it did not succeed, a cancel of the
+// whole tree takes precedence over the failure of one run.
 func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
 	var err error
 	switch {
@@ -323,8 +329,8 @@ func (wt *waitTable) resolve(t target, ids []identity.UUID, end *queue.Outcome) 
 
 func compareIDs(a, b identity.UUID) int { return slices.Compare(a[:], b[:]) }
 
-// noteEnd schedules a check of each dependency that may have ended with the run r: the run itself, its tree, its batch,
-// and the trees in emptied, whose last open run it was.
+// noteEnd schedules a check of each dependency that may have ended with the run r: the run itself, its tree (r with all
+// its descendants), its batch, and the trees of the ancestors in emptied, whose last unfinished descendant it was.
 func (wt *waitTable) noteEnd(r *journal.Run, emptied []tree.Root) {
 	// Other trees may wait for r as a shared run, one that their jobs got in place of a new run. They must no longer
 	// count it as open.

@@ -13,10 +13,10 @@ import (
 )
 
 // wakeDue handles the waiting runs whose timers (alarms) fired, such as for a delay or an expiry. Runs that no longer
-// wait are skipped, and those that do not fit into this round's commit stay due.
+// wait are skipped, and those that do not fit into the current transaction (s.round) stay due for the next.
 func (s *queueState) wakeDue(ctx context.Context) error {
 	due := s.alarms.takeDue()
-	// read modifies its argument.
+	// read loads the entries that runAt returns below. It modifies its argument.
 	if err := s.round.read(ctx, slices.Clone(due)); err != nil {
 		return err
 	}
@@ -30,15 +30,16 @@ func (s *queueState) wakeDue(ctx context.Context) error {
 	return nil
 }
 
-// wake handles the alarm of the waiting run e. A run that expired or lost its stored options ends. A delayed run
-// becomes due; if it is a retry, it keeps avoiding the node where it failed only if another node has the actor. The
+// wake handles the timer (alarm) of the waiting run e. A run that expired or lost its stored options ends. A delayed
+// run becomes due; if it is a retry, it keeps avoiding the node where it failed only if another node has the actor. The
 // next alarm ends that avoidance. An alarm that fired early is set again.
 func (s *queueState) wake(e *store.Entry) {
 	switch r, w := &e.Record.Run, e.Waiting; {
 	case hasLostPlan(w):
 		s.end(e, planLost)
 	case s.round.hasCome(expiryOf(r)):
-		// A run restored from a backup may have begun in time, so it stays on hold. Its release sets a new alarm.
+		// A run restored from a backup may have begun in time, so it does not expire. It waits until a user releases
+		// it, which sets a new alarm.
 		if !e.Restored {
 			s.end(e, expired)
 		}
@@ -57,7 +58,7 @@ func (s *queueState) wake(e *store.Entry) {
 	}
 }
 
-// endWaits starts a bulk change for the runs ids, whose dependency t finished with the outcome end. A run goes on if t
+// endWaits ends the wait of the runs ids, whose dependency t finished with the outcome end. A run goes on if t
 // succeeded or the run accepts any outcome. Otherwise it is canceled in the name of whoever canceled t, or else of t
 // itself. Runs that stop waiting before their turn are skipped.
 func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome) {
@@ -66,10 +67,11 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 	if how.canceller.IsZero() {
 		how.canceller = identity.ActorID{Name: t.owner, UUID: t.id}
 	}
-	// A bulk change works over several rounds. The runs stay in the dispatch order (isInOrder), where they are not due.
-	// The result of apply only feeds a count, which nobody reads here.
+	// The runs may not fit into one commit, so they are changed in portions. Meanwhile they can keep their places in
+	// the queue (isInOrder), because they cannot start while they still wait. The result of apply only feeds a count,
+	// which nobody reads here.
 	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
-		// A run restored from a backup is on hold. Its dependency is checked again when it is released.
+		// A run restored from a backup may not start until a user releases it. Its dependency is checked again then.
 		if !s.stillWaits(e) || !hasOpenDependency(e) || e.Restored {
 			return true
 		}
@@ -86,7 +88,7 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 // requeues the run. The limit on waiting time counts anew from here.
 func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
 	s.dequeue(e)
-	// The copy has the next version, so it replaces the stored entry.
+	// Work on a copy whose version is higher by 1, so that it replaces the stored entry.
 	e = revise(e, 1)
 	change(e.Waiting)
 	// If this clock is behind the run's own times, counting from now would let the run expire early.

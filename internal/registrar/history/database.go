@@ -70,7 +70,8 @@ func (h *History) askOrigin(r Registrar, wait time.Duration) ([]byte, error) {
 }
 
 // checkSameStore returns an error until this registrar has verified that the others use the same database. Until then
-// it must not decide keys, acknowledge reports or lead, because two databases would mean two queues (B2).
+// it must not grant idempotency keys, acknowledge the reports of nodes or run the queue, because two databases would
+// mean two queues (invariant B2).
 func (h *History) checkSameStore() error {
 	if h.isCompared.Load() {
 		return nil

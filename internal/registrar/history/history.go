@@ -140,6 +140,8 @@ func (h *History) Serve(c *journal.Collector) error {
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
 	}
+	// These workers acknowledge the reports of nodes, answer requests for idempotency keys, and mark the runs of ended
+	// nodes as lost.
 	for range workers {
 		h.running.Go(func() { h.work(h.receipts) })
 		h.running.Go(func() { h.work(h.claims) })
@@ -210,14 +212,15 @@ func partialEntry(r journal.Run, source store.Source) *store.Entry {
 	return &store.Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: source}
 }
 
-// entriesOf converts a node's report to entries for the store: full records, ends of runs without details, released
-// claims of idempotency keys, and cancels to keep for other nodes.
+// entriesOf converts a node's report to entries for the store: full records, ends of runs without details, idempotency
+// keys that are free again because their runs will never begin, and cancels to keep for other nodes.
 func entriesOf(r *journal.Report) (entries []*store.Entry) {
 	for _, record := range r.Records {
 		// Whether the node has the output, and how many clients read it, would go stale in the store.
 		record.Run.Kept, record.Run.Attached = false, 0
 		entries = append(entries, &store.Entry{Record: &record, Source: store.FromReport})
 	}
+	// FromList ranks below FromReport, so the run's full record takes precedence.
 	for _, end := range r.Ends {
 		entries = append(entries, partialEntry(end, store.FromList))
 	}
@@ -234,13 +237,14 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 // already declared lost, the node gets a cancel for it. Only reports about the sender's own runs, and empty ones,
 // update what is known about the node.
 func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
-	// Ends are relayed by gateways and commands, which have no runs of their own. A report of only released keys or
-	// cancels may omit whether the node takes queued runs.
+	// noteReport records that the sender manages runs, and whether it takes queued ones. But r.Ends, the outcomes that
+	// other nodes could not store, are relayed by gateways and commands, which have no runs of their own. A report of
+	// only released keys or cancels may omit whether the node takes queued runs.
 	if len(r.Ends) == 0 && (len(r.Records) > 0 || len(r.Released)+len(r.Cancels) == 0) {
 		h.noteReport(from, r)
 	}
 	lost := func(e *store.Entry) { h.cancelIfLost(from, e) }
-	// A quick report may be confirmed before it is on disk.
+	// With Quick, the node asks for the confirmation as soon as lists show the records, even before they are on disk.
 	h.entries.PutReport(entriesOf(r), r.Quick, lost, func(err error) {
 		if err == nil { // Otherwise another registrar confirms the report, or the node repeats it.
 			confirm()

@@ -137,6 +137,8 @@ type contextsInput struct {
 // that did not answer are listed as silent, so the client knows that work may be missing.
 func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Contexts], error) {
 	v := s.currentView()
+	// Staleness is the time since a listed node was last heard from. This list comes from the nodes themselves, and
+	// reports none.
 	list := Contexts{Head: v.headWithStaleness(0), Contexts: []Running{}, Direct: DirectPeers{}}
 	f := journal.Filter{Actor: in.Actor}
 	// Requests share a recent poll of the nodes, unless the client sends Cache-Control: no-cache.

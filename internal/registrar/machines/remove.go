@@ -26,7 +26,7 @@ type Removed struct {
 }
 
 // Remove revokes the key of the machine with that id, tells the other servers, and declares the machine's runs lost
-// (M3). It may be repeated, so it also finds a removed machine, but prefers an active one. The error matches
+// (invariant M3). It may be repeated, so it also finds a removed machine, but prefers an active one. The error matches
 // [enroll.ErrNoMachine] if there is neither.
 //
 // Once the key is revoked, further failures are only reported in the result, because the work continues in the
@@ -44,6 +44,8 @@ func (t *Tracker) Remove(ctx context.Context, id string, why enroll.Removal) (Re
 	reading, stopReading := context.WithTimeout(ctx, time.Second) // The removal does not depend on the store.
 	defer stopReading()
 	live := t.liveNodes()
+	// Get the machine's name and state before the removal changes them. describe returns an entry even if the store
+	// fails.
 	before, _ := t.describe(reading, []*enroll.Machine{&all[i]}, live)
 	// WasUp records that the machine still ran, and so may try to rejoin. A suspect node is listed as absent, but may
 	// only be frozen, so it counts too.
@@ -64,6 +66,7 @@ func (t *Tracker) Remove(ctx context.Context, id string, why enroll.Removal) (Re
 	if err := state.Tell(telling); err != nil {
 		result.Untold = err.Error()
 	}
+	// Evict the machine's nodes, declare their runs lost, and delete its record.
 	if err := t.settle(ctx, []*enroll.Machine{&m}); err != nil {
 		result.Unsettled = err.Error()
 	}
@@ -82,8 +85,9 @@ type resets struct {
 	next time.Time
 }
 
-// plan schedules resetCount rounds in which nodes close their direct connections. With isUrgent, the first round is due
-// at once, even if the previous one was less than resetInterval ago.
+// plan schedules resetCount rounds in which nodes close their direct connections to each other, which cuts off removed
+// machines. One round is not enough, because a node may miss it while it changes its broker. With isUrgent, the first
+// round is due at once, even if the previous one was less than resetInterval ago.
 func (r *resets) plan(isUrgent bool) {
 	r.left = resetCount
 	if isUrgent {
@@ -91,8 +95,8 @@ func (r *resets) plan(isUrgent bool) {
 	}
 }
 
-// take reports whether a planned reset of direct connections is due. If so, it counts that as done, and schedules the
-// next.
+// take reports whether it is time to tell the nodes to close their direct connections to each other, which cuts off
+// removed machines. If so, it counts that as done, and schedules the next.
 func (r *resets) take(now time.Time) bool {
 	if r.left == 0 || now.Before(r.next) {
 		return false
@@ -103,7 +107,8 @@ func (r *resets) take(now time.Time) bool {
 
 // disconnectRemoved disconnects the nodes of removed machines from this server's broker, and records them so that their
 // runs are declared lost. Direct connections between nodes bypass the broker, so all live nodes are also told to reset
-// those. A series of resets starts when a removal is first seen, and whenever a removed machine is found connected.
+// those. A series of resets starts when a removal is first seen, and whenever a removed machine is found connected. One
+// reset is not enough, because a node may miss it while it changes its broker.
 func (t *Tracker) disconnectRemoved() {
 	roster := t.cfg.Service.State.Roster()
 	if !slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.IsRemoved() }) {
@@ -141,9 +146,9 @@ func (t *Tracker) disconnectRemoved() {
 	}
 }
 
-// settle evicts the nodes of removed machines, declares their runs lost, and deletes their records. The lock is not
-// held meanwhile. If further nodes were observed in that time, the observations are kept, so that the next pass settles
-// them.
+// settle evicts the nodes of removed machines, declares their runs lost, and deletes their records. A machine's nodes
+// are known from its stored record, and from t.unsaved, which has what this server saw but has not stored yet. t.mu is
+// not held meanwhile. If further nodes appear in t.unsaved in that time, they stay there for the next pass.
 func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 	notes, err := t.readRecords(ctx, removed)
 	if err != nil {
@@ -166,8 +171,9 @@ func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 	return nil
 }
 
-// settleOne evicts the nodes of the removed machine m, both stored and unsaved ones, and declares their runs lost. It
-// deletes the stored record last, if there is one, so that a failed attempt can be repeated.
+// settleOne evicts the nodes of the removed machine m, and declares their runs lost. note is the stored record of its
+// nodes, and unsaved has those that this server saw but has not stored yet. It deletes the stored record last, if there
+// is one, so that a failed attempt can be repeated.
 func (t *Tracker) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
 	for _, s := range parseRecord(note.Data).mergedWith(unsaved.Nodes).Nodes {
 		// If this fails, the node is evicted within seconds anyway, because it has no connection.

@@ -75,14 +75,15 @@ func (x *Index) Add(run identity.UUID, owner string, ancestors journal.Lineage) 
 	x.count(fam, +1)
 }
 
-// Remove removes a run, and returns the roots whose last open descendant it was. Siblings share one family, which is
-// deleted with the last of them. A run without ancestors is not in the index.
+// Remove removes a run, and returns the ancestors whose last unfinished descendant it was. Siblings share one list of
+// ancestors (family), which is deleted with the last of them. A run without ancestors is not in the index.
 func (x *Index) Remove(run identity.UUID) (emptied []Root) {
 	fam := x.runs[run]
 	if fam == nil {
 		return nil
 	}
 	delete(x.runs, run)
+	// This lowers fam.runs, and each ancestor's number of unfinished descendants.
 	emptied = x.count(fam, -1)
 	if fam.runs == 0 {
 		delete(x.families, fam.familyKey)
@@ -103,9 +104,9 @@ func (x *Index) countFamily(fam *family, sign int) {
 	}
 }
 
-// count adds one run of fam to the counts of its ancestors if sign is 1, and subtracts it if sign is -1. It returns the
-// roots that have no open descendant left. A lineage of maximum length may have lost its middle, so such runs are also
-// counted as deep.
+// count adds one run to the counts of the ancestors in fam if sign is 1, and subtracts it if sign is -1. It returns the
+// ancestors that have no unfinished descendant left. A long list of ancestors keeps only LineageEnd ids at each end.
+// x.deep counts the runs whose list may be cut like this, because a search for one ancestor can miss them.
 func (x *Index) count(fam *family, sign int) (emptied []Root) {
 	fam.runs += sign
 	x.size += sign * runCost
@@ -175,11 +176,13 @@ func IsKept(root identity.UUID, ancestors journal.Lineage) bool {
 	return slices.Index(ancestors.IDs(), root) < journal.LineageEnd
 }
 
-// NextRoot returns an ancestor from which to continue the search for the descendants of root. A long lineage keeps only
-// its first and last LineageEnd ids, so deep descendants no longer name root. ok is false if root is absent or among
-// the first ids, which are never dropped, or if this lineage ends too soon below root.
+// NextRoot returns an ancestor from which to continue the search for the descendants of root. ancestors lists the jobs
+// above one run, from the top down. A long list keeps only its first and last LineageEnd ids, so deep descendants no
+// longer name root. ok is false if root is absent or among the first ids, which are never dropped, or if this list ends
+// too soon below root.
 //
-// The next root is only halfway to where lineages lose root, because calls have no records in which to find it.
+// The next root is only halfway to the depth at which the lists lose root. This margin is needed because some
+// descendants are plain calls, which leave no record from which to read a list.
 func NextRoot(root identity.UUID, ancestors journal.Lineage) (next identity.UUID, ok bool) {
 	ids := ancestors.IDs()
 	i := slices.Index(ids, root)

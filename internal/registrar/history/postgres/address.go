@@ -81,7 +81,8 @@ func parseAddress(text, password string) (*Address, error) {
 	if err != nil {
 		return nil, errMalformed
 	}
-	// RuntimeParams has the parameters that pgx does not know, and would send to the server.
+	// RuntimeParams has the parameters that pgx does not know, and would send to the server. Only those in passed, such
+	// as search_path, may go there.
 	for name, value := range cfg.RuntimeParams {
 		if slices.Contains(passed, name) {
 			continue

@@ -26,8 +26,9 @@ var holderQuery = `
 	WHERE e.key = $1 AND (` + withinKeyAge("e") + ` OR ` + withinKeyAge("r") + `)
 	ORDER BY started DESC, e.id DESC LIMIT 1`
 
-// scanHolder decodes the row that holds an idempotency key, or returns nil if there is none. The row is a claim, or the
-// record of a run, which counts as a started claim.
+// scanHolder decodes the row that holds an idempotency key, or returns nil if there is none. The row is either a Claim,
+// which reserves the key for a run that may not have started yet, or the record of a run. A record proves that the run
+// exists, so it is returned as a Claim with Started set.
 func scanHolder(r pgx.Row) (*journal.Claim, error) {
 	var found stored
 	var isStarted bool
@@ -49,7 +50,8 @@ func scanHolder(r pgx.Row) (*journal.Claim, error) {
 	return e.Claim, nil
 }
 
-// Holder returns the claim that holds an idempotency key, or nil. It prefers one whose run has started.
+// Holder returns the reservation that ties an idempotency key to a run, or nil if the key is free. If there are
+// several, it prefers one whose run has started.
 func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.Claim, err error) {
 	err = s.read(ctx, func(ctx context.Context) (err error) {
 		holder, err = scanHolder(s.readers.Query(ctx, holderQuery, key[:]))
@@ -58,8 +60,9 @@ func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.C
 	return holder, err
 }
 
-// Holders returns the claim that holds each idempotency key, or nil, in one round trip. It remembers the holders, so
-// that the next commit can check that they are unchanged.
+// Holders returns the reservation that ties each idempotency key to a run, or nil for a free key, in one round trip. It
+// remembers the holders, so that the next commit can check that they are unchanged. An error ends this registrar's
+// leadership.
 func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
 	holders := make([]*journal.Claim, len(keys))
 	ask := func(b *pgx.Batch) {
@@ -77,9 +80,10 @@ func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journ
 }
 
 // guardKey adds statements to b that end the leader term, and so fail the commit, if another run took the idempotency
-// key of e after Holders read it (P4). A leftover registrar of release 0.4 can cause that: it grants keys without being
-// the leader, under the same advisory lock.
+// key of e after Holders read it. Only one run may hold a key (invariant P4). A leftover registrar of release 0.4 can
+// take a key in between: it grants keys without being the leader, under the same advisory lock.
 func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
+	// e holds a key if it is the record of a run, or a reservation of the key (Claim) that was not given up.
 	var c journal.Claim
 	if e.Record != nil {
 		c.Key, c.Run = e.Record.Key, e.ID()
@@ -95,9 +99,10 @@ func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
 	}
 }
 
-// AdmitsKey returns [store.ErrNoRoomForKey] if owner may not store another idempotency key. The owner's usage is read
-// only when keys nearly fill their share, whose rest is reserved for owners with few keys. The sizes are those of the
-// last pruning.
+// AdmitsKey returns [store.ErrNoRoomForKey] if owner may not store another idempotency key. Keys may take a fixed part
+// of the store's size limit, and the last eighth of that part is reserved for owners with few keys. So the owner's
+// usage is read only when the rest is full. The sizes were measured when old entries were last removed. A failed query
+// ends this registrar's leadership.
 func (t *leaderTerm) AdmitsKey(ctx context.Context, owner string) error {
 	s := t.store
 	s.health.mu.Lock()

@@ -83,7 +83,8 @@ func (s *Store) startNode(l store.Log) *node {
 	n.life, n.stop = context.WithCancelCause(s.life)
 	// The epoch is canceled and replaced whenever the leader or the Raft term changes.
 	n.epoch, n.endEpoch = context.WithCancelCause(n.life)
-	// There is no leader term to end until Lead begins one.
+	// endLeaderTerm takes away this registrar's right to run the queue. It has nothing to do until Lead grants that
+	// right.
 	n.endLeaderTerm = func(error) {}
 	n.ticker = time.NewTicker(tickEvery)
 	n.withRaft(func() {
@@ -121,12 +122,13 @@ func (n *node) state() nodeState {
 }
 
 // withRaft calls f with n.mu held, and then processes all output of Raft. It does nothing once n is stopped. A replaced
-// file stops n, because the Raft state belonged to the old file.
+// file stops n, because the Raft state belonged to the old file. So does a panic of Raft, after which the file must
+// join as a new member (invariant L3).
 func (n *node) withRaft(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	defer func() {
-		if why := recover(); why != nil { // Raft panics if the file has gone back in time (L3).
+		if why := recover(); why != nil { // Raft panics if the file lacks entries that it once had.
 			n.stop(fmt.Errorf("%w: %v", errUnfit, why))
 		}
 	}()
@@ -240,8 +242,9 @@ func (n *node) receive(data []byte) {
 	})
 }
 
-// apply applies a committed entry: a change of the members, or a command, whose entries it stages in the file. An import
-// that changes the queue ends the leader term, so that the queue is read again. n.mu is held.
+// apply applies a committed entry: a change of the members, or a command, whose entries become visible to readers now
+// and are written later. If entries that are imported from a file outside the group change the queue, the dispatcher is
+// made to start over and read it again. n.mu is held.
 func (n *node) apply(e *raftpb.Entry) {
 	// A new leader can serve once it applies an entry of its own term, so wake those who wait for that.
 	if e.GetTerm() != n.AppliedTerm {
@@ -258,7 +261,8 @@ func (n *node) apply(e *raftpb.Entry) {
 		panicIfUnfit(proto.Unmarshal(e.GetData(), change))
 		n.raft.ApplyConfChange(change)
 		n.Roster = rosterAfter(n.Roster, change)
-		// The next save must be a full one, because the members are read from the file while no node runs.
+		// The next save must write the applied state and not just the log, because the members are read from the file
+		// while no node runs.
 		n.logOnlyUntil = time.Time{}
 		// A lone member ticks slowly, and may no longer be alone.
 		n.ticker.Reset(tickEvery)
@@ -275,7 +279,8 @@ func (n *node) apply(e *raftpb.Entry) {
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
 		n.endLeaderTerm(errImported)
 	}
-	// Idempotency keys count toward their quota only once they are in the file, so the next save must be a full one.
+	// Idempotency keys count toward their quota only once they are in the file, so the next save must write the applied
+	// entries too.
 	if slices.ContainsFunc(entries, (*store.Entry).HasKey) {
 		n.logOnlyUntil = time.Time{}
 	}
@@ -301,8 +306,9 @@ func (n *node) keepTicking() {
 	}
 }
 
-// tick advances the clock of Raft. It also forgets a silent leader, hands over if the disk has stalled, and ends the
-// leader term if n no longer serves. A lone member slows its ticks down. n.mu is held.
+// tick advances the clock of Raft. It also forgets a silent leader, hands over if the disk has stalled, and stops this
+// registrar from running the queue unless n is an up-to-date leader that hears a majority. A lone member has no
+// heartbeats to send, so it ticks more slowly. n.mu is held.
 func (n *node) tick() {
 	// Without a leader, the clock stops during a save. Otherwise elections would time out while votes wait for a slow
 	// disk.
@@ -326,7 +332,9 @@ func (n *node) tick() {
 	}
 }
 
-// serves reports whether n leads, has all that earlier leaders have committed, and hears enough voters (L2). n.mu is held.
+// serves reports whether n leads, has all that earlier leaders have committed, and has recently heard from enough
+// voters. Enough means a majority of the registrars that the cluster should have, even if fewer have joined the Raft
+// group (invariant L2). n.mu is held.
 func (n *node) serves() bool {
 	voters := 0
 	for _, m := range n.Members {
@@ -335,7 +343,7 @@ func (n *node) serves() bool {
 		}
 	}
 	// An applied entry of the current term implies all earlier ones. isOutdated says that a file from a later Raft
-	// group must still be imported.
+	// group must still be imported. That group may have started runs that still wait here.
 	hasAllCommits := n.AppliedTerm == n.Term && !n.isOutdated
 	return n.leads() && hasAllCommits && voters >= n.votersNeeded
 }
@@ -359,6 +367,7 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 	var data []byte
 	if c != nil {
 		c.ID = id
+		// Followers drop messages above maxMessage, and a message has more than this command.
 		if data = store.Marshal(c); len(data) > maxMessage/2 || len(c.Entries) > store.MaxEntries {
 			return fmt.Errorf("a commit of %d entries with %d bytes is too large", len(c.Entries), len(data))
 		}
@@ -371,7 +380,8 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 			return
 		}
 		switch {
-		// A file is imported before it joins, so imports must work while the group still has too few voters.
+		// A registrar hands its existing history to the group before it becomes a member, so such imports must work
+		// while the group still has too few voters.
 		case c != nil && (n.serves() || c.IsImport):
 			err = n.raft.Propose(data)
 		case n.serves():

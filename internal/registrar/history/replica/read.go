@@ -31,8 +31,8 @@ func (s *Store) sync(ctx context.Context) error {
 	}
 	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, errSlow)
 	defer stop()
-	// An empty write flushes the outbox, and catches up with the leader. A lone registrar whose disk fails can still
-	// read from memory, so that error is ignored.
+	// An empty write commits the records that are buffered here, and catches up with the leader. A lone registrar whose
+	// disk fails can still read from memory, so isFileCurrent accepts that error as well as nil.
 	if err := s.records.Await(ctx, nil); !isFileCurrent(err) {
 		return err
 	}
@@ -45,7 +45,8 @@ func (s *Store) sync(ctx context.Context) error {
 func readCurrent[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	file := s.file.File()
 	err := s.sync(ctx)
-	// IsServed says that a registrar's last write succeeded. The count may include this one, from before its failure.
+	// IsServed says that a registrar's last write succeeded. The count may include this one, from before its failure,
+	// so only a count above 1 proves that another works.
 	if v := s.view.Load(); err != nil && v.count(func(h hello) bool { return h.IsServed }) > 1 {
 		pause(ctx, failureDelay, nil)
 	}
@@ -58,18 +59,21 @@ func readCurrent[T any](ctx context.Context, s *Store, get func() T) (T, error) 
 }
 
 // isFinal reports whether the file has the node's full report of a finished run. That record no longer changes, so a
-// read need not wait for the log. Only the file of a voter is trusted, because others may still be catching up.
+// read need not wait for the file to catch up with the Raft leader. Only the file of a voter is trusted, because others
+// may still be catching up.
 func (s *Store) isFinal(id identity.UUID) bool {
 	n, e := s.runningNode(), s.file.Head(id)
 	if n == nil || !n.state().IsVoter() || e == nil {
 		return false
 	}
-	// Lower sources are events and lists, which a report still completes. The only higher one is a final verdict.
+	// Source says where the record came from. Below FromReport, it came from an event or a list of runs, and the node's
+	// report will add details. Above it, a registrar declared the run lost for good.
 	return e.Record != nil && e.Record.Run.IsOver() && e.Source >= store.FromReport
 }
 
-// Get returns the entry for each id, or nil. The record of a run has its body only if whole is set. The read waits for
-// the log, except for a single run whose record is final.
+// Get returns the entry for each id, or nil. The record of a run includes its arguments, result and output only if
+// whole is set. Get first waits until the local file has all that Raft has committed, unless it reads a single finished
+// run whose record can no longer change.
 func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
 	get := s.file.Head
 	if whole {
@@ -88,9 +92,10 @@ func (s *Store) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*st
 	})
 }
 
-// Runs returns the newest runs that match q and selects, and whether there are more. A finished run that is asked for
-// by its full id needs no wait for the log. For a running one the wait is short, because its node can be asked instead.
-// Without a majority, open runs may be stale, so only finished ones are returned, with an error.
+// Runs returns the newest runs that match q and selects, and whether there are more. It first waits until the local
+// file has all that Raft has committed. A finished run that is asked for by its full id no longer changes, and needs no
+// wait. For a running one the wait is short, because its node can be asked instead. Without a majority, open runs may
+// be stale, so only finished ones are returned, with an error.
 func (s *Store) Runs(ctx context.Context, q journal.RunQuery, selects func(*store.Entry) bool) (found []*store.Entry, more bool, err error) {
 	// Look at the local file first, to decide how long to wait.
 	if q.ID != "" {
@@ -135,16 +140,18 @@ func (s *Store) Covers(_ context.Context, owner string) (oldest time.Time, isTri
 	status := s.file.Status()
 	oldest, _ = s.file.Covers(journal.RunQuery{By: owner})
 	switch {
+	// A failing disk loses nothing until entries are dropped from memory unwritten.
 	case status.Failure != nil && status.Dropped > 0:
 		err = errors.New("it cannot save its history, and lacks a part of it")
+	// The id is that of the open file.
 	case status.ID == identity.UUID{}:
 		err = errors.New("it has no history file that it can read")
 	}
 	return oldest, status.IsTrimmed, err
 }
 
-// Events returns the newest events about an id, at most limit. Events have an outbox of their own, for which reads do
-// not normally wait, so it is flushed first if it has a matching event.
+// Events returns the newest events about an id, at most limit. New events wait in a buffer of their own until Raft
+// commits them. Reads do not normally wait for that buffer, so it is flushed first if it has a matching event.
 func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entry, error) {
 	ctx, stop := context.WithTimeoutCause(ctx, readTimeout, errSlow)
 	defer stop()

@@ -81,8 +81,8 @@ type Log struct {
 const logPiece = 128 << 10
 
 // Log returns the saved Raft state, and the log entries after Applied. If damage may have changed them, Member is zero:
-// a file that may have forgotten a vote or an entry must rejoin as a new member (S23). The only member of a group is
-// its own majority, so its whole log counts as committed.
+// a file that may have forgotten a vote or an entry must rejoin as a new member (invariant S23). The only member of a
+// group is its own majority, so its whole log counts as committed.
 func (s *Store) Log() (l Log) {
 	f := s.file.Load()
 	f.view(func(t *txn) {
@@ -135,7 +135,8 @@ func (t *txn) countLogged() (n uint64) {
 }
 
 // unapplied returns the history entries in the commands of the Raft log l, which the rest of the file may lack. A
-// queued run from beyond the commit index is put on hold, because the group may have decided otherwise.
+// queued run from beyond the commit index is marked so that it does not start until a user releases it, because the
+// group may have decided otherwise about it.
 func (l Log) unapplied() (entries []*Entry) {
 	for _, logged := range l.Entries {
 		var c Command
@@ -154,8 +155,8 @@ func (l Log) unapplied() (entries []*Entry) {
 }
 
 // Stage makes entries that Raft committed visible to readers, without causing a write. They reach the disk with the
-// next write other than [Store.ExtendLog]. Unlike other buffered entries, they are never dropped when the disk fails
-// (S22).
+// next write other than [Store.ExtendLog]. Unlike other buffered entries, they are never dropped when the disk fails,
+// and the Raft log keeps them until the file has them (invariant S22).
 func (s *Store) Stage(entries []*Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -174,8 +175,9 @@ func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
 // must remain recoverable from the log, so l must have the Applied and the Roster of the last [Store.SaveLog].
 func (s *Store) ExtendLog(ctx context.Context, l Log) error { return s.writeLog(ctx, l, nil, true) }
 
-// writeLog saves l and further entries in one transaction, and counts the unreadable log entries as lost. With
-// overtakes, applied entries that wait in memory are not written first. If the file of l was replaced, the result is
+// writeLog saves the Raft log l and further history entries in one transaction. Log entries that were found damaged
+// when l was read now count as lost. With overtakes, applied entries that wait in memory are not written first, which
+// keeps the write small; they can be recovered from the log. If the file of l was replaced, the result is
 // [ErrOtherFile]; that must not fail the transaction, which other writes share.
 func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes bool) error {
 	var refusal error
@@ -233,7 +235,8 @@ func (t *txn) saveLog(l Log) (err error) {
 }
 
 // Leave takes the file out of its Raft group for good, by clearing its member id. It applies what is left in its log,
-// and counts unreadable log entries as lost. Queued runs from uncommitted log entries go on hold.
+// and counts unreadable log entries as lost. Queued runs from uncommitted log entries may not start until a user
+// releases them, because the group may have decided otherwise about them.
 func (s *Store) Leave(ctx context.Context) error {
 	l := s.Log()
 	// The file is in no group, and has nothing left to apply.

@@ -65,12 +65,14 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 				return err
 			}
 			// Writes fail, and an earlier release's file still lacks the index that expiry needs, so remove entries
-			// without it. Unexpired ones may go only if the disk stays full and the file is large enough to matter.
+			// without it. Unexpired ones may go only if the disk stays full and the file exceeds minCeiling, below
+			// which it cannot be the cause.
 			return t.relieve(f.fullDiskLimit.Load() > 0 && f.used(t) > capacity(minCeiling), b)
 		})
 		isBusy = isBusy || more
 		if !isFailing && !more && err == nil {
 			c.expireAt = now.Add(expireEvery)
+			// Do the other periodic chores, such as checking whether a full disk has room again.
 			err = s.afterExpiry(f)
 		}
 	}
@@ -83,7 +85,8 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 	if !isBusy || failure != nil {
 		var hasEvicted bool
 		hasEvicted, err = s.evict(f)
-		// The file has free pages but no adjacent ones, which removing large bodies provides.
+		// The file has free pages but no adjacent ones, which a large write needs. Removing the arguments, results and
+		// output of old runs provides them.
 		if !hasEvicted && f.isFragmented(failure) {
 			hasEvicted, err = f.removeBodies()
 		}
@@ -95,7 +98,8 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 // stepScrub does one step of the scrub, the periodic pass that checks the file and repairs its indexes, and schedules
 // the next. It reports whether that is due at once.
 func (c *maintenance) stepScrub(f *file) (isBusy bool, err error) {
-	// Building a missing usage index must not take the last free pages of a full disk.
+	// If the file lacks the index of how much each owner stores, the scrub builds it. That must not take the last free
+	// pages of a full disk, because nothing could be removed afterwards.
 	if err := f.roomToCount(); err != nil {
 		return false, err
 	}
@@ -132,14 +136,17 @@ func (s *Store) afterExpiry(f *file) error {
 func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	st := f.snapshot()
 	var calls int64
-	// Failed calls are counted in the class routine, along with the events of normal ends.
+	// st.Bytes has the size of each class of entries. Failed calls are in the class routine, along with the events of
+	// normal ends, so there are none if that is empty.
 	if st.Bytes[routine] > 0 {
 		calls = f.callBytes()
 	}
 	share := CallShare(s.limit(f))
 	size, isOfCalls := calls-share+share/16, calls > share
 	// Calls do not count toward the limit of the others. They are subtracted twice from the used size, because their
-	// pages may be half empty. The classes below keyed are the removable ones.
+	// pages may be half empty. Excess returns how much to remove. It gets the limit, the used bytes, the removable
+	// bytes (the classes below keyed, which holds idempotency keys), and the bytes of the events of normal ends, which
+	// may always go.
 	if !isOfCalls {
 		size = Excess(s.limit(f), f.space().used-2*calls, bytesBelowClass(st.Bytes, keyed)-calls, st.Bytes[routine]-calls)
 	}
