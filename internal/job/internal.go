@@ -28,8 +28,8 @@ var hostEndpoints = []string{"start", "condition", "entity", "owned-entity", "pe
 // CheckPublic returns a refusal with [CodeNotAllowed] if one of these endpoints of the actor is only for nodes. Nodes
 // trust each other, so clients must not reach what nodes serve for each other.
 func CheckPublic(actor string, endpoints ...string) error {
-	// A host is the actor named kind:KIND, which starts the entities of that kind. Actors of users may have the same
-	// prefix, so only the host's endpoints are refused.
+	// A host is the actor named kind:KIND, which starts the entities of that kind: one actor for each key, such as a
+	// chat room. Actors of users may have the same prefix, so only the host's endpoints are refused.
 	isOfHost := func(name string) bool { return slices.Contains(hostEndpoints, name) }
 	kind, isHost := strings.CutPrefix(actor, hostPrefix)
 	if i := slices.IndexFunc(endpoints, isOfHost); isHost && i >= 0 {

@@ -59,7 +59,8 @@ type Work struct {
 // the same in a repetition.
 func (w *Work) SetID(id identity.UUID, request journal.Hash, isQueued bool) {
 	w.Request = request
-	// The queue accepts an id only once. Runs that bypass it, as those of entities always do, need an idempotency key.
+	// The queue accepts an id only once. Runs that bypass it need an idempotency key. The runs of entities, the actors
+	// that exist once for each key of a kind, always bypass it.
 	if !isQueued || lease.IsEntity(w.Actor) {
 		w.Key = sha256.Sum256([]byte(id.String()))
 	}
@@ -87,8 +88,8 @@ type candidate struct {
 }
 
 // candidates returns the endpoints that may do w, in the order in which they are tried. If w names none, these are the
-// default endpoint and the one named like the actor. A request for a program falls back to the plain endpoint of the
-// same name if w.Instead can build an argument for that.
+// default endpoint and the one named like the actor. A request for a program falls back to the ordinary endpoint of the
+// same name, which takes one JSON argument, if w.Instead can build that argument.
 func (w *Work) candidates() (all []candidate) {
 	names := []string{w.Endpoint}
 	if w.Endpoint == "" {
@@ -122,8 +123,9 @@ func (w *Work) endpointNames() (names []string) {
 	return names
 }
 
-// specFor returns the request of w for the endpoint c. If w asks for a program but c is a plain endpoint, w.Instead
-// builds the argument. That argument includes the input, so no input is streamed.
+// specFor returns the request of w for the endpoint c. If w asks to run a program with streamed input, but c is an
+// ordinary endpoint that takes one JSON argument, w.Instead builds that. That argument includes the input, so no input
+// is streamed.
 func (w *Work) specFor(ctx context.Context, c candidate) (spec Spec, err error) {
 	spec = w.Spec
 	spec.Endpoint = c.name

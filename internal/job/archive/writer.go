@@ -86,9 +86,10 @@ func (w *Writer) Add(ctx context.Context, source, as string) error {
 	return walk{Writer: w, ctx: ctx, selected: true}.directory(root, as)
 }
 
-// AddMatches adds what the patterns select in root. It leaves out hard links to files of other users than the owner
-// of root: they may have come from anywhere. In place of a link, it adds the target's content, unless the reader gets
-// that under its own name or has sent it. sent is what the reader has sent, and may be nil.
+// AddMatches adds what the patterns select in root. It leaves out hard links to files of other users than the owner of
+// root: they may have come from anywhere. A symbolic link that would dangle for the archive's receiver is replaced by
+// its target's content. The link stays if its target is in the archive too, or is unchanged among sent, the files that
+// the receiver uploaded earlier. sent may be nil.
 func (w *Writer) AddMatches(ctx context.Context, root *os.Root, patterns []Pattern, sent Unpacked) error {
 	top, err := root.Stat(".")
 	if err != nil {

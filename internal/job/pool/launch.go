@@ -178,7 +178,8 @@ func (w *proc) startHint(stderr string) string {
 		launcher = "a launcher must pass descriptors 3 and 4 on to the worker; sudo, ssh, docker run and Python's subprocess close them by default"
 	)
 	isEOF, text := errors.Is(w.failure, io.EOF), strings.ToLower(stderr)
-	// A forked worker certainly speaks the protocol, because its parent said hello.
+	// A forked worker certainly speaks the protocol, because its parent said hello. isImporting marks the parent
+	// itself, while it starts.
 	isForked := w.cfg.Fork && !w.isImporting
 	switch {
 	// Servers send no hello, and a worker with endpoints did send one.

@@ -71,7 +71,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Pool, error) {
 }
 
 // newPool returns a pool without workers. The caller must still set its meter, timer and killCtx, which differ between
-// an ordinary pool and that of an entity. A nil log discards.
+// an ordinary pool and one that serves a single key of a [Keyed]. A nil log discards.
 func newPool(s *settings, group *process.Group, log *slog.Logger) *Pool {
 	p := &Pool{
 		log: cmp.Or(log, slog.New(slog.DiscardHandler)), group: group, closing: make(chan struct{}),
@@ -101,9 +101,9 @@ func (p *Pool) Close(ctx context.Context) error {
 	return err
 }
 
-// endWorkers closes the scheduler, waits until all workers and the processes that forked them are gone, and removes the
-// pool from the journal. It leaves the process group and the meter open, because the entities of a [Keyed] share them.
-// It may be called twice.
+// endWorkers closes the scheduler, waits until all workers and the processes that forked them are gone, and stops
+// reporting the pool's work to the registrars. It leaves the process group and the metrics open, because a [Keyed]
+// shares them among the pools of all its keys. It may be called twice.
 func (p *Pool) endWorkers() {
 	p.mu.Lock()
 	select {
@@ -143,7 +143,8 @@ func (p *Pool) tick() {
 }
 
 // tellSchedulerLocked passes an event to the scheduler, carries out the resulting orders, and sets the timer for the
-// next deadline. If the pool belongs to an entity and has closed, the entity ends too. mu is held.
+// next deadline. A pool may serve an entity, an actor that exists once for each key. If such a pool has closed, that
+// actor ends too. mu is held.
 func (p *Pool) tellSchedulerLocked(in scheduler.Input) {
 	orders := p.scheduler.Step(time.Now(), in)
 	// End the entity before any job returns, so that the next call goes to its next instance.
@@ -170,6 +171,7 @@ func (p *Pool) execute(o scheduler.Order) {
 		p.start(o, j)
 	case scheduler.Run:
 		w.assign(j)
+		// Measuring processor time takes longer than a short job, so it begins only after a delay.
 		p.countCPUAfter(w, cpuDelay)
 	case scheduler.Ask:
 		// Ask the worker to cancel the job. Ending the job's context first gives its output more room, so that a caller
@@ -188,7 +190,8 @@ func (p *Pool) execute(o scheduler.Order) {
 		// j stands for a waiting caller, who may now send its job.
 		j.signal()
 	case scheduler.Tell:
-		// j stands for a caller with a backlog, who is due a status. A reason says why some of its jobs were refused.
+		// j stands for a caller that keeps its waiting jobs itself, and must be told how many the pool will take. A
+		// reason says why some of its jobs were refused.
 		j.endReason = cmp.Or(o.Reason, j.endReason)
 		j.signal()
 	case scheduler.End:
@@ -211,6 +214,7 @@ func (p *Pool) endJob(j *job, why scheduler.Reason) {
 	if j.notify != nil {
 		j.cancelActive()
 	} else if why == scheduler.Refused || why == scheduler.OverShare {
+		// Too many jobs were waiting, either in all (Refused) or from this owner (OverShare).
 		p.count.Refused++
 	}
 	if j.worker != nil {

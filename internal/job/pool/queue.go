@@ -57,8 +57,8 @@ func (p *Pool) joinQueue(j *job, in scheduler.Input) {
 	p.tellSchedulerLocked(in)
 }
 
-// serveBacklog serves a backlog: a caller that holds its waiting jobs itself, and sends one for each invitation. The
-// caller streams how many jobs it has, and gets statuses with the invitations.
+// serveBacklog serves a caller that keeps its waiting jobs itself. Whenever the pool can take a job, it invites the
+// caller to send one. The caller streams how many jobs it has, and gets statuses with the invitations.
 //
 // There are two shortcuts. A demand with Revoke only takes back a job that has no worker yet. And if the caller's only
 // job is invited at once, the pool accepts the invitation in its name, and sends no further status.
@@ -73,6 +73,8 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 		j.backlog = c.Peer().UUID
 		p.joinQueue(j, scheduler.Input{Demand: &d})
 		first, ok := e.status(j)
+		// Only is the identity under which the caller's only job will come. Invitations are numbered from 1, and Last
+		// makes the caller leave the queue once its announced jobs have arrived.
 		isDone := first.Invitations > 0 && d.Only != nil
 		if isDone {
 			p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Updated, Job: j.id, Demand: &spread.Demand{Replies: []spread.Reply{{Invitation: 1, Caller: d.Only}}, Last: true}})
@@ -140,8 +142,9 @@ func (e *Entrance) sendStatuses(j *job, send func(context.Context, spread.Status
 	}
 }
 
-// status returns the status to send to j, a caller that holds a backlog of waiting jobs. ok is false if j has left the
-// queue. If the pool is full or draining, the status carries the error for the refused jobs. The pool's mu is held.
+// status returns the status to send to j, which stands in the queue for a caller that keeps its waiting jobs until the
+// pool asks for them. ok is false if j has left the queue. If the pool is full or draining, the status carries the
+// error for the refused jobs. The pool's mu is held.
 func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	j.takeSignal() // The status has all that was signaled so far.
 	s, ok = e.pool.scheduler.Status(time.Now(), j.id)
@@ -149,7 +152,7 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	switch {
 	case ok && e.isDraining():
 		s.Full = true
-		// Credit is the number of jobs that the caller may send without an invitation.
+		// Credit is the number of jobs that the caller may send without being asked.
 		s.Credit = 0
 		refusal = e.errDraining()
 	case s.Full:
@@ -195,8 +198,8 @@ func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskRe
 	})
 }
 
-// signal wakes the goroutine that serves the waiting caller j, because j is invited or its status changed. It does not
-// block.
+// signal wakes the goroutine that serves the waiting caller j, because the caller may now send a job, or must be told
+// of another change in the queue. It does not block.
 func (j *job) signal() {
 	select {
 	case j.notify <- struct{}{}:
@@ -204,7 +207,8 @@ func (j *job) signal() {
 	}
 }
 
-// takeSignal takes the pending signal of the waiting caller j, and reports whether there was one.
+// takeSignal takes the pending signal of the waiting caller j, and reports whether there was one. A signal says that
+// the caller may send a job, or must be told of another change in the queue.
 func (j *job) takeSignal() bool {
 	select {
 	case <-j.notify:

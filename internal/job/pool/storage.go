@@ -83,6 +83,7 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	// An early error comes from before the job sent any files. isInUse says that other jobs took the room.
 	isFull := s.isFull || e.isEarly && !e.isInUse
 	p.mu.Unlock()
+	// w was to run the program for this job, and never started it.
 	p.removeWorker(w, scheduler.Input{Event: scheduler.Unstored, IsFull: isFull})
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -19,8 +19,8 @@ type cpuStart struct {
 	used time.Duration // What tree had used before.
 }
 
-// countCPUAfter schedules a reading of the processor time of w after d, as the baseline for its jobs, unless a reading
-// is already pending. A timer for each job would slow short jobs. mu is held.
+// countCPUAfter schedules a reading of the processor time of w after d, unless one is already pending. The processor
+// time of a job is what its worker has used since that reading. A timer for each job would slow short jobs. mu is held.
 func (p *Pool) countCPUAfter(w *proc, d time.Duration) {
 	if !w.isCPUDue {
 		w.isCPUDue = true
@@ -65,7 +65,8 @@ func (p *Pool) countCPU(w *proc) {
 // describeWork returns what waits in the pool, and if withJobs is set, what runs.
 //
 // A backlog, a caller with many jobs that may wait at several pools, is listed under its id. Of the other waits only
-// the longest is reported. The pool of an entity leaves out the finished jobs, which are counted for its whole kind.
+// the longest is reported. A pool that serves one key of a [Keyed] (p.entity is set) leaves out the finished jobs,
+// which are counted for all keys together.
 func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,7 +74,7 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	var longest time.Duration // Of the jobs without a backlog.
 	for waiter := range p.scheduler.Waiters() {
 		j, age := p.jobs[waiter.ID], now.Sub(waiter.Since)
-		// A reservation waits on behalf of queued runs, which the registrars already count.
+		// A reservation waits for a worker for runs in the registrars' queue, which are already counted there.
 		if j == nil || j.isReservation {
 			continue
 		}
@@ -103,8 +104,8 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 }
 
 // describe returns the description of the running job j. Memory and processor time are read later, by its Measure
-// function, and only if the job's processes are known. The processor time also needs a baseline, which a very young job
-// lacks. The pool's mu is held.
+// function, and only if the job's processes are known. The processor time counts from a first reading, j.cpu, which a
+// very young job lacks. The pool's mu is held.
 func (j *job) describe() work.Job {
 	state, _ := cluster.Current(j.ctx)
 	start := j.cpu.Load()
@@ -112,7 +113,7 @@ func (j *job) describe() work.Job {
 	if start != nil {
 		tree = start.tree
 	} else if j.program == nil { // The tree of a program is set without the lock.
-		// Only a worker's tree may be read here. That of a plain program is set without the lock.
+		// Only a long-lived worker's processes are safe to read here, not those of a program started for one job.
 		tree = j.worker.tree
 	}
 	d := work.Job{Context: state.Context, Opener: state.Peer, Endpoint: j.endpoint, Since: j.began, IsShared: j.isShared}
@@ -120,7 +121,8 @@ func (j *job) describe() work.Job {
 		return d
 	}
 	d.Measure = func(d *work.Job) {
-		// With the limit 0, shared pages always count once. After an error, zero stands for unknown.
+		// Memory counts shared pages only once if the total exceeds its argument, so 0 makes it always do that. After
+		// an error, zero stands for unknown.
 		d.Memory, _ = tree.Memory(0)
 		if start == nil {
 			return
@@ -132,8 +134,8 @@ func (j *job) describe() work.Job {
 	return d
 }
 
-// describeWork sums up the waiting jobs of all entities, including those in their mailboxes, and reports the longest
-// wait. If withJobs is set, it also lists the running jobs.
+// describeWork sums up the waiting jobs of all keys, each of which has its own worker. It includes the calls that still
+// wait in a key's mailbox, and reports the longest wait. If withJobs is set, it also lists the running jobs.
 func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -146,7 +148,8 @@ func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
 		}
 	}
 	sum.Waits = []work.Wait{{Age: work.LongestWait(sum.Waits)}}
-	// These are the counts of finished jobs. The pool itself declares no endpoints, so only used ones are listed.
+	// These are the counts of finished jobs. k has no declared endpoints to pass, so only those that had a job are
+	// listed.
 	sum.Ends = k.meter.tally.read(nil)
 	return sum
 }

@@ -79,8 +79,8 @@ func (f *follower) follow(ctx context.Context) (End, error) {
 }
 
 // attached records the state of the run, and passes it to the reader. If the reader still lacks the output of an
-// earlier attempt, it returns errOtherAttempt instead. After this call, a failed attach is repeated elsewhere only if
-// the run was still queued, and the reader itself did not fail.
+// earlier attempt, it returns errOtherAttempt instead. A run that is still queued may yet move to another node. Only
+// then, and if the reader itself did not fail, does mayReattach allow a search for the run after a failed read.
 func (f *follower) attached(now journal.Run) error {
 	f.run = now
 	if f.attempt < attemptOf(&now) {
@@ -95,6 +95,7 @@ func (f *follower) attached(now journal.Run) error {
 // that does not follow gets the current state as its end at once. If the client of a gateway leaves during the wait,
 // the dispatcher is told, because it cancels runs that stay unattended.
 func (f *follower) inQueue(ctx context.Context) (_ *End, err error) {
+	// Tell the reader the run's state, and flush it below, before a wait that may be long.
 	if err := f.attached(f.run); err != nil || f.view.NoFollow {
 		return &End{Run: f.run}, err
 	}
@@ -191,19 +192,22 @@ func (f *follower) awaitNode(ctx context.Context) (err error) {
 }
 
 // catchUp brings a reader that is behind to the current attempt of the run. For each attempt in between, it replays the
-// output that the reader wants and lacks, and reports the retry. A Tail applies only to the first of these attempts.
+// output that the reader wants and lacks, and reports the retry. A request for the last lines (Tail) applies only to
+// the first of these attempts.
 func (f *follower) catchUp(ctx context.Context) error {
 	// The reader must get the run's state before any output. It ignores repeats.
 	if err := f.reader.Attached(f.run); err != nil {
 		return err
 	}
+	// The reader gets the run with each retry, and its decoded times may be in the local zone.
 	f.run.InUTC()
 	for i, a := range f.run.Earlier() {
 		if a.Number < f.attempt {
 			continue
 		}
-		// a.Frames is the number of the attempt's last frame. It does not count what a function printed, so a reader of
-		// that text (Logs) always gets a replay.
+		// Frames of output are numbered across attempts. After is the last that the reader has, and a.Frames is the
+		// attempt's last. That number does not count what a function printed, so a reader of that text (Logs) always
+		// gets a replay.
 		if !f.view.OnlyEnd && (a.Frames > f.view.After || f.view.Logs) {
 			if _, err := f.replayAttempt(ctx, f.run, a.Number, f.view, f.reader); err != nil {
 				return err

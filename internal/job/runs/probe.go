@@ -31,11 +31,13 @@ func Probe(ctx context.Context, p *cluster.Portal) (Endpoints, bool) {
 	return Endpoints(names), true
 }
 
-// Check returns an error that matches [cluster.ErrNoEndpoint] if e lacks the endpoint.
+// Check returns an error that matches [cluster.ErrNoEndpoint] if e lacks the endpoint. e is a text with the names of
+// the actor's endpoints, each in quotes.
 func (e Endpoints) Check(actor, endpoint string) error {
 	if strings.Contains(string(e), `"`+endpoint+`"`) {
 		return nil
 	}
-	// This text differs from the actor's own refusal, which would say that a manager lacks its endpoint.
+	// The text must differ from that of a refused call. Otherwise a client would conclude that the missing endpoint is
+	// the one that it called to start the run.
 	return fmt.Errorf("%w: actor %q declares %s, but not %q", cluster.ErrNoEndpoint, actor, e, endpoint)
 }

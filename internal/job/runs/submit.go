@@ -22,7 +22,8 @@ import (
 // [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run has the
 // [job.Spec.Key], Queue returns that one.
 //
-// The queue knows no entities, so Queue starts the run of one as [Starter.Start] does.
+// The runs of an entity, an actor that exists once for each key, bypass the queue. Queue starts them as [Starter.Start]
+// does.
 func (s Starter) Queue(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
 	// Clients must not reach the endpoints that are reserved for nodes.
 	if err := job.CheckPublic(name, spec.Wanted()); err != nil {
@@ -46,8 +47,9 @@ type queuedStart struct {
 
 // try sends the run to the queue once.
 //
-// An earlier request may have claimed the key and died before it queued its run. If the wait for that run is in vain,
-// the next try adopts its id. That is safe, because the queue accepts an id only once.
+// An earlier request may have reserved the idempotency key for its run, and died before it queued that run. If the run
+// does not appear in time, the next try queues it under the reserved id, q.adopted. That is safe, because the queue
+// accepts an id only once.
 func (q *queuedStart) try(ctx context.Context, s Starter) (TryResult, error) {
 	hasAdopted := q.adopted != identity.UUID{}
 	if hasAdopted {
@@ -64,7 +66,8 @@ func (q *queuedStart) try(ctx context.Context, s Starter) (TryResult, error) {
 	// This wait for the key is over. A later try gets the full time again, and uses the caller's id.
 	q.key.restart()
 	q.adopted = identity.UUID{}
-	// Adopt only a claim for the same request that has neither a stored run nor a node that would start one.
+	// Holder is the key's reservation. Take its id only if it is for the same request, its run is not stored, and no
+	// node would start that run. If this try already used such an id, its result stands.
 	mayAdopt := !hasAdopted && isBareClaim(answer.Holder) && answer.Holder.Request == q.key.spec.Request
 	switch {
 	case err != nil && mayAdopt:
@@ -83,8 +86,8 @@ func isPermanent(err error) bool {
 	return errors.Is(err, ErrKeyReused) || errors.Is(err, cluster.ErrMisuse) || errors.Is(err, cluster.ErrNoEndpoint)
 }
 
-// startAtEntity starts a run directly on the entity name, because the queue knows no entities. It refuses options that
-// only the queue can provide.
+// startAtEntity starts a run directly on the entity name. An entity is an actor that exists once for each key, such as
+// a chat room, and its runs bypass the queue. It refuses options that only the queue can provide.
 func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	if spec.NeedsQueue() {
 		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits, and also retries, times, unique and after"
@@ -125,9 +128,9 @@ func (s Starter) tryQueue(ctx context.Context, name string, spec job.Spec) (star
 	return started, err
 }
 
-// queueThroughNode asks a manager to check a run against a live actor with that name, and to add the run to the queue.
-// It tries the actors' own nodes first. It moves on only after a clear refusal, and returns an [*UnconfirmedError] if
-// an answer is lost.
+// queueThroughNode asks a manager, the service that looks after a node's runs, to check a run against a live actor with
+// that name, and to add the run to the queue. It tries the actors' own nodes first. It moves on only after a clear
+// refusal, and returns an [*UnconfirmedError] if an answer is lost.
 func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	me, _ := cluster.Self(ctx)
 	actors, err := s.Node.QueryAll(ctx, name)
@@ -155,7 +158,8 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 		// The manager is busy or draining. That may pass, so it overrides earlier refusals.
 		case errors.As(own, new(*refusalError)):
 			refusal = own
-		// The run asks for a lease, which this manager cannot enforce for the actor.
+		// The run asks to be killed if its node is cut off from the registrars, which this manager cannot enforce for
+		// the actor.
 		case refusesLease(manager, err):
 			refusal = cmp.Or(refusal, own)
 		case job.IsNotAllowed(err), errors.Is(err, cluster.ErrNoEndpoint): // Another actor of the name may differ.

@@ -92,7 +92,7 @@ type job struct {
 // Step handles an event and returns the orders that follow. They are valid until the next step.
 //
 // After any event, Step checks all deadlines and hands out free workers. The queue is trimmed last, so that a job that
-// can start is never refused. With Once, no worker is replaced, so the machine closes when none serves.
+// can start is never refused. With the setting Once, no worker is replaced, so the machine closes when none serves.
 func (m *Machine) Step(now time.Time, in Input) []Order {
 	m.now, m.orders = now, m.orders[:0]
 	// Zero means that the event concerns no worker. Events about a worker that is already gone are ignored.
@@ -108,8 +108,10 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 	if m.current.Once && !m.closed && !m.isServing() {
 		m.close()
 	}
+	// A pool that starts a process for each job pauses after failed starts. Let it try again when the pause is over.
 	m.endStartPause()
 	m.dispatch()
+	// A slot that keeps failing the jobs of only one owner may still serve other owners.
 	m.dispatchToSuspects()
 	// Find workers for the work that running jobs wait for.
 	m.serveLoans()
@@ -120,6 +122,7 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 
 // handle handles an event that is not about a worker.
 func (m *Machine) handle(in Input) {
+	// The owner is needed again when the job gets a worker.
 	if in.Event == Submitted {
 		m.owners[in.Job] = in.Caller.Owner
 	}
@@ -129,10 +132,11 @@ func (m *Machine) handle(in Input) {
 	switch in.Event {
 	case Borrowed:
 		m.borrow(in)
-	// A job arrives, or a caller lines up to send its job when invited.
+	// A job arrives, or a caller lines up to send its job once the pool has a worker for it.
 	case Submitted, Joined:
 		m.submit(in)
-	// An invited caller confirms that it sends its job. If the job is already here, the caller's own entry ends.
+	// A caller that was offered a worker confirms that it sends its job. If the job is already here, the caller's own
+	// entry ends.
 	case Confirmed:
 		if m.queue.ConfirmFor(in.Job, in.Caller.ID) {
 			m.end(in.Job, Done)
@@ -152,6 +156,7 @@ func (m *Machine) handle(in Input) {
 	// The files of a job were stored, so the disk has room.
 	case Stored:
 		m.current.resetStorageFailures()
+	// The settings of a pending reload are no longer wanted.
 	case Aborted:
 		m.abortReload()
 	case Closed:
@@ -207,8 +212,8 @@ func (m *Machine) handleLiveWorker(w *worker, in Input) {
 // answer handles a worker's report that a job ended, which also proves that the worker is responsive. A worker above
 // MaxMemory is then replaced.
 //
-// A canceled job that left threads or processes running (Dirty) does not end yet. It becomes overdue at once, unless
-// the worker will report the end of its cleanup (Settling).
+// A canceled job that left threads or processes running (Dirty) does not end yet. Its deadline moves to now, so that
+// the pool goes on to stop the worker, unless the worker will report the end of its cleanup (Settling).
 func (m *Machine) answer(w *worker, in Input) {
 	i := w.find(in.Job)
 	// Ignore an answer about a job that w does not have.
@@ -233,18 +238,21 @@ func (m *Machine) answer(w *worker, in Input) {
 		m.recordOutcome(w, in.Outcome, j)
 	}
 	w.jobs = slices.Delete(w.jobs, i, i+1)
+	// turn is a counter that orders the workers by their latest use.
 	w.lastUsedAt, w.turn = m.now, m.nextTurn()
+	// A finished job shows that the program works, so earlier failed starts are forgotten.
 	w.gen.resetStartBackoff(w.slot)
 	if limit := w.gen.MaxMemory; limit > 0 && in.Memory > limit {
 		w.retiring = Recycled
 	}
+	// If jobs keep failing after a cancel, the cancel may have broken the worker, which is then replaced.
 	m.assessCancelDamage(w, in, j.canceled)
 }
 
-// supervise enforces the deadlines of w after each event. A busy worker is stopped for an overdue cancel, or if it is
-// damaged and its concurrent jobs have had their time to drain. An idle worker is stopped if it is due for replacement,
-// or a reload needs its slot. The idle timeout applies only while no job waits, except to a further worker, which never
-// serves the queue.
+// supervise enforces the deadlines of w after each event. A busy worker is stopped if a canceled job does not end in
+// time, or if a cancel broke the worker and its other jobs have had their time to finish. An idle worker is stopped if
+// it is due for replacement, or a reload needs its slot (yielding). The idle timeout applies only while no job waits,
+// except to an extra worker for nested calls (isFurther), which never serves the queue.
 //
 // A worker that was silent for too long gets a ping, and is stopped if it does not answer in time.
 func (m *Machine) supervise(w *worker) {
@@ -260,6 +268,7 @@ func (m *Machine) supervise(w *worker) {
 		if w.state < stopping && m.isPast(w.stopAt) && w.gen.Concurrency > 1 {
 			m.stop(w, Damaged, 0)
 		}
+	// Jobs have failed after a cancel, which may have broken the worker.
 	case w.mayBeDamaged:
 		m.stop(w, Damaged, 0)
 	case w.retiring != 0:
@@ -295,8 +304,9 @@ func (w *worker) idleDeadline() time.Time {
 // pingDeadline returns when w gets a ping or must have answered it, or the zero time.
 //
 // A busy worker is pinged only with PingBusy, because a job may block it for good reasons. A worker that is reserved
-// for a loan is not pinged, because it could take no job until it answered.
+// for work that a running job waits for is not pinged, because it could take no job until it answered.
 func (w *worker) pingDeadline() time.Time {
+	// pingable says that the worker has declared that it answers pings. An interval of zero turns them off.
 	getsPings := w.state == ready && w.pingable && w.gen.PingInterval != 0
 	isTooBusy := len(w.jobs) > 0 && !w.gen.PingBusy
 	switch {
@@ -372,6 +382,7 @@ func (m *Machine) close() {
 	m.endAllWaiting(PoolClosed)
 	for _, w := range m.workers {
 		if w.state < stopping {
+			// The 0 says that no job is to blame.
 			m.stop(w, Closing, 0)
 		}
 	}
@@ -389,10 +400,13 @@ func (m *Machine) Wake() (at time.Time) {
 	for _, w := range m.workers {
 		consider(w.idleDeadline())
 		consider(w.pingDeadline())
+		// stopAt is when a worker that a cancel broke is stopped, even if it still has jobs.
 		consider(w.stopAt)
 		for _, j := range w.jobs {
 			// The deadlines of a cancel decide when to stop the worker, so they do not matter once it is stopping.
 			if j.canceled && w.state == ready {
+				// These are the times by which the canceled job, the worker's other jobs, and the job's cleanup must
+				// end.
 				consider(j.deadline)
 				consider(w.drainDeadline(j))
 				consider(w.settleDeadline(j))
@@ -410,6 +424,7 @@ func (m *Machine) Wake() (at time.Time) {
 	}
 	consider(g.backoff.until)
 	consider(m.queue.Wake())
+	// Requests for workers for nested calls have deadlines of their own.
 	m.wakeForLoans(consider)
 	return at
 }

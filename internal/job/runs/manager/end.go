@@ -51,17 +51,19 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
 }
 
-// enterFinalState does what the new state of r requires. A dropped start leaves no trace but the error for its client, a
-// returned run goes back to the queue, and any other run gets its outcome. m.mu is held.
+// enterFinalState does what the new state of r requires. A run that never began is either dropped, which leaves no
+// trace but the error for its client, or returned to the queue. Any other run gets its outcome. m.mu is held.
 func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
 	switch r.state {
 	case dropped:
 		r.err = err
+		// Remove the run from the node's file of begun runs, and stop renewing its lease.
 		m.outbox.withdraw(r.id)
 		m.forget(r)
 	case returned:
 		m.consumer.giveBack(r.id, r.assignment)
 		m.forget(r)
+		// Tell the readers of the output that the run waits in the queue again.
 		r.leaveNode()
 		if r.mayRetry() {
 			// A cancel may be waiting for the decision about a retry, which a returned run never gets.

@@ -75,7 +75,8 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 		if c.isClosed.Load() || len(c.reservers) >= maxReservers {
 			return
 		}
-		// The pool is still starting, so a run would get neither its defaults nor a lease.
+		// The pool is still starting, so a run would get neither the pool's default options nor its lease, the time
+		// after which the run is killed if the node is cut off from the registrars.
 		if c.actors.isSpawning != nil && c.actors.isSpawning(o.Actor.Name) {
 			return
 		}
@@ -100,7 +101,8 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 		worker.Release()
 		return
 	}
-	// This reserver never runs. It only describes the one reservation, as if exactly that run had been offered.
+	// A reserver normally finds workers for the runs that the queue offers. This one is never started. It only holds
+	// the actor and the run that the request to the queue must name.
 	s := &reserver{
 		consumer: c, key: offerKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: c.node.Portal(actor), pool: p,
 		lentTo: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
@@ -113,9 +115,9 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 // isLent reports whether r holds a worker that a waiting job lends to one specific run.
 func (r *reserver) isLent() bool { return r.lentTo != identity.UUID{} }
 
-// run reserves one worker after another while the dispatcher offers runs, and passes each to the consumer. It pauses
-// after a failure, unless the offer merely expired. It first fetches pending cancels, so that these cannot hit runs
-// that were queued later.
+// run reserves one worker after another while the dispatcher offers runs, and passes each to r.consumer, which asks the
+// dispatcher for a run for it. It pauses after a failure, unless the offer merely expired. It first fetches pending
+// cancels, so that these cannot hit runs that were queued later.
 func (r *reserver) run() {
 	defer r.stop()
 	r.consumer.fetchCancels(r.ctx)

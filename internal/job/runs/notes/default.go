@@ -12,8 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 )
 
-// DefaultPath returns the directory below root for the nodes that have this key. It creates only root, and removes the
-// notes below it that have been abandoned for 30 days.
+// DefaultPath returns the directory below root in which a node records its runs. Nodes that pass the same key get the
+// same directory, so a restarted node finds its records. DefaultPath creates only root. In the directories of other
+// keys, it removes the files that have been abandoned for 30 days.
 func DefaultPath(root string, key ...string) (string, error) {
 	if err := statedir.MakePrivate(root); err != nil {
 		return "", err
@@ -30,12 +31,13 @@ func DefaultPath(root string, key ...string) (string, error) {
 	return filepath.Join(root, own), err
 }
 
-// prune removes the abandoned notes in dir, and dir if it is then empty. What it cannot remove does no harm.
+// prune removes the files in dir in which nodes recorded their runs, if they have long been unchanged and no live node
+// has them locked. It also removes dir if that is then empty. What it cannot remove does no harm.
 func prune(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		// Contains also matches drafts, whose names go on after the suffix.
+		// Contains also matches the temporary files of interrupted writes, whose names go on after the suffix.
 		isNotes := e.Type().IsRegular() && strings.Contains(e.Name(), suffix)
 		if isNotes && isOld(e) && isFree(path) {
 			_ = os.Remove(path)

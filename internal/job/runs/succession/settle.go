@@ -16,9 +16,10 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// settle reports to the store what the notes of the earlier instance p prove. It delivers the ends, returns the runs
-// that never began, and declares p gone, which makes its other runs lost. If p may be alive, only the ends are
-// delivered. If processes of p may be left, p is not declared gone, and its notes stay.
+// settle tells the store what became of the runs of p, an earlier instance of the node. It relies on p's notes: the
+// file in which p recorded the runs that it began, and their outcomes. It stores those outcomes, requeues the runs that
+// never began, and declares p gone, which makes its other runs lost. If p may be alive, it only stores the outcomes. If
+// processes of p may be left, p is not declared gone, and its file stays.
 //
 // self is the node that reports. After an error, the call must be repeated.
 func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
@@ -47,6 +48,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 	if err := p.returnUnbegun(ctx, q); err != nil {
 		return fmt.Errorf("return the runs that it has not begun: %w", err)
 	}
+	// killErr is the result of the attempt to kill the processes that p left behind.
 	switch {
 	// Retrying cannot help, but the notes stay: after a reboot they prove that the processes are gone.
 	case errors.Is(p.killErr, process.ErrCannotTell):
@@ -60,9 +62,9 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 	return s.reportGone(ctx, q, self, p)
 }
 
-// recognize checks whether p belonged to this cluster, although its address, keys or realm differed. The proof is a run
-// from its notes that the store has on that very instance. The id alone is not enough, because a client may use one id
-// in two clusters (S5).
+// recognize checks whether p, an earlier instance of the node, belonged to this cluster, although its address, keys or
+// realm differed. The proof is a run that p recorded on disk, and that the store has on that very instance. The id
+// alone is not enough, because a client may use one id in two clusters (rule S5 of this package).
 func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 	if !p.MayBeOfOtherCluster {
 		return nil
@@ -85,8 +87,9 @@ func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 	return nil
 }
 
-// returnUnbegun returns to the queue the runs that were assigned to p, but are not in its notes. A run is noted before
-// it begins, so these never began. Incomplete notes cannot prove that, and nothing is returned then (S3).
+// returnUnbegun requeues the runs that were assigned to p, an earlier instance of the node, but never began. A node
+// records each run on disk before it begins, so these are the runs that p's file lacks. An incomplete file proves
+// nothing, and no run is requeued then (rule S3 of this package).
 func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error {
 	if !p.IsComplete {
 		return nil
@@ -110,8 +113,9 @@ func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error 
 	return nil
 }
 
-// reportGone makes the open runs of p lost, and removes its notes. If p still answers after what seemed a reboot, this
-// machine is a clone, and only the notes go.
+// reportGone declares p, an earlier instance of the node, dead, which makes its unfinished runs lost. It then removes
+// the file in which p recorded its runs. If p still answers after what seemed a reboot, this machine is a clone of p's,
+// and only the file is removed.
 func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
 	lost, err := q.ReportGone(ctx, queue.Gone{Node: p.Node, By: self})
 	if queue.IsRefused(err, queue.StillAnswers) && p.Fate == notes.Rebooted {
@@ -135,11 +139,12 @@ func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identi
 	return nil
 }
 
-// unqueued returns an end for each open run of p that was not queued, because the store may never have heard of it. These
-// records are partial, so they replace no end that p has reported.
+// unqueued returns a record in the state lost for each unfinished run that the dead node p started without the queue,
+// because the store may never have heard of it. The records are marked as partial, so they replace no outcome that p
+// has reported.
 func (p *predecessor) unqueued() (ends []journal.RunRecord) {
 	for _, record := range p.Begun {
-		// A run from the queue is noted without a record.
+		// For a run from the queue, p saved only the id.
 		if record == nil {
 			continue
 		}
@@ -153,7 +158,8 @@ func (p *predecessor) unqueued() (ends []journal.RunRecord) {
 	return ends
 }
 
-// discard removes the notes of p, unless another machine or cluster may need them. A failure is only logged.
+// discard removes the file in which p, an earlier instance of the node, recorded its runs. The file stays if it may
+// belong to another machine or cluster, which may still need it. A failure is only logged.
 func (s *Successor) discard(p *predecessor) {
 	if err := p.Discard(); err != nil {
 		// Log: The store has all that is in them, so they only take room. Check the permissions of the state directory.
