@@ -76,7 +76,8 @@ func (r *registrar) takeOver(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("take over the history: %w", err)
 	}
-	// If no server confirms the deletion, the callback puts the waiting runs on hold instead.
+	// If no server confirms the deletion, the callback keeps the waiting runs from starting until an operator releases
+	// them.
 	if err := c.Discard(ctx, func(why error) error { return r.holdQueue(ctx, why) }); err != nil {
 		return fmt.Errorf("take over the history: %w", err)
 	}
@@ -99,7 +100,7 @@ func (r *registrar) holdQueue(ctx context.Context, why error) error {
 // is still open may change, and is not sent. The cluster has no registrar meanwhile, so only a history with runs gets
 // the long timeout. handOver gives up when Config.Abort is closed, and only logs a failure.
 func (r *registrar) handOver(ctx context.Context) {
-	// No handover is configured, or the start failed before the takeover.
+	// No handover is configured, or the start failed before it had fetched the previous registrar's history.
 	if r.handover == nil {
 		return
 	}
@@ -125,6 +126,7 @@ func (r *registrar) handOver(ctx context.Context) {
 	if r.history == nil || r.isHistoryClosed.Load() {
 		r.handover.Timeout = sendTimeout
 		if store.DirHasRuns(r.cfg.StateDir) {
+			// This is long enough for a lagging DNS cache to learn the server's address.
 			r.handover.Timeout = handover.DNSTimeout
 		}
 		err = r.handover.Send(ctx)

@@ -46,8 +46,8 @@ func (r *registrar) startHistory() (err error) {
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
 	})
-	// A default state directory may be left from a larger cluster. If no runs wait in it, the registrar may serve alone
-	// at once, without waiting for the others.
+	// If the user named no state directory, the default one may be left from a larger cluster. beganIdle records that
+	// no runs wait in it, so that the registrar may serve alone at once, without waiting for the others.
 	r.beganIdle.Store(r.hasDefaultDir && !r.history.HasUnbegun())
 	r.journal, err = journal.Collect(journal.CollectorConfig{Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger, History: r.history})
 	if err != nil {
@@ -101,10 +101,13 @@ func (r *registrar) group() history.Group {
 	return r.alone(g, time.Since(r.started))
 }
 
-// alone adjusts g for a registrar that started age ago and never met another. Without addresses to join, a registrar in
-// a default directory may serve alone: at once if no runs were waiting, and otherwise after returnTimeout. With such
-// addresses, it counts as one of at least two, and so has no majority. The exception is the sole voter in a default
-// directory, after joinTimeout.
+// alone adjusts g, the registrars among which a majority is needed, for one that started age ago and never met another.
+//
+// Without addresses to join, it may serve alone if the user named no state directory (hasDefaultDir). It does so at
+// once if no runs were waiting, and otherwise gives the registrars of its last start returnTimeout to come back.
+//
+// With addresses to join, it counts as one of at least two, and so has no majority. But if it uses the default
+// directory and is configured as the only voter, it waits for the others only until joinTimeout.
 func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 	switch {
 	case len(r.cfg.Join) == 0:

@@ -39,7 +39,8 @@ type reader struct {
 
 // await handles a long poll for the start of a run. If the run is still queued, the call is parked until that changes
 // or the poll times out; clearing c.reply suppresses the immediate answer. A call is not parked if too many are, or if
-// it only reports that the client left. An attached client also keeps the run from being canceled as unattended.
+// it only reports that the client left (r.Left is not zero). If the client reads the run's output (r.Attached), its
+// poll also restarts the timeout after which a run without clients is canceled.
 //
 // Nodes send an Await without a run to learn whether a client's gateway is up, so the refusal includes that fact.
 func (rt *readerTable) await(c *call, r *queue.Await) {
@@ -68,8 +69,9 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 	}
 }
 
-// wake answers the long polls for the runs that stopped waiting in this round. During maintenance, it also answers the
-// polls that timed out. Their answer has no run, so their clients ask again.
+// wake answers the long polls for the runs that stopped waiting in the dispatcher's current transaction. If the
+// periodic maintenance is due, it also answers the polls that timed out. Their answer has no run, so their clients ask
+// again.
 func (rt *readerTable) wake(isMaintenanceDue bool) {
 	for id, e := range rt.round.writes {
 		if len(rt.parked[id]) > 0 && !e.IsWaiting() {

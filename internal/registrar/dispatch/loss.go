@@ -41,22 +41,24 @@ func newLossMonitor(rd *round, o *order.Machine, d *detector.Machine, assigned *
 	return &lossMonitor{round: rd, order: o, detector: d, assigned: assigned}
 }
 
-// watch gives the failure detector the lease and the timeout of the open run r, as just read from the store. If r is
-// not known to have started, its node may still start it within BeginWithin, so the timeout counts from then.
+// watch gives the failure detector the limits of the unfinished run r, as just read from the store: its lease
+// (LostAfter), which its node must keep renewing, and its timeout (KilledAfter). If r is not known to have started, its
+// node may still start it within BeginWithin, so the timeout counts from then.
 func (lm *lossMonitor) watch(r *journal.Run) {
 	// Attempt counts from 1, but is 0 for a run without retries. Retry counts from 0.
 	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
 		run.BeginsWithin = queue.BeginWithin
 	}
-	// The round may have begun before r was stored. Counting from then would end the lease too early.
+	// The detector's clock may last have been advanced before r was stored. Counting from then would end the lease too
+	// early.
 	lm.detector.Advance(time.Now())
 	lm.detector.Watch(run)
 }
 
-// renew extends the leases that nodes ask for in calls. If the store or this round shows that an attempt is over, the
-// answer says so instead, and the node must stop the work (Q11). The same holds for a canceled run if the node asks
-// before starting it (IsLate).
+// renew extends the leases that nodes ask for in calls. A run whose lease expires is declared lost. If the store or an
+// uncommitted write shows that an attempt is over, the answer says so instead, and the node must stop the work (rule
+// Q11 of this package). The same holds for a canceled run if the node asks before starting it (IsLate).
 func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
 	var named []identity.UUID
 	for _, x := range callsOf[*queue.Exchange](calls) {
@@ -101,8 +103,9 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 	return isRetriedElsewhere && !e.Restored
 }
 
-// loseOverdue ends the attempts that the failure detector has given up, as many as fit into the round. Before that, runs
-// of a node that has been silent for exemptAfter stop counting for the limits of their batches, so that these go on.
+// loseOverdue ends the attempts that the failure detector has given up, as many as fit into the round, the dispatcher's
+// current transaction. It ends at most maxLostAtOnce, and leaves the others to later calls. Before that, runs of a node
+// that has been silent for exemptAfter stop counting for the concurrency limits of their batches, so that these go on.
 func (s *queueState) loseOverdue(ctx context.Context) error {
 	for id, a := range s.assigned.all() {
 		silentFor, _ := s.detector.SilentFor(a.run.Node.UUID)
@@ -170,9 +173,9 @@ func lossReason(r *journal.Run, cause detector.Cause) string {
 func (lm *lossMonitor) adopt(n *store.Note) { lm.checkpoints = append(lm.checkpoints, n) }
 
 // loadCheckpoint tells the failure detector how long runs had worked, and nodes had been silent, under earlier leaders.
-// Without a readable checkpoint, these times start at zero, which only delays a loss.
+// Without a readable checkpoint, these times start at zero, so runs on dead nodes only take longer to be declared lost.
 func (lm *lossMonitor) loadCheckpoint() {
-	// Merged stores can have several checkpoints. Use the newest.
+	// A store that was merged from several can have a checkpoint from each. Use the newest.
 	slices.SortFunc(lm.checkpoints, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
 	var p detector.Checkpoint
 	if len(lm.checkpoints) > 0 && queue.Unmarshal(lm.checkpoints[0].Data, &p) == nil {
@@ -181,7 +184,7 @@ func (lm *lossMonitor) loadCheckpoint() {
 }
 
 // saveCheckpoint stores how long runs have been running, and nodes have been silent. Otherwise each change of leader
-// would restart these times, and a long timeout might never pass. It overwrites one earlier note and deletes the
+// would restart these times, and a long timeout might never pass. It overwrites one earlier checkpoint and deletes the
 // others. If there is nothing to record, it deletes them all.
 func (lm *lossMonitor) saveCheckpoint() {
 	obsolete := lm.checkpoints
@@ -192,6 +195,7 @@ func (lm *lossMonitor) saveCheckpoint() {
 		if len(obsolete) > 0 {
 			old, obsolete = obsolete[0], obsolete[1:]
 		}
+		// adopt puts the stored checkpoint into lm.checkpoints, so that the next save overwrites it.
 		lm.adopt(lm.round.writeNote(old, store.NoteCheckpoint, queue.Marshal(checkpoint)))
 	}
 	for _, n := range obsolete {

@@ -80,8 +80,8 @@ func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.An
 	return refused
 }
 
-// recount reads from the store how much room the waiting runs take. It also registers the stored parts of large
-// requests again, so that those which no run uses expire.
+// recount reads from the store how much room the waiting runs take. A large request is stored in parts, separately from
+// its run. recount registers these again with adoptNote, so that those which no run uses expire.
 func (s *queueState) recount(ctx context.Context) error {
 	s.usage, s.maintenance.mustRecount = newUsage(), false
 	return s.readOpen(ctx, func(e *store.Entry) {

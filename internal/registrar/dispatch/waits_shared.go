@@ -68,9 +68,10 @@ func (w *sharedWaits) forget(t target) {
 	delete(w.lineage, t)
 }
 
-// endOfTree returns the outcome of the tree t, whose root is over, or nil if it is unfinished. The tree includes shared
-// runs: existing runs that its jobs got in place of new ones. A failure of the tree's own runs takes precedence over
-// theirs. A tree with too many shared runs counts as lost, because asking again cannot help.
+// endOfTree returns the outcome of the tree t, which is the finished run root with all its descendants. It returns nil
+// if the tree is unfinished. The tree includes shared runs: existing runs that its jobs got in place of new ones. A
+// failure of the tree's own runs takes precedence over theirs. A tree with too many shared runs counts as lost, because
+// asking again cannot help.
 //
 // If all open shared runs wait for t in turn, endOfTree breaks the deadlock: the runs that hold them up go on with the
 // outcome so far, while the other dependents of t keep waiting.
@@ -106,7 +107,8 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 	if !isOpen {
 		return end, nil
 	}
-	// inCycle has the dependents of t that hold up the shared runs.
+	// inCycle has the runs that wait for t and thereby hold up the shared runs. Their wait ends with the outcome so
+	// far.
 	wt.resolve(t, inCycle, end)
 	// This is nil, for unfinished, unless the tree was canceled: then it does not wait for shared runs.
 	return wt.markers.outcomeOfTree(root), nil
@@ -133,7 +135,8 @@ func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
 	}
 }
 
-// openInShared returns how many runs of a followed tree are open, including its root.
+// openInShared returns how many of the run root and its descendants are unfinished. root is an existing run that a job
+// of owner got in place of a new one. wt.ancestry counts only the descendants.
 func (wt *waitTable) openInShared(root identity.UUID, owner string) int {
 	open := wt.ancestry.Open(tree.Root{ID: root, Owner: owner})
 	if wt.shared.isRootOpen[root] {
@@ -142,9 +145,10 @@ func (wt *waitTable) openInShared(root identity.UUID, owner string) int {
 	return open
 }
 
-// checkShared decides from memory whether the tree t must keep waiting for runs that it shares with other trees. It
-// must if a shared tree has more open runs than are blocked by t itself, because those can still finish. Otherwise
-// inCycle has the runs that wait for t and thereby block the shared runs. A canceled tree never waits for shared runs.
+// checkShared decides from memory whether the tree t, a run with its descendants, must keep waiting for shared trees:
+// those of the existing runs that its jobs got in place of new ones. It must if a shared tree has more unfinished runs
+// than are blocked by t itself, because those can still finish. Otherwise inCycle has the runs that wait for t and
+// thereby block the shared runs. A canceled tree never waits for shared runs.
 func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bool) {
 	w := &wt.shared
 	// roots has the open shared trees of t. findTree looks for a stored cancel of t or of an ancestor.
@@ -159,12 +163,14 @@ func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bo
 }
 
 // blockedBy finds the runs that directly or indirectly wait for the tree t. blocked counts them by tree: each run
-// counts for itself and for all of its ancestors. causes has the direct dependents of t through which the search
-// reached a tree that t shares, which is a cycle. Dependents are visited in id order, so the result is repeatable.
+// counts for itself and for all of its ancestors. t in turn waits for the trees of the existing runs that its jobs got
+// in place of new ones. causes has the runs that wait directly for t and block such a tree, which is a deadlock. The
+// waiting runs are visited in id order, so the result is repeatable.
 func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
 	blocked = make(map[identity.UUID]int)
 	b := wt.newBlockedSearch(t.owner)
-	// The walk must not expand t itself. Its dependents are added one by one, to tell which of them are causes.
+	// The walk must not expand t itself. The runs that wait for it are added one by one, to tell which of them are
+	// causes.
 	b.seen[t] = true
 	for _, waiter := range slices.SortedFunc(maps.Keys(wt.waiting[t]), compareIDs) {
 		b.addWaiting(waiter, wt.waiting[t][waiter])

@@ -107,8 +107,10 @@ func (s *search) readStore() {
 	if s.failure == nil {
 		return
 	}
-	// The store may miss the ends of runs now, so runs on silent nodes are shown as unconfirmed, not as unknown.
+	// A run may have ended without the store knowing. So a run whose node does not answer keeps its last state, with a
+	// warning that it may be over.
 	s.nodeSnapshot.mayLackEnds = true
+	// A failed read may still return entries. They are combined with the nodes' answers, which lack private data.
 	named := make(map[identity.UUID]*store.Entry)
 	for _, e := range s.Entries {
 		named[e.ID()] = e
@@ -214,7 +216,7 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	n, isAlive := c.nodes[r.Node]
 	nodeAnswers := isAlive && !n.isSilent
 	switch {
-	// A queued run from a backup is on hold, because it may have run already.
+	// A queued run from a backup waits for an operator to release it, because it may have run already.
 	case e.IsWaiting() && e.Restored:
 		r.Reason = onHold
 	case r.IsOver() || e.IsWaiting() || nodeAnswers:
@@ -237,8 +239,8 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 
 // result builds the answer from the stored runs, corrected by what their nodes just said, which may be ahead of the
 // store. An open run that its node lacks is shown as unknown, and scheduled to be marked as lost. Summaries are left
-// out unless the query may see private data. If the store works, the dispatcher adds when unknown runs will be settled
-// and why queued ones wait.
+// out unless the query may see private data. If the store works, the dispatcher adds when unknown runs will be declared
+// lost, and why queued ones wait.
 func (s *search) result() journal.RunList {
 	// Keepers names some nodes that can manage runs for the client.
 	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: s.nodeSnapshot.managerNodes()}
@@ -248,6 +250,7 @@ func (s *search) result() journal.RunList {
 	}
 	for _, e := range s.Entries {
 		r := s.nodeSnapshot.displayedRun(e)
+		// Decoded times may be in the local zone, and answers give them in UTC.
 		r.InUTC()
 		// atNode is nil if the node lacks the run or gave no answer. Kept tells clients that the output can be
 		// followed.
@@ -274,8 +277,8 @@ func (s *search) result() journal.RunList {
 		if !s.q.Private {
 			r.Summary = ""
 		}
-		// Nodes of 0.5.0 take a run without ancestors in a tree for the answer of an older registrar, but a shared run
-		// may have none.
+		// Nodes of 0.5.0 take a run without ancestors in a tree for the answer of an older registrar, so it gets the
+		// tree's root as one. This concerns an existing run that a job of the tree got in place of a new one.
 		if r.Ancestors == "" && r.ID != s.q.Tree {
 			r.Ancestors = r.Ancestors.With(s.q.Tree)
 		}
@@ -335,7 +338,7 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	if err != nil && (e == nil || e.IsOpen()) {
 		return nil, h.uncertainAfter(err)
 	}
-	// Failed calls and earlier attempts are encoded in notes. IsCall accepts nil.
+	// Failed calls and earlier attempts are stored as encoded data in e.Note, and not in e.Record. IsCall accepts nil.
 	if e.IsCall() {
 		call, err := recordOfCall(e)
 		return call, h.uncertainAfter(err)
@@ -406,7 +409,8 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 }
 
 // readEvents returns the events that name id, then the other events of the cancels among them (a wave is one cancel),
-// and then those of the contexts involved. Each step is bounded, because one cancel may reach very many contexts.
+// and then those of the calls involved (a context is one call). Each step is bounded, because one cancel may reach very
+// many calls.
 func (h *History) readEvents(id string) ([]*store.Entry, error) {
 	all, err := h.entries.Events(h.lifetime, id, maxOwnEvents)
 	// follow appends up to limit events for each of the first maxIDs distinct ids in the events found so far.

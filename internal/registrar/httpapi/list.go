@@ -41,7 +41,7 @@ func (q Query) selects(r *discovery.Record) bool {
 	switch {
 	case q.State != "all" && cmp.Or(q.State, "up") != string(r.State):
 		return false
-	// The name of an entity begins with its kind.
+	// A kind, such as "room", has one actor for each key, and their names share a prefix.
 	case q.Kind != "" && !strings.HasPrefix(r.Actor.Name, lease.KindPrefix(q.Kind)):
 		return false
 	case q.Endpoint != "" && !slices.Contains(r.Endpoints, q.Endpoint):
@@ -71,13 +71,14 @@ func byName(a, b *discovery.Record) int {
 }
 
 // selected returns all actors that q selects, in the order of q and without paging. A query without a name or a node
-// needs the whole registry, so it uses a shared snapshot that reflects the given number of events. Both sources are
-// already sorted by name. The caller must not modify the records.
+// needs the whole registry, so it uses a shared snapshot that includes the registry's changes up to the number events.
+// Both sources are already sorted by name. The caller must not modify the records.
 func (s *Server) selected(q Query, events uint64) (records []*discovery.Record) {
 	var candidates []discovery.Record
 	if q.Name == "" && q.Node == "" {
 		candidates = s.snapshots.get(events).actors
 	} else {
+		// All includes the actors that are not up, because q has its own filter for the state.
 		candidates = s.cfg.Registrar.List(discovery.Query{Name: q.Name, Node: q.Node, All: true})
 	}
 	for i := range candidates {

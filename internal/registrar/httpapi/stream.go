@@ -135,8 +135,8 @@ func (s *Server) sendChanges(events []journal.Entry[discovery.Event], q Query, o
 	return out.Flush()
 }
 
-// sendSnapshot writes the current nodes and actors, as of event n or later. It includes suspect ones, since no
-// event follows when they recover, and leaves out evicted ones.
+// sendSnapshot writes the current nodes and actors, as of event n or later. It leaves out those that were evicted from
+// the cluster. It includes those that merely do not answer, since no event follows when they recover.
 func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 	now := time.Now().UTC()
 	shot := s.snapshots.get(s.cfg.Registrar.Status().Events)

@@ -71,9 +71,11 @@ func (m *Machine) NextOrder(r *Run, now int64) int64 {
 	return now
 }
 
-// joinGroup inserts r into its group, whose runs start one at a time by order of arrival. r must be parked (not
-// startable) in its lane l. While loading, it only appends, and sorting follows later. A new first member takes the
-// turn from the previous one. A run on hold replaces nothing.
+// joinGroup inserts r into its group, whose runs start one at a time by order of arrival. l, the list of waiting runs
+// like r, must have r as not startable. While the stored runs are being loaded, joinGroup only appends, and sorting
+// follows later. A new first member takes the turn from the previous one.
+//
+// With Replace, r supersedes the older runs of its group, unless it waits for an operator to release it (Held).
 func (m *Machine) joinGroup(r *Run, l *lane) {
 	g, next := m.groupOf(r), member{r.ID, l, r.Order, r.Replace && !r.Held}
 	m.grouped[r.ID] = g
@@ -95,7 +97,7 @@ func (m *Machine) joinGroup(r *Run, l *lane) {
 }
 
 // leaveGroup removes the waiting run id from its group g, which may make the next run startable. The caller must first
-// remove the run from its lane.
+// remove the run from its lane, the list of similar waiting runs from which runs are picked to start.
 func (m *Machine) leaveGroup(g *group, id identity.UUID) {
 	delete(m.grouped, id)
 	m.memoryBytes -= memberCost + len(g.key.name)
@@ -103,9 +105,9 @@ func (m *Machine) leaveGroup(g *group, id identity.UUID) {
 	m.unblockFirstInGroup(g)
 }
 
-// unblockFirstInGroup makes the first waiting run of g startable, if it is still parked, or forgets g if it is empty.
-// It does nothing while the machine loads, a run of g is running, or g is blocked by a pause or an unfinished
-// replacement.
+// unblockFirstInGroup lets the first waiting run of g start, or forgets g if it is empty. The runs of a group start one
+// at a time, so it does nothing while one is running. Nor does it act while the stored runs are being loaded, or while
+// g has blockers: a pause, or superseded runs whose end is not confirmed yet.
 func (m *Machine) unblockFirstInGroup(g *group) {
 	if m.isLoading || len(g.working)+g.blockers > 0 {
 		return
@@ -114,18 +116,21 @@ func (m *Machine) unblockFirstInGroup(g *group) {
 	case len(g.members) == 0:
 		delete(m.groups, g.key)
 		delete(m.replacing, g)
-	// The run moves from its lane's parked list to the ready list. remove reports false if it moved before.
+	// A lane holds similar waiting runs, as either parked or ready to start. remove reports false if the run is ready
+	// already.
 	case g.members[0].lane.parked.remove(g.members[0].id):
 		g.members[0].lane.ready.add(g.members[0].id, false /* isSortedLater */)
 		m.reindexLane(g.members[0].lane)
 	}
 }
 
-// blockFirstInGroup parks the first waiting run of g again, if it was startable, because it is no longer that run's
-// turn. While the machine loads, all members are parked anyway.
+// blockFirstInGroup keeps the first waiting run of g from starting, because it is no longer that run's turn. The run's
+// lane, which holds similar waiting runs, lists them as either ready to start or parked. While the machine loads the
+// stored runs, all members of groups are parked anyway.
 func (m *Machine) blockFirstInGroup(g *group) {
 	if !m.isLoading && len(g.members) > 0 && g.members[0].lane.ready.remove(g.members[0].id) {
 		g.members[0].lane.parked.add(g.members[0].id, false /* isSortedLater */)
+		// The lane may now have another first run, or none that can start.
 		m.reindexLane(g.members[0].lane)
 	}
 }
@@ -146,8 +151,8 @@ func (m *Machine) Replaced(r Replacement) {
 	m.unblockFirstInGroup(r.group)
 }
 
-// Replacements returns the runs that newer runs of their groups supersede since the last call. Call it between Add and
-// Take, so that no superseded run starts.
+// Replacements returns the runs that newer runs of their groups supersede since the last call. The runs of a group
+// start one at a time, the oldest first. Call it between Add and Take, so that no superseded run starts.
 //
 // In each group, the newest run with Replace supersedes all before it; if there are none, the group is skipped.
 // Superseded waiting runs are removed, and block the group until the caller confirms their end with [Machine.Replaced].
@@ -162,6 +167,7 @@ func (m *Machine) Replacements() (all []Replacement) {
 			continue
 		}
 		r := Replacement{Run: g.members[last].id, By: g.members[last].lane.By, Working: slices.Clone(g.working), group: g}
+		// Block the group before the removals, each of which would otherwise let the next run start.
 		if last > 0 {
 			m.blockFirstInGroup(g)
 			g.blockers++
@@ -177,8 +183,9 @@ func (m *Machine) Replacements() (all []Replacement) {
 	return all
 }
 
-// PauseGroups blocks all existing groups that have no running run, until resume is called. A new leader needs that,
-// because the processes of a just lost run may still be alive. Further calls of resume do nothing.
+// PauseGroups blocks all existing groups that have no running run, until resume is called. The runs of a group must not
+// overlap, and a new leader cannot tell whether an idle group just lost a run whose processes are still alive. The
+// other groups are blocked by their running runs anyway. Further calls of resume do nothing.
 func (m *Machine) PauseGroups() (resume func()) {
 	idle := slices.DeleteFunc(slices.Collect(maps.Values(m.groups)), func(g *group) bool { return len(g.working) > 0 })
 	for _, g := range idle {

@@ -90,7 +90,8 @@ func (e executor) transact(ctx context.Context, f func(executor) error) error {
 // process.
 func (e executor) send(ctx context.Context, add func(*pgx.Batch)) error {
 	var b pgx.Batch
-	// This overrides the server's default, for this transaction only.
+	// The server's default may be stricter. It is overridden for this transaction only, because a pooler shares the
+	// session with other clients.
 	b.Queue(`SET transaction_isolation = 'read committed'`)
 	b.Queue(settings + e.extraSettings)
 	add(&b)
@@ -248,7 +249,8 @@ WHERE application_name = '` + registrarName + `' AND usename = session_user AND 
 	AND pid IN (SELECT pid FROM pg_locks WHERE relation IN ('tandem_entries'::regclass, 'tandem_term'::regclass, 'tandem_meta'::regclass))`
 
 // retryOnLockError retries statement after lock timeouts and deadlocks, until ctx is done. Before each retry, it
-// terminates the sessions of registrars that froze while holding locks, which would block all others (P5).
+// terminates the sessions of registrars that froze while holding locks, which would block all others (rule P5 of this
+// package).
 func retryOnLockError(ctx context.Context, db executor, statement func() error) error {
 	for {
 		err := statement()

@@ -65,11 +65,13 @@ func (o *sender) round(flush func(*sender, []*store.Entry) error) error {
 	entries, finish := o.Round()
 	err := flush(o, entries)
 	o.mu.Lock()
-	// since is when the current outage began, or the last one ended.
+	// since is when the current outage began, or the last one ended. isFileCurrent means that there is no outage: the
+	// flush succeeded, or a lone registrar with a failing disk has the entries in memory.
 	if isFileCurrent(err) != isFileCurrent(o.failure) {
 		o.since = time.Now()
 	}
 	o.failure = err
+	// hasServed records whether any flush has ever succeeded.
 	o.hasServed = o.hasServed || err == nil
 	o.mu.Unlock()
 	// An outage counts as down only after the time that an election takes. Until then, callers wait for a later round.
@@ -86,6 +88,8 @@ func (s *Store) deliver(o *sender) {
 	for s.life.Err() == nil {
 		// A change of leader or members during the round cuts the pause before the retry short.
 		change := s.changed.next()
+		// isFileCurrent accepts a success, and also that a lone registrar with a failing disk has the entries in
+		// memory.
 		if !isFileCurrent(o.round(s.flush)) {
 			pause(s.life, retryPause, change)
 			continue
@@ -106,7 +110,8 @@ func (s *Store) leads() bool {
 }
 
 // flush commits those of entries that the file lacks, in chunks, and removes all from the outbox o. It contacts the
-// leader even without entries, so after a success the file has all that was committed before the call (L1).
+// leader even without entries, so after a success the file has all that was committed before the call (rule L1 of this
+// package).
 func (s *Store) flush(o *sender, entries []*store.Entry) error {
 	n := s.runningNode()
 	switch {
@@ -157,7 +162,7 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 	case state.leads():
 		return n.commit(ctx, state.epoch, &c)
 	}
-	// Stop waiting when the leader or the term changes, which ends the epoch.
+	// Stop waiting when the leader or the Raft term changes, which cancels the context state.epoch.
 	ctx, stop := withEpoch(ctx, state.epoch)
 	defer stop()
 	ctx, cancel := s.link.withTimeout(ctx, forwardTimeout)
@@ -166,6 +171,7 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 	if err != nil {
 		return err
 	}
+	// The leader answers with its position in the log. Local reads see the commit once n has reached that position.
 	return n.awaitApplied(ctx, a.Applied)
 }
 
@@ -184,9 +190,9 @@ func (s *Store) Put(entries []*store.Entry, done func(error)) {
 	s.senderFor(entries).Put(entries, done != nil, done)
 }
 
-// PutReport buffers the entries of a node's report, and calls done with the result of their commit, or at once with
-// isQuick. It calls lost for each run that the node reports as open although it was declared lost. Only the leader
-// flushes at once, because followers get the same report.
+// PutReport buffers the entries of a node's report, and calls done with the result of their commit, or at once if the
+// node does not need them on disk first (isQuick). It calls lost for each run that the node reports as open although
+// the registrars declared it lost (IsVerdict). Only the leader flushes at once, because followers get the same report.
 func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store.Entry), done func(error)) {
 	for _, e := range entries {
 		if !e.IsOpen() {
@@ -208,8 +214,8 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 // Write adds entries, and waits until they are committed. After an error, they may still be written.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	err := s.senderFor(entries).Await(ctx, entries)
-	// Records of failed calls are only informative. So it is enough if a lone registrar with a failing disk has them in
-	// memory.
+	// Records of failed calls are only informative, and are never mixed with other entries. So it is enough if a lone
+	// registrar with a failing disk has them in memory, which is the one error that isFileCurrent accepts.
 	if len(entries) > 0 && entries[0].IsCall() && isFileCurrent(err) {
 		return nil
 	}

@@ -42,7 +42,8 @@ type Register struct {
 }
 
 // Decided decodes the entries that release 0.4 agreed on in its last round. mustHold says that decisions may be lost,
-// as when they are unreadable, so queued runs must go on hold.
+// as when they are unreadable, so queued runs may have run already, and must wait for an operator to release them.
+// Malformed entries are left out.
 func (r Register) Decided() (entries []*Entry, mustHold bool) {
 	if len(r.Decisions) > 0 && Unmarshal(r.Decisions, &entries) != nil {
 		return nil, true
@@ -51,7 +52,8 @@ func (r Register) Decided() (entries []*Entry, mustHold bool) {
 }
 
 // Register returns the last consensus round that release 0.4 stored in the file. It is zero if there is none, it is
-// damaged, or the file may have lost its last transaction (S23).
+// damaged, or the file may have lost its last transaction. Such a file may have forgotten a vote, and so must not count
+// as a member (rule S23 of this package).
 func (s *Store) Register() (r Register) {
 	s.file.Load().view(func(t *txn) {
 		if t.state.MayLackLast || !unsealWithCRC(t.Bucket(bucketElection).Get(keyRegister), &r) {

@@ -38,7 +38,8 @@ func (e *Entry) Held() *Entry {
 }
 
 // WithoutSpent returns e without what the queue no longer needs: the request (Waiting) of a run that left the queue, or
-// the data of a note that the queue released. Entries are immutable, so it changes only a copy.
+// the data of a deleted (Released) note. Notes are what the queue stores besides runs, such as schedules. Entries are
+// immutable, so it changes only a copy.
 func (e *Entry) WithoutSpent() *Entry {
 	switch {
 	case e.Waiting != nil && (e.Record == nil || e.Record.Run.State != journal.RunQueued):
@@ -94,7 +95,8 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*
 const idsPerPage = 1024
 
 // Unsettled calls yield for each unfinished run, without its arguments and output, and for each note that the queue
-// still needs. It fails if the store's file no longer has the id file. No transaction is open while yield runs.
+// still needs. Notes are what the queue stores besides runs, such as schedules. file is the id of the file that the
+// caller expects, and Unsettled fails if that was replaced. No transaction is open while yield runs.
 func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*Entry)) error {
 	err := s.walk(file, []keyword{hashedKeyword(byState, journal.RunQueued), hashedKeyword(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
 		entries, err := s.Lookup(file, ids, false)
@@ -110,7 +112,8 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*E
 		return err
 	}
 	return s.each(ctx, file, byNote, func(e *Entry) error {
-		// Unwritten entries of any kind get here too. A note is pinned until the queue releases it.
+		// Unwritten entries of any kind get here too. IsPinned rules out the notes that the queue has deleted, and
+		// those that expire by age.
 		if e.Note == nil || !e.IsPinned() {
 			return nil
 		}
@@ -158,7 +161,7 @@ func (s *Store) HasUnbegun() bool {
 func (s *Store) mayHave(states string, matches func(*Entry) bool) bool {
 	file := s.File()
 	isLogged := slices.ContainsFunc(s.Log().unapplied(), matches)
-	// The second result reports matches beyond the query's limit, which is zero here.
+	// The runs themselves are not needed, so the query's limit is zero. The second result reports matches beyond it.
 	_, isFound := s.Runs(journal.RunQuery{States: states}, matches)
 	isUnread := file == identity.UUID{} || file != s.File() // There is no file, or it was replaced during the search.
 	return isLogged || isFound || isUnread

@@ -90,6 +90,7 @@ func (t *txn) isIndexed(key []byte) bool {
 		panicDamaged("an entry has the key %x", key)
 	}
 	id := identity.UUID(key)
+	// Also read the body, which has the arguments and output of a run, so that damage to it is noticed.
 	e := t.load(id, true)
 	// The entry is unreadable, and load has recorded that. Decoding without the key shows whether it is only misplaced.
 	if e == nil {
@@ -100,7 +101,8 @@ func (t *txn) isIndexed(key []byte) bool {
 	}
 	hasSlot := func(c class) bool { return t.Bucket(bucketSlots).Get(slot{e.owner(), c, e.stamp, id}.key()) != nil }
 	own := t.state.classOf(e.Entry, e.stamp)
-	// A slot is a row of the eviction index. It may still be in the class keyed if the idempotency key just expired.
+	// A slot is a row of the eviction index, and its class decides when the entry may be evicted. The class keyed
+	// protects entries that hold an idempotency key. If the key just expired, the slot may still be in that class.
 	if !hasSlot(own) && !hasSlot(keyed) {
 		return false
 	}
@@ -118,8 +120,9 @@ func (t *txn) hasChangeRow(e *item) bool {
 	return h.version == e.Version() && bytes.Equal(t.Bucket(bucketChanges).Get(uint64Bytes(h.change)), changeValue(id, h.version))
 }
 
-// addRows adds the missing index rows of the entry with that key. If its header or its row in the bucket changes is
-// wrong, the whole entry is rewritten, which needs an intact body.
+// addRows adds the missing index rows of the entry with that key. The entry's version is also stored in its header and
+// in the index of changes. If either is wrong, the whole entry is rewritten. That needs an intact body (the arguments
+// and output of a run), which load reads only if its second argument is true.
 func (t *txn) addRows(key []byte) error {
 	e := t.load(identity.UUID(key), false)
 	// The entry is absent or unreadable.
@@ -130,13 +133,14 @@ func (t *txn) addRows(key []byte) error {
 		return t.replace(nil, t.load(e.ID(), true))
 	}
 	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(indexRow(of, e.ID())) != nil })
-	// Add the rows for search and eviction. If e is the claim of an idempotency key, its run gets that key too.
+	// Add the rows for search and eviction. If e reserves an idempotency key for a run, the key is copied to the run's
+	// record, which must hold it for longer.
 	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.addToUsage(e), t.passKey(e))
 }
 
-// isChangeUsed reports whether a row of the bucket changes is the one that its entry's header names. An entry and its
-// row are removed together, so a row without an entry proves that pages were lost. isChangeUsed then panics with a
-// [*brokenError].
+// isChangeUsed reports whether a row of the bucket changes is current. That bucket maps the number of each entry's last
+// change to the entry's id, and the entry's header must have the same number. An entry and its row are removed
+// together, so a row without an entry proves that pages were lost. isChangeUsed then panics with a [*brokenError].
 func (t *txn) isChangeUsed(key []byte) bool {
 	id, ok := changedID(key, t.Bucket(bucketChanges).Get(key))
 	if !ok || t.Bucket(bucketEntries).Get(id[:]) == nil {
@@ -145,8 +149,9 @@ func (t *txn) isChangeUsed(key []byte) bool {
 	return bytes.Equal(uint64Bytes(t.header(id).change), key)
 }
 
-// dropUnusedChange deletes a row of the bucket changes, unless it is gone or its entry's header names it. Rows are
-// removed through that header, so after damage to the header, the row would outlast its entry.
+// dropUnusedChange deletes a stale row of the bucket changes, which maps the number of each entry's last change to the
+// entry's id. A row is stale if the entry's header has another number. Rows are normally found and removed through that
+// number, so after damage to the header, the row would outlast its entry.
 func (t *txn) dropUnusedChange(key []byte) error {
 	if t.Bucket(bucketChanges).Get(key) == nil || t.isChangeUsed(key) {
 		return nil
@@ -177,9 +182,11 @@ func (t *txn) dropSlot(key []byte) error {
 // has the keyword, or exists but is unreadable.
 func (t *txn) isRowUsed(key []byte) bool {
 	idStart := len(key) - len(identity.UUID{})
+	// The key is too short for a keyword and an id.
 	if idStart < 1 {
 		return false
 	}
+	// The keywords do not depend on the run's body, so it is not read. A nil entry has no keywords.
 	e := t.get(identity.UUID(key[idStart:]), false)
 	return slices.Contains(e.keywords(), keyword(key[:idStart])) || e == nil && t.Bucket(bucketEntries).Get(key[idStart:]) != nil
 }

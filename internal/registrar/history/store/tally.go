@@ -90,6 +90,7 @@ func (t *txn) tallyMore() (err error) {
 		t.state.Tallied = successor(identity.UUID(keys[maxWrites-1]))
 	}
 	for _, key := range keys {
+		// Each run adds 1. Counting needs no arguments or output, which the argument false leaves out.
 		err = cmp.Or(err, t.addTally(t.get(identity.UUID(key), false).tally(1)))
 	}
 	return err
@@ -110,6 +111,7 @@ func (t *txn) keys(name, from []byte) (keys [][]byte) {
 // count causes an error and starts a recount.
 func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error) {
 	yieldSelected := func(t queue.Tally) {
+		// A query without a label matches all labels.
 		if t.Runs != 0 && selectsBatch(&q, t.Batch) && cmp.Or(q.Label, t.Label) == t.Label {
 			yield(&t)
 		}
@@ -120,7 +122,8 @@ func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error
 		if t.state.Tallied != (identity.UUID{}) && !t.readTallies(&q, yieldSelected) {
 			err = errors.New("it has a damaged count of runs, and counts them again")
 		}
-		// Count the remaining runs one by one, from the highest id down to Tallied.
+		// Count the remaining runs one by one, from the highest id down to Tallied. Counting needs no arguments or
+		// output, which the argument false leaves out.
 		seek := t.runs(&journal.RunQuery{Batch: q.Batch, Label: q.Label})
 		for id, ok := seek(maxID); ok && !isOlder(id, t.state.Tallied); id, ok = seek(id) {
 			yieldSelected(t.get(id, false).tally(1))
