@@ -78,7 +78,8 @@ func (s *Spec) NeedsQueue() bool {
 	return setsOrder || s.AtOnce != 0 || s.Plan() != nil
 }
 
-// Wanted returns the name of the endpoint that the actor must declare.
+// Wanted returns the name of the endpoint that the actor must declare. To run a program with arguments, a job needs a
+// companion of s.Endpoint, whose name has a suffix.
 func (s *Spec) Wanted() string {
 	if s.Program != nil {
 		return string(ExecOf(s.Endpoint))

@@ -176,11 +176,10 @@ func (c *counter) compareSizes() {
 }
 
 // conclude derives the totals and the state of the batch from the counts. list says how far back the history reaches.
-//
-// An announced size covers all runs of an owner, so it is not compared with a narrower selection. The batch is over
-// only if all runs ended, the counts are complete, and no client is still submitting.
+// The batch is over only if all runs ended, nothing casts doubt on the counts, and no client is still submitting.
 func (c *counter) conclude(list *journal.RunList) {
-	// OnlyBy is narrower than an owner if it is a name like alice/bob.
+	// Owners announce how many jobs they will submit in all. That shows missing jobs only if all their runs were
+	// counted: there is no filter by label (IsBatch), or by a name below an owner, like alice/bob.
 	if c.IsBatch() && job.Owner(c.OnlyBy) == c.OnlyBy {
 		c.compareSizes()
 	}

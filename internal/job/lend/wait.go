@@ -55,8 +55,8 @@ func (j *Waiter) Wait(work Work, c Client) *Wait {
 		return nil
 	}
 	w := &Wait{waiter: j, work: work, client: c, since: time.Now(), changed: make(chan struct{}, 1)}
-	// Only a run has IsQueued, and only one in the registrars' queue has QueuedBy. Any other run counts as started, and
-	// asks for no loan.
+	// The work is a call if IsQueued is nil, and otherwise a run. QueuedBy names the owner of a run that is still
+	// queued. A run without it has left the queue, and so needs no extra worker.
 	w.hasBegun = c.IsQueued != nil && work.QueuedBy == ""
 	w.change(func() {
 		t.byWork[work.ID] = append(t.byWork[work.ID], w)
@@ -67,16 +67,16 @@ func (j *Waiter) Wait(work Work, c Client) *Wait {
 	return w
 }
 
-// nearbyLoan looks for a lender on this node: the job of w, or the nearest job up its chain of callers, that runs in
-// the pool which the work needs. It returns nil if there is none. The loop is bounded in case the chain has a cycle. mu
-// is held.
+// nearbyLoan looks on this node for a waiting job that can lend its place in a pool to the work that w waits for. That
+// is the job of w, or the nearest one up its chain of callers, that runs in the pool which the work needs. It returns
+// nil if there is none. The loop is bounded in case the chain has a cycle. mu is held.
 func (t *Table) nearbyLoan(w *Wait) *Loan {
 	job := &w.waiter.Job
 	for range len(t.byWork) {
 		if job.Actor.Name == w.work.Actor {
 			return &Loan{Lender: *job, Work: w.work}
 		}
-		// job.Caller is the id of the work that job does, so these are the waits for job.
+		// job.Caller is the id of the work that job does, so these are the waits for job. Only the oldest is followed.
 		above := t.byWork[job.Caller]
 		if len(above) == 0 {
 			break
@@ -178,6 +178,7 @@ func (w *Wait) needsLoan() bool {
 // borrow asks the pool of l.Lender to reserve an extra worker for the awaited work, until the work starts, the lender
 // is gone, or ctx is done. A worker is reserved only briefly, so the request is repeated with backoff.
 func (w *Wait) borrow(ctx context.Context, l *Loan) {
+	// held is called each time the pool has reserved a worker. It records where, and tells the waiting job.
 	held := func() {
 		w.change(func() { w.holder = l.Lender.Actor })
 		if w.client.Held != nil {
@@ -189,7 +190,7 @@ func (w *Wait) borrow(ctx context.Context, l *Loan) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		// Without a loan, the detector's next scan looks for another lender.
+		// With the loan cleared, the deadlock detector's next scan looks for another lender.
 		case err != nil:
 			w.change(func() { w.loan = nil })
 			return

@@ -209,6 +209,7 @@ func (j *job) withStack(cause error) error {
 	switch {
 	case j.stderr != nil:
 		stderr = *j.stderr
+	// j.program is set only if the job runs a plain command, and only such a job can stream its standard error.
 	case j.worker != nil && (j.program == nil || !j.program.sendsStderr):
 		stderr = j.worker.stderrTail()
 	}

@@ -106,8 +106,10 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 	// This ends the processes from which workers are forked, and releases the gateway for jobs.
 	k.cfg.release()
 	k.parents.Wait()
+	// Stop reporting the pool's state and metrics.
 	removeFromJournal()
 	k.meter.close()
+	// killAll cancels a context, which must be released even if nothing is left to kill.
 	defer k.killAll()
 	return k.group.Close(ctx)
 }
@@ -180,7 +182,8 @@ func (k *Keyed) noteStart(err error) {
 	}
 }
 
-// checkPerKey reports the settings that contradict PerKey, or need it.
+// checkPerKey reports the settings that contradict PerKey, or need it. With PerKey, each key that callers name gets its
+// own actor and worker. The cluster gives such an actor at most maxKeyStart to start.
 func (c Config) checkPerKey(wrong func(format string, args ...any)) {
 	if !c.PerKey {
 		if c.SharedKeys {

@@ -12,7 +12,8 @@ func CallID(call identity.UUID) identity.UUID {
 	return call
 }
 
-// RecordID returns the id of the record of r, which is a run or a failed call.
+// RecordID returns the id of the record of r, which is a run or a failed call. A client may give a run and a call the
+// same id, so the record of a call has a derived one.
 func RecordID(r *journal.Run) identity.UUID {
 	if r.Call {
 		return CallID(r.ID)

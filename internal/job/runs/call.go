@@ -91,8 +91,9 @@ func (c Call) record(state string, end *job.End) *journal.RunRecord {
 	if !end.Actor.IsZero() {
 		actor = end.Actor
 	}
-	// Ask for a private record, which has no arguments, because calls have their own rules for these.
+	// With true, RecordOf leaves the arguments out. They are added below if they qualify.
 	r := RecordOf(c.ID, actor, c.Job.By, &spec, true)
+	// Instead of JSON, a client may send raw bytes, an upload, or CBOR.
 	hasJSONArgs := c.Work.Bytes == nil && c.Work.Upload == nil && c.Work.Expect != job.OnlyCBOR
 	if end.MayHaveBegun && hasJSONArgs {
 		r.Run.Summary = summaryOf(&spec)

@@ -82,7 +82,8 @@ func (c Client) askID(ctx context.Context, q idQuestion) (a idAnswer, _ error) {
 	}
 	brief, stop := lag.WithTimeout(ctx, briefSearch)
 	defer stop()
-	// The check is brief and its error is ignored, because a cancel must also work while the store is down.
+	// The check for the caller's own work needs the store. It is brief and its error is ignored, because cancels look
+	// up their ids here, and must also work while the store is down.
 	if isHidden, _ := c.hidesOwn(brief, q.ID, a.Runs); !isHidden {
 		return a, nil
 	}
@@ -125,7 +126,8 @@ func (c Client) stopRunOrOwnCall(ctx context.Context, o *Order, run journal.Run)
 	}
 	targets, _ := c.locateBriefly(ctx, o.ID) // Without an answer, the refusal stands.
 	for _, t := range targets {
-		// Only work in an actor has a context, whose id names it alone. A request at a gateway has none.
+		// A call shows up as a request at the node that accepted it, and as work in its actor. Only the latter has an
+		// id of its own, t.Context. Opener is who made the call.
 		if !t.IsRequest() && o.may(t.Opener.Name) == nil {
 			byContext := *o
 			byContext.ID = t.Context.String() // The id of the call would reach run, too.

@@ -57,10 +57,12 @@ func Start(limit time.Duration, isCut bool) Clock {
 	return Clock{left: limit}
 }
 
-// Pass advances the clock by step, the time since the last observation. Time counts only while the client could have
-// attached: not without a dispatcher, and not for the first MaxGatewayAway without its gateway. A step above MaxStep
-// means that the observer itself was away, so only lateStep of it counts. After each such outage, the client gets time
-// to reconnect.
+// Pass counts down the time that a run may go on without a client. step is the time since the last call. Time counts
+// only while the client could have connected: not without a server, and not for the first MaxGatewayAway without its
+// gateway, which may never come back. After each outage, the client gets time to reconnect.
+//
+// A step above MaxStep means that the caller itself was stalled, which is an outage, too. A small part of it, lateStep,
+// still counts, because on a slow link all steps may be that long.
 func (c *Clock) Pass(step time.Duration, access Access) {
 	switch {
 	case access == NoServer:

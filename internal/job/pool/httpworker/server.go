@@ -105,6 +105,7 @@ type input struct {
 	ended func()
 }
 
+// Read reads from in.r. At the end of the input or any other error, it calls in.ended before the caller sees the error.
 func (in input) Read(p []byte) (int, error) {
 	n, err := in.r.Read(p)
 	if err != nil {

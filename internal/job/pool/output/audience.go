@@ -20,11 +20,13 @@ type audience struct {
 	trustsTags      bool     // See [Router.TrustTags].
 }
 
-// add records the owner of j, which starts beside the running jobs. Two users are enough to know that the worker has
-// served several. From then on, overlapping jobs of different owners are marked, because their output may be mixed up.
-// Jobs of an app's schedules count as no user; their ids are kept to recognize their late output.
+// add records the owner of j, which starts on a worker beside the running jobs. Two users are enough to know that the
+// worker has served several. From then on, overlapping jobs of different owners are marked, because their output may be
+// mixed up.
 func (a *audience) add(j *Job, running []*Job) {
-	// An app owns the jobs of its schedules. As a user, it would hide untagged output from the first tick on.
+	// IsApp marks a job that was started by a schedule in a pool's code. Its owner counts as no user: with two users,
+	// output that names no job is hidden, so one scheduled job would hide it for good. The latest ids are kept to
+	// recognize output that comes after these jobs end.
 	if j.IsApp {
 		a.appJobs = append(a.appJobs, j.ID)
 		a.appJobs = a.appJobs[max(0, len(a.appJobs)-maxAppJobs):]
@@ -50,11 +52,11 @@ func (a *audience) hasSeveralOwners() bool { return len(a.users)+min(1, len(a.ap
 // started, also to one that serves other jobs.
 func (a *audience) mayReadTagged(j *Job) bool { return a.trustsTags || !j.overlapsOtherOwner }
 
-// mayBeApps reports whether output that belongs to no running job may come from a job of an app's schedules, which may
-// print any user's data. That is so if id names such a job, if one is running, or if the text is untagged and such a
-// job left processes behind.
+// mayBeApps reports whether output that belongs to no running job may come from an app job: one that was started by a
+// schedule in a pool's code, and may print any user's data. That is so if id names such a job, if one is running, or if
+// the output names no job and an app job left processes behind.
 //
-// id is the job that the text's tag names, or untagged.
+// id is the job with which the worker labeled the output, or untagged if there is no label.
 func (a *audience) mayBeApps(id uint64, running []*Job) bool {
 	if id == untagged && a.hasAppLeftovers {
 		return true

@@ -12,7 +12,7 @@ type trial struct {
 }
 
 // configure begins a reload. The new rules r stay on trial until their first worker is ready, and replace any earlier
-// trial. With PerJob and no variables, Workers may be huge, so slots are allocated only as needed.
+// trial.
 func (m *Machine) configure(r Rules) {
 	m.abortReload()
 	// The jobs that wait now may exceed the queue's limit, because the trial may take a worker that they wait for.
@@ -20,11 +20,14 @@ func (m *Machine) configure(r Rules) {
 	g := &generation{Rules: r}
 	// A target of -1 says that no slot is being vacated for the trial yet.
 	m.trial = &trial{generation: g, target: -1}
+	// A slot is the place of one worker, and may have its own environment variables, for example to name a GPU. If
+	// slots have none and each job starts its own process (PerJob), Workers may be huge, so slots are allocated only as
+	// needed.
 	size := r.Workers
 	if r.PerJob && r.Variables == nil {
 		size = 0
-		// A slot without an entry counts as vacant. So each slot that an old worker may block needs one: its own, and
-		// all that had environment variables, which may name its device.
+		// An unallocated slot counts as vacant, so allocate all that an old worker may block: its own, whose number in
+		// the pool is firstSlot+slot, and all that had variables, which may name its device.
 		for _, w := range m.workers {
 			size = max(size, min(max(w.gen.firstSlot+w.slot+1, len(w.gen.Variables)), r.Workers))
 		}
@@ -54,6 +57,7 @@ func (m *Machine) advanceReload() {
 		}
 		return
 	}
+	// Slots that already fail under the old rules are no fair test, and are left out unless all fail.
 	candidates := m.candidates()
 	for _, i := range candidates {
 		if m.isVacant(t.generation, i) {
@@ -69,6 +73,7 @@ func (m *Machine) advanceReload() {
 		// No slot was chosen yet, or the chosen one has begun to fail.
 		t.target = slices.MinFunc(candidates, func(a, b int) int { return m.jobsBlocking(a) - m.jobsBlocking(b) })
 	}
+	// Mark the old workers that are in the way of the chosen slot, and unmark the others.
 	for _, w := range m.workers {
 		w.yielding = t.reserves(w.gen, w.slot)
 	}
@@ -148,10 +153,11 @@ func (m *Machine) isVacant(g *generation, i int) bool {
 	return !slices.ContainsFunc(m.workers, func(w *worker) bool { return conflicts(g, i, w.gen, w.slot) })
 }
 
-// conflicts reports whether slot i of a and slot k of b must not have workers at the same time.
+// conflicts reports whether slot i of a and slot k of b must not have workers at the same time. A slot is the place of
+// one worker, and its environment variables may give it a device, such as a GPU.
 //
-// Without variables, slots stand for no device, so a new worker may start beside the old one during a reload. That does
-// not hold with PerJob, where the slots limit how many jobs run.
+// Without variables, a new worker may start beside the old one during a reload. That does not hold if each job starts
+// its own process (PerJob), because the slots then limit how many jobs run.
 func conflicts(a *generation, i int, b *generation, k int) bool {
 	// A generation is one version of the pool's rules. Convert its indexes to slot numbers of the whole pool.
 	i, k = a.firstSlot+i, b.firstSlot+k

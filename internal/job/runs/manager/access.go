@@ -48,8 +48,9 @@ func (p *accessProbes) ask(gateway string) unattended.Access {
 	return latest.answer()
 }
 
-// send asks the dispatcher whether a client of that gateway could attach now. For that it awaits a run that does not
-// exist: unlike the answer to a ping, the refusal shows that the store works.
+// send asks the dispatcher whether a client of that gateway could connect to its run now. It does so by waiting for a
+// run that does not exist. The dispatcher answers a ping from memory, but needs its store to refuse this request. The
+// refusal also says whether the gateway is up.
 func (p *accessProbes) send(gateway string) unattended.Access {
 	ctx, stop := lag.WithTimeout(p.stopped, queue.AnswerTimeout)
 	defer stop()

@@ -37,8 +37,9 @@ func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Cancel
 	if why.Kill && !errors.Is(context.Cause(r.ctx), why) {
 		m.kill(ctx, r, why)
 	}
+	// Work that ignores the cancel cannot block this forever: after a grace period, the node ends the run anyway.
 	select {
-	case <-r.done: // The node gives up on work that takes longer than its grace.
+	case <-r.done:
 		return r.awaitDecision(ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -15,7 +15,8 @@ import (
 )
 
 // Declare tells the queue about a pool of this node that is starting or has changed, together with the node's limits
-// for queued runs. The limit on their number is sent only if it is not the default. Declare does not wait.
+// for queued runs. With the default setting, only the registrars' space limits their number, so MaxQueued stays unset.
+// Declare does not wait.
 func (m *Manager) Declare(p queue.Pool) {
 	p.OwnerBytes = m.limits.OwnerArgs
 	if m.limits.Queued != Defaults.Queued {
@@ -74,6 +75,7 @@ func (d *declarer) run(ctx context.Context) {
 		pools := slices.Collect(maps.Values(d.pools))
 		d.mu.Unlock()
 		r := queue.Declare{Schedules: schedules.Client{Node: d.node}.Declared(pools)}
+		// The dispatcher saves the pools in its store, so they need no repeating.
 		if !isRepeat {
 			r.Pools = pools
 		}

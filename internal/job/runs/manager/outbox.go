@@ -61,8 +61,9 @@ type pendingEnd struct {
 	mayBeDropped bool              // The journal may have dropped it.
 }
 
-// addBegin notes that the new run r is about to begin. For a run from the queue its id is enough. Of any other run the
-// store may never have heard, so the note describes it. o.mu is held.
+// addBegin records on disk that the new run r is about to begin, so that it can be reported after a crash. For a run
+// from the queue its id is enough. The store may never have heard of any other run, so that is described in full,
+// except for its arguments. o.mu is held.
 func (o *outbox) addBegin(r *run) {
 	// After the store was restored from a backup, the run may be here again. Its earlier end is then obsolete.
 	delete(o.ends, r.id)
@@ -102,9 +103,12 @@ func (o *outbox) awaitSync() {
 // hasRoom reports whether the ends that wait for the store leave room for another run.
 func (o *outbox) hasRoom() bool { return o.notes.Size() < o.maxSize }
 
-// addEnd keeps the final record of a run on disk, and its lease alive, until the store has that record (R11). Without a
-// state directory and a lease, there is nothing to keep. The caller must report the record before it releases o.mu, or
-// the end would seem to be stored already.
+// addEnd keeps the final record of a run on disk until the store has it (R11). The run's lease is renewed for as long,
+// so that the registrars do not declare the run lost. Without a state directory (o.notes) and a lease, there is nothing
+// to keep.
+//
+// The caller must queue the record for sending before it releases o.mu, because a record that is not waiting to be sent
+// counts as stored.
 func (o *outbox) addEnd(record journal.RunRecord) {
 	if o.notes == nil && !o.leases.has(record.Run.ID) {
 		return
@@ -138,8 +142,9 @@ func (o *outbox) withdraw(id identity.UUID) {
 	o.leases.remove(id)
 }
 
-// watchEnds releases runs as the store gets their ends, until ctx is done. It sends again the ends that the journal may
-// have dropped, and checks now and then whether there is a store at all.
+// watchEnds forgets ended runs as their final records (o.ends) reach the store, until ctx is done. It sends again the
+// records that may have been dropped on the way. Now and then it checks whether the cluster has a store at all, because
+// they would otherwise pile up forever.
 func (o *outbox) watchEnds(ctx context.Context) {
 	var probes storeProbes
 	// The loop polls only while there are ends, for which it signals itself below.
@@ -173,9 +178,12 @@ type storeProbes struct {
 	hasFound bool
 }
 
-// probeStore checks whether the cluster has a store at all; a registrar in a Go program has none. Without one, ends
-// would pile up until the node refuses runs. A miss is a probe that finds a registrar but no dispatcher. The ends are
-// released after many misses in a row, or after two if there never was a store and the notes are filling up.
+// probeStore checks whether the cluster has a store at all; a registrar in a Go program has none. The node keeps the
+// results of runs on disk (o.notes) until they are stored, so they would pile up until it refuses runs.
+//
+// A miss is a probe that finds a registrar but no dispatcher. That also happens during a change of leader, so the
+// results are dropped only after many misses in a row, or after two if no store was ever found and their space is
+// filling up.
 func (o *outbox) probeStore(ctx context.Context, p *storeProbes) {
 	ctx, stop := context.WithTimeout(ctx, time.Second)
 	defer stop()
@@ -193,20 +201,22 @@ func (o *outbox) probeStore(ctx context.Context, p *storeProbes) {
 	p.misses++
 }
 
-// releaseUnqueued releases the ended runs that are not from the queue. Without a store, they would fill the notes.
+// releaseUnqueued gives up on reporting the ended runs that did not come from the queue, and drops their records from
+// disk. It is for a cluster without a store, where these records would pile up forever.
 func (o *outbox) releaseUnqueued() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for id := range o.ends {
+		// isHeld is true for a run from the queue whose end the dispatcher has yet to confirm.
 		if !o.isHeld(id) {
 			o.release(id)
 		}
 	}
 }
 
-// releaseStored releases the runs whose ends are stored. The journal drops reports when too many bytes wait, and a
-// dropped report looks like a delivered one. Ends that waited during such a backlog are therefore kept, and returned
-// for the caller to send again.
+// releaseStored forgets the ended runs whose final records reached the store. The journal, which sends these records,
+// drops some when too many bytes wait, and a dropped one looks like a delivered one. Records that waited during such a
+// backlog are therefore kept, and returned for the caller to send again.
 func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -214,8 +224,8 @@ func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 	for _, end := range o.ends {
 		size += end.record.Size()
 	}
-	// Only with notes are the records kept for resending. The backlog also includes the reports of open runs, with
-	// their arguments.
+	// o.notes is nil on a node without a state directory, which keeps no records for resending. The backlog also
+	// includes the reports of unfinished runs, with their arguments.
 	mayOverflow := o.notes != nil && size+o.argBytes() > maxReported
 	for id, end := range o.ends {
 		end.mayBeDropped = end.mayBeDropped || mayOverflow
@@ -242,9 +252,11 @@ func awaitSignal(ctx context.Context, c <-chan struct{}) bool {
 	}
 }
 
-// close closes the notes, and says in them what the next instance of the node must clean up. haveEnded says that all
-// processes of runs are gone, and isSettled that the node owes the queue no run.
+// close closes the file in which runs are recorded for crash recovery, and says in it what the node must clean up at
+// its next start. haveEnded says that all processes of runs are gone. isSettled says that each run which the queue
+// assigned to this node began or was given back.
 func (o *outbox) close(haveEnded, isSettled bool) error {
+	// Runs whose results are in the store need no recovery.
 	o.releaseStored()
 	// Stopped leaves runs to report, Unfinished also processes to kill, and Settled nothing, so the file is removed.
 	parting := notes.Stopped

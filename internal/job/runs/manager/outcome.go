@@ -36,7 +36,7 @@ func setOutcome(e *runs.End, err error) (wave identity.UUID) {
 		r.State, r.Reason = journal.RunOK, e.Exit.Warning()
 	case err == nil:
 		r.State = journal.RunOK
-	// The lease ran out, or the node stopped without seeing the work end.
+	// The run went too long without contact to the registrars, or the node stopped without seeing the work end.
 	case errors.As(err, new(*leaseError)), errors.Is(err, errAbandoned):
 		r.State, r.Reason = journal.RunLost, err.Error()
 	case isLate:

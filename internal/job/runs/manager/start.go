@@ -12,7 +12,10 @@ import (
 )
 
 // start starts a run, and returns when its actor has taken the work or has refused it. If the caller leaves first, it
-// cancels the run. The state is unknown if the registrars have not confirmed a run of a batch.
+// cancels the run.
+//
+// It also waits briefly until the registrars list the run. Their list decides when a batch is over and where its cancel
+// goes, so a run of a batch that they have not confirmed is returned in the state unknown.
 func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
 	// Refuse commands and gateways of a release that is too old.
 	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
@@ -78,7 +81,8 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	if t == nil && s.Spec.NeedsQueue() {
 		return nil, fmt.Errorf("%w: only a queued run can have a priority, a group or a limit, or retries, times, unique or after", cluster.ErrMisuse)
 	}
-	// localPool is nil for other actors, whose leases and kill times the node cannot enforce.
+	// localPool is nil unless the actor is a pool of this node. Only then can the node promise to kill the work at its
+	// timeout, or after too long without contact to the registrars.
 	localPool := m.actors.enforcer(s.Actor.UUID)
 	if err := checkLimits(localPool, s, t); err != nil {
 		return nil, err
@@ -120,6 +124,8 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	// Note the run on disk for crash recovery. The tracker then brings its progress and printed text from the pool.
 	m.outbox.addBegin(r)
 	tracker := m.track(r)
+	// A retry or the next run of a group must not overlap with this work (mustBeAlone). The end of a queued run in a
+	// local pool may also let another run begin.
 	awaitsWork := r.mustBeAlone() || t != nil && r.pool != nil
 	m.working.Go(func() {
 		defer close(r.done)
@@ -134,6 +140,8 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		}
 		m.untrack(r, tracker)
 		r.closePrinted()
+		// unguard removes the run's deadlines from the pool. If the work failed after one of them, that becomes the
+		// error.
 		m.finish(r, end, isRefused, m.unguard(r, &s.Spec, err))
 	})
 	return r, nil

@@ -30,7 +30,8 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	if err := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
 		return run, err
 	}
-	// Refuse a lease that cannot be enforced for this actor. The run has no assignment yet, hence nil.
+	// A run may ask to be killed after some time without contact to the registrars. Refuse that if this actor cannot
+	// enforce it. The queue has not assigned the run to a node yet, hence nil.
 	if err := checkLimits(m.actors.enforcer(s.Actor.UUID), &s, nil); err != nil {
 		return run, err
 	}

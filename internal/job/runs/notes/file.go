@@ -39,15 +39,15 @@ type File struct {
 	changed     chan struct{}            // Closed when written, synced or failure changes. Nil while nobody waits.
 }
 
-// Create starts the file of an instance. If the disk is full or fails, the File logs that, and tries again by itself. The
-// caller must close it.
+// Create starts the file in which author, one process of a node, records its runs for recovery after a crash. If the
+// disk is full or fails, the File logs that, and tries again by itself. The caller must close it.
 func (d *Dir) Create(author Author) *File {
 	f := &File{
 		dir: d, author: author, path: filepath.Join(d.cfg.Path, author.Node.UUID.String()+suffix),
 		mustWrite: make(chan struct{}, 1), mustSync: make(chan struct{}, 1), frames: make(map[identity.UUID][]byte),
 		syncDue: make(map[identity.UUID]uint64),
 	}
-	// Scans for the notes of other instances must skip this file.
+	// Scans for the files that earlier processes left behind must skip this one.
 	d.seen[filepath.Base(f.path)] = true
 	// The first rewrite creates the file.
 	f.rewrite()
@@ -76,8 +76,10 @@ func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}
 // power cut does not turn a refused run into a lost one.
 func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
 
-// add makes n the latest note of its run, and queues it for writing without waiting. A note with a record or needsSync
-// is also scheduled for a sync. Any other note makes a pending sync for its run unnecessary. A nil File notes nothing.
+// add makes n the latest note of its run, and queues it for writing without waiting. A nil File notes nothing.
+//
+// A note with a record or needsSync must outlast a power cut, and is also scheduled for a sync. Any other note means
+// that the registrars have stored the run or that it never began, so its pending sync is dropped.
 func (f *File) add(n note) {
 	if f == nil {
 		return
@@ -104,7 +106,8 @@ func (f *File) add(n note) {
 	chans.Signal(f.mustWrite)
 }
 
-// Size returns the bytes of the notes of all runs that are not forgotten.
+// Size returns how many bytes the latest notes of all runs take, except for runs that were dropped with [File.Forget]
+// or [File.Withdraw]. A nil File is empty.
 func (f *File) Size() int {
 	if f == nil {
 		return 0
@@ -114,8 +117,9 @@ func (f *File) Size() int {
 	return f.size
 }
 
-// AwaitWrite returns nil when the notes so far would outlast this process, or the file says that it is incomplete. Only
-// the end of ctx is an error. A nil File has nothing to wait for.
+// AwaitWrite waits until the notes added so far would outlast a crash of this process. After a failed write, it is
+// enough that the file is marked as incomplete, because recovery then does not take a missing note for a run that never
+// began. Only the end of ctx is an error. A nil File has nothing to wait for.
 func (f *File) AwaitWrite(ctx context.Context) error {
 	if f == nil {
 		return nil
@@ -126,8 +130,9 @@ func (f *File) AwaitWrite(ctx context.Context) error {
 	return f.await(ctx, func() bool { return f.written >= taken })
 }
 
-// AwaitSync returns nil when the records so far would outlast a power cut, or the disk has failed. Only the end of ctx
-// is an error. A nil File has nothing to wait for.
+// AwaitSync waits until the run records added so far would outlast a power cut. It is best effort: if the disk fails,
+// which the File logs itself, it stops waiting and returns nil. Only the end of ctx is an error. A nil File has nothing
+// to wait for.
 func (f *File) AwaitSync(ctx context.Context) error {
 	if f == nil {
 		return nil
@@ -183,9 +188,11 @@ const (
 	Settled                   // It leaves nothing, so its file is removed.
 )
 
-// Close stops the background writes, and unlocks the file. With Settled, it removes the file. Otherwise it writes and
-// syncs the remaining notes for the next instance, and rewrites the file if that fails. It is called once. An error
+// Close stops the background writes, and unlocks the file. It is called once, and does nothing on a nil File. An error
 // says that notes may be lost.
+//
+// Settled says that nothing is left to recover, so the file is removed. Otherwise Close writes and syncs the remaining
+// notes for the node's next start, and rewrites the file if that fails.
 func (f *File) Close(p Parting) error {
 	if f == nil {
 		return nil
@@ -206,7 +213,7 @@ func (f *File) Close(p Parting) error {
 		return remove(f.path)
 	}
 	if p == Stopped {
-		// This note tells the next instance that all work ended in order.
+		// This note tells the next start that all work has ended, though its results may not have been reported.
 		f.add(note{Kind: stopped})
 	}
 	f.write()
