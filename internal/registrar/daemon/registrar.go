@@ -166,12 +166,14 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	// The default state directory is chosen by the bound addresses, so the ports must be open by now.
 	r.claimDefaultDir()
+	// Registrars vote on who holds the name of an actor that must run only once.
 	if err := r.startVoter(); err != nil {
 		return err
 	}
 	if err := r.startService(ctx, url); err != nil {
 		return err
 	}
+	// Link the embedded NATS server to those of the other registrars.
 	r.startMesh()
 	r.node = &sharedNode{start: r.nodeStarter(url), log: r.cfg.Logger}
 	links := r.cfg.dashboardAddress(r.listener.Addr().String(), r.discovery.GossipAddr(), r.keys.tlsFiles().Server() != nil)
@@ -228,9 +230,9 @@ func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*tr
 	return bus, nil
 }
 
-// dialConfig says how to connect to a NATS: with the credentials, if there are any, or with the
-// cluster's keys. The certificate of the built-in NATS is accepted whatever name it has. queued is how many outgoing
-// messages are buffered; with 0, publishing waits for the connection.
+// dialConfig says how to connect to a NATS: with the credentials, if there are any, or with the cluster's keys. The
+// certificate of the built-in NATS need not match its address, which appears in no certificate. queued is how many
+// outgoing messages are buffered; with 0, publishing waits for the connection.
 func (r *registrar) dialConfig(url, name string, queued int) transport.DialConfig {
 	c := transport.DialConfig{
 		URL: url, Name: name, Credentials: r.cfg.Credentials, Login: r.keys.natsLogin(), Queue: queued, Logger: r.cfg.Logger,
@@ -292,6 +294,8 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		Gossip: &discovery.GossipConfig{
 			Bind: r.cfg.Gossip, Advertise: advertise, Seeds: r.cfg.Join, Route: r.route(), Keys: r.gossipKeys(),
 		},
+		// NATS helps to detect failures: it shows whether a silent node still subscribes (Oracle), which connections
+		// ended, and whether its servers are cut off from each other (Split).
 		Oracle: r.bus, Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
 	})
 	if err != nil {

@@ -78,6 +78,7 @@ func (s *queueState) needsRound() <-chan struct{} {
 // tolerate a stale answer, need no such proof.
 func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	s.round.begin(time.Now())
+	// The detector decides when the runs of silent nodes count as lost.
 	s.detector.Advance(s.round.now)
 	var named []identity.UUID
 	needsProof := false
@@ -101,9 +102,11 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	if err := s.schedules.serve(ctx, calls, isMaintenanceDue); err != nil {
 		return err
 	}
+	// A tree is a run with its descendants. Record the existing runs that trees now share, and so must wait for.
 	if err := s.trees.storeLinks(ctx); err != nil {
 		return err
 	}
+	// Extend the leases that nodes ask for, which keep their runs from being declared lost.
 	if err := s.losses.renew(ctx, calls); err != nil {
 		return err
 	}
@@ -114,6 +117,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 		return err
 	}
 	s.assign(taken)
+	// Changes to many runs, such as a large cancel, advance by one portion in each round.
 	s.bulk.applyNext()
 	s.bulk.reportProgress(calls)
 	// Trees are described last, so that their counts include this round's changes.
@@ -127,9 +131,12 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	return nil
 }
 
-// prepare runs before a round handles its calls. It reads their idempotency keys and related runs, and then does the
-// work that no request triggers: finished dependencies, maintenance and alarms. Dependencies come first, because they
-// are looked up in the history, which sees only committed changes.
+// prepare runs before the dispatcher handles calls, a set of requests that share one commit. It reads their idempotency
+// keys and the other runs that they refer to. It then does the work that no request triggers: it queues runs whose
+// dependencies ended, does maintenance, and handles runs whose delay or expiry is due.
+//
+// Dependencies are checked before anything changes, because they are looked up in the history, which would miss
+// uncommitted changes.
 func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	if err := s.keys.read(ctx, calls); err != nil {
 		return err
@@ -148,20 +155,21 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 	return s.wakeDue(ctx)
 }
 
-// appendIDs appends the ids of the entries that the round must read before it handles request. For a new run, these
-// include its ancestors, and the record of a failed call that may occupy its id. A finished run is read only if it may
-// be retried, because a final result can be written without the old entry.
+// appendIDs appends the ids of the entries that must be read from the store before request is handled. For a new run,
+// these include its ancestors, and the record of a failed call that may occupy its id.
 func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []identity.UUID {
 	switch r := request.(type) {
 	case queue.Fetch:
+		// Large requests are stored in parts, each with its own id.
 		return append(ids, r.Part)
 	case queue.Forecast:
-		// Runs that are tracked as assigned can be answered from memory.
+		// This asks when runs will be declared lost. For those known to be on a node, the answer is in memory.
 		return append(ids, s.assigned.missing(r)...)
 	case *queue.Add:
 		return append(append(ids, r.Record.Run.ID, queue.CallID(r.Record.Run.ID)), namedAncestors(&r.Record.Run)...)
 	case queue.ClaimKey:
-		// The claim is stored under Attempt. The other two entries show whether the run's id is free.
+		// This reserves an idempotency key for a run, in an entry with the id Attempt. The other two entries show
+		// whether the run's id is free.
 		return append(ids, r.Claim.Attempt, r.Claim.Run, queue.CallID(r.Claim.Run))
 	case *queue.Size:
 		return append(ids, queue.SizeID(r.Batch, r.Owner))
@@ -180,6 +188,8 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 	case *queue.Loss:
 		return append(ids, r.Runs...)
 	case *queue.Exchange:
+		// A node reports runs that ended, and gives back others unstarted. An ended run is read only if it may be
+		// retried, because a final result can be written without the old entry.
 		for i := range r.Ended {
 			if run := &r.Ended[i].Run; run.MayRetry() {
 				ids = append(ids, run.ID)
@@ -192,9 +202,9 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 	return ids
 }
 
-// handle dispatches the request of c by its type, and sets c.answer. It skips a call that was already refused while the
-// round read its data. Schedules, lease renewals and the requests of nodes for more runs need further reads, so the
-// round handles them afterwards.
+// handle dispatches the request of c by its type, and sets c.answer. It skips a call that was already refused while its
+// data was read from the store. Schedules, lease renewals and the requests of nodes for more runs need further reads,
+// and are handled afterwards.
 func (s *queueState) handle(c *call) {
 	if c.answer.Refusal != 0 {
 		return
@@ -206,10 +216,12 @@ func (s *queueState) handle(c *call) {
 		// A run that bypasses the queue joins the tree of its parent.
 		c.answer = s.join(r.Run)
 	case *queue.Loss:
+		// A registrar reports that the node of these runs is dead.
 		c.answer = s.lose(r)
 	case *queue.Add:
 		c.answer = s.add(r)
 	case queue.ClaimKey:
+		// A run that bypasses the queue reserves its idempotency key.
 		c.answer = s.keys.claim(r.Claim)
 	case *queue.Part:
 		// A piece of a large request must fit into the bytes that the queue has left.
@@ -218,19 +230,22 @@ func (s *queueState) handle(c *call) {
 	case queue.Fetch:
 		c.answer = s.parts.fetch(r.Part)
 	case *queue.Exchange:
+		// A node reports results, and gives back runs that it did not start.
 		c.answer = s.applyReports(r)
 	case queue.CancelRuns:
 		c.answer = s.cancel(r.Cancel)
 	case queue.Release:
+		// An operator allows runs that were restored from a backup to start.
 		c.answer = s.release(queue.Selection(r))
 	case *queue.Await:
-		// A long poll may be answered in a later round, so await takes the whole call.
+		// A long poll may be answered later, so await takes the whole call.
 		s.readers.await(c, r)
 	case *queue.BatchChange:
 		c.answer = s.batches.change(r)
 	case *queue.Size:
 		s.batches.setSize(r)
 	case queue.Forecast:
+		// The sender asks when these runs will be declared lost if their nodes stay silent.
 		c.answer = s.forecast(r)
 	case queue.Waiters:
 		c.answer.Waits = s.explainWaits(r)

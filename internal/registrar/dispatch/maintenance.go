@@ -28,9 +28,9 @@ type maintenance struct {
 	resumeAt            time.Time
 }
 
-// nextMaintenance returns the time until the maintenance timer should fire. The interval is shorter while runs are
-// ready, so that new actors get their offers quickly. isSooner asks the caller to reset the running timer: runs just
-// became ready, and the slow timer has more than the short interval left.
+// nextMaintenance returns the time until the maintenance timer should fire. The interval is shorter while some run
+// could start, so that new actors are told about it quickly. isSooner asks the caller to reset the running timer: the
+// short interval just came into force, and the timer has more than that left.
 func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
 	wasQuick := s.maintenance.isQuick
 	if s.maintenance.isQuick = s.order.IsReady(); s.maintenance.isQuick {
@@ -39,18 +39,20 @@ func (s *queueState) nextMaintenance() (_ time.Duration, isSooner bool) {
 	return maintainEvery, false
 }
 
-// maintain does the periodic work. Its timer may fire more often, but maintain acts at most once a second. It ends the
-// pause with which groups begin a leader term, checks the runs on nodes and on hold, repeats offers, and ends the runs
-// that no actor accepts or no client attends. Once a minute, it also removes expired data and saves the failure
-// detector's checkpoint.
+// maintain does the periodic work. Its timer may fire more often, but maintain acts at most once a second. It checks
+// the runs on nodes, and ends the waiting runs that no actor accepts or whose client has been away for too long. Once a
+// minute, it also removes expired data.
 func (s *queueState) maintain(ctx context.Context) error {
 	if s.round.now.Sub(s.maintenance.lastRun) < maintainEvery {
 		return nil
 	}
 	s.maintenance.lastRun = s.round.now
+	// The runs of a group must not overlap. A new leader pauses idle groups until resumeAt, because the processes of a
+	// run that was just lost may still be alive.
 	if !s.round.now.Before(s.maintenance.resumeAt) {
 		s.maintenance.resumeGroups()
 	}
+	// Nodes also report directly to the store, so the runs assigned to them are read again.
 	for ids := range slices.Chunk(s.assigned.ids(), 4*roundRuns) {
 		// Only the states matter, so the argument false omits the bodies of the records.
 		entries, err := s.round.term.Get(ctx, ids, false)
@@ -62,10 +64,11 @@ func (s *queueState) maintain(ctx context.Context) error {
 	if err := s.loseOverdue(ctx); err != nil {
 		return err
 	}
+	// Runs restored from a backup wait for an operator, unless a node reports that they already started.
 	if err := s.checkHeld(ctx); err != nil {
 		return err
 	}
-	// Offers are not acknowledged, and may have been lost.
+	// Tell actors again which runs could start. These messages are not acknowledged, and may have been lost.
 	s.offers.repeatAll()
 	// Nothing waits, so the usage must be zero. It can drift, because a run with a damaged entry is never subtracted.
 	if s.order.Size() == 0 && s.bulk.isEmpty() {
@@ -84,12 +87,14 @@ func (s *queueState) maintain(ctx context.Context) error {
 		s.parts.expire()
 		s.batches.expire()
 		s.pools.expire()
+		// Markers are stored cancels that forbid new runs.
 		s.markers.expire()
 		if hasLeftParts := s.retries.expire(); hasLeftParts {
 			// Dropped retries left pieces of their requests in the store. A recount finds these, so that they expire.
 			s.maintenance.mustRecount = true
 		}
 		s.expireRuns()
+		// Save how long nodes have been silent, so that a change of leader does not restart the timeouts.
 		s.losses.saveCheckpoint()
 		if s.maintenance.mustRecount {
 			return s.recount(ctx)

@@ -59,8 +59,8 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 }
 
 // put adds a schedule or replaces its settings, and returns a refusal or the zero Answer. isDeclared says that the
-// schedule comes from a pool's code. An existing schedule keeps its pause and its last run. Ticks count from now,
-// except that a tick which is already due survives if the timing is unchanged.
+// schedule comes from a pool's code. An existing schedule keeps its pause and its last run. It fires only for times
+// from now on, except that a run which is already due is kept if the timing is unchanged.
 func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused queue.Answer) {
 	c := st.all[next.ScheduleKey]
 	if c == nil {
@@ -76,8 +76,9 @@ func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused que
 	if !c.isDue(st.round.now) || c.Timing != withDefaults(next.Timing) {
 		c.Past = c.Past.Start(st.round.now)
 	}
-	// A new expression clears the warning that an upgrade changed the days of the old one. The same expression does
-	// not, because a program may add its schedules at each start before anyone reads the warning.
+	// An expression that release 0.5.0 stored may now match other days, and shows a warning until DaysAccepted is set.
+	// Only a new expression sets it, because a program may add its schedules again at each start, before anyone reads
+	// the warning.
 	if c.Cron != next.Cron {
 		c.DaysAccepted = true
 	}
@@ -128,11 +129,12 @@ func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 	return answer
 }
 
-// change pauses, resumes or removes c. Resuming counts ticks from now, so that those of the pause are not made up, but
-// keeps the due tick of a schedule that was not paused. It also acknowledges a warning about changed days.
+// change pauses, resumes or removes c. A resumed schedule fires only for times from now on, so the runs missed in the
+// pause are not made up. One that was not paused keeps a run that is due. Resuming also clears the warning that the
+// cron expression matches other days since an upgrade.
 //
-// A schedule that a live pool may still declare cannot be removed, because it would come back. The ids of recent
-// removals are kept, so that a repeated request succeeds.
+// A schedule that a live pool may still declare in its code cannot be removed, because it would come back. The ids of
+// recent removals are kept, so that a repeated request succeeds.
 func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused queue.Answer) {
 	switch r.Action {
 	case queue.PauseSchedule:
@@ -148,7 +150,7 @@ func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused 
 			return refusal(queue.Invalid, "a pool that is up declares the schedule %q; pause it, or take it out of the code", c.Name)
 		}
 		st.remove(c)
-		// Only about as many ids are kept as one round has requests.
+		// Only about as many ids are kept as the dispatcher handles requests in one commit.
 		ids := st.removals
 		st.removals = append(ids[max(0, len(ids)-roundCalls):], r.ID)
 	default:

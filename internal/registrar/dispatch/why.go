@@ -74,8 +74,8 @@ type supply struct {
 }
 
 // decideWait explains why a due run does not start, or returns nil if the cause is unknown. Obstacles in its batch or
-// group come first, because no free worker would help. A group with no run ahead is only in a brief pause, which is not
-// reported. Otherwise the supply of workers is the cause.
+// its group, whose runs go one at a time, come first, because no free worker would help. Otherwise the supply of
+// workers is the cause.
 func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	switch {
 	case o.IsPaused:
@@ -87,6 +87,7 @@ func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	case o.Limit > 0:
 		text := fmt.Sprintf("batch %s is at its limit of %d at once", journal.Short(run.Batch), o.Limit)
 		return &journal.Wait{Cause: journal.WaitLimit, Batch: run.Batch, Text: text}
+	// No run is ahead, so the group is blocked only briefly, as after a change of leader. That is not reported.
 	case o.Group != "":
 		return nil
 	}
@@ -94,8 +95,9 @@ func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 }
 
 // wait explains why a run that needs only a worker of pool does not get one. It returns nil rather than guess: a
-// missing pool is reported only if the registrar knows all actors, and busy workers only after offers went unanswered
-// for a while. If some actors are ruled out, the text speaks only of the workers that may take the run.
+// missing pool is reported only if the registrar knows all actors, and busy workers only after actors were told of runs
+// and left them waiting for a while. If some actors are ruled out, the text speaks only of the workers that may take
+// the run.
 func (s supply) wait(pool string) *journal.Wait {
 	because := func(cause, format string, args ...any) *journal.Wait {
 		return &journal.Wait{Cause: cause, Pool: pool, Text: fmt.Sprintf(format, args...)}
@@ -111,7 +113,8 @@ func (s supply) wait(pool string) *journal.Wait {
 		return because(journal.WaitNoPool, "no machine has the pool %s", pool)
 	case !s.isBacklogged: // A free worker may be about to ask.
 		return nil
-	// Without a willing actor, limits are the cause only if some node is full and none is silent.
+	// Without a willing actor, limits are blamed only if some node is full and none is silent, because a silent one may
+	// have room.
 	case s.willing == 0 && (s.full == 0 || s.silent > 0):
 		return nil
 	case s.willing == 0:
@@ -145,10 +148,11 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 // supplyOf counts the live actors for the runs with the requirements n, by what keeps each from taking one.
 // mayLackActors says that the registrar may not know all actors.
 func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
-	// since is when offered runs began to wait, or zero. refused is nil unless an actor rejected them.
+	// since is when actors began to leave runs waiting that they were told about, or zero. A free actor asks for a run
+	// within busyAfter. refused is nil unless an actor rejected such runs, and has the time of each rejection.
 	since, refused := ot.backlogSince[n.Subqueue], ot.refused[n]
 	result := supply{mayLackActors: mayLackActors, isBacklogged: !since.IsZero() && ot.round.now.Sub(since) >= busyAfter}
-	// The endpoint has the further requirements as suffixes.
+	// n.endpoint encodes the endpoint's name together with further requirements, such as a node to avoid.
 	_, needs := order.Split(n.endpoint)
 	for _, a := range ot.pools.actorsOf(n.Actor) {
 		switch {

@@ -137,6 +137,7 @@ func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, e
 	if len(failed) > 0 {
 		return failed[0].Outcome(), nil
 	}
+	// No failure is stored. That proves success only if the history still reaches back to the start of the tree.
 	return p.successUnlessTrimmed(ctx, owner, startOfTree(root))
 }
 

@@ -61,7 +61,8 @@ func (h *History) takers() map[identity.NodeID]bool {
 }
 
 // managerNodes returns up to maxManagerNodes nodes that manage runs and answer. Of those that take runs from the queue,
-// the one with the lowest uuid comes first, so that all registrars choose the same node.
+// the one with the lowest uuid comes first, so that all registrars choose the same node. The choice matters when one
+// node must accept cancels on behalf of runs that are still queued.
 func (c nodeSnapshot) managerNodes() []identity.NodeID {
 	all := c.where(func(n node) bool { return n.managesRuns && !n.isSilent })
 	first := -1
@@ -77,7 +78,8 @@ func (c nodeSnapshot) managerNodes() []identity.NodeID {
 }
 
 // serversIn returns the nodes in c that manage runs, answer, and belong to servers rather than worker machines.
-// Draining ones are included. They are sorted by uuid, so that all registrars choose the same node.
+// Draining ones are included. Only such nodes may cancel all queued runs of an owner. They are sorted by uuid, so that
+// all registrars choose the same one for that.
 func (h *History) serversIn(c nodeSnapshot) []identity.NodeID {
 	all := c.where(func(n node) bool { return n.managesRuns && !n.isSilent })
 	all = slices.DeleteFunc(all, func(id identity.NodeID) bool { return !h.cfg.IsServer(id) })

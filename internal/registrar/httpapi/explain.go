@@ -57,6 +57,7 @@ func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explain
 		Failure: func(_ context.Context, call journal.Run) (*runs.Failure, error) { return s.ui.ErrorOf(call) },
 	}
 	details, incomplete := reader.Read(forDetails, explanation)
+	// Staleness is how long ago the nodes in an answer were heard from. This is no list of nodes, so it is 0.
 	head := v.headWithStaleness(0)
 	return answerWith(v, head, Explained{head, *explanation, details, incomplete == nil}), nil
 }

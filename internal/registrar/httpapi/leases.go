@@ -25,6 +25,8 @@ type LeaseQuery struct {
 // on names.
 func (s *Server) listLeases(_ context.Context, q *LeaseQuery) (*headed[Leases], error) {
 	v := s.currentView()
+	// Staleness is how long ago the nodes in an answer were heard from. The leases are the registrar's own data, so it
+	// is 0.
 	list := Leases{Head: v.headWithStaleness(0), Leases: []lease.Lease{}}
 	if s.cfg.Voter != nil {
 		list.Leases, list.Total = s.cfg.Voter.Leases(q.Name, q.Limit)

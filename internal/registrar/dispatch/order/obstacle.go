@@ -10,9 +10,8 @@ type Obstacles struct {
 	Ahead    identity.UUID // The run whose turn it is. Zero while the group pauses.
 }
 
-// Obstacles returns how its batch and its group keep the waiting run id from starting. In a group, the run ahead is the
-// running one, or else the first in line. The first in line may itself wait for a pause or a replacement to end. The
-// cost does not depend on how many runs wait.
+// Obstacles returns how its batch and its group keep the waiting run id from starting. The runs of a group go one at a
+// time, so the run ahead is the running one, or else the first in line. The cost does not depend on how many runs wait.
 func (m *Machine) Obstacles(id identity.UUID, batch BatchKey) (o Obstacles) {
 	if b := m.batches[batch]; b != nil {
 		if o.IsPaused = b.setting.Paused; !o.IsPaused && b.room() == 0 {
@@ -28,6 +27,8 @@ func (m *Machine) Obstacles(id identity.UUID, batch BatchKey) (o Obstacles) {
 		o.Group, o.Ahead = g.key.name, g.working[0]
 	case g.members[0].id != id:
 		o.Group, o.Ahead = g.key.name, g.members[0].id
+	// The run is first, but the older runs that it replaces are still being canceled, or the group is paused because
+	// the processes of a lost run may still be alive.
 	case g.blockers > 0:
 		o.Group = g.key.name
 	}

@@ -19,11 +19,14 @@ func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
 	m.reindexBatch(w.batch)
 }
 
-// Behind returns, by actor name, how many waiting runs the running runs in working block, by occupying their group or
-// the limit of their batch. It leaves out runs that are on hold, paused or not due (Later), which could not start
-// anyway.
+// Behind returns, by actor name, how many waiting runs are blocked by the running runs in working. A run blocks the
+// rest of its group, whose runs go one at a time, and counts against its batch's limit of concurrent runs.
+//
+// Runs that could not start anyway are left out: those that are paused, not due (Later), or restored from a backup and
+// waiting for an operator's approval (Held).
 func (m *Machine) Behind(working []identity.UUID) map[string]int {
 	behind := make(map[string]int)
+	// A lane holds waiting runs that agree in actor, batch and these flags.
 	count := func(l *lane, runs int) {
 		isPaused := l.batch != nil && l.batch.setting.Paused
 		if !l.Held && !l.Later && !isPaused {

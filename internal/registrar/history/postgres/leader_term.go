@@ -211,8 +211,10 @@ func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (
 }
 
 // Commit stores changes, provided that the database still names this term as the leader's (P5). Without changes, it
-// only checks that. It remembers the commit's stamp, by which a later loss of the commit is noticed. An error ends the
-// term.
+// only checks that. An error ends the term.
+//
+// Each write leaves an increasing number, its stamp, in the database. Commit remembers it, so that the registrar
+// notices if the database later loses the write.
 func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
 	// One statement can write each id only once, so changes to the same entry are merged first.
 	entries := make(batch, len(changes))
@@ -220,7 +222,7 @@ func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
 		outbox.Merge(entries, e)
 	}
 	return t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
-		// The holders of idempotency keys that were read for this commit do not apply to the next.
+		// holders says which run had each idempotency key when it was looked up. That is valid for this commit only.
 		defer clear(t.holders)
 		var err error
 		if len(entries) == 0 {

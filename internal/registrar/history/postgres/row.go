@@ -92,12 +92,13 @@ func (r row) values() [len(columns)]any {
 		}
 	case r.Event != nil:
 		kind = "event"
+		// These are the ids by which the event can be looked up.
 		for _, id := range store.Subjects(r.Event) {
 			subjects += hex.EncodeToString(id[:]) + " "
 		}
 	case r.Claim != nil:
 		kind = "claim"
-		// A released claim no longer holds its idempotency key, and must not be found by it.
+		// A claim reserves an idempotency key for a run. Once released, it must not be found by that key.
 		if !r.Released {
 			key, claimed = r.Claim.Key[:], r.Claim.Run
 		}
@@ -105,7 +106,8 @@ func (r row) values() [len(columns)]any {
 		kind, run.Node = "cancel", r.Cancel.Node
 	default:
 		kind = "note"
-		// By this state, a new leader finds the notes that the queue still needs.
+		// Notes are the remaining records, such as schedules. By this state, a new leader finds those that the queue
+		// still needs.
 		if r.IsPinned() {
 			state = keptState
 		}
@@ -115,7 +117,9 @@ func (r row) values() [len(columns)]any {
 		}
 	}
 	head, body := encode(r.Entry)
-	// The constant false is the column offered, which only release 0.4 sets.
+	// follows is the version that the stored row must still have, or NULL for any. IsPinned exempts the row from
+	// removal, and HasKey keeps it for as long as idempotency keys last. The constant false is the column offered,
+	// which only release 0.4 sets.
 	return [...]any{
 		uuid(r.ID()), int64(r.Version()), r.follows, r.IsPinned(), r.HasKey(), false, r.Restored,
 		kind, text(state, maxIndexed), accountOf(r.Entry), subaccountOf(run.By), text(run.Label, maxIndexed),
@@ -169,8 +173,8 @@ func account(owner string) string {
 	return sanitizeText(first, maxIndexed)
 }
 
-// accountOf returns the account whose usage includes e. Routine ends and failed calls have accounts apart from their
-// owners, because they are evicted separately.
+// accountOf returns the name under which the size of e is counted, which is usually that of its owner. Failed calls and
+// routine ends, such as the event that an idle actor stopped, are counted apart, because they are evicted separately.
 func accountOf(e *store.Entry) string {
 	if e.Event != nil && e.Event.IsRoutineEnd() {
 		return routineAccount
@@ -262,8 +266,8 @@ func (s *stored) targets() []any {
 	return []any{&s.id, &s.version, &s.hasBody, &s.isRestored, &s.seconds, &s.head, &s.body}
 }
 
-// entry decodes a row and joins its head and body. If the row has no body, as after an eviction, the record says which
-// parts are missing.
+// entry decodes a row. Its head has the entry itself, and its body the large data, which may have been deleted to save
+// space. A run's record then says which parts are missing.
 func (s *stored) entry() (*store.Entry, error) {
 	var h head
 	var b body
@@ -276,7 +280,8 @@ func (s *stored) entry() (*store.Entry, error) {
 	e.Age = time.Duration(min(s.seconds, 1e9) * float64(time.Second))
 	switch r := e.Record; {
 	case r != nil:
-		// A restore or a loss of commits marks all open runs at once, outside their encoding.
+		// Restored warns that the run may have begun or ended since this record. After a restore or a loss of commits,
+		// it is set for all open runs at once, in a column outside the head.
 		e.Restored = e.Restored || s.isRestored
 		r.Args = b.Args
 		r.Result = b.Result
@@ -284,6 +289,7 @@ func (s *stored) entry() (*store.Entry, error) {
 		r.Output = b.Output
 		// hasBody describes the table; s.body is also nil if the query just did not ask for it.
 		if !s.hasBody {
+			// These flags were saved in the head in advance, to say what would be lost with the body.
 			r.NoArgs = h.NoArgs
 			r.NoResult = h.NoResult
 			// Cut says that the output lacks its beginning, and there is no output left.

@@ -97,7 +97,8 @@ func (s *Store) Close() error {
 	s.stop()
 	s.writing.Wait()
 	if f := s.file.Swap(nil); f != nil {
-		// Even an empty update saves the file's clock. If it fails, entries only seem younger after the next start.
+		// The file keeps its own time, by which entries age, and even an empty update saves it. If that fails, entries
+		// only seem younger after the next start.
 		_ = f.update(func(*txn) error { return nil })
 		return f.close()
 	}

@@ -13,11 +13,12 @@ import (
 // AfterBackup ends the reason of a lost run that was restored.
 const AfterBackup = "; it is known only from a backup, and may have begun or ended since"
 
-// Lose returns the verdict that the open run e is lost. In its reason, how follows the name of the node. If ended is zero,
-// commands do not run the job again by themselves.
+// Lose returns an entry that declares the unfinished run e lost. In its reason, how follows the name of the node. ended
+// is zero if the time of the loss is unknown; commands then do not run the job again by themselves.
 //
-// A verdict is the end with the lowest version that the node could report. So it replaces each open state, and the
-// node's own end replaces it, in whatever order they arrive (S24).
+// Of two entries for a run, the higher version wins. This one gets the lowest version that a result from the node could
+// have. So it replaces each unfinished state, and the node's own result replaces it, in whatever order they arrive
+// (S24).
 func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	r := e.Record.Run
 	r.Reason = fmt.Sprintf("its node %v %s", r.Node, how)
@@ -27,14 +28,15 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	case e.Restored:
 		r.Reason += AfterBackup
 		r.Ended = time.Time{}
+	// Some runs start before their node reports that, so the state queued may be out of date.
 	case r.State == journal.RunQueued && (ended.IsZero() || mayStartUnreported(&r)):
 		r.Reason += "; the run may have begun"
 	case r.State == journal.RunQueued:
 		r.Reason = "never begun: " + r.Reason
 		r.NeverBegun = true
 	}
-	// Moves is the run's version. The node has not reported this queued run yet, and would do so ReportVersionStep
-	// above the assignment. A noted cancel has already added a part of that step.
+	// Moves is part of the version. A node's reports about a run from the queue raise it by ReportVersionStep, and none
+	// has arrived yet, so it is raised here. A pending cancel has already added a part of that step.
 	if e.IsUnbegun() && e.Waiting != nil {
 		r.Moves += queue.ReportVersionStep
 		if e.Waiting.Cancel != nil {
@@ -74,8 +76,10 @@ func (e *Entry) IsVerdict() bool { return e.Verdict == Given || e.Source == Decl
 // VerdictCancel is the reason of the cancel that a node gets for a run with a verdict. The run stays lost if it ends by that.
 const VerdictCancel = "the registrars have declared it lost"
 
-// lostUnder returns a copy of the run e that keeps its output, but is lost for the reason in verdict. It applies when a
-// node returns and cancels a run that was declared lost. The warning that the run may have succeeded is then dropped.
+// lostUnder returns a copy of the canceled run e that keeps its output, but is lost for the reason in verdict, the
+// entry that declared it lost. It applies when a silent node returns and cancels such a run as it was told to. That
+// cancel only follows from the loss, so no canceller is named. It also proves that the run did not succeed, so the
+// warning that it may have is dropped.
 func (e *Entry) lostUnder(verdict *Entry) *Entry {
 	lost := *e
 	// Entries are immutable, so copy the record. Given says that the registrars declared the loss, not the node.

@@ -121,7 +121,8 @@ func (s *Store) stageThrottled(ctx context.Context, e *Entry) error {
 }
 
 // push queues the write of an entry. It also merges the entry into the unwritten state of its id, which readers see at
-// once. As on disk, that state omits data that is no longer needed. s.mu is held.
+// once. As on disk, that state omits data that has served its purpose, such as the request of a run that no longer
+// waits. s.mu is held.
 func (s *Store) push(w write) {
 	id := w.entry.ID()
 	old := s.unwrittenByID[id]
@@ -196,8 +197,10 @@ func (s *Store) run(ctx context.Context) {
 	}
 }
 
-// due returns the range of s.queue for the next transaction. Staged entries, such as those that the Raft log already
-// protects, cause no write by themselves, and a write of only the log may pass them. s.mu is held.
+// due returns the range of s.queue for the next transaction. s.mu is held.
+//
+// Entries marked isStaged are in no hurry, for example because the Raft log has them too, so they wait for the next
+// ordinary write. A write marked overtakes only extends that log, and goes alone, ahead of them.
 func (s *Store) due(f *file) (from, to int) {
 	if s.failure == nil { // After a failure, all entries are due, in their order.
 		first := slices.IndexFunc(s.queue, func(w write) bool { return !w.isStaged })
@@ -221,6 +224,7 @@ func (s *Store) due(f *file) (from, to int) {
 // writes stay queued.
 func (s *Store) commit(f *file) (wrote bool, err error) {
 	s.mu.Lock()
+	// The range is limited in size, and is empty if all queued writes can wait.
 	from, to := s.due(f)
 	// The slice stays valid without the lock: others only append, and only this goroutine removes writes.
 	writes := s.queue[from:to]
