@@ -19,7 +19,7 @@ func TestCore_isPure(t *testing.T) {
 	imports := []string{"cmp", "errors", "fmt", "maps", "slices", "strings", "time", module + "fault", module + "identity"}
 	wireImports := slices.Concat(imports, []string{
 		"bytes", "encoding/binary", "hash/fnv", "math", "strconv", "unicode/utf8",
-		"github.com/fxamacker/cbor/v2", "github.com/google/uuid", module + "internal/base/namespace",
+		"github.com/fxamacker/cbor/v2", "github.com/google/uuid", module + "internal/base/must", module + "internal/base/namespace",
 	})
 	fset := token.NewFileSet()
 	core := parseSources(t, fset, "core*.go")
