@@ -207,14 +207,15 @@ func (f Finder) findLabel(ctx context.Context, label, owner string) (Selection, 
 	return s, err
 }
 
-// isWholeBatch reports whether all runs that the owner of s has in its batch are known to have the label of s. While the
-// counts may lack runs, it asks again for a moment, and then reports false.
+// isWholeBatch reports whether all runs that the owner of s has in its batch are known to have the label of s. While
+// the counts of an unfinished batch may lack runs, it asks again for a moment, and then reports false.
 func (f Finder) isWholeBatch(ctx context.Context, s Selection) (bool, error) {
 	all := countQuery{Selection{ID: s.ID, OnlyBy: s.OnlyBy}}
 	whole, err := f.count(ctx, all)
 	// whole.Label is set only if all counted runs share it.
 	for begun := time.Now(); err == nil && whole.Label == s.OnlyLabel; whole, err = f.count(ctx, all) {
-		// Doubt says why runs may be missing. For a finished batch, asking again would not change that.
+		// Doubt says why runs may be missing. For a finished batch, asking again would not find them, so the counted
+		// runs decide.
 		if whole.Doubt == "" || whole.Over {
 			return true, nil
 		}
@@ -308,7 +309,8 @@ type BatchList struct {
 
 // Recent returns up to limit batches, the one with the newest run first. If label or by is set, a batch must have a run
 // with that label or owner. If the caller, me, shares a batch with other owners, only the caller's runs are counted.
-// The zero id stands for runs outside any batch, and is skipped.
+// The zero id stands for runs outside any batch, and is skipped. In the result, Doubt says why the list may be
+// incomplete.
 func (f Finder) Recent(ctx context.Context, label, by, me string, limit int) (BatchList, error) {
 	// The extra id makes up for a zero id, or shows that there are more batches.
 	a, err := f.ask(ctx, question{Search: &search{Label: label, By: by, Limit: limit + 1}})

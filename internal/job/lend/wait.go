@@ -55,12 +55,13 @@ func (j *Waiter) Wait(work Work, c Client) *Wait {
 		return nil
 	}
 	w := &Wait{waiter: j, work: work, client: c, since: time.Now(), changed: make(chan struct{}, 1)}
-	// The work is a call if IsQueued is nil, and otherwise a run. QueuedBy names the owner of a run that is still
-	// queued. A run without it has left the queue, and so needs no extra worker.
+	// The work is a direct call if IsQueued is nil, and otherwise a run, which may go through the queue. QueuedBy names
+	// the owner of a run that is still queued. A run without it has left the queue, and so needs no extra worker.
 	w.hasBegun = c.IsQueued != nil && work.QueuedBy == ""
 	w.change(func() {
 		t.byWork[work.ID] = append(t.byWork[work.ID], w)
-		// A lender on this node is used at once, without waiting for the deadlock detector, which is woken below.
+		// If a waiting job on this node runs in the pool that the work needs, that pool is asked at once. The deadlock
+		// detector, which is woken below, also searches other nodes.
 		w.loan = t.nearbyLoan(w)
 	})
 	chans.Signal(t.changed)
@@ -137,9 +138,9 @@ func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 	return identity.ActorID{}
 }
 
-// change runs edit under the table's lock, and then brings the request for a loan in line with the new state. It
-// cancels a request that is no longer needed or is for another loan, and starts a missing one unless the table is
-// closed. It does nothing if w is nil. A loan is an extra worker for the awaited work.
+// change runs edit under the table's lock, and then updates the request for an extra worker for the awaited work.
+// w.loan says which pool to ask. change cancels the request if no worker is needed any more or edit replaced w.loan,
+// and starts a missing one unless the table is closed. It does nothing if w is nil.
 func (w *Wait) change(edit func()) {
 	if w == nil {
 		return
@@ -164,10 +165,11 @@ func (w *Wait) change(edit func()) {
 	}
 }
 
-// needsLoan reports whether the work should borrow a worker: a lender is known, the work has not started, and it was
-// not sent to a pool other than the lender's, where the loan would not help. The table's mu is held.
+// needsLoan reports whether to ask for an extra worker for the awaited work. That takes a job that waits for the work
+// and whose pool can run it (w.loan.Lender). The work must not have started, or have been sent to another pool, where
+// the worker would not help. The table's mu is held.
 func (w *Wait) needsLoan() bool {
-	// An entity has only one process, so it has no extra worker to lend.
+	// An entity is an actor that keeps the state of one key in one process, so it cannot have an extra worker.
 	if w.loan == nil || w.hasBegun || lease.IsEntity(w.work.Actor) {
 		return false
 	}
@@ -175,8 +177,9 @@ func (w *Wait) needsLoan() bool {
 	return w.at == site{} || w.at == siteOf(w.loan.Lender.Actor)
 }
 
-// borrow asks the pool of l.Lender to reserve an extra worker for the awaited work, until the work starts, the lender
-// is gone, or ctx is done. A worker is reserved only briefly, so the request is repeated with backoff.
+// borrow asks for an extra worker in the pool of l.Lender, a job that waits for the work of w. It goes on until the
+// work starts, that job is gone, or ctx is done. A worker is reserved only briefly, so the request is repeated with
+// backoff.
 func (w *Wait) borrow(ctx context.Context, l *Loan) {
 	// held is called each time the pool has reserved a worker. It records where, and tells the waiting job.
 	held := func() {
@@ -194,8 +197,8 @@ func (w *Wait) borrow(ctx context.Context, l *Loan) {
 		case err != nil:
 			w.change(func() { w.loan = nil })
 			return
-		// IsQueued is nil for a call. For a run, hasBegun proves nothing, because a queue of an earlier release may
-		// have given the worker another run.
+		// IsQueued is nil if the work is a direct call. For a run from the queue, hasBegun proves nothing, because a
+		// queue of an earlier release may have given the worker another run.
 		case hasBegun && w.client.IsQueued == nil:
 			w.Begun()
 			return

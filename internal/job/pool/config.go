@@ -343,7 +343,7 @@ func (c Config) checkLifetime(wrong func(format string, args ...any)) {
 	if c.IdleTimeout < 0 || c.Ping.Timeout < 0 {
 		wrong("idle_timeout, ping.timeout: negative; leave a setting out to use its default")
 	}
-	// With Lines, each job has its own process, and Check rejects any drain_timeout with another message.
+	// The protocol Lines starts a process for each job, and Check rejects any drain_timeout with another message.
 	if c.Protocol != Lines && c.DrainTimeout != 0 && c.Concurrency == 0 {
 		wrong("drain_timeout: applies only to a worker that runs several jobs at once; set concurrency, or leave it out")
 	}
@@ -376,8 +376,9 @@ func (c Config) program() string {
 }
 
 // withDefaults returns c with defaults for its unset fields. Negative values that mean "none" become zero, and huge
-// ones are capped, so that sums cannot overflow. With Concurrency, workers are always kept after a cancel, because
-// replacing one would end its other jobs.
+// ones are capped, so that sums cannot overflow. Slots has a set of environment variables for each worker, so its
+// length is the default number of workers. With Concurrency, workers are always kept after a cancel, because replacing
+// one would end its other jobs.
 func (c Config) withDefaults() Config {
 	c.Protocol = cmp.Or(c.Protocol, Worker)
 	c.Concurrency = max(1, c.Concurrency)
@@ -403,7 +404,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Workers = cmp.Or(c.Workers, len(c.Slots), c.defaultWorkers(runtime.GOMAXPROCS(0)))
 	c.Queue = max(0, cmp.Or(c.Queue, queue))
-	// With Lines, a process ends with its job, so it is never drained or pinged.
+	// The protocol Lines starts a plain program for each job, so a process is never drained or pinged.
 	if c.Protocol != Lines {
 		c.DrainTimeout = max(0, cmp.Or(c.DrainTimeout, 30*time.Second))
 		c.Ping.Interval = max(0, cmp.Or(c.Ping.Interval, 5*time.Second))
@@ -452,8 +453,9 @@ func (c Config) defaultWorkers(cores int) int {
 }
 
 // rules translates c, whose defaults must be filled in, into the settings of the scheduler. A plain program (Lines)
-// starts once for each job. With PerKey, each worker has a scheduler of its own, which closes when that worker ends
-// (Once). Further limits the extra workers that may start for work that the pool's own jobs wait for.
+// starts once for each job. With PerKey, each key that callers name gets a worker with a scheduler of its own, which
+// closes when that worker ends (Once). Further limits the extra workers that may start for work that the pool's own
+// jobs wait for.
 func (c Config) rules() scheduler.Rules {
 	r := scheduler.Rules{
 		Workers: c.Workers, Concurrency: c.Concurrency, Queue: c.Queue, PerJob: c.Protocol == Lines, Once: c.PerKey,
@@ -462,7 +464,8 @@ func (c Config) rules() scheduler.Rules {
 		CancelTimeout: c.Ladder.Ask, DrainTimeout: c.DrainTimeout, IdleTimeout: c.IdleTimeout,
 		PingInterval: c.Ping.Interval, PingTimeout: c.Ping.Timeout, PingBusy: c.Ping.Busy,
 	}
-	// The scheduler only compares the variables of slots, so one string for each is enough.
+	// Slots has a set of environment variables for each worker. The scheduler only compares the sets, so one string for
+	// each is enough.
 	for _, variables := range c.Slots {
 		r.Variables = append(r.Variables, fmt.Sprintf("%q", environ(variables)))
 	}

@@ -42,7 +42,8 @@ func newEntrance(p *Pool, s *settings) *Entrance {
 			names = append(names, string(jobs.ExecOf(d.Name)))
 		}
 	}
-	// Waiting callers get the names as one text, so that they can leave a pool that lacks their endpoint.
+	// Callers may line up for a worker before they send a job. They get the names as one text, so that they do not wait
+	// at a pool that lacks their endpoint.
 	e.names = strings.Join(names, "\n")
 	return e
 }
@@ -112,7 +113,7 @@ func (s served) acceptCall(ctx context.Context, arg value.Undecoded) (payload, e
 
 // acceptJob serves a call or a stream: it decodes the argument, and runs the job unless the actor is draining. The Hold
 // hook may first delay or refuse the job, for example while changed code is reloaded. That does not apply to a plain
-// program (isLines), which starts anew for each job. opener is nil for a call.
+// program (isLines), which starts anew for each job. opener is the stream to the caller, or nil for a call.
 func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecoded) (payload, error) {
 	arg, err := s.decodeArgument(sent, opener)
 	if err != nil {

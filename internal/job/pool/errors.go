@@ -166,6 +166,7 @@ func (p *Pool) outcome(j *job) error {
 	// The job's answer stands, unless the worker exceeded a resource limit.
 	case j.answeredBeforeStop && w.exit.Exceeded == 0:
 		return j.err
+	// The worker was killed at a deadline of this job. The test also records the error that Err returns.
 	case j.guard.deadlineError(w) != nil:
 		return j.guard.Err()
 	// The worker was stopped because of another job's cancel.

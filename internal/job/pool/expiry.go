@@ -87,7 +87,7 @@ func (e *expiry) extend(now, lease process.Instant) {
 }
 
 // begin records that the job starts. If its timeout or the end of its lease is already due, begin returns that error
-// instead. A job with neither always starts.
+// instead. The lease is how long the job may run without contact to a registrar. A job with neither always starts.
 func (e *expiry) begin(now process.Instant) error {
 	if at, why := e.cancelAt(); why != nil && at <= now {
 		return why
@@ -131,8 +131,9 @@ func (e *expiry) resultTimeout(now process.Instant) time.Duration {
 	}
 }
 
-// pause returns the time until the deadlines must be checked again: when the cancel is due, or when a postponed cancel
-// stops waiting for the result. It is at most clockPoll, because Go's timers stop while the system is suspended.
+// pause returns the time until the deadlines must be checked again: when the job's cancel is due, or at waitsUntil if
+// the cancel was put off because the job's result may be about to arrive. It is at most clockPoll, because Go's timers
+// stop while the system is suspended.
 func (e *expiry) pause(now process.Instant) time.Duration {
 	at, why := e.cancelAt()
 	// No cancel is pending: it already happened, or the job has no deadline.

@@ -92,7 +92,8 @@ func (c Client) confirmEnd(ctx context.Context, run journal.Run) journal.Run {
 	}
 	run.Unconfirmed = false
 	public := run
-	// A failure without an exit status has the worker's error text, which its pool may keep out of the history.
+	// A failure without an exit status has the worker's error text, which must not reach the history if its pool is
+	// private. So that text is left for the node to report.
 	if run.State == journal.RunFailed && run.Exit == nil {
 		public.Reason = "its node has not reported the details"
 	}

@@ -65,8 +65,9 @@ func (a *audience) mayBeApps(id uint64, running []*Job) bool {
 }
 
 // mayReadStray reports whether j may read output that belongs to no running job. Any earlier job may have caused it, so
-// nobody may once the worker has served two users. Text that may come from an app's scheduled job goes only to such
-// jobs, whose logs only admins read.
+// nobody may once the worker has served two users. mayBeApps says that the text may come from a job that a schedule in
+// the pool's code started (IsApp), which may print any user's data. It then goes only to such jobs, whose logs only
+// admins read.
 func (a *audience) mayReadStray(j *Job, mayBeApps bool) bool {
 	if a.hasSeveralUsers() {
 		return false

@@ -101,6 +101,7 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 	} else if i := slices.IndexFunc(m.workers, func(w *worker) bool { return w.id == in.Worker }); i >= 0 {
 		m.handleWorker(m.workers[i], in)
 	}
+	// If new settings are pending, try to start workers with them.
 	m.advanceReload()
 	for _, w := range m.workers {
 		m.supervise(w)
@@ -111,7 +112,8 @@ func (m *Machine) Step(now time.Time, in Input) []Order {
 	// A pool that starts a process for each job pauses after failed starts. Let it try again when the pause is over.
 	m.endStartPause()
 	m.dispatch()
-	// A slot that keeps failing the jobs of only one owner may still serve other owners.
+	// A slot is a worker's place in the pool. One in which only the jobs of one owner keep failing may still serve
+	// other owners.
 	m.dispatchToSuspects()
 	// Find workers for the work that running jobs wait for.
 	m.serveLoans()
@@ -192,7 +194,8 @@ func (m *Machine) handleLiveWorker(w *worker, in Input) {
 		m.answer(w, in)
 	// The worker asks to be replaced when its jobs have ended.
 	case in.Event == Retired:
-		// Retiring before the first job counts once as a failure, whose backoff prevents a loop of restarts.
+		// Retiring before the first job counts as a failure, whose backoff prevents a loop of restarts. It counts only
+		// once: w.retiring is zero until there is a cause to replace w.
 		if w.jobsGiven == 0 && w.retiring == 0 {
 			m.recordFailure(w)
 		}
@@ -220,6 +223,7 @@ func (m *Machine) answer(w *worker, in Input) {
 	if i < 0 {
 		return
 	}
+	// Clearing pinged ends the wait for the answer to a ping.
 	w.lastHeardAt, w.pinged = m.now, time.Time{}
 	j := w.jobs[i]
 	switch {
@@ -232,7 +236,8 @@ func (m *Machine) answer(w *worker, in Input) {
 	case j.canceled:
 		m.end(j.id, JobCanceled)
 	default:
-		// Only jobs that were not canceled count for the average duration and for the health of the slot.
+		// Only jobs that were not canceled count for the average duration and for the health of the slot. That is the
+		// worker's place in the pool, which may have a faulty device.
 		m.queue.Took(m.now, m.now.Sub(j.began))
 		m.end(j.id, Done)
 		m.recordOutcome(w, in.Outcome, j)
@@ -251,8 +256,8 @@ func (m *Machine) answer(w *worker, in Input) {
 
 // supervise enforces the deadlines of w after each event. A busy worker is stopped if a canceled job does not end in
 // time, or if a cancel broke the worker and its other jobs have had their time to finish. An idle worker is stopped if
-// it is due for replacement, or a reload needs its slot (yielding). The idle timeout applies only while no job waits,
-// except to an extra worker for nested calls (isFurther), which never serves the queue.
+// it is due for replacement, or a reload needs its place in the pool (yielding). The idle timeout applies only while no
+// job waits, except to an extra worker for nested calls (isFurther), which never serves the queue.
 //
 // A worker that was silent for too long gets a ping, and is stopped if it does not answer in time.
 func (m *Machine) supervise(w *worker) {
@@ -264,7 +269,8 @@ func (m *Machine) supervise(w *worker) {
 	switch {
 	case len(w.jobs) > 0:
 		m.enforceCancels(w)
-		// stopAt is set only if a cancel has damaged the worker. The 0 in each stop says that no job is to blame.
+		// stopAt is set only if a cancel has damaged the worker. A worker that runs one job at a time may finish that
+		// job first. The 0 in each stop says that no job is to blame.
 		if w.state < stopping && m.isPast(w.stopAt) && w.gen.Concurrency > 1 {
 			m.stop(w, Damaged, 0)
 		}
@@ -322,7 +328,7 @@ func (w *worker) pingDeadline() time.Time {
 // stop orders w to stop. culprit is the job whose cancel is the cause, or 0.
 func (m *Machine) stop(w *worker, cause Cause, culprit uint64) {
 	// w.reason is what the jobs that are not canceled are told when w exits. Collateral blames the cancel of another
-	// job.
+	// job, which either did not end cleanly (Cancel) or seems to have broken the worker (Damaged).
 	switch cause {
 	case Cancel, Damaged:
 		w.reason = Collateral
@@ -335,7 +341,8 @@ func (m *Machine) stop(w *worker, cause Cause, culprit uint64) {
 	m.order(Order{Action: Stop, Worker: w.id, Job: culprit, Cause: cause})
 }
 
-// exit ends the jobs of w, which has exited, and frees its slot unless some of its processes have survived.
+// exit ends the jobs of w, which has exited, and frees its place in the pool (slot) unless some of its processes have
+// survived. Jobs that were not canceled end with w.reason, which says why the worker is gone.
 func (m *Machine) exit(w *worker, in Input) {
 	// Nobody ordered this worker to stop.
 	if w.state < stopping {
@@ -368,6 +375,7 @@ func (m *Machine) recordOwnExit(w *worker, outcome Outcome) {
 	w.reason = Done
 	// Update the average duration of jobs.
 	m.queue.Took(m.now, m.now.Sub(w.jobs[0].began))
+	// The program did start, so forget earlier failed starts in this slot, the worker's place in the pool.
 	w.gen.resetStartBackoff(w.slot)
 	// Only slots with their own environment variables, which may select a device, can differ in health.
 	if w.gen.Variables != nil {
@@ -416,12 +424,14 @@ func (m *Machine) Wake() (at time.Time) {
 	g := m.current
 	for i := range g.slots {
 		s := &g.slots[i]
+		// A slot is a worker's place in the pool. After its worker fails, it pauses before it starts another.
 		consider(s.backoff.until)
 		// A slot whose jobs keep failing gets a trial job after a while.
 		if s.suspect {
 			consider(g.retryTime(s))
 		}
 	}
+	// The whole pool pauses when no slot can start a worker.
 	consider(g.backoff.until)
 	consider(m.queue.Wake())
 	// Requests for workers for nested calls have deadlines of their own.
@@ -430,7 +440,7 @@ func (m *Machine) Wake() (at time.Time) {
 }
 
 // Stats counts the workers by state, the jobs, and the slots that are suspect (their jobs keep failing) or asleep
-// (emptied by the idle timeout).
+// (emptied by the idle timeout). A slot is a worker's place in the pool.
 func (m *Machine) Stats() Stats {
 	g := m.current
 	// Share is Queued without rounding: a caller that waits at n pools counts as 1/n.
@@ -457,7 +467,8 @@ func (m *Machine) Stats() Stats {
 			s.Asleep++
 		}
 	}
-	// The pool is down if no worker can start. A closed pool reports no faults.
+	// The pool is down if no worker can start. isStuck covers the case that each slot had a failed start, or is blocked
+	// by processes that have not ended yet. A closed pool reports no faults.
 	s.Down = !m.closed && (g.down || m.isStuck())
 	s.NoStorage = !m.closed && g.storageFailures >= maxFailures
 	return s

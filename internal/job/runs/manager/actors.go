@@ -19,7 +19,7 @@ type actorCatalog struct {
 	endpoints  endpointCache
 }
 
-// findEnforcer returns nil unless actor is a pool of this node.
+// findEnforcer returns the means to end the work of actor at its deadlines, or nil unless actor is a pool of this node.
 func (c *actorCatalog) findEnforcer(actor identity.UUID) enforcer {
 	if p := c.pool(actor); p != nil {
 		return poolEnforcer{p}

@@ -15,14 +15,15 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// attach streams the output of a run to one reader, from memory or else from the log file. Each message from the reader
-// accepts a large message that was announced. A reader leaves by closing its side of the stream, so that the reload of
-// a page is not recorded as a cancel.
+// attach streams the output of a run to one reader, from memory or else from the log file. The size of a large message
+// is announced first, and the reader answers when it has room for it. A reader leaves by closing its side of the
+// stream, so that the reload of a page is not recorded as a cancel.
 func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (none cluster.None, err error) {
 	// Only readers before release 0.4 lack Paced. They would never accept the announcement of a large message.
 	if !a.Paced {
 		return none, release.TooOld("the command or gateway " + caller(ctx).Node.Name)
 	}
+	// The reader may learn that the run comes here before this node does, so the lookup may wait for the dispatcher.
 	r, err := m.findArriving(ctx, a.ID)
 	if err != nil {
 		// The run is not in memory, but its log file may remain.
@@ -91,7 +92,7 @@ func (m *Manager) awaitBegin(ctx context.Context, r *run) {
 	case <-r.begun:
 	case <-r.done:
 	case <-ctx.Done():
-	// By then, a run that got no worker is back in the queue.
+	// A run that gets no worker within revokeAfter goes back to the queue. Twice that leaves time for the return.
 	case <-time.After(2 * revokeAfter):
 	}
 }
@@ -119,7 +120,8 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		return changed, nil
 	}
 	if next.End != nil && next.End.Run.IsOver() {
-		// Store the end before the reader sees it. If that fails, Unconfirmed asks the reader to store it.
+		// stateForClient stores the end before the reader sees it, so that a crash cannot undo it. If that fails,
+		// Unconfirmed asks the reader to store it.
 		next.End.Run.Unconfirmed = s.m.stateForClient(s.r).Unconfirmed
 	}
 	logged := s.m.logs.findMissing(s.r.logID, &next, &s.at)
@@ -144,8 +146,8 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 	}
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	// With Moved, the End only tells the reader to attach again. A reader that got the real end, with the result or all
-	// output, has what a drain of the node would wait for.
+	// With Moved, the End only tells the reader to attach again. A draining node may stay up so that a client can still
+	// read the run. isRead ends that wait once a reader got the real end, with the result or all output.
 	isFinalEnd := !next.Moved && next.End.Run.IsOver()
 	if isFinalEnd && (s.r.hadResult || s.at.At >= s.r.output.last) {
 		s.r.isRead = true
@@ -154,15 +156,17 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 }
 
 // countReader records that a reader of r arrived (n is +1) or left with err (n is -1), and restarts the countdown that
-// cancels an unattended run. It remembers the reader's gateway and whether the link to it broke, because an outage must
-// not count against the client. A reader that wants only the end does not keep the run going.
+// cancels a run without readers. It remembers the gateway node through which the reader came, if any, and whether the
+// link to it broke, because the client then gets extra time to reconnect. A reader that wants only the end does not
+// keep the run going.
 func (m *Manager) countReader(ctx context.Context, r *run, v runs.View, n int, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !v.OnlyEnd {
 		r.client.gateway = gatewayOf(caller(ctx))
 		r.client.isCut = r.client.gateway != "" && errors.As(err, new(*cluster.LinkLost))
-		// The time that the dispatcher promised a client to get here applies only until a reader attaches.
+		// promised is the countdown that the run had in the queue, which may be longer. It gives the client time to
+		// find this node, so it applies only until a reader attaches.
 		r.client.promised = 0
 		r.Run.Attached += n
 		m.resetUnattended(r)
@@ -184,7 +188,8 @@ type cursor struct {
 // backward, first in memory and then in the log file, without holding the lock.
 func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	m.mu.Lock()
-	// With v.Logs, this is the output that includes printed text. id names its log file.
+	// With v.Logs, the output also has the text that a function printed, besides the messages that it sent. id names
+	// its log file.
 	o, id := r.source(v.Logs)
 	last := o.last
 	var blocks []runs.Block
@@ -215,6 +220,8 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 func (m *Manager) nextUpdate(r *run, c *cursor) (next runs.Update, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// If a function printed text, readers that want logs get a second output that includes it. log names the file of
+	// the chosen output.
 	o, log := r.source(c.wantsLogs)
 	c.log = log
 	switch {

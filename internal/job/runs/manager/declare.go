@@ -40,7 +40,7 @@ func newDeclarer(n *cluster.Node, dispatcher *queue.Client) *declarer {
 	return &declarer{node: n, dispatcher: dispatcher, changed: make(chan struct{}, 1), pools: make(map[string]queue.Pool)}
 }
 
-// set adds or replaces the declaration of a pool. It is sent in the background.
+// set adds or replaces the settings of a pool of this node. They are sent to the queue's dispatcher in the background.
 func (d *declarer) set(p queue.Pool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -48,7 +48,7 @@ func (d *declarer) set(p queue.Pool) {
 	chans.Signal(d.changed)
 }
 
-// find returns the declaration of the pool with that name, or nil.
+// find returns the settings that this node reports to the queue for the named pool, or nil if it has no such pool.
 func (d *declarer) find(name string) *queue.Pool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

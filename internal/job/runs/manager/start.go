@@ -54,8 +54,8 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 	return run, err
 }
 
-// startOnce claims the idempotency key of a run, and starts the run if the claim holds. The node makes the claim, and
-// not the client, so that no crash of the client leaves a key without a run.
+// startOnce reserves the idempotency key of a run, and starts the run unless another one already has that key. The node
+// reserves it in the caller's name, so that no crash of the client leaves a key without a run.
 func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Started, error) {
 	return runs.Starter{Node: m.node}.WithKey(m.node.As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
 		run, err := m.start(ctx, s)
@@ -87,7 +87,8 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	if err := checkLimits(localPool, s, t); err != nil {
 		return nil, err
 	}
-	// A job that waits for this run lent its worker. A drain waits for that job, so it must still admit the run.
+	// isLent says that the run got its worker on behalf of a running job that waits for it. A drain waits for that job,
+	// so it must still admit the run.
 	isLent := t != nil && t.reserver.isLent()
 	leaving := m.isLeaving() && !isLent
 	// A private run keeps its arguments, result and output out of the history.
@@ -114,6 +115,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
 		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, firstRecord: new(journal.RunRecord), assignment: t,
 	}
+	// Fill in the run's record, its state from the queue, and the defaults of its endpoint.
 	m.describe(r, s, by)
 	m.prepareAttempt(r, &s.Spec)
 	r.ctx, r.stop = context.WithCancelCause(m.node.As(detached(ctx), by, s.ID))
@@ -139,6 +141,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 			err = m.awaitGone(r, err)
 		}
 		m.untrack(r, tracker)
+		// Close the log of the text that the job printed.
 		r.closePrinted()
 		// unguard removes the run's deadlines from the pool. If the work failed after one of them, that becomes the
 		// error.
@@ -162,6 +165,7 @@ func (m *Manager) begin(r *run) {
 	if r.Run.Since.IsZero() {
 		r.Run.Since = r.Run.Begun
 	}
+	// Log the event, and send the run's new state to the registrars.
 	m.node.Journal().Add(new(r.Run.Event()))
 	m.reportBegin(r)
 	// Start the countdown that cancels the run if no reader attaches.
