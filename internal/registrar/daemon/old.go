@@ -24,8 +24,9 @@ const (
 	oldEvery = time.Second
 )
 
-// refuseOldCluster returns an error if the registrar has joined a cluster that is too old. It must be called before the
-// history is opened, so that the earlier release can still use the file.
+// refuseOldCluster returns an error if the registrar has joined a cluster whose release is too old to work with this
+// one. It waits a limited time for gossip to bring the others' versions, and returns nil if ctx ends first. It must be
+// called before the history is opened, so that the earlier release can still use the file.
 func (r *registrar) refuseOldCluster(ctx context.Context) error {
 	for begun := time.Now(); ctx.Err() == nil; {
 		if isDecided, err := judgeCluster(r.discovery.Status(), len(r.cfg.Join) > 0, time.Since(begun)); isDecided {
@@ -36,10 +37,11 @@ func (r *registrar) refuseOldCluster(ctx context.Context) error {
 	return nil
 }
 
-// judgeCluster decides whether a starting registrar may go on, after looking for others for the time waited. One recent
-// registrar is enough, because the cluster is then already upgraded. If only old ones are known, err refuses the start.
-// While gossip may still bring members or versions, the decision is put off for a limited time. hasSeeds says that this
-// registrar was given addresses to join.
+// judgeCluster decides whether a starting registrar may go on, after looking for others for the time waited. Another
+// registrar is recent if its release works with this one, and otherwise old. One recent registrar is enough, because
+// the cluster is then already upgraded. If only old ones are known, err refuses the start. While gossip may still bring
+// members or versions, the decision is put off for a limited time. hasSeeds says that this registrar was given
+// addresses to join.
 func judgeCluster(s discovery.Status, hasSeeds bool, waited time.Duration) (isDecided bool, err error) {
 	// Ignore this registrar, and dead members whose addresses already belong to successors.
 	others := slices.DeleteFunc(slices.Clone(s.Members), func(m discovery.Member) bool { return m.ID == s.ID || isReplaced(s, m) })
@@ -74,7 +76,8 @@ func refusalOf(m discovery.Member) error {
 	return release.TooOld("registrar " + m.Name + " at " + m.Addr)
 }
 
-// withoutOld returns s without the registrars that are too old, dead or alive.
+// withoutOld returns s without the registrars whose release is too old to work with this one, whether they are alive
+// (Members) or not (Missing).
 func withoutOld(s discovery.Status) discovery.Status {
 	all := len(s.Members) + len(s.Missing)
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), isOld)
@@ -87,8 +90,8 @@ func withoutOld(s discovery.Status) discovery.Status {
 	return s
 }
 
-// oldRegistrars returns a sentence for each live registrar that is too old. It skips a dead member that gossip still
-// lists although a successor has its address.
+// oldRegistrars returns a sentence for each live registrar whose release is too old to work with this one. It skips a
+// dead member that gossip still lists although a successor has its address.
 func oldRegistrars(s discovery.Status) (refusals []string) {
 	for _, m := range s.Members {
 		if isOld(m) && !isReplaced(s, m) {
@@ -98,7 +101,8 @@ func oldRegistrars(s discovery.Status) (refusals []string) {
 	return refusals
 }
 
-// refuseOldProcesses logs the registrars and nodes that are too old, and drains those nodes, until ctx is done.
+// refuseOldProcesses logs the registrars and nodes whose release is too old to work with this one, and drains those
+// nodes, until ctx is done. Each is logged only once while it stays.
 func (r *registrar) refuseOldProcesses(ctx context.Context) {
 	var logged []string
 	for sleep.For(ctx, oldEvery) == nil {

@@ -52,6 +52,7 @@ func cacheKeyOf(r *http.Request, u user, detail string) cacheKey {
 // showRun returns the data for the page of a run. If u may not read the run's contents, the answer says why. A request
 // without a token cannot be the owner's, so it is told why it lacks the rights of an admin instead.
 func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
+	// The answer depends only on the user and the path, so the key needs no further detail.
 	q := cacheKeyOf(r, u, "")
 	details, err := loadCached(r.Context(), d.logCache, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
 	if err == nil && !u.Viewer.Reads(details.Run.By) {
@@ -140,9 +141,8 @@ type contents struct {
 }
 
 // contentsOf returns the arguments and the outcome of run from its stored record. For an ended run, it also asks the
-// run's node if the record lacks a wanted result, or a part of an error that the node still keeps. That answer is used
-// only if the node still has the run, or the record has its end. Arguments count as gone only if the store could be
-// read.
+// run's node if the record lacks a wanted result, or a part of an error that the node still keeps. Arguments count as
+// gone only if the store could be read.
 func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult bool) contents {
 	record, incomplete := d.cfg.History.ReadRecord(queue.RecordID(&run))
 	if record == nil {
@@ -170,6 +170,7 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 	switch {
 	case err != nil:
 		c.incomplete = cmp.Or(c.incomplete, uncertain.Errorf("read the end of the run from node %v: %w", run.Node, err))
+	// If the node no longer has the run, attach falls back on the record, which is of no use unless it has the end.
 	case hasEnd || end.Run.Kept:
 		c.end = end
 	}

@@ -97,9 +97,9 @@ func (at *alarmTable) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.
 	return refused
 }
 
-// set schedules the next time at which the waiting run e needs attention. A run that lost its stored options must fail
-// at once. A delayed run wakes when it is due, and a retry when it may return to the node where it failed. Any other
-// run wakes only if it has an expiry.
+// set schedules the next time at which the waiting run e needs attention. A run whose scheduling options were dropped
+// by a registrar of release 0.4 must fail at once, or it could start too early. A delayed run wakes when it is due, and
+// a retry when it may return to the node where it failed. Any other run wakes only if it has an expiry.
 func (at *alarmTable) set(e *store.Entry) {
 	r, w := &e.Record.Run, e.Waiting
 	when := expiryOf(r)
@@ -132,8 +132,8 @@ func (at *alarmTable) endOfDelay(e *store.Entry) time.Time {
 	return at.round.now.Add(left)
 }
 
-// remove removes the alarm of the run e, which no longer waits. Delays, expiries and retries all come with a Plan, so
-// runs without one are skipped.
+// remove forgets when to wake the run e, which no longer waits, including any deadline on the monotonic clock. Only a
+// delay, an expiry or a retry sets such a time. These all come with a Plan, so runs without one are skipped.
 func (at *alarmTable) remove(e *store.Entry) {
 	if e.Waiting.Plan != nil {
 		at.pending.Remove(e.ID())

@@ -23,6 +23,7 @@ type readerTable struct {
 	due    map[identity.UUID]*readerTimeout // For each run that needs a reader.
 }
 
+// newReaderTable returns an empty table of the clients that wait for queued runs to start.
 func newReaderTable(cfg *Config, rd *round) *readerTable {
 	return &readerTable{
 		cfg: cfg, round: rd,
@@ -42,7 +43,8 @@ type reader struct {
 // it only reports that the client left (r.Left is not zero). If the client reads the run's output (r.Attached), its
 // poll also restarts the timeout after which a run without clients is canceled.
 //
-// Nodes send an Await without a run to learn whether a client's gateway is up, so the refusal includes that fact.
+// Nodes send an Await without a run to learn whether a gateway, the node through which a client connects, is up, so the
+// refusal includes that fact.
 func (rt *readerTable) await(c *call, r *queue.Await) {
 	id := r.Run
 	e := rt.round.runAt(id)
@@ -57,7 +59,8 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 	}
 	until := rt.round.now.Add(queue.Park)
 	// Unattended is how long the run may wait without a client, and zero means forever. A client can vanish silently,
-	// so its polls are kept short to prove that it is still there.
+	// so its polls are kept short to prove that it is still there. Polls that timed out are answered at intervals of
+	// maintainEvery.
 	if d := e.Waiting.Unattended; d > 0 && r.Attached {
 		until = rt.round.now.Add(min(d/2, maintainEvery))
 		rt.attend(e, r, until)

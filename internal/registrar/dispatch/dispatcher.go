@@ -121,6 +121,7 @@ func (d *Dispatcher) run(ctx context.Context) {
 			// runs wait.
 			d.cfg.Logger.Warn("no longer serves the queue", slog.Any("error", err))
 		}
+		// The pause prevents a busy loop if serving keeps failing at once.
 		if sleep.For(ctx, termPause) != nil {
 			return
 		}

@@ -35,6 +35,7 @@ type sharedWaits struct {
 	count      int                               // The sum of the lengths of roots.
 }
 
+// newSharedWaits returns an empty index of the waits for existing runs that jobs got in place of new ones.
 func newSharedWaits() sharedWaits {
 	return sharedWaits{
 		roots: make(map[target][]identity.UUID), lineage: make(map[target]journal.Lineage),
@@ -42,8 +43,9 @@ func newSharedWaits() sharedWaits {
 	}
 }
 
-// add records that the tree t cannot end before the open tree of root, a run that a job of t got in place of a new one.
-// The link is indexed in both directions, and counted for the estimate of memory.
+// add records that t, a run with its descendants, cannot end before root and its descendants do. root is an existing
+// run that a job of t got in place of a new one. The link is indexed in both directions, and counted for the estimate
+// of memory.
 func (w *sharedWaits) add(t target, root identity.UUID) {
 	if w.sharers[root] == nil {
 		w.sharers[root] = make(map[target]bool)
@@ -53,8 +55,8 @@ func (w *sharedWaits) add(t target, root identity.UUID) {
 	w.count++
 }
 
-// forget removes the links from the tree t to the other trees that it waits for (shares), in both directions, and the
-// cached ancestors of t. A shared tree that no other target waits for is forgotten too.
+// forget drops what is cached about t, a run with its descendants: its ancestors, and its links to the existing runs
+// that its jobs got in place of new ones. Such a run is forgotten too once nothing else links to it.
 func (w *sharedWaits) forget(t target) {
 	for _, root := range w.roots[t] {
 		delete(w.sharers[root], t)
@@ -70,11 +72,11 @@ func (w *sharedWaits) forget(t target) {
 
 // endOfTree returns the outcome of the tree t, which is the finished run root with all its descendants. It returns nil
 // if the tree is unfinished. The tree includes shared runs: existing runs that its jobs got in place of new ones. A
-// failure of the tree's own runs takes precedence over theirs. A tree with too many shared runs counts as lost, because
-// asking again cannot help.
+// failure of the tree's own runs takes precedence over theirs. A tree with more shared runs than can be searched counts
+// as lost, because every later search would fail too.
 //
-// If all open shared runs wait for t in turn, endOfTree breaks the deadlock: the runs that hold them up go on with the
-// outcome so far, while the other dependents of t keep waiting.
+// If all open shared runs wait for t in turn, endOfTree breaks the deadlock: the runs in that cycle stop waiting for t,
+// while all others that wait for t keep doing so.
 func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run) (*queue.Outcome, error) {
 	end, err := wt.cfg.Past.TreeEnd(ctx, root)
 	if end == nil || err != nil {
@@ -114,9 +116,9 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 	return wt.markers.outcomeOfTree(root), nil
 }
 
-// followShared rebuilds the index of the open trees that t shares, so that later polls need no read of the store. Open
-// shared runs are tracked from now on, so that their ends are noticed. A shared run is an existing one that a job of t
-// got in place of a new run.
+// followShared records which shared runs the tree t, the run root with its descendants, still waits for, so that later
+// polls need no read of the store. A shared run is an existing one that a job of t got in place of a new run.
+// Unfinished ones are tracked from now on, so that their ends are noticed.
 func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
 	w := &wt.shared
 	w.forget(t)
@@ -128,6 +130,8 @@ func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
 			w.isRootOpen[e.ID()] = true
 		}
 	}
+	// t also waits for the descendants of the shared runs. Roots has the ids under which these are indexed: those of
+	// the shared runs, and further ones in very deep trees.
 	for _, id := range shared.Roots {
 		if wt.openInShared(id, t.owner) > 0 {
 			w.add(t, id)
@@ -162,10 +166,10 @@ func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bo
 	return inCycle, false
 }
 
-// blockedBy finds the runs that directly or indirectly wait for the tree t. blocked counts them by tree: each run
-// counts for itself and for all of its ancestors. t in turn waits for the trees of the existing runs that its jobs got
-// in place of new ones. causes has the runs that wait directly for t and block such a tree, which is a deadlock. The
-// waiting runs are visited in id order, so the result is repeatable.
+// blockedBy finds the runs that directly or indirectly wait for the tree t, a run with its descendants. blocked counts
+// them by tree: each run counts for itself and for all of its ancestors. t in turn waits for the trees of the existing
+// runs that its jobs got in place of new ones. causes has the runs that wait directly for t and block such a tree,
+// which is a deadlock. The waiting runs are visited in id order, so the result is repeatable.
 func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
 	blocked = make(map[identity.UUID]int)
 	b := wt.newBlockedSearch(t.owner)
@@ -178,6 +182,7 @@ func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[id
 		for next := range b.walk {
 			// Running jobs and other trees that wait for next are blocked too.
 			b.addIndirect(next)
+			// The walk also yields sets of runs, such as trees. Only single runs are counted.
 			if next.kind != ofRun {
 				continue
 			}

@@ -39,7 +39,7 @@ const (
 // AddCall buffers the record of a failed call for storing. source names the call's owner and function, and sources
 // share the buffer fairly. It implements [journal.CallKeeper]. The id of the stored entry is derived from that of the
 // call, which must be a UUIDv7 with a timestamp. Any other call is dropped, because its entry could collide with that
-// of a run or of other stored state (package rule C4).
+// of a run or of other stored state.
 func (h *History) AddCall(source string, r *journal.RunRecord) {
 	// The high four bits of byte 6 are the version, and the first six bytes are the timestamp.
 	if id := r.Run.ID; id[6]>>4 != 7 || [6]byte(id[:]) == [6]byte{} {
@@ -107,9 +107,9 @@ func (h *History) storeCalls(records []*journal.RunRecord) {
 	}
 }
 
-// hidePrivate removes the details of failed calls, unless the actor's node confirms that they may be stored (package
-// rule C3). A pool may be private, and only its node knows that, so no answer counts as a refusal. Nodes that are dead
-// or silent are not asked.
+// hidePrivate removes the details of failed calls, unless the actor's node confirms that they may be stored. A pool may
+// be set to keep its jobs' data out of the history. Only its node knows that, so a missing answer counts as a refusal.
+// Nodes that are dead or silent are not asked.
 func (h *History) hidePrivate(records []*journal.RunRecord) {
 	c := h.nodeSnapshot()
 	actors := make(map[identity.NodeID][]identity.ActorID)

@@ -79,6 +79,7 @@ func (s *Server) eventsOperation(api huma.API) huma.Operation {
 	op.Description = "With Accept: text/event-stream or application/x-ndjson, the answer is a stream, which begins with the list and continues with new events. " +
 		"When many contexts end well, only some of them are in the list, so do not count them here."
 	schema := func(t reflect.Type) *huma.MediaType {
+		// true allows a reference to a shared schema. The type has a name, so it needs no hint for one.
 		return &huma.MediaType{Schema: api.OpenAPI().Components.Schemas.Schema(t, true, "")}
 	}
 	one := schema(reflect.TypeFor[Happening]())
@@ -119,6 +120,7 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 	ring := s.cfg.Journal.Ring()
 	send := func(events []journal.Entry[journal.Event]) error {
 		for i := range events {
+			// Add the index at which a client can resume after this event.
 			h := s.happening(&events[i])
 			if err := out.Send(string(h.Kind), h.Index, h); err != nil {
 				return err
@@ -127,8 +129,10 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 		return out.Flush()
 	}
 	source := feedSource[journal.Event]{
+		// The epoch identifies this process in an index, because each numbers its events anew.
 		ring: ring, epoch: s.journalEpoch,
 		sendState: func(at uint64) error {
+			// The past events are those from the start (0) up to the number at.
 			events, _ := in.selected(ring.All(), 0, at)
 			if err := send(events); err != nil {
 				return err

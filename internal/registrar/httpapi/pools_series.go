@@ -106,8 +106,8 @@ func (s *poolSeries) dropUnused(now time.Time) bool {
 	return true
 }
 
-// samplesOf returns the samples of name that are younger than sampleAge, the oldest first. Unless function is empty,
-// they count only its ended jobs.
+// samplesOf returns the unexpired samples of the pools with that name, the oldest first. If function is set, the counts
+// of ended jobs cover only that endpoint. Partial marks a sample whose numbers may be too low.
 func (s *poolSeries) samplesOf(name, function string, now time.Time) (samples []PoolSample) {
 	n := s.names[name]
 	if n == nil {
@@ -138,6 +138,7 @@ func (s *poolSeries) functionsOf(pool *NamedPool, now time.Time) (all []PoolFunc
 			sums[e.Endpoint] = e.Counts
 		}
 	}
+	// Here pool.ends only names the current endpoints, so no job is counted twice.
 	add(pool.ends)
 	if n := s.names[pool.Name]; n != nil {
 		for _, p := range n.points {
@@ -164,7 +165,8 @@ func sumOf(ends []work.Ends, endpoint string) (sum work.Counts) {
 	return sum
 }
 
-// add appends a sample of pool, and drops the oldest samples beyond maxSamples. An unknown wait is stored as -1.
+// add appends a sample of pool, and drops the oldest samples beyond maxSamples. An unknown wait is stored as -1. ends
+// counts the jobs that ended since the previous sample, and Partial says that the numbers may be too low.
 func (n *nameSeries) add(now time.Time, pool *NamedPool) {
 	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial, ends: pool.ends}
 	if pool.WaitSeconds != nil {

@@ -65,6 +65,7 @@ type watchInput struct {
 func (s *Server) watchOperation(api huma.API) huma.Operation {
 	op := readOperation("watch", pathWatch, "Watch changes", http.StatusServiceUnavailable)
 	op.Description = "The answer is a stream, which begins with a snapshot. With Accept: application/x-ndjson, each line is an event. Otherwise the stream has server-sent events."
+	// true allows a reference to a shared schema. The type has a name, so it needs no hint for one.
 	schema := api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Event](), true, "")
 	op.Responses = map[string]*huma.Response{"200": {
 		Description: "Events, until the client or the registrar ends the stream.",
@@ -106,8 +107,9 @@ func (s *Server) streamed(accept string, send func(ctx context.Context, out *str
 	}}, nil
 }
 
-// follow streams the nodes and actors that q selects, and then their changes. If from is a usable index, the stream
-// resumes there instead.
+// follow streams the nodes and actors that q selects, and then their changes. from is the position at which the
+// client's last stream ended. If it is from this registrar process, which the epoch identifies, and all later events
+// are still in memory, the stream resumes there instead.
 func (s *Server) follow(ctx context.Context, q Query, from string, out *stream) error {
 	source := feedSource[discovery.Event]{
 		ring: s.feed.Ring, epoch: s.feed.epoch,
@@ -118,6 +120,7 @@ func (s *Server) follow(ctx context.Context, q Query, from string, out *stream) 
 }
 
 // sendChanges writes the registry's events that q selects, each with the index at which a client can resume after it.
+// The epoch in an index identifies this process, because each numbers its events anew.
 func (s *Server) sendChanges(events []journal.Entry[discovery.Event], q Query, out *stream) error {
 	for _, entry := range events {
 		e := entry.Value
@@ -139,6 +142,7 @@ func (s *Server) sendChanges(events []journal.Entry[discovery.Event], q Query, o
 // the cluster. It includes those that merely do not answer, since no event follows when they recover.
 func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 	now := time.Now().UTC()
+	// A cached snapshot is reused only if the registrar's count of events has not changed.
 	shot := s.snapshots.get(s.cfg.Registrar.Status().Events)
 	for _, n := range shot.nodes {
 		if n.State != discovery.StateEvicted && q.concerns(n.Node, nil) {
@@ -156,7 +160,8 @@ func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 			}
 		}
 	}
-	// Only the end has an index, because a client cannot resume within a snapshot.
+	// Only the end has an index, because a client cannot resume within a snapshot. The epoch identifies this process,
+	// because each numbers its events anew.
 	end := Event{Type: TypeSnapshotEnd, Index: index{s.feed.epoch, n}.String(), Time: now}
 	return errors.Join(out.send(end), out.Flush())
 }

@@ -25,8 +25,8 @@ type Removed struct {
 	HadSharedKey bool   `json:"had_shared_key,omitempty" doc:"Whether it has had the shared key, of which there may be a copy."`
 }
 
-// Remove revokes the key of the machine with that id, tells the other servers, and declares the machine's runs lost
-// (invariant M3). It may be repeated, so it also finds a removed machine, but prefers an active one. The error matches
+// Remove revokes the key of the machine with that id, tells the other servers, and declares the machine's runs lost. It
+// may be repeated, so it also finds a removed machine, but prefers an active one. The error matches
 // [enroll.ErrNoMachine] if there is neither.
 //
 // Once the key is revoked, further failures are only reported in the result, because the work continues in the
@@ -47,8 +47,8 @@ func (t *Tracker) Remove(ctx context.Context, id string, why enroll.Removal) (Re
 	// Get the machine's name and state before the removal changes them. describe returns an entry even if the store
 	// fails.
 	before, _ := t.describe(reading, []*enroll.Machine{&all[i]}, live)
-	// WasUp records that the machine still ran, and so may try to rejoin. A suspect node is listed as absent, but may
-	// only be frozen, so it counts too.
+	// WasUp records that the machine still ran, and so may try to rejoin. A node that has stopped answering is listed
+	// as absent, but may only be frozen, so it counts too while it is among the live nodes.
 	why.WasUp = before[0].State != Absent || slices.ContainsFunc(before[0].Nodes, func(n identity.NodeID) bool {
 		_, isLive := live[n.UUID]
 		return isLive
@@ -96,7 +96,8 @@ func (r *resets) plan(isUrgent bool) {
 }
 
 // take reports whether it is time to tell the nodes to close their direct connections to each other, which cuts off
-// removed machines. If so, it counts that as done, and schedules the next.
+// removed machines. If so, it counts that as done, and schedules the next. A node may miss the message, so it is sent
+// several times, and r.left counts the remaining ones.
 func (r *resets) take(now time.Time) bool {
 	if r.left == 0 || now.Before(r.next) {
 		return false
@@ -129,7 +130,9 @@ func (t *Tracker) disconnectRemoved() {
 	}
 	for _, l := range logins {
 		if m := roster.Find(l.Machine); m != nil && m.IsRemoved() {
+			// The broker knows each connection by a label.
 			labels = append(labels, l.Label())
+			// The node's id is enough to declare its runs lost, so its record can be empty.
 			t.addUnsaved(l.Machine, t.observe(l.Node, new(discovery.NodeRecord), now))
 			t.resets.plan(true)
 		}

@@ -58,8 +58,8 @@ func New() *Index {
 // Size returns roughly how many bytes of memory x takes.
 func (x *Index) Size() int { return x.size }
 
-// Add indexes an open run under its ancestors, unless it has none or is already indexed. Siblings share one family, so
-// their lineage is stored once.
+// Add indexes an unfinished run under its ancestors, unless it has none or is already indexed. Siblings share one list
+// of ancestors, a family, so its memory is counted only once.
 func (x *Index) Add(run identity.UUID, owner string, ancestors journal.Lineage) {
 	if ancestors == "" || x.runs[run] != nil {
 		return
@@ -72,6 +72,7 @@ func (x *Index) Add(run identity.UUID, owner string, ancestors journal.Lineage) 
 		x.countFamily(fam, +1)
 	}
 	x.runs[run] = fam
+	// Each ancestor now has one more unfinished descendant.
 	x.count(fam, +1)
 }
 
@@ -109,6 +110,7 @@ func (x *Index) countFamily(fam *family, sign int) {
 // x.deep counts the runs whose list may be cut like this, because a search for one ancestor can miss them.
 func (x *Index) count(fam *family, sign int) (emptied []Root) {
 	fam.runs += sign
+	// x.size estimates the memory of the index in bytes.
 	x.size += sign * runCost
 	if len(fam.ids) == 2*journal.LineageEnd {
 		x.deep += sign

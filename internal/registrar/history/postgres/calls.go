@@ -15,7 +15,8 @@ const callAccount = "/calls/"
 // Calls returns the newest failed calls that q selects, at most q.Limit, and whether there are more. The index yields
 // only candidates, so pages are read and filtered until enough match.
 func (s *Store) Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error) {
-	// within has a range of ids and lists of index words. ok is false if no failed call can match q.
+	// Each call is indexed by words that stand for its id, ancestors, owner and state. within has a range of ids, and a
+	// list of such words for each filter of q. ok is false if no failed call can match q.
 	within, ok := store.SearchCalls(&q)
 	if !ok {
 		return nil, false, nil

@@ -25,10 +25,10 @@ type member struct {
 	stranger     error     // Names that registrar, after strangerTime.
 }
 
-// admit returns an error if the tables belong to another cluster. They are ours if one of registrars leads the queue,
-// or if the stored key fingerprints match ours. Clusters without keys all share one fingerprint, so there a newcomer
-// yields to a leader that it does not know. Gossip may lag, so such a leader is recorded in m.stranger only after
-// strangerTime.
+// admit returns an error if the tables belong to another cluster. They are ours if the queue's leader is among
+// registrars, the known members of this cluster, or if the stored key fingerprints match ours. Clusters without keys
+// all share one fingerprint, so there a newcomer, which has never passed this check, yields to a leader that it does
+// not know. Gossip may lag, so such a leader is recorded in m.stranger only after strangerTime.
 func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) error {
 	// holder is the latest leader, and isHeld says that it still leads.
 	isKnown := slices.Contains(registrars, sum.holder)

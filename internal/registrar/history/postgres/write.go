@@ -96,11 +96,12 @@ func (s *Store) pause(d time.Duration, early <-chan struct{}) {
 // flush writes the outbox, and passes the result to the callers that wait. They get only a general error, which is safe
 // for clients; the status has the details.
 func (s *Store) flush() error {
+	// No write is tried if the store is closed, or the last health check of the database failed.
 	err := s.checkUsable(s.life)
 	entries, finish := s.outbox.Round()
 	if err == nil {
 		err = s.writeRound(entries)
-		// A write that Close aborted says nothing about the database.
+		// Record for the status whether writes work. A write that Close aborted says nothing about the database.
 		if s.life.Err() == nil {
 			s.recordOutage(&s.health.writeErr, err)
 		}
@@ -127,6 +128,7 @@ func (s *Store) writeRound(entries []*store.Entry) error {
 		for size := 0; n < min(len(entries), maxWrites) && size < maxBytes; n++ {
 			size += entries[n].Size()
 		}
+		// cfg.Timeout is the limit for a read. A write is allowed twice as long.
 		ctx, stop := context.WithTimeout(s.life, 2*s.cfg.Timeout)
 		err := to.save(ctx, entries[:n])
 		stop()

@@ -44,11 +44,12 @@ func (s *Store) ask(ctx context.Context, to hello, q question) (*answer, error) 
 	return s.link.ask(ctx, to.ID.String(), q)
 }
 
-// answer serves a request of another registrar: a commit, a page of entry versions, the last consensus round of release
-// 0.4, or copies of entries.
+// answer serves a request of another registrar, which may ask to commit entries to the Raft log, for a page of entry
+// versions, for the last consensus round of release 0.4, or for copies of entries.
 func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 	switch {
 	case q.Commit != nil:
+		// A commit goes to the whole group, so answerCommit checks only the Raft leader, and not its file.
 		return s.answerCommit(ctx, q)
 	case q.After != nil:
 		a.Versions, err = s.versions(ctx, *q.After)
@@ -201,7 +202,8 @@ func (s *Store) merge(ctx context.Context, _ []identity.UUID, entries []*store.E
 }
 
 // fetch requests the entries with ids from another registrar, and passes them to write. An answer may cover only the
-// first ids, so fetch repeats with the rest. Entries that are damaged at the source are recorded as missing.
+// first ids, so fetch repeats with the rest. Malformed entries in an answer are skipped. Those that are damaged at the
+// source are recorded as missing, so that a later repair asks for them again.
 func (s *Store) fetch(ctx context.Context, from hello, ids []identity.UUID, write copier) error {
 	for len(ids) > 0 {
 		a, err := s.ask(ctx, from, question{Get: ids})

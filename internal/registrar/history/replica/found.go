@@ -10,10 +10,9 @@ import (
 )
 
 // foundGroup creates a new Raft group with this file as its only member, after merging the files of all usable
-// registrars (package rule L5). The group serves only when enough others join, so two founders do no harm. The very
-// first group also recovers the last queue changes that registrars of release 0.4 agreed on, from the last round of
-// voting in each file. If commits may be lost, queued runs are held until an operator releases them, so that none runs
-// twice.
+// registrars. The group serves only when enough others join, so two founders do no harm. The very first group also
+// recovers the last queue changes that registrars of release 0.4 agreed on, from the last round of voting in each file.
+// If commits may be lost, queued runs are held until an operator releases them, so that none runs twice.
 func (s *Store) foundGroup(v *view) error {
 	// Leave the old group, if there is one.
 	if err := s.leave(); err != nil {
@@ -35,6 +34,8 @@ func (s *Store) foundGroup(v *view) error {
 		rounds = append(rounds, round)
 	}
 	decisions, isSure := recoverDecisions(rounds, v.size())
+	// An earlier group has made the rounds of release 0.4 obsolete. What matters then is whether this file is sure to
+	// have all commits of that group.
 	if generation > 0 {
 		decisions, isSure = nil, v.hasAllCommits()
 	}

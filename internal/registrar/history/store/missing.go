@@ -115,8 +115,9 @@ func (s *Store) AddMissing(ids []identity.UUID) {
 	}
 }
 
-// giveUp removes the damaged entries that no copy replaced within KeyAge. Until then they block their idempotency keys,
-// most of which have expired by now. An entry of which only the body is damaged loses just that.
+// giveUp removes the damaged entries that no copy from another registrar replaced within KeyAge, the lifetime of an
+// idempotency key. Until then they block their keys, so that no work runs twice. An entry of which only the body is
+// damaged loses just that.
 func (s *Store) giveUp(f *file) error {
 	ids := s.missing.giveUp(time.Now().Add(-KeyAge))
 	if len(ids) == 0 {
@@ -124,7 +125,7 @@ func (s *Store) giveUp(f *file) error {
 	}
 	return f.update(func(t *txn) (err error) {
 		for i := 0; i < len(ids) && err == nil; i++ {
-			// load returns nil for an unreadable entry.
+			// load returns nil for an unreadable entry, which is then removed by its id alone.
 			if e := t.load(ids[i], withBody); e == nil {
 				err = t.remove(ids[i], nil)
 			} else if e.hasDamagedBody {

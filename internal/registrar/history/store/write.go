@@ -50,8 +50,8 @@ func (s *Store) Put(entries []*Entry) {
 		if merged == old {
 			continue
 		}
-		// With a backlog, skip routine events such as the end of an idle entity, so that they displace nothing else
-		// (S6).
+		// With a backlog, skip events about ends that nobody asked for, such as that of an idle actor. There may be
+		// millions, and they must not displace other entries.
 		if s.queuedBytes >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd() {
 			continue
 		}
@@ -76,8 +76,8 @@ func (s *Store) writeAndApply(ctx context.Context, entries []*Entry, apply func(
 }
 
 // awaitWrite queues entries and then last, which has no entry, and waits until these and all earlier writes are on
-// disk. If last.overtakes is set, it does not wait for staged entries, which are written lazily. The end of ctx ends
-// only the wait.
+// disk. If last.overtakes is set, it does not wait for earlier entries that are in no hurry, for example because the
+// Raft log has them too. The end of ctx ends only the wait.
 func (s *Store) awaitWrite(ctx context.Context, entries []*Entry, last write) error {
 	done := make(chan error, 1)
 	last.done = done
@@ -90,8 +90,8 @@ func (s *Store) awaitWrite(ctx context.Context, entries []*Entry, last write) er
 	}
 }
 
-// enqueue queues entries and then last, and wakes the writer. While writes are failing, it queues nothing, and sends
-// that failure to last.done, which may be nil.
+// enqueue queues entries and wakes the writer. They are followed by last, a write without an entry, whose channel done
+// gets the result unless it is nil. While writes are failing, enqueue queues nothing, and sends that failure at once.
 func (s *Store) enqueue(entries []*Entry, last write) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,6 +100,7 @@ func (s *Store) enqueue(entries []*Entry, last write) {
 		return
 	}
 	for _, e := range entries {
+		// push also makes the entry visible to readers.
 		s.push(write{entry: e})
 	}
 	s.queue = append(s.queue, last)
@@ -273,8 +274,8 @@ func (s *Store) recordWriteResult(err error) {
 		err = fmt.Errorf("%w: %w", ErrNotSaved, err)
 		s.queue = slices.DeleteFunc(s.queue, func(w write) bool {
 			// Writes without an entry leave, so that their callers get the error. Entries stay for a retry, but the
-			// oldest are dropped until the rest fits into maxWaiting. Staged entries, such as committed ones, must
-			// never be dropped.
+			// oldest are dropped until the rest fits into maxWaiting. isStaged marks entries that must never be
+			// dropped, such as those that the Raft group has already committed.
 			leaves := w.entry == nil || !w.isStaged && s.queuedBytes > maxWaiting
 			if leaves {
 				s.finish(w, err)
