@@ -56,7 +56,8 @@ func (j *Job) Context() context.Context { return j.ctx }
 func (j *Job) register(ctx context.Context) (err error) {
 	switch j.Role {
 	case ForClient, Canceler:
-		// The work runs in the client's name, and any node can cancel it.
+		// The work runs in the client's name, and any node can cancel it. A Canceler is a client's request that only
+		// cancels other work.
 		ctx, j.release, err = j.node.BeginRequest(ctx, j.By, j.ID)
 	case Reader:
 		// A reader only observes other work. It uses the client's name, but other nodes cannot find it.

@@ -113,8 +113,8 @@ func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 }
 
 // check returns the status of the token o for a new request. It uses the cached result, or waits for a refresh if that
-// is older than staleTime. After an unanswered check the longer outageTime applies, so that an outage hardly slows jobs
-// down.
+// is older than staleTime. After an unanswered check the longer outageTime applies, so that jobs are hardly slowed down
+// while the registrars or the gateway that know the token are unreachable.
 func (c *Checker) check(ctx context.Context, from source, o Origin) checkResult {
 	// This also starts the refresh that await waits for.
 	v := c.peekAndRefresh(from, o)
@@ -185,6 +185,8 @@ func (c *Checker) record(v *cacheEntry, f checkResult) {
 // If the registrars never knew the token, the gateway that admitted it decides. Otherwise one registrar's rejection
 // counts only if no other registrar accepts the token.
 func (f checkResult) renew(ctx context.Context, from source) checkResult {
+	// Prefix is the start of the token's hash. With NeedsLabel, the token counts only if the token file gives it a
+	// name.
 	q := question{Prefix: f.origin.Prefix, NeedsLabel: f.origin.NeedsLabel}
 	s := from.askRegistrar(ctx, q)
 	switch {

@@ -105,8 +105,9 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 	return t
 }
 
-// watch watches job for t until the job ends. It first tries the cached node of that name, and then searches the
-// cluster. It gives up if the search fails, finds something else, or leads to the node that was just tried.
+// watch waits until job ends or is canceled, and stores the cause of a cancel or failure in t. It first tries the
+// cached node with the name job.Node, and then searches the cluster. It gives up if the search fails, finds something
+// else, or leads to the node that was just tried.
 func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
 	node := w.cachedNode(n, job.Node)
 	// watchAt reports false if the job may be on another node.
@@ -159,6 +160,7 @@ func (t *Tie) watchAt(ctx context.Context, n *cluster.Node, node identity.NodeID
 		t.begun()
 		return await(ctx, t, c)
 	})
+	// The result of the watch is the encoded cause, if the job was canceled or failed.
 	if len(packed) > 0 {
 		// If the cause is unreadable, the request still ends when its client disconnects.
 		cause, _ := fault.Unmarshal(packed)
@@ -188,9 +190,11 @@ func await(ctx context.Context, t *Tie, c *cluster.Parent[cluster.None, cluster.
 
 // recordCancel adds an event to the journal which says that the cancel c of a job reached the job's request in ctx, so
 // that tandem explain can show the path. caller started the job; if the request has another owner, the event is marked
-// as foreign. A relayed cancel also names the original canceller.
+// as foreign, so that the details of the cancel can be hidden from that owner. A relayed cancel also names the original
+// canceller.
 func recordCancel(ctx context.Context, n *cluster.Node, c *cluster.Canceled, caller string) {
 	me, _ := cluster.Self(ctx)
+	// Wave is the id that all effects of one cancel share, and Hop counts the links that it has crossed.
 	e := journal.Event{Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave, Hop: c.Hop}
 	e.Foreign = spread.OwnerOf(caller) != spread.OwnerOf(me.Name)
 	if first := c.Origin(); first != c {

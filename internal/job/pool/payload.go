@@ -25,8 +25,9 @@ type payload = value.Data
 // null is the payload of no value.
 var null = payload{JSON: value.JSON(value.Null)}
 
-// decode returns the bytes or the JSON that a caller sent. A value that only happens to begin like the packed arguments
-// of a Python function is marked as plain, so that the worker does not unpack it.
+// decode returns the bytes or the JSON that a caller sent. Python clients pack arguments that contain bytes into a
+// format with a magic prefix. A value that only happens to begin with that prefix is marked as plain, so that the
+// worker does not unpack it.
 func decode(sent value.Undecoded) (v payload, err error) {
 	isPacked := sent.IsPacked()
 	if sent.IsBytes() {

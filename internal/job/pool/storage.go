@@ -69,8 +69,8 @@ func probeDisk() error {
 }
 
 // notStored fails j, whose files could not be stored, and tells the scheduler. The disk counts as full if the latest
-// probe says so, or if not even one byte fitted and other jobs are not the cause. If the pool now counts as failing, a
-// goroutine starts to watch for recovery.
+// test write says so, or if not even one byte fitted and other jobs are not the cause. If the scheduler concludes that
+// the pool cannot store files (NoStorage), a goroutine starts to watch for recovery.
 func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	// Log: The node could not store a job's files in `dir`, so the program did not start. The disk is full or broken,
 	// or the job is too large for it.
@@ -102,7 +102,8 @@ func (p *Pool) watchStorage(e *storageError) {
 	// to another disk.
 	p.log.Warn("pool cannot store files", program, slog.String("dir", e.dir), slog.String("error", e.why()))
 	for {
-		// Count the probe like a job's files. Its failure shows a full disk only if running jobs did not take the room.
+		// The probe writes a small file, which is counted like a job's files. Its failure shows a full disk only if
+		// running jobs cannot have taken the room; isShared reports that they may have.
 		u := s.newUsage()
 		u.add(probeSize)
 		err := s.probe()

@@ -149,7 +149,8 @@ func (p *Pool) startStream(w *proc, j *job) {
 // forward sends the buffered messages to the caller, and returns their credit to the worker.
 //
 // A message that cannot be delivered cancels the job, and the rest is discarded. Credit, the number of bytes that the
-// worker may send, is returned in batches of half a window.
+// worker may send, is returned in batches of half the buffer's size (window), and only to workers that support flow
+// control.
 func (p *Pool) forward(w *proc, j *job) {
 	s, owed := j.stream, 0
 	// next frees the buffer space of the message that it is given, and waits for another.
@@ -164,10 +165,10 @@ func (p *Pool) forward(w *proc, j *job) {
 			p.cancelJob(j)
 		}
 		if owed += m.size; owed >= window/2 && w.has(worker.FeatureFlow) {
-			// Free the room before granting credit, so that the reader of the pipe never waits for it. m.size is zeroed
-			// below, so that next does not free it again.
+			// Free the room before granting credit, so that the goroutine that reads from the worker never waits for
+			// it. m.size is zeroed below, so that next does not free it again.
 			s.update(func() { s.buffered -= m.size })
-			// The reader of the pipe notices a broken connection.
+			// That goroutine also notices a broken connection.
 			_ = w.conn.Write(&worker.Frame{Kind: worker.KindCredit, ID: j.id, Credit: owed})
 			owed, m.size = 0, 0
 		}

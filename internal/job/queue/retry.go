@@ -94,7 +94,8 @@ func (p Policy) Covers(r *journal.Run) bool {
 const maxPause = 10 * time.Minute
 
 // Pause returns the backoff after the given attempt, counted from 1. The delay doubles with each attempt up to
-// maxPause; a longer initial delay stays as it is. random, from 0 to 1, adds up to a quarter as jitter.
+// maxPause; a longer initial delay stays as it is, up to MaxDelay, the furthest ahead that any run may be due. random,
+// from 0 to 1, adds up to a quarter as jitter.
 func (p Policy) Pause(attempt int, random float64) time.Duration {
 	pause := min(p.RetryDelay, MaxDelay)
 	for ; attempt > 1 && pause < maxPause; attempt-- {

@@ -53,7 +53,8 @@ func OwnTargets(owner string, targets []journal.Target, err error, locate func(w
 	targets = nil
 	for i, whole := range several.IDs {
 		found, err := locate(whole.String())
-		// A candidate that has ended meanwhile, or is ambiguous itself, is skipped.
+		// A candidate is skipped if it has ended meanwhile, or if even its whole id does not identify a single piece of
+		// work.
 		if err != nil && !errors.Is(err, cluster.ErrNotFound) && !errors.As(err, new(*journal.AmbiguousError)) {
 			return nil, &refusalError{"not all nodes have answered the search for " + several.ID, cluster.ErrUnreachable}
 		}
@@ -82,7 +83,8 @@ func (c Client) StopWork(ctx context.Context, run journal.Run, stop Stopper, cau
 		return stop(ctx, run.ID.String(), cause)
 	}
 	for _, t := range targets {
-		// A run opens its work under its owner's name and its own id. A request has no context to cancel.
+		// Opener is the caller of the work, which for a run has the owner's name and the run's id. IsRequest marks a
+		// client's request at the node that accepted it, which has no context to cancel.
 		if t.Opener.Name == run.By && t.Opener.UUID == run.ID && !t.IsRequest() {
 			return stop(ctx, t.Context.String(), cause)
 		}

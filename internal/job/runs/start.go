@@ -35,8 +35,8 @@ func (s Starter) queueClient() *queue.Client { return queue.ClientOf(s.Node.Jour
 
 // Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes from
 // [cluster.Node.As], whose uuid becomes the id of the run. [cluster.Node.Spread] reserves a worker under that same id,
-// so a run that starts within it gets that worker. If the service that keeps the run is busy or draining, that is
-// reported as if the actor had refused.
+// so a run that starts within it gets that worker. If the node that is to supervise the run and store its output is
+// busy or draining, that is reported as if the actor had refused.
 //
 // If the run has started, Start returns it even if ctx is done by then. If another run has the [job.Spec.Key], Start
 // returns that one. After an [*UnconfirmedError], the run may exist.
@@ -78,12 +78,13 @@ func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (S
 	return run, cmp.Or(failure, ErrNoManager)
 }
 
-// startOn starts the run through the manager on node. The error is ErrNoManager if the node has none, and a
-// *refusalError if it is busy or draining, so that Start may try another.
+// startOn starts the run through the manager on node, the service that keeps runs and their output. The error is
+// ErrNoManager if the node has none, and a *refusalError if it is busy or draining, so that Start may try another.
 func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (started Started, err error) {
 	me, _ := cluster.Self(ctx)
 	request := StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec}
-	// With late messages, a run that has started is returned even after a cancel.
+	// WithLateMessages accepts an answer that arrives after ctx was canceled, so that a run that has started is still
+	// returned.
 	manager := s.Node.Service(node, Service).WithLateMessages()
 	// The call needs an id of its own, because me.UUID is that of the run.
 	calling := s.Node.As(ctx, me.Name, identity.New())
@@ -122,7 +123,8 @@ func asRefusal(manager *cluster.Portal, err error) error {
 }
 
 // cancelUnanswered is called when the start of the run id on node has ended with err. If somebody has canceled the
-// request, and node has not answered, the run may exist. That cancel is then left with the registrars.
+// request, and node has not answered, the run may exist. That cancel is then left with the registrars, which deliver it
+// when node is back.
 func (s Starter) cancelUnanswered(ctx context.Context, node identity.NodeID, id identity.UUID, err error) {
 	why, isCanceled := errors.AsType[*cluster.Canceled](context.Cause(ctx))
 	if isCanceled && (errors.As(err, new(*cluster.LinkLost)) || errors.As(err, new(*cluster.TooSlow))) {

@@ -122,8 +122,8 @@ func (r *Router) End(j *Job) {
 // running jobs. It is then labeled as the worker's, except for untagged text of a worker that is not shared. A job gets
 // a notice instead of text that may be another owner's.
 //
-// A tag is the job id that a worker puts before its text. A shared worker may print for other jobs than the running
-// one.
+// A tag is the job id that a worker puts before its text. A worker is shared if it runs several jobs at once or is an
+// HTTP or MCP server, so its untagged text need not come from the running job.
 func (r *Router) route(id uint64, isStderr bool, text []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -18,6 +18,7 @@ import (
 // cancel cancels a run in the name of the caller, forbids a retry, and returns the run's state when its work has ended.
 // If the run went back to the queue instead, that state names no node.
 func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run, error) {
+	// The run may still be on its way from the dispatcher, so the lookup waits for a pending delivery.
 	r, err := m.findArriving(ctx, c.ID)
 	if err != nil {
 		return journal.Run{}, err
@@ -33,7 +34,8 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 // awaitCanceled waits until r, which was canceled with why, ends or returns to the queue. If r has a retry left, it
 // also waits for the dispatcher to confirm that no attempt follows.
 func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Canceled) error {
-	// If another cancel or the timeout came first, r.ctx cannot carry this kill, so it is sent separately.
+	// why.Kill tells the work to skip its cleanup. r.ctx keeps only its first cause, so after another cancel or the
+	// timeout, that demand must be sent separately.
 	if why.Kill && !errors.Is(context.Cause(r.ctx), why) {
 		m.kill(ctx, r, why)
 	}
@@ -119,11 +121,12 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 	maps.DeleteFunc(m.applied, func(_ identity.UUID, at time.Time) bool { return time.Since(at) > keepApplied })
 }
 
-// applyCancel cancels the open runs that c, a cancel from the registrars, selects. It does not wait. Only a run's first
-// cancel decides whether it counts as replaced. A ctx can be canceled only once, so a later kill is sent to the work
-// separately. m.mu is held.
+// applyCancel cancels the open runs that c, a cancel from the registrars, selects. It forbids their retries, and does
+// not wait. A run is reported as replaced by a newer one only if that was the reason for its first cancel. A ctx can be
+// canceled only once, so a later kill is sent to the work separately. m.mu is held.
 func (m *Manager) applyCancel(c *journal.KeptCancel) {
 	// The canceller defaults to this node. The wave, an id that all effects of one cancel share, defaults to that of c.
+	// No request is behind this cancel, so it uses m.stopped, the context that lasts until the manager stops.
 	request := runs.Cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
 	why := request.Cause(m.stopped)
 	for _, r := range m.all {

@@ -7,8 +7,8 @@ import (
 
 // This file answers the questions of registrars about the runs of a manager.
 
-// Runs implements [journal.RunKeeper]. It leaves out starts that have not begun, because their actors may still refuse
-// them.
+// Runs returns the state of this node's runs for the registrars, without private texts. It implements
+// [journal.RunKeeper]. It leaves out starts that have not begun, because their actors may still refuse them.
 func (m *Manager) Runs() []journal.Run {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -30,7 +30,8 @@ func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 		if r := m.all[id]; r != nil && r.state != starting {
 			found = append(found, r.listed())
 		} else if m.consumer.holds(id) {
-			// The run was evicted from m.all, but its end still waits for the dispatcher's confirmation.
+			// The run was evicted from m.all, but its end still waits for the dispatcher's confirmation. It is left out
+			// if it has a retry left, because only the dispatcher knows whether that end is final.
 			found = m.consumer.appendFinalEnds(found, id)
 		}
 	}

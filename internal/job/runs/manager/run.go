@@ -66,8 +66,9 @@ type run struct {
 	timer      *time.Timer       // Forgets the run after its end.
 }
 
-// transition applies the event e to the state of r, and reports whether the state changed. A run that leaves the state
-// assigned no longer needs its reservation of a worker. The manager's lock is held.
+// transition applies the event e to the state of r, and reports whether the state changed. In the state assigned, a run
+// from the queue is on its way to a reserved worker. Leaving that state ends the reservation. The manager's lock is
+// held.
 func (r *run) transition(e event) bool {
 	to := transitions[r.state][e]
 	if to == unchanged {

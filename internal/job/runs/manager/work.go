@@ -50,8 +50,9 @@ func timeoutCause(s *job.Spec) error {
 	return timeoutError(timeoutOf(s))
 }
 
-// applyTimeout applies the run's timeout to r.ctx, and returns the function that releases the ctx. If the pool enforces
-// the timeout, r.ctx gets none: after a freeze of the node, the pool first checks whether the work finished in time.
+// applyTimeout applies the run's timeout to r.ctx, and returns the function that releases the ctx. If r.guard is set, a
+// helper process of the pool enforces the timeout, and r.ctx gets none. If the node's process is suspended past the
+// deadline, the pool can then still accept work that finished in time.
 func (r *run) applyTimeout(s *job.Spec) (release func()) {
 	if r.guard != nil {
 		return func() { r.stop(nil) }
@@ -78,12 +79,12 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	c := jobClient{m, r, m.actors.pool(p.ID().UUID)}
 	f := function{p.ID().UUID, spec.Endpoint}
 	// The name of an endpoint does not say whether it streams (a task) or answers once (a function), so RunOn may try
-	// both. These calls form one series, so that a refused try is no error in spans and metrics. endSeries gives the
-	// verdict.
+	// both. These calls form one series, so that a refused try is no error in spans and metrics. endSeries sets the
+	// error that these record.
 	trying, endSeries := attempts.Begin(ctx)
 	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.actors.endpoints.expect(f), Window: runs.Window, Prepare: c.prepare, Serve: c.serve})
-	// A refusal is no failure, because the run goes back to its client or to the queue. The exception is a queued run
-	// whose endpoint is missing.
+	// A refusal is no failure, because the run goes back to its client or to the queue. Only a missing endpoint for a
+	// queued run (r.assignment is set) is still recorded as an error.
 	if ended.MayHaveBegun || r.assignment != nil && ended.Code == job.CodeEndpointNotFound {
 		endSeries(ended.Err)
 	} else {
@@ -92,8 +93,9 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	if ended.MayHaveBegun && r.isFunction {
 		m.begin(r)
 	}
-	// Remember to call this endpoint as a function at once next time. That is safe only for a local pool; elsewhere a
-	// slow refusal would look like a start.
+	// Remember to call this endpoint as a function at once next time. That is safe only for a pool on this node, which
+	// can be asked whether the work has begun. Other functions count as begun after a short time, so a slow refusal
+	// would look like a start.
 	if ended.Err == nil && r.isFunction && c.pool != nil {
 		m.actors.endpoints.addFunction(function{f.actor, ended.Spec.Endpoint})
 	}
@@ -113,10 +115,10 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	return end, !ended.MayHaveBegun, err
 }
 
-// prepare implements [job.Work].Prepare. A function does not say when it has begun, so it counts as begun after
-// refusalTimeout, the time that it has to refuse its argument, if its pool has a worker for it by then. Other actors
-// than local pools cannot be asked, so the time alone decides. Tasks and programs report their begin, and need nothing
-// here.
+// prepare arranges for the run of a function to be marked as running, because a function does not say when it has
+// begun. It implements [job.Work].Prepare. The function gets refusalTimeout to refuse its argument. A pool on this node
+// (c.pool) must also have a worker for it, which is checked repeatedly until done is called. Other actors cannot be
+// asked, so the time alone decides. Tasks and programs report their begin, and need nothing here.
 func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Context, done func(), err error) {
 	if a.Kind != job.Function {
 		return ctx, func() {}, nil
@@ -151,8 +153,9 @@ func (c jobClient) serve(ctx, reading context.Context, s *job.Stream) error {
 // storeOutput passes the input of the run to a program, and stores what that prints. It sends with ctx and reads with
 // reading, which outlasts a cancel, so that the last output arrives.
 func (c jobClient) storeOutput(ctx, reading context.Context, s *job.Stream) error {
-	// A local pool sends its first, empty message when uploaded files are stored. Only then is the end of the input
-	// confirmed, which tells the sender that the files arrived.
+	// c.pool is set if the pool is on this node. Such a pool sends its first, empty message when uploaded files are
+	// stored. Only then is the end of the input confirmed, which tells the sender that the files arrived. If stored is
+	// nil, the confirmation does not wait.
 	var stored chan struct{}
 	markStored := func() {}
 	if s.Spec.Program.Files && c.pool != nil {
@@ -184,8 +187,8 @@ func (m *Manager) write(r *run, kind runs.Kind, data []byte) {
 	// Write to disk first, so that a reader finds the frame there if the cache drops it at once.
 	m.logs.writeFrame(r, kind, data)
 	m.addFrame(r, r.output, kind, data)
-	// A function that printed text has a second output with both that text and its frames, so that readers of the first
-	// one never notice the text.
+	// Once a function prints text, its run has a second output with both that text and the frames, for readers who ask
+	// for logs. The text thus neither renumbers nor displaces the frames in r.output.
 	if r.printed != nil {
 		m.writePrinted(r, kind, data)
 	}

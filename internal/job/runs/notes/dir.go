@@ -120,6 +120,7 @@ func (d *Dir) read(path string) (*Left, error) {
 	if errors.Is(lockErr, statedir.ErrInUse) {
 		return nil, lockErr
 	}
+	// A live author also unlocks its file when it replaces it. statCurrent returns ErrInUse in that case.
 	info, err := statCurrent(disk)
 	if err != nil {
 		return nil, err
@@ -132,8 +133,8 @@ func (d *Dir) read(path string) (*Left, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The provenance identifies the machine, the boot and the file. It is compared with the one that the author
-	// recorded.
+	// The provenance identifies the machine, the boot and the file. Comparing it with the one that the author recorded
+	// tells a crash from a reboot or a copied file.
 	left := c.leftAt(d.provenanceOf(disk, lockErr == nil))
 	left.path, left.changed = path, info.ModTime()
 	left.MayBeOfOtherCluster = c.Realm != d.cfg.Realm || c.Cluster != d.cfg.Cluster

@@ -64,7 +64,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 
 // recognize checks whether p, an earlier instance of the node, belonged to this cluster, although its address, keys or
 // realm differed. The proof is a run that p recorded on disk, and that the store has on that very instance. The id
-// alone is not enough, because a client may use one id in two clusters (rule S5 of this package).
+// alone is not enough, because a client may use one id in two clusters.
 func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 	if !p.MayBeOfOtherCluster {
 		return nil
@@ -89,7 +89,7 @@ func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 
 // returnUnbegun requeues the runs that were assigned to p, an earlier instance of the node, but never began. A node
 // records each run on disk before it begins, so these are the runs that p's file lacks. An incomplete file proves
-// nothing, and no run is requeued then (rule S3 of this package).
+// nothing, and no run is requeued then.
 func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error {
 	if !p.IsComplete {
 		return nil
