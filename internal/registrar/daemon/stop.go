@@ -58,12 +58,14 @@ func (r *registrar) parts() (parts []part) {
 
 // closeService ends the API over NATS, the collection of events, and the history. Parts that never started are nil.
 func (r *registrar) closeService() error {
+	// r.data is the NATS connection of these parts. Its guard checks incoming requests, and closes after it.
 	if r.data.guard != nil {
 		defer r.data.guard.Close()
 	}
 	if r.machines != nil {
 		r.machines.Stop()
-		// The tracker may be blocked in the history, so wait for it only after that is closed.
+		// The goroutine that records connected machines may be blocked in the history, so wait for it only after that
+		// is closed.
 		defer r.machines.Wait()
 	}
 	// The locator, which finds work by id, must stop before the queue in the history does. Clients take a registrar

@@ -186,7 +186,8 @@ func (d *Dashboard) advance(at *cursor) []message {
 // firstMessages returns the first messages for a new page: a greeting, recent cancels and other past events. It moves
 // the cursor at past these events.
 func (d *Dashboard) firstMessages(at *cursor) []message {
-	// If a ring is empty, its number must be from before it was read, or an event in between would be skipped.
+	// The cursor has the sequence number of the last event from each of the two buffers. For an empty buffer, that
+	// number must be taken before the read, or an event in between would be skipped.
 	at.journal, at.registry = d.cfg.Journal.Last(), d.cfg.Registry.Last()
 	past, changed := d.cfg.Journal.All(), d.cfg.Registry.All()
 	at.journal, at.registry = lastNumber(past, at.journal), lastNumber(changed, at.registry)

@@ -29,6 +29,7 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 		if u.Only == "" || !a.own || web.Require(ctx, keys.Call) != nil {
 			return u, refusal
 		}
+		// If the route asks for observe, the refusal above already shows that the token lacks it.
 		if a.all == keys.Observe || web.Require(ctx, keys.Observe) != nil {
 			u.Sees = u.Only
 		}
@@ -36,6 +37,7 @@ func (d *Dashboard) admit(r *http.Request, a access) (u user, err error) {
 	if a.changes && d.cfg.Cancel == nil {
 		return u, web.Problemf(http.StatusForbidden, "read-only", "this dashboard is read-only").WithHint("start the registrar with --dashboard-actions")
 	}
+	// The viewer decides which fields of a response the user may read.
 	u.Viewer = viewer.Of(ctx)
 	// If another owner uses the same id as the user, the request means the user's own work.
 	return d.withOwnIDs(r, a, u), nil

@@ -42,6 +42,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 				// Remember who asked for the run, and the order in which the runs were picked.
 				taken[id] = pick{c, x, i, len(taken)}
 			}
+			// Count the runs that could still start, for the endpoints that this actor serves.
 			left := 0
 			for endpoint, n := range s.order.Ready(subqueue) {
 				if isFree && slices.Contains(w.Endpoints, endpoint) {
@@ -56,10 +57,11 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 	return taken
 }
 
-// addNeeds extends w to the ready runs that need more than their endpoint, such as another node, or a lease: the node
-// must kill the run if it loses the registrars for the time set by lost-after. The dispatch order has them under longer
-// names, which nodes do not know. A name goes into w.Endpoints if the actor can do these runs, and into w.Lacks if it
-// cannot. A retry that avoids this node goes into neither, unless a job there waits for it.
+// addNeeds extends w, an actor's request for runs, to the runs with special requirements. A retry may have to avoid a
+// node, and a run with the option lost-after needs a node that kills it after losing the registrars for that long (a
+// lease). Such runs are queued under the endpoint's name plus a suffix, which nodes do not know. A name goes into
+// w.Endpoints if the actor can do these runs, and into w.Lacks if it cannot. A retry that avoids this node goes into
+// neither, unless a job there waits for it.
 func (s *queueState) addNeeds(w *queue.Want) {
 	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
 		endpoint, needs := order.Split(name)
@@ -87,7 +89,7 @@ func (s *queueState) addNeeds(w *queue.Want) {
 
 // takeFor removes a run for w from the dispatch order: the run that w names, or else the next one. If isFree is false,
 // runs keep failing on that node. The node then gets a trial run from further back in the queue, in case the inputs at
-// the front are at fault.
+// the front are at fault. The number of earlier trials varies the position of that run.
 func (s *queueState) takeFor(w *queue.Want, isFree bool) (id identity.UUID, ok bool) {
 	subqueue := order.Subqueue(w.Subqueue)
 	switch {
@@ -130,7 +132,7 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 			continue
 		}
 		// The node's copy of the request includes any extra time that the client has to reconnect, and names the
-		// endpoint without the suffix that keeps older registrars from assigning the run.
+		// endpoint without the suffix that keeps older registrars from assigning a run whose options they do not know.
 		waiting := s.readers.withReaderTime(e)
 		waiting.Endpoint = endpointOf(&waiting)
 		s.dequeue(e)
@@ -149,6 +151,7 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		s.round.write(e)
 		// Watch the run, so that it is given up if its node stays silent.
 		s.track(e)
+		// publicRun omits the summary of the arguments, which only the owner may read.
 		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{Want: picked.want, Run: *publicRun(e), Waiting: waiting})
 	}
 }

@@ -52,7 +52,8 @@ func (s *queueState) maintain(ctx context.Context) error {
 	if !s.round.now.Before(s.maintenance.resumeAt) {
 		s.maintenance.resumeGroups()
 	}
-	// Nodes also report directly to the store, so the runs assigned to them are read again.
+	// Nodes also report directly to the store, so the runs assigned to them are read again, in chunks that bound the
+	// size of each read.
 	for ids := range slices.Chunk(s.assigned.ids(), 4*roundRuns) {
 		// Only the states matter, so the argument false omits the bodies of the records.
 		entries, err := s.round.term.Get(ctx, ids, false)
@@ -61,6 +62,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 		}
 		s.checkAssigned(ids, entries)
 	}
+	// Declare runs lost whose nodes have been silent for too long.
 	if err := s.loseOverdue(ctx); err != nil {
 		return err
 	}
@@ -70,7 +72,8 @@ func (s *queueState) maintain(ctx context.Context) error {
 	}
 	// Tell actors again which runs could start. These messages are not acknowledged, and may have been lost.
 	s.offers.repeatAll()
-	// Nothing waits, so the usage must be zero. It can drift, because a run with a damaged entry is never subtracted.
+	// s.usage counts the bytes of waiting runs, so it must be zero if none waits to start or for its turn in a mass
+	// cancel or release (s.bulk). It can drift, because a run with a damaged entry is never subtracted.
 	if s.order.Size() == 0 && s.bulk.isEmpty() {
 		s.usage = newUsage()
 	}

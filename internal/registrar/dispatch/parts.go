@@ -43,7 +43,7 @@ func (pt *partTable) areLoose(ids []identity.UUID) bool {
 
 // upload stores one part of a large request. The part is loose until a run refers to it. Loose parts are limited in
 // number, and at their maximum size must fit into free, the bytes that the queue has left. Each upload restarts the
-// expiry of the request's earlier parts, so that a slow transfer can finish.
+// expiry of the request's earlier parts, so that a slow transfer can finish. An empty answer means success.
 func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
 	switch {
 	case pt.round.entries[p.ID] != nil:

@@ -30,9 +30,10 @@ type Past interface {
 // pastTimeout is how long one step of a round may wait for the [Past].
 const pastTimeout = 2 * time.Second
 
-// readRelatives reads what calls need to know about other runs: the dependency of each new run, and the holder of its
-// unique text. Requests about trees and dependencies may also need the history of finished runs. If that lookup fails,
-// only the affected call is refused, with the refusal that clients see as busy.
+// readRelatives reads what calls need to know about other runs: the dependency of each new run, and the unfinished run
+// that has the same deduplication key. Requests about descendants (queue.Tree) and dependencies may also need the
+// history of finished runs. If that lookup fails, only the affected call is refused, with the refusal that clients see
+// as busy.
 func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 	var ids []identity.UUID
 	mayNeedPast := false
@@ -42,7 +43,7 @@ func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 			mayNeedPast = true
 		case *queue.Add:
 			r := &request.Record.Run
-			// A unique text is a deduplication key, held by one open run. Either id may be zero, which the read skips.
+			// Either id may be zero, which the read skips.
 			ids = append(ids, r.After, s.uniques.runs[uniqueKeyOf(r)])
 			mayNeedPast = mayNeedPast || r.After != identity.UUID{}
 		}

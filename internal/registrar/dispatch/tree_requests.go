@@ -10,12 +10,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// join adds a run that starts without the queue to the tree of its parent, so that cancels and waits include it. The
-// answer has the run with all of its ancestors, or a refusal. The run is tracked only if it has valid ancestors and its
-// id is new, so a repeat changes nothing.
+// join registers r, a run that starts without the queue, as a descendant of its parent job, so that cancels and waits
+// for that job's descendants include it. The answer has the run with all of its ancestors, or a refusal. The run is
+// tracked only if it has valid ancestors and its id is new, so a repeat changes nothing.
 //
-// A run that has a state exists already. The caller's trees then only share it: they wait for the run, but do not
-// cancel it.
+// If r.State is set, the job got an existing run in place of a new one. Waits then include that run, but cancels do
+// not. This always succeeds, with an empty answer.
 func (s *queueState) join(r *journal.Run) queue.Answer {
 	if r.State != "" {
 		s.trees.shareEarlier(r, r.ID)
@@ -24,6 +24,7 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
+	// The id is new if it is neither in the store nor among the runs that are tracked on nodes.
 	if r.Ancestors != "" && s.round.entries[r.ID] == nil && !s.assigned.has(r.ID) {
 		run := journal.Run{ID: r.ID, By: r.By, Batch: r.Batch, Node: r.Node, State: journal.RunRunning, Ancestors: r.Ancestors}
 		s.assigned.addJoined(&run)
@@ -34,9 +35,9 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 
 // cancelTree starts the cancel of the tree t, which is t.Root with its descendants, unless the request is only a query
 // or repeats a cancel that is under way. It stores a marker, so that the tree takes no new runs, and stops the root if
-// that is a run of the owner. Descendants on nodes get the cancel at once, and count if it is their first. Waiting
-// descendants are left to a bulk change. roots has t.Root and, in a very deep tree, further ids through which distant
-// descendants are found.
+// that is a run of the owner. Descendants on nodes get the cancel at once, and waiting ones are canceled in portions.
+// An empty answer means that the request is accepted. roots has t.Root and, in a very deep tree, further ids through
+// which distant descendants are found.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
 	// The owner is empty if the request names none, and the root is not a stored run.
 	owner := s.trees.ownerOf(t)
@@ -55,7 +56,8 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	if s.round.ownRun(t.Root, owner) != nil {
 		s.stopRun(s.round.runAt(t.Root), c)
 	}
-	// A bulk change works through its runs over several rounds, and reports their count to the client.
+	// A bulk change works through its runs over several transactions, and reports their count to the client. That count
+	// leaves out runs on nodes that were canceled before.
 	change := &bulkChange{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
 	for _, id := range s.trees.below(roots, owner) {
 		if given := s.assigned.of(id); given == nil {
@@ -77,17 +79,17 @@ func (s *queueState) resumeTrees() {
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
 	s.bulk.extractAndStart(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		c := s.markers.cancelOf(&e.Record.Run)
-		// The marker may have been evicted before this run's turn.
+		// The number of markers is limited, so this one may be gone by the run's turn. The run is then not canceled.
 		return c != nil && s.cancelOne(e, c)
 	}})
 }
 
-// describeTree counts the open runs that descend from t.Root (its tree), and those among them whose nodes are silent. A
-// run records only its first and last few ancestors, so in a very deep tree, roots has further ids that lead to the
-// distant runs. Their descendants overlap, so the runs are listed to count each once.
+// describeTree counts the unfinished runs that descend from t.Root (its tree), and those among them whose nodes are
+// silent. A run records only its first and last few ancestors, so in a very deep tree, roots has further ids that lead
+// to the distant runs. Their descendants overlap, so the runs are listed to count each once.
 //
-// Unless shared is nil, the count includes the runs that the tree shares with others. If a job asks, its wait is then
-// recorded, because shared runs can form a cycle of waiting jobs.
+// shared has the existing runs that jobs of the tree got in place of new ones, or is nil if the request does not count
+// these. Through such runs, jobs can wait for each other, so the wait of an asking job is recorded to detect that.
 func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
 	owner := s.trees.ownerOf(t)
 	state.IsRootOpen = s.round.ownRun(t.Root, owner) != nil && s.round.runAt(t.Root).IsOpen()
@@ -95,7 +97,7 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 	if len(roots) > 1 {
 		state.Descendants = len(s.trees.below(roots, owner))
 	}
-	// A shared run is an existing one that a job got in place of a new run. Waiter names the asking job, if any.
+	// Waiter names the asking job, if any.
 	if shared != nil && len(shared.Runs) > 0 {
 		state.Descendants = s.waits.countWithShared(roots, shared, t.Waiter)
 	}

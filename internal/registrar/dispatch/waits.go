@@ -184,6 +184,7 @@ func (wt *waitTable) check(r *journal.Run, w *queue.Waiting) (refused queue.Answ
 		// The plan has the scheduling options. Without one, the dependency would be ignored.
 		case w.Plan == nil:
 			return refusal(queue.Invalid, "a run that waits for others needs a plan")
+		// AfterTree asks to wait for a run and all its descendants.
 		case w.IsAfterBatch && w.Plan.AfterTree:
 			return refusal(queue.Invalid, "after-tree needs a run, and %v is a batch; use after", r.After)
 		// A run that waits for itself is not stored yet, and is refused below as a cycle.
@@ -259,6 +260,7 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// The outcome of several runs needs a search of the history, which must not hold up requests for long either.
 	ctx, stop := context.WithTimeout(ctx, pastTimeout)
 	defer stop()
 	began = time.Now()

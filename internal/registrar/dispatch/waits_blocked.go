@@ -14,8 +14,8 @@ func (wt *waitTable) newBlockedSearch(owner string) *blockedSearch {
 	return &blockedSearch{waits: wt, owner: owner, seen: make(map[target]bool)}
 }
 
-// add queues the runs, batches or trees with these ids for the search. It skips those already seen, and the zero id,
-// which stands for no batch.
+// add queues ids for the search for blocked work. kind says whether each names a run, a batch, or a run with all its
+// descendants. It skips those already seen, and the zero id, which stands for no batch.
 func (b *blockedSearch) add(kind string, ids ...identity.UUID) {
 	for _, id := range ids {
 		if t := (target{kind, id, b.owner}); id != (identity.UUID{}) && !b.seen[t] {
@@ -25,8 +25,8 @@ func (b *blockedSearch) add(kind string, ids ...identity.UUID) {
 	}
 }
 
-// addRun marks a run as blocked, along with all that cannot end before it: its batch, the tree that it is the root of,
-// and the tree of each ancestor.
+// addRun adds run to the search for blocked work, along with all that cannot end before it: its batch, its own tree,
+// and the tree of each ancestor. A tree is a run with all its descendants.
 func (b *blockedSearch) addRun(run, batch identity.UUID) {
 	b.add(ofRun, run)
 	b.add(ofBatch, batch)
@@ -34,8 +34,8 @@ func (b *blockedSearch) addRun(run, batch identity.UUID) {
 	b.add(ofTree, b.waits.ancestry.Ancestors(run, b.owner)...)
 }
 
-// addWaiting marks a run as blocked, unless the search saw it already. The runs behind it in its group are blocked too,
-// because a group runs them one after another.
+// addWaiting adds run, which waits for blocked work, to the search for all that is blocked, unless the search saw it
+// already. The runs behind it in its group are blocked too, because a group runs them one after another.
 func (b *blockedSearch) addWaiting(run, batch identity.UUID) {
 	if !b.seen[target{ofRun, run, b.owner}] {
 		b.addRun(run, batch)
@@ -43,8 +43,9 @@ func (b *blockedSearch) addWaiting(run, batch identity.UUID) {
 	}
 }
 
-// walk yields each blocked run, batch or tree once, breadth first. The runs that wait for it are blocked too, and join
-// the search. The caller may add more meanwhile.
+// walk yields, once each and breadth first, the work that cannot end before the runs that were added to b. An item is a
+// run, a batch, or a run with all its descendants. The runs that wait for an item cannot end either, and join the
+// search. The caller may add more meanwhile.
 func (b *blockedSearch) walk(yield func(target) bool) {
 	for len(b.pending) > 0 {
 		t := b.pending[0]

@@ -23,9 +23,9 @@ func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func
 }
 
 // giveReceipt stores the report r and acknowledges it. A node sends a report with Quick set before it starts a queued
-// run. Its receipt carries all cancels that wait for the node, so that no canceled run starts (package rule H6). Other
-// reports are simply acknowledged once they are committed. If anything fails or the cancels do not fit, nothing is
-// sent, and the node repeats the report.
+// run. Its receipt carries all cancels that wait for the node, so that no canceled run starts. Other reports are simply
+// acknowledged once they are committed. If anything fails or the cancels do not fit, nothing is sent, and the node
+// repeats the report.
 func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
 	// Stay silent until all registrars are known to use one database, because two would mean two queues.
 	if h.checkSameStore() != nil {

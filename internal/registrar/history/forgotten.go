@@ -72,6 +72,7 @@ func (h *History) watchForgotten() {
 			auditedAll = audited
 		}
 		busy, _ := h.entries.BusyNodes(h.lifetime) // After an error, the next audit tries again.
+		// Skip the nodes that left the last question unanswered. Only an answer can prove that a run is missing.
 		due := h.nodeSnapshot().where(func(n node) bool { return !n.isSilent && (asksAll || time.Since(n.reported) >= auditEvery) })
 		forEachParallel(slices.DeleteFunc(due, func(id identity.NodeID) bool { return !busy[id.UUID] }), h.audit)
 	}
@@ -95,7 +96,7 @@ func (h *History) audit(id identity.NodeID) {
 
 // settleForgotten asks nodes once more about the runs that they lacked forgottenAfter ago, and marks those as lost that
 // are still missing. Runs that ended meanwhile are skipped, and so are queued ones, which may be on their way to or
-// from the node. After an error, a later audit finds the runs again.
+// from the node. After an error, the periodic comparison of the store with the nodes finds the runs again.
 func (h *History) settleForgotten() {
 	ids := h.forgotten.takeDue()
 	if len(ids) == 0 {
@@ -110,6 +111,6 @@ func (h *History) settleForgotten() {
 	s.Entries = slices.DeleteFunc(due, func(e *store.Entry) bool { return e == nil || !e.IsOpen() || e.IsUnbegun() })
 	s.refreshFromNodes()
 	denied := slices.DeleteFunc(s.Entries, func(e *store.Entry) bool { return !s.isDenied(e) })
-	// The run may have succeeded. Without an end time, commands do not repeat its job by themselves.
+	// The zero end time tells clients that the run may have succeeded, so that they do not repeat it automatically.
 	_, _ = h.lose(denied, time.Time{}, "no longer has it, and has not said how it ended")
 }

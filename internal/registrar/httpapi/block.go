@@ -164,8 +164,9 @@ type fingerprint struct {
 
 var seed = maphash.MakeSeed()
 
-// fingerprint hashes what q selects now. The result is zero if events alone show every change for q. That is so if q
-// asks for live actors, and filters at most by node.
+// fingerprint hashes the actors that q selects now, so that a waiting query can tell whether an event of the registry
+// changed its result. It returns zero if q asks for live actors and filters at most by node, because every relevant
+// event is then a change.
 func (s *Server) fingerprint(q Query) (f fingerprint) {
 	if q.isSimple() && q.Name == "" {
 		return f

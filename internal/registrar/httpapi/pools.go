@@ -152,11 +152,12 @@ func (s *poolReport) byName(now time.Time) []NamedPool {
 	return list
 }
 
-// sumPools adds up the pools and the queue of one name. q may be nil.
+// sumPools adds up the pools that serve one actor name on different nodes, and the queue q for that name, which may be
+// nil.
 //
-// A job may wait at several pools, so each pool contributes only its share. Queued runs count as waiting once they are
-// due. The queue's count of running runs is used only without pools, which would include the same runs. WaitSeconds
-// stays nil if jobs wait only on old nodes, which do not report for how long.
+// A job that waits at n pools counts as 1/n at each, which gives the pool's Share. Queued runs count as waiting once
+// they are due. The queue's count of running runs is used only without pools, which would include the same runs.
+// WaitSeconds stays nil if jobs wait only on old nodes, which do not report for how long.
 func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool {
 	sum := NamedPool{Queue: q, Nodes: []journal.Pool{}}
 	var waiting float64
@@ -204,8 +205,9 @@ func wholeJobs(shares float64) int {
 	return int(math.Ceil(shares - imprecision))
 }
 
-// samples returns the totals to record in the history of pools. It leaves a gap where a zero would mislead: for all
-// names if the queue did not answer, and for a name that is known only from unresponsive nodes.
+// samples returns the current totals of each pool, to be added to its time series. It leaves a gap where a zero would
+// mislead: for all pools if the queue did not answer, and for a pool without waiting runs whose nodes all failed to
+// answer. Partial says that at least one did not answer.
 func (s *poolReport) samples(now time.Time) []NamedPool {
 	// ErrNoQueue means that nothing is queued. After any other error, the number of waiting runs is unknown.
 	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrNoQueue) {

@@ -50,9 +50,9 @@ type Guard struct {
 	senders map[identity.UUID]string // What each one is. That never changes.
 }
 
-// StartGuard returns a guard, which restricts what enrolled machines may ask registrars. It also answers the guards of
-// other registrars about the clients of broker. All requests pass while isNeeded returns false. The caller must close
-// it.
+// StartGuard returns a guard, which restricts what enrolled machines may ask registrars. Only the broker to which a
+// node is connected knows whether it runs on such a machine, so the guard also answers that question for other
+// registrars. All requests pass while isNeeded returns false. The caller must close the guard.
 func StartGuard(bus journal.Bus, realm string, broker Broker, isNeeded func() bool) (*Guard, error) {
 	g := &Guard{bus: bus, broker: broker, prefix: namespace.Of(realm), isNeeded: isNeeded, slots: make(chan struct{}, maxLookups)}
 	g.senders = make(map[identity.UUID]string)
@@ -148,9 +148,9 @@ func (g *Guard) cachedRole(node identity.UUID) string {
 	return g.senders[node]
 }
 
-// withSender looks up in the background whether node is trusted or a machine, and calls f with the result. f is not
-// called if node is zero or unknown to all servers, if the guard is closed, or if too many lookups are under way. The
-// sender then repeats its request.
+// withSender looks up in the background whether node may make any request or runs on an enrolled machine, whose
+// requests are restricted, and calls f with the result. f is not called if node is zero or unknown to all servers, if
+// the guard is closed, or if too many lookups are under way. The sender then repeats its request.
 func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -169,9 +169,9 @@ func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
 	}
 }
 
-// lookUp asks the servers whether node may ask anything (roleTrusted), or runs on an enrolled machine, whose requests
-// are restricted. It returns "" without a valid answer. A node's role never changes, so answers are cached. A full
-// cache is cleared to bound its memory.
+// lookUp asks all registrars whether node may make any request (roleTrusted), or runs on an enrolled machine, whose
+// requests are restricted. It returns "" without a valid answer. A node's role never changes, so answers are cached. A
+// full cache is cleared to bound its memory.
 func (g *Guard) lookUp(node identity.UUID) string {
 	if sender := g.cachedRole(node); sender != "" {
 		return sender

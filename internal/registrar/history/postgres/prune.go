@@ -75,8 +75,10 @@ func (s *Store) pruneIfDue(ctx context.Context) error {
 // It returns how long measuring took.
 func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 	start := time.Now()
-	// The four sums are: everything, entries that hold an idempotency key, removable bodies, and removable entries
-	// without their bodies. Pinned entries, such as open runs, are never removed. 512 is the overhead of a row.
+	// The four sums are: everything, entries that hold an unexpired idempotency key, removable bodies (arguments,
+	// results and output), and removable entries without their bodies. Such keys protect their entries from removal, so
+	// their bytes have a limit of their own. Pinned entries, such as unfinished runs, are never removed. 512 is the
+	// overhead of a row.
 	query := s.background.Query(ctx, `
 		SELECT account, sum(`+entrySize+`),
 			coalesce(sum(512 + octet_length(head)) FILTER (WHERE keyed AND `+withinKeyAge("e")+`), 0),
@@ -106,8 +108,9 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 			accounts, keys = append(accounts, u.Account), append(keys, u.Keys)
 		}
 	}
-	// Besides storing the totals, this deletes the sequence numbers of all commits but the last, and the accounts that
-	// have neither keys nor an eviction within the age limit.
+	// Besides storing the totals, this deletes the accounts that have neither keys nor an eviction within the age
+	// limit. It also deletes old sequence numbers of commits (stamps), because the last one is enough to detect lost
+	// commits.
 	_, err = s.background.Exec(ctx, `
 		WITH n AS (SELECT * FROM unnest($2::text[], $3::bigint[]) n (account, key_bytes)),
 		keyed AS (INSERT INTO tandem_accounts TABLE n ON CONFLICT (account) DO UPDATE SET key_bytes = excluded.key_bytes),
@@ -120,8 +123,8 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 	return counting, err
 }
 
-// expire removes the entries that did not change within the age limit, and subtracts them from usages. It records the
-// cutoff first, so that the history never claims to reach back further than it does.
+// expire removes the entries that did not change within the age limit, and subtracts them from usages, the byte counts
+// of each account. It records the cutoff first, so that the history never claims to reach back further than it does.
 func (s *Store) expire(ctx context.Context, usages []*usage) error {
 	var before time.Time
 	const begin = `UPDATE tandem_meta SET expired = greatest(expired, now() - $1::interval) RETURNING now() - $1::interval`
@@ -134,7 +137,8 @@ func (s *Store) expire(ctx context.Context, usages []*usage) error {
 			RETURNING ` + entrySize + ` AS size, ` + bodySize + ` AS body
 		) SELECT coalesce(sum(size), 0), coalesce(sum(body), 0) FROM gone`
 	for _, u := range usages {
-		// Plain is the size of the account's removable entries. Each statement deletes a limited number of them.
+		// Plain is the size of the account's removable entries without their arguments, results and output, which
+		// Bodies counts. Each statement deletes a limited number of them.
 		for u.Plain > 0 {
 			var size, bodies int64
 			if err := s.background.Query(ctx, sql, u.Account, before).Scan(&size, &bodies); err != nil {
@@ -177,25 +181,27 @@ var (
 		) SELECT coalesce(sum(size), 0), count(*) FROM first`
 )
 
-// evict removes what exceeds the size limit: first the events of routine ends (ends that nobody asked for), and then
-// the bodies and entries of the largest account. Failed calls have a limit of their own, and are left out.
+// evict removes what exceeds the size limit: first the events about routine stops of actors, such as idle ones, and
+// then the data of the owner who uses most. Failed calls have a limit of their own, and are left out.
 func (s *Store) evict(ctx context.Context, usages []*usage) error {
 	usages = slices.DeleteFunc(slices.Clone(usages), (*usage).isOfCalls)
 	var total, removable, routine int64
-	// Bodies and Plain are the removable bytes in the bodies of runs, and in the entries themselves.
+	// Bodies and Plain are the removable bytes in the arguments, results and output of runs, and in the entries
+	// themselves.
 	for _, u := range usages {
 		total, removable = total+u.Total, removable+u.Bodies+u.Plain
 		if u.Account == routineAccount {
 			routine = u.Plain
 		}
 	}
-	// Small steps spread the loss over accounts of similar size.
+	// Excess spares a minimum of history, but lets all routine events go. Small steps spread the loss over accounts of
+	// similar size.
 	return s.remove(ctx, usages, store.Excess(s.cfg.Size, total, removable, routine), s.cfg.Size/128)
 }
 
-// remove frees excess bytes, at most step at a time, always from the account that must lose first. An account loses the
-// bodies of runs before whole entries. If a statement frees nothing, the remaining rows are locked or protected, and
-// are not tried again.
+// remove frees excess bytes, at most step at a time, always from the account that byWeight ranks highest: that of
+// routine events, or else the largest. An account loses the arguments, results and output of runs (Bodies) before whole
+// entries (Plain). If a statement frees nothing, the remaining rows are locked or protected, and are not tried again.
 func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64) error {
 	for excess > 0 {
 		u := slices.MaxFunc(usages, byWeight)
@@ -225,9 +231,9 @@ func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64)
 	return nil
 }
 
-// byWeight orders accounts for eviction, with the first victim last: the events of ends that nobody asked for go first,
-// because there may be millions, and then the data of the owner who uses most. Accounts with nothing removable sort
-// lowest.
+// byWeight orders accounts for eviction, with the first victim last: the events about routine stops of actors, such as
+// idle ones, go first, because there may be millions, and then the data of the owner who uses most. Accounts with
+// nothing removable sort lowest.
 func byWeight(a, b *usage) int {
 	weight := func(u *usage) int64 {
 		switch {

@@ -118,8 +118,9 @@ func (r row) values() [len(columns)]any {
 	}
 	head, body := encode(r.Entry)
 	// follows is the version that the stored row must still have, or NULL for any. IsPinned exempts the row from
-	// removal, and HasKey keeps it for as long as idempotency keys last. The constant false is the column offered,
-	// which only release 0.4 sets.
+	// removal, and HasKey keeps it for as long as idempotency keys last. Restored warns that the run may have begun or
+	// ended since this record, as after a restore from a backup. The constant false is the column offered, which only
+	// release 0.4 sets.
 	return [...]any{
 		uuid(r.ID()), int64(r.Version()), r.follows, r.IsPinned(), r.HasKey(), false, r.Restored,
 		kind, text(state, maxIndexed), accountOf(r.Entry), subaccountOf(run.By), text(run.Label, maxIndexed),
@@ -233,7 +234,7 @@ func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
 		lean.Record = &r
 		h.NoArgs = stripped.NoArgs
 		h.NoResult = stripped.NoResult
-	// A part is a piece of a large request. Other notes keep their data in the head.
+	// A note holds other data, such as a schedule. Only a piece of a large request (NotePart) goes into the body.
 	case e.Note != nil && e.Note.Kind == store.NotePart && len(e.Note.Data) > 0:
 		n := *e.Note
 		encodedBody = store.Marshal(body{Data: n.Data})

@@ -23,8 +23,9 @@ const (
 
 var errSlow = errors.New("the history does not answer in time: the registrars are electing a leader, or their disks are slow")
 
-// sync waits until the file has all that is committed, and all that this registrar has put, except for events. It fails
-// at once during a known outage.
+// sync waits until the local file has all that Raft has committed, and the writes that this registrar has buffered. It
+// does not wait for events and failed calls, which have a separate buffer so that they delay nothing else. It fails at
+// once if commits are known to be failing.
 func (s *Store) sync(ctx context.Context) error {
 	if h := s.records.state(); h.isDown() {
 		return h.failure
@@ -39,9 +40,9 @@ func (s *Store) sync(ctx context.Context) error {
 	return nil
 }
 
-// readCurrent waits until the file is current, and returns what get finds there. With an error, that may be out of
-// date. A failure is delayed while other registrars work, because nodes take the first answer, and should get a good
-// one.
+// readCurrent waits until the local file has all that Raft has committed, and returns what get finds there. With an
+// error, that may be out of date. A failure is delayed while other registrars work, because nodes take the first
+// answer, and should get a good one.
 func readCurrent[T any](ctx context.Context, s *Store, get func() T) (T, error) {
 	file := s.file.File()
 	err := s.sync(ctx)

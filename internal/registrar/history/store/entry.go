@@ -107,8 +107,8 @@ func isOlder(a, b identity.UUID) bool { return bytes.Compare(a[:], b[:]) < 0 }
 
 // Version orders the entries that have one id. The highest wins, so registrars agree in whatever order they get them.
 // Notes, which hold other data such as schedules, are ordered by revision. An entry that is marked as no longer needed
-// (Released) beats its unmarked copy. Runs are ordered by Moves, then by stage (queued, running, over), and then by how
-// detailed their source is.
+// (Released) beats its unmarked copy. Runs are ordered by how often they changed hands (Moves), then by stage (queued,
+// running, over), and then by how detailed their source is: an event, a node's list of runs, or its full report.
 func (e *Entry) Version() uint32 {
 	if e.Record == nil {
 		// Zero stands for an absent entry. Revisions count double, to leave room for the release of each.
@@ -145,7 +145,8 @@ func (e *Entry) Version() uint32 {
 		detail |= 8
 	}
 	// Moves rises whenever the run is offered to a node, taken, or taken back. It outranks the stage, because a node of
-	// an earlier release reports a run as lost after handing it over without an answer.
+	// an earlier release reports a run as lost after handing it over without an answer. The cap keeps Moves out of the
+	// top bit.
 	return uint32(min(max(r.Moves, 0), 1<<23-1))<<8 | stage<<4 | detail
 }
 
@@ -205,7 +206,8 @@ func Merge(old, next *Entry) *Entry {
 		return cmp.Or(old, next)
 	case old.Record != nil && next.Record != nil:
 		return mergeRuns(old, next)
-	// Claims, cancels and notes are replaced whole by a higher version of the same kind. Events never change.
+	// Reservations of idempotency keys, cancels, and other data such as schedules are replaced whole by a higher
+	// version of the same kind. Events never change.
 	case isRevisionOf(old, next) && next.Version() > old.Version():
 		return next
 	}

@@ -100,7 +100,7 @@ func Read(ctx context.Context, r io.Reader, yield func(*Entry) error) (Backup, e
 }
 
 // read calls yield for each entry of r, which is a backup or a bbolt file. bbolt cannot read a stream, so such a file
-// is first copied below dir. A bbolt file without entries is refused.
+// is first copied below dir. A bbolt file without entries is refused, because it has nothing to restore.
 func read(ctx context.Context, r io.Reader, dir string, yield func(*Entry) error) (Backup, error) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	if !isDatabase(in) {
@@ -144,6 +144,7 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 	s := Open(configWithoutEviction(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
 	// The store checks each page and entry that it reads. It sets a damaged file aside, and goes on with a new one.
+	// Single unreadable entries are noted in s.missing.
 	b, err = s.export(ctx, yield)
 	status := s.Status()
 	_, statErr := os.Stat(filepath.Join(dir, damagedName))
@@ -173,7 +174,8 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 	}
 	// The size of the cluster comes from Raft, or else from what earlier releases recorded.
 	b := Backup{File: l.File, Voters: cmp.Or(len(l.Voters()), register.Voters, s.countPeers()+1), Oldest: s.Status().Oldest}
-	// A file without a vote may lack any decision, which a zero id tells the caller.
+	// If its registrar was not a voting member, the file may lack any change to the queue. A zero id tells the caller
+	// so.
 	if !l.IsVoter() && register.Voters == 0 {
 		b.File = identity.UUID{}
 	}

@@ -35,7 +35,8 @@ type damagedFile struct {
 func openDamagedFile(handle *os.File) *damagedFile {
 	length, _ := handle.Seek(0, io.SeekEnd) // After a failure, the file reads as no database.
 	p, meta := readPages(handle, length)
-	// tx is the number of the file's last transaction, and lost counts the unreadable pages below the root.
+	// tx is the number of the file's last transaction, and lost counts the unreadable pages below the root. The walk
+	// starts at depth 0, with no pages visited.
 	w := &damagedFile{pages: p, buckets: make(map[string][]byte), tx: int(native.Uint64(meta[metaTx:]))}
 	w.lost = w.walk(context.Background(), p.page(native.Uint64(meta[metaRoot:])), 0, make(map[uint64]bool), func(name, value []byte) {
 		if isValidBucket(value) {
@@ -61,9 +62,11 @@ func (w *damagedFile) root(name []byte) page {
 // each calls yield for the readable keys of a bucket, until ctx is done. It returns how many pages are unreadable.
 func (w *damagedFile) each(ctx context.Context, name []byte, yield func(k, v []byte)) (lost uint64) {
 	var root page
+	// Reading a damaged page panics, which survives catches.
 	if !survives(func() { root = w.root(name) }) {
 		return 1
 	}
+	// The walk starts at depth 0, with no pages visited.
 	return w.walk(ctx, root, 0, make(map[uint64]bool), yield)
 }
 
@@ -158,9 +161,8 @@ func (s *Store) startSalvage(ctx context.Context, f *file) (end func()) {
 	return func() { stop(); running.Wait() }
 }
 
-// salvage copies what is readable in the damaged files into f, which replaced them (package rule S15). If ctx ends
-// first, the next file or the next start does it again. Only if nothing was lost does f claim to reach back as far as
-// the old file.
+// salvage copies what is readable in the damaged files into f, which replaced them. If ctx ends first, the next file or
+// the next start does it again. Only if nothing was lost does f claim to reach back as far as the old file.
 func (s *Store) salvage(ctx context.Context, f *file) {
 	var old state
 	var lost uint64
@@ -221,7 +223,8 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 	if !isKnown {
 		l = Log{} // So nothing counts as committed.
 	}
-	// The only member of a group is its own majority, so its whole log is committed.
+	// Queued runs from uncommitted changes must wait for an operator's approval. The only member of a group is its own
+	// majority, so its whole log is committed.
 	if l.IsAlone() {
 		l.Commit = l.Last
 	}
@@ -321,6 +324,7 @@ func (w *damagedFile) leastEntries(ctx context.Context) uint64 {
 // salvageKeys finds idempotency keys in the index of a damaged file whose entries are lost. It stores a placeholder for
 // each, so that the key stays taken and its work cannot run twice.
 func (s *Store) salvageKeys(ctx context.Context, w *damagedFile) {
+	// The entries were copied before this call, and w.lost counts what was unreadable.
 	if w.lost == 0 {
 		return
 	}
@@ -362,8 +366,8 @@ func blockKeys(rows [][]byte) func(*txn) error {
 }
 
 // hasUnacceptedLoss reports whether the entries lost with a damaged file, which st.SetAside counts, must still be
-// reported. That ends when they would have expired anyway, but not within the first hour. It also ends when the
-// operator accepts the loss by removing the damaged file.
+// reported. That ends when they would have expired anyway, although a short age limit still leaves an hour to notice
+// the report. It also ends when the operator accepts the loss by removing the damaged file.
 func (s *Store) hasUnacceptedLoss(st *state) bool {
 	if st.SetAside == 0 || st.Clock.Now.since(st.SetAsideAt) > max(s.cfg.Age, time.Hour) {
 		return false
