@@ -58,9 +58,9 @@ func (e *End) setError(err error) {
 	if err == nil {
 		return
 	}
-	// CodeOf gives a remote error a specific code only if it comes from the actor blamed, and otherwise treats it as a
-	// failure of the work. If nothing ran, the error is a refusal whoever sent it, because a node or the manager of
-	// runs may refuse on the actor's behalf.
+	// CodeOf classifies a remote error as a refusal only if it comes from the actor passed to it. An error from any
+	// other actor stems from a call that the work made, and is a failure of the work. If nothing ran, the error is a
+	// refusal whoever sent it, because a node or the manager of runs may refuse on the actor's behalf.
 	blamed := e.Actor
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
 	if isRemote && !e.MayHaveBegun {
@@ -84,6 +84,7 @@ func IsRefusal(p *cluster.Portal, spec *Spec, err error) bool {
 	if own, ok := errors.AsType[*codedError](err); ok {
 		return own.isRefusal
 	}
+	// The actor or its node turned the request away, for example because it is busy or lacks the endpoint.
 	for _, why := range refusals {
 		if p.Refused(err, why) {
 			return true

@@ -288,8 +288,9 @@ func (x *retrier) repeat(ctx context.Context, f failure, id identity.UUID) error
 	}
 	run, spec, err := x.queue(ctx, f.run, id)
 	switch {
-	// The run's request cannot be rebuilt, another open run has its deduplication key, the work that it waited for is
-	// forgotten, its actor or endpoint is gone, or it is forbidden.
+	// In order: the history lacks part of the request, the actor's name might now lead to another actor, an unfinished
+	// run has the same deduplication key, the work that the run depends on is no longer known, its actor or endpoint is
+	// gone, or it is forbidden.
 	case errors.As(err, new(*runs.NotKeptError)), errors.Is(err, errEntity), errors.Is(err, errUnique), errors.Is(err, errAfter),
 		errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoEndpoint), job.IsNotAllowed(err), queue.IsRefused(err, queue.NotAllowed):
 		x.skip(f, err.Error())
@@ -345,8 +346,8 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 		return run, spec, err
 	}
 	old := &record.Run
-	// An entity is an actor with a key. If the stored key has the owner as its prefix, sending that name again may
-	// reach a different entity.
+	// An entity is an actor that serves one key. Keys that are private to an owner are recorded with the owner as a
+	// prefix. Sending such a name again would add a second prefix, and reach a different entity.
 	if lease.MayBeOwned(old.Actor.Name, job.Owner(old.By)) {
 		return run, spec, errEntity
 	}

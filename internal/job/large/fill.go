@@ -95,8 +95,9 @@ var errOverrun = errors.New("the other node has sent more than it may")
 
 // collect fills v from the messages of the stream in which ctx runs, and returns when v is complete or has failed.
 //
-// The link's reader copies each message into v, and must not block. So collect acknowledges messages, in batches of
-// half a window, only when v has room for a whole window more.
+// The goroutine that reads from the network copies each message into v, and must not block. The peer may send
+// inFlight.Size messages ahead. So collect acknowledges messages only when v has room for that many more, and does so
+// in batches of half that number.
 func (v *Value) collect(ctx context.Context, s Sender) error {
 	defer s.begin(ctx, v)()
 	var unacked atomic.Int64

@@ -51,9 +51,9 @@ func lineageOf(ctx context.Context) lineage {
 	return extend(journal.Lineage(work.ReceivedLineage(ctx)), state.Peer, state.Context)
 }
 
-// extend appends a job to the ancestors of its caller, under the id that users see. That is the id of the request or
-// run that opened the job. If a node called in its own name, there is no such id, and opened, the id of the job's
-// context, is used.
+// extend appends a job to the ancestors of its caller, under the id that users see. opener is the identity under which
+// the job was called, and its UUID is normally that id: the id of a request or a run. If a node called in its own name,
+// the UUID is the node's, so the job's internal id, opened, is used.
 func extend(caller journal.Lineage, opener identity.ActorID, opened identity.UUID) lineage {
 	id := opener.UUID
 	if id == opener.Node.UUID {
@@ -77,8 +77,9 @@ func (j *Jobs) lineage(_ context.Context, id identity.UUID) (lineage, error) {
 }
 
 // Lineage returns the ids of the ancestors of job, followed by its own, for work that job starts under the name by. The
-// result is empty if there is no such job, or if it has another owner than by. If the job's node cannot be asked,
-// Lineage retries for lineageTimeout, and then fails with [cluster.ErrUnreachable].
+// result is empty if there is no such job, or if it has another owner than by, because a job's descendants include only
+// work of the same owner. If the job's node cannot be asked, Lineage retries for lineageTimeout, and then fails with
+// [cluster.ErrUnreachable].
 func (w *Watcher) Lineage(ctx context.Context, n *cluster.Node, job Job, by string) (journal.Lineage, error) {
 	// The node asks in its own name, so that the lookup does not count as work of the client.
 	ctx, stop := context.WithTimeout(n.As(ctx, n.ID().Name, n.ID().UUID), lineageTimeout)

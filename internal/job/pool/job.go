@@ -172,10 +172,11 @@ func (p *Pool) schedule(j *job) error {
 	}
 	state, _ := cluster.Current(ctx)
 	j.owner = ownerOf(state.Peer)
+	// Pick up any deadlines and any collector of output (j.tracker) that were registered for this caller.
 	p.findRun(j, state.Peer.UUID)
 	j.info = worker.Info{ID: state.Context.String(), Node: state.Me.Node.Name, Caller: state.Peer.Name, CallerID: state.Peer.UUID.String()}
-	// The grant identifies the job when it calls other actors. Its Waiter lets work that the job waits for get a
-	// worker.
+	// The grant identifies the job when it calls other actors. If the job waits for work that needs this same pool, its
+	// Waiter gets that work an extra worker, to avoid a deadlock.
 	j.grant = grant.Grant{Job: state.Context, Pool: state.Me, Caller: state.Peer.Name}
 	j.grant.Waiter = lend.Waiter{Table: p.config().Waits, Pool: p, Job: lend.Job{
 		ID: state.Context, Caller: state.Peer.UUID, Actor: state.Me, Endpoint: j.endpoint, Owner: j.owner,
@@ -230,9 +231,9 @@ func (p *Pool) findRun(j *job, caller identity.UUID) {
 	}
 }
 
-// failure returns the failure of j for statistics and for the job's open requests, given the error err that its caller
-// gets. A job that never had a worker did not fail. A nonzero exit status is a failure, although an exec returns it as
-// a result.
+// failure returns why j failed, or nil, given the error err that its caller gets. A failure is counted in the
+// statistics, and cancels the unfinished calls that j made. A job that never had a worker did not fail. A nonzero exit
+// status is a failure, although the caller of a program gets it as a result.
 func (j *job) failure(err error) error {
 	switch {
 	case j.worker == nil:
@@ -252,7 +253,7 @@ func (j *job) failure(err error) error {
 // long.
 //
 // If the call cannot be prepared, the job fails, but is reported as answered, so that the sound worker is free again.
-// Every path closes j.callSent, for which a cancel waits.
+// Every path closes j.callSent, for which a cancel waits. j.ended is closed when the scheduler ends the job.
 func (p *Pool) callWorker(w *proc, j *job) {
 	call, err := j.callFrame(w)
 	if err == nil && j.arg.IsKept {
@@ -295,7 +296,8 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	}
 	select {
 	case <-j.answered:
-		// A canceled job keeps its kill deadline until nothing is left of it. Any other job is done with it now.
+		// A canceled job keeps its kill deadline until all that it started has stopped. A job that answered before any
+		// cancel no longer needs the deadline.
 		if j.answeredBeforeStop {
 			j.guard.removeDeadline()
 		}
@@ -399,9 +401,9 @@ func (w *proc) assign(j *job) {
 
 // beginJob counts j as running in w, just before w gets its call frame.
 //
-// It notes the moment if the pool will later look for processes that j left behind: after a cancel, or after a job that
-// one of the pool's own schedules started (isApp). Users must not see what the processes of such a job print during
-// later jobs.
+// It notes the moment if the pool will later look for processes that j left behind: after a cancel if checksProcesses
+// is set, or after a job that one of the pool's own schedules started (isApp). The processes of a scheduled job may
+// print any user's data, which must not appear in the output of later jobs.
 func (w *proc) beginJob(j *job) {
 	w.jobsMu.Lock()
 	defer w.jobsMu.Unlock()
@@ -439,7 +441,8 @@ func (w *proc) releaseJob(j *job) error {
 func (p *Pool) conclude(w *proc, j *job) {
 	// isFit says whether w can take another job. If not, it is retired.
 	isFit := j.stream == nil || j.closeStream(w)
-	// The scheduler may not know of the cancel yet, and the job must not escape the search for leftovers.
+	// Tell the scheduler of a cancel that it may not have seen yet. Otherwise the job would escape the check for
+	// threads and processes left running.
 	if j.ctx.Err() != nil {
 		p.abandon(j, scheduler.Canceled)
 	}
@@ -455,7 +458,8 @@ func (p *Pool) conclude(w *proc, j *job) {
 	in := scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: j.answer.outcome(), Endpoint: j.endpoint}
 	// These tell the scheduler whether a cancel may have damaged the worker.
 	in.Interrupted, in.TimedOut = j.answer.interrupted, isCanceled && j.isTimedOut()
-	// A job that hit a resource limit fails even if it caught the error. That says nothing about the slot's health.
+	// A job that hit a resource limit fails even if it caught the error. That is the job's fault, so it does not count
+	// toward the worker's failure rate.
 	if r := w.tree.Exceeded(); r != 0 {
 		j.err = w.limitError(r)
 		in.Outcome = scheduler.Neutral

@@ -52,8 +52,9 @@ type Keyed struct {
 	removeFromJournal func() // Removes the pool from the journal.
 }
 
-// NewKeyed returns a pool that has no worker yet. The caller adds its [Keyed.Kind] to a node, and must close it. log
-// may be nil. While a key runs, byActor maps the UUID of its actor to its [*Pool].
+// NewKeyed returns a pool that starts a separate actor and worker for each key that callers name. It has none yet. The
+// caller adds its [Keyed.Kind] to a node, and must close it. log may be nil. While such an actor runs, byActor maps its
+// UUID to its [*Pool].
 func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	s, err := newSettings(cfg)
 	if err != nil {
@@ -63,7 +64,8 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	if k.meter, err = newMeter(s.MeterProvider, s.Name, k.Stats); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
-	// The process from which workers are forked needs the URL of the gateway for jobs before any key starts.
+	// Jobs call other actors through a local HTTP gateway. The process from which workers are forked needs its URL, so
+	// the gateway must run before any worker does.
 	if s.Fork {
 		if s.gateway, s.release, err = s.holdGateway(); err != nil {
 			k.meter.close()
@@ -77,8 +79,9 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	return k, nil
 }
 
-// Kind describes the pool's entities to the cluster: each key is an entity with its own worker. Any node may ask to
-// start one (Allow), but each start and call is checked against the owners that the pool allows (Admit).
+// Kind describes the pool's actors to the cluster, which starts one on demand for each key that callers name. Each has
+// its own worker. Any node may ask to start one (Allow), but each start and call is checked against the owners that the
+// pool allows (Admit).
 func (k *Keyed) Kind() cluster.Kind {
 	return cluster.Kind{
 		Name: k.cfg.Name, Idle: k.cfg.IdleTimeout, Max: k.cfg.Workers, PerOwner: !k.cfg.SharedKeys,
@@ -93,8 +96,8 @@ func (k *Keyed) Kind() cluster.Kind {
 	}
 }
 
-// Close cancels all keys because of why, and returns when their processes have ended. When ctx is done, they are killed
-// at once. Close may be called twice; both calls wait.
+// Close stops the workers, of which each key has one, with the cause why, and returns when their processes have ended.
+// When ctx is done, they are killed at once. Close may be called twice; both calls wait.
 func (k *Keyed) Close(ctx context.Context, why error) error {
 	defer context.AfterFunc(ctx, k.killAll)()
 	// Under the lock, no new key can join k.wg after the cancel.
@@ -103,7 +106,8 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 	removeFromJournal := k.removeFromJournal
 	k.mu.Unlock()
 	k.wg.Wait()
-	// This ends the processes from which workers are forked, and releases the gateway for jobs.
+	// This ends the processes from which workers are forked, and releases the HTTP server through which jobs call other
+	// actors.
 	k.cfg.release()
 	k.parents.Wait()
 	// Stop reporting the pool's state and metrics.
@@ -115,19 +119,20 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 }
 
 // ReportAs adds the state of the pool to the journal of n until Close. actor is the actor on n that starts the pool's
-// entities.
+// other actors, one for each key that callers name.
 func (k *Keyed) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	k.host.Store(&actor)
 	// Registrars take all counts of a new actor for new jobs, so the counts start at zero.
 	k.meter.tally.reset()
-	// The concurrency is 1, because a key runs one job at a time.
+	// The concurrency is 1, because the worker of a key runs one job at a time.
 	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.removeFromJournal = removeFromJournal
 }
 
-// Stats returns the numbers of all keys together.
+// Stats returns the statistics of the whole pool. Each key that callers name has a worker and a queue of its own, so
+// these are summed up.
 func (k *Keyed) Stats() Stats {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -111,9 +111,9 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 		w.stderr.Begin(j.label())
 	}
 	// Keep the HTTP gateway, through which jobs call other actors, running as long as the process. That cannot fail,
-	// because the settings already hold it.
+	// because the pool already keeps the gateway running for these settings.
 	_, release, _ := w.cfg.holdGateway()
-	p.wg.Go(func() { // Ends with the process, whose end the Ladder limits.
+	p.wg.Go(func() { // Ends with the process, which is killed if it does not stop in time.
 		defer release()
 		defer stop()
 		defer w.kill()
@@ -178,8 +178,8 @@ func (w *proc) beginStop(cause scheduler.Cause, culprit *job) {
 		// An earlier cancel probably broke the worker. Its remaining jobs fail with this error.
 		w.replacedErr = &ReplacedError{Damaged: true}
 	case scheduler.Cancel:
-		// The other jobs of the worker learn whose cancel ended them. What the culprit left running is kept apart,
-		// because their callers must not see it.
+		// The other jobs of the worker learn whose cancel ended them. The name of any thread or process that the
+		// culprit left running stays out of that error, because other callers must not see details of its work.
 		w.replacedErr = &ReplacedError{Answered: culprit.answer != nil}
 		w.leftRunning = culprit.leftRunning
 		w.replacedErr.Canceller, w.replacedErr.Reason = culprit.canceller()
@@ -189,7 +189,7 @@ func (w *proc) beginStop(cause scheduler.Cause, culprit *job) {
 	default:
 	}
 	for _, j := range w.jobs {
-		// A job that has already answered is not canceled because of another job.
+		// A job that has already answered is not canceled because of another job, but it is when the whole pool closes.
 		isAffected := cause == scheduler.Closing || j == culprit || !j.answeredBeforeStop
 		if cancelsJobs(cause) && isAffected {
 			j.cancelActive()
@@ -228,8 +228,9 @@ func (p *Pool) stopProcess(w *proc) process.Exit {
 // could not start, or that the files of its job could not be stored. A worker that the pool stopped is counted by the
 // last step (Rung) that this took.
 func (p *Pool) removeWorker(w *proc, in scheduler.Input) {
-	// A process that survived SIGKILL may still hold the device of its slot, such as a GPU, so the slot stays taken
-	// until a second event below. A pool without slots does not wait, because the process may never end.
+	// Slots give each worker a resource of its own, such as a GPU. A process that survived SIGKILL may still hold it,
+	// so the slot stays taken until a second event below. A pool without slots does not wait, because the process may
+	// never end.
 	in.Worker, in.Survivors = w.id, w.exit.Survivors > 0 && len(w.cfg.Slots) > 0
 	p.mu.Lock()
 	p.meter.ended(w.exit)

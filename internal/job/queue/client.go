@@ -116,8 +116,8 @@ type Client struct {
 // [*RefusedError]. An error that matches [ErrUnanswered] means that r may have been carried out; after any other error,
 // nothing changed.
 //
-// Each try first looks for a dispatcher, so that an outage gives a definite error unless r was already sent. If a
-// repeated start gets a refusal that may be temporary, its outcome is uncertain, too.
+// Each try first looks for a dispatcher, so that the lack of one gives a definite error unless r was already sent. If a
+// request to start a run is resent and gets a refusal that may be temporary, its outcome is uncertain, too.
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
@@ -180,7 +180,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 		return a, err
 	}
 	// Level is the protocol version. The outcome is uncertain, because a newer dispatcher may have replaced the old one
-	// and carried r out.
+	// meanwhile, and may also have received r and carried it out.
 	if a.Level < minLevel {
 		return a, ErrUnanswered
 	}
@@ -188,9 +188,9 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	return a, nil
 }
 
-// Find pings until a dispatcher answers, so that callers do not send a change whose outcome would be uncertain. A
-// recent answer saves the ping. The timeout of the pings grows to allow for slow links, and a ping that fails early is
-// followed by a pause.
+// Find pings until the dispatcher, the registrar that runs the queue, answers. Callers do this before they send a
+// change, because they could not tell whether an unanswered change was made. A recent answer saves the ping. The
+// timeout of the pings grows to allow for slow links, and a ping that fails early is followed by a pause.
 //
 // Find returns [ErrNoQueue] if the registrars have no usable queue, and [ErrNoDispatcher] if the bus is closed or ctx
 // is done. ctx must have a deadline.
@@ -258,9 +258,9 @@ func (c *Client) Glance(ctx context.Context) (Status, error) {
 	return c.status(ctx, StatusQuery{IsSample: true})
 }
 
-// status sends the status query r, and converts the times of the result, which are decoded in the local zone, to UTC. A
-// query changes nothing, so a timeout or a missing answer is reported as [ErrNoDispatcher] rather than as an uncertain
-// change.
+// status sends the status query r, and returns the result with its times in UTC, so that its JSON does not depend on
+// the local time zone. A query changes nothing, so a timeout or a missing answer is reported as [ErrNoDispatcher]
+// rather than as an uncertain change.
 func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 	a, err := c.Ask(ctx, r)
 	if err != nil && ctx.Err() != nil || errors.Is(err, ErrUnanswered) {
@@ -304,11 +304,13 @@ func (c *Client) Cancel(ctx context.Context, cancel Cancel) (Answer, error) {
 const maxEnded = 100_000
 
 // askUntilDone repeats r while the dispatcher answers that more is left, because a large change takes several commits.
-// It sums up the answers, and stops collecting ids at maxEnded. After an error, it returns the sum so far.
+// It sums up the answers, and stops collecting the ids of ended runs at maxEnded, to bound the size of the result.
+// After an error, it returns the sum so far.
 func (c *Client) askUntilDone(ctx context.Context, r Request) (Answer, error) {
 	for sum := (Answer{}); ; {
 		a, err := c.Ask(ctx, r)
-		// Run and Tree are states, so the latest answer counts. OnTheirWay counts runs that are being handed to nodes.
+		// Run and Tree are the current states of the requested run and its descendants, so the latest answer counts.
+		// OnTheirWay counts runs that are being handed to nodes.
 		sum.Run, sum.Tree = a.Run, a.Tree
 		sum.Count += a.Count
 		sum.OnTheirWay += a.OnTheirWay

@@ -55,9 +55,9 @@ type Enforcement struct {
 // node enforces it, because the dispatcher relies on the work being dead by then. Both are zero if e is nil or the
 // client's limits are unknown.
 //
-// The lease is the first that is set of the client's, the endpoint's, the pool's and, in a group, the default for
-// groups. A negative value means no lease. The deadline is the timeout plus the time that killing the processes may
-// take.
+// The lease is the first that is set of the client's, the endpoint's, the pool's and, for runs that take turns in a
+// group, the default for groups. A negative value means no lease. The deadline is the timeout plus the time that
+// killing the processes may take (Ladder).
 func (e *Enforcement) Apply(r *journal.Run, w *Waiting) {
 	// A lease is how long the work may go on without a confirmation from the registrars.
 	r.LostAfter, r.KilledAfter = 0, 0

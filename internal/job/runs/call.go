@@ -195,8 +195,8 @@ func CallInstead(ctx context.Context, list Lister, id, owner string, missing err
 	if missing == nil || errors.As(missing, new(*journal.AmbiguousError)) {
 		return call, false
 	}
-	// The search for the run was inconclusive. If a node is silent, the history still knows its calls. But the whole
-	// cluster may be down, so this search gets little time.
+	// Only an UnknownError says that there is no such run. Other errors may mean that a node does not answer, and the
+	// history still has that node's failed calls. But the whole cluster may be down, so this search gets little time.
 	if !errors.As(missing, new(*UnknownError)) {
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeout(ctx, briefSearch)

@@ -16,7 +16,7 @@ var ErrNoInput = errors.New("the run takes no more input")
 // without taking the input and the run is retried, the input goes to the next attempt.
 //
 // The error is [ErrNoInput] if the run is over, or its input has ended. To send much to a queued run, call
-// [Attacher.Begun] first.
+// [Attacher.Begun] first and pass its result, so that each Send need not look up the run's node again.
 func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error {
 	run, err := a.Begun(ctx, run)
 	if err != nil {
@@ -47,10 +47,10 @@ func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error
 // errBegun ends the wait of [Attacher.Begun].
 var errBegun = errors.New("the run has begun")
 
-// Begun waits while run is queued, and returns it when it has begun or is over. The wait does not keep a run from being
-// canceled for lack of readers.
+// Begun waits while run is queued, and returns it when it has begun or is over. The caller does not count as a reader
+// meanwhile, so a run that needs one may still be canceled.
 func (a Attacher) Begun(ctx context.Context, run journal.Run) (journal.Run, error) {
-	// A run is unknown while its node is silent, so it may not have begun either.
+	// A run is unknown while its node does not answer, so it may not have begun either.
 	if run.State != journal.RunQueued && run.State != journal.RunUnknown {
 		return run, nil
 	}

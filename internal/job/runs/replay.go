@@ -42,7 +42,7 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 	return record, &refusalError{err.Error(), cluster.ErrUnreachable}
 }
 
-// replay gives r the output and returns the end of a run that its manager no longer has in memory. It reads the record
+// replay gives r the output and returns the end of a run that its node no longer has in memory. It reads the record
 // with that id from the history. A record has only the last output, so if the reader wants more, replay looks for a
 // node that has the log file.
 //
@@ -60,14 +60,15 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 	// If the reader wants what a function printed, and the record has that log, it replaces the record's output.
 	inLog := v.Logs && useLog(&record)
 	run, hasEnd := recordedRun(run, record)
-	// record.Frames is the number of the last frame. The reader wants the frames after at.At.
+	// Output consists of numbered pieces, called frames, and record.Frames is the number of the last. The reader wants
+	// the frames after at.At.
 	frames := Block{First: record.Frames - uint64(len(record.Output)) + 1}
 	for _, f := range record.Output {
 		frames.Data = AppendFrame(frames.Data, Kind(f.Kind), f.Data)
 	}
 	at := v.Cursor(record.Frames, slices.Values([]Block{frames}))
-	// The reader misses the start of a frame that was cut, unless its first line begins later. That line begins at.skip
-	// bytes into the frame at.partial.
+	// record.Cut says that the record lacks the start of its first frame. A reader that wants this frame misses that
+	// part, unless its first line begins later. That line begins at.skip bytes into the frame at.partial.
 	skipsStart := at.partial == frames.First && at.skip != 0
 	isCut := record.Cut && at.At < frames.First && !skipsStart
 	lacksOutput := isCut || at.At+1 < frames.First
@@ -95,7 +96,8 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 // the end. Only such a record overrides run. Kept is set if that record lost neither the result nor all that the run
 // produced.
 func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasEnd bool) {
-	// A Partial record lacks the node's report. A run without an end time only counts as lost, as after a restore.
+	// A Partial record lacks the node's report. A run without an end time is merely presumed lost, as after a restore
+	// from a backup.
 	if hasEnd = !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero(); hasEnd {
 		run = record.Run
 	}
@@ -131,7 +133,7 @@ func (r *Reader) takeRecorded(frames Block, at Cursor, isCut, inLog bool) error 
 
 // findLog returns a node that has the log of run, or has it in memory after all. A node gets a new id when it restarts,
 // and perhaps a new name, so findLog asks the nodes that have the run's actor now, and others that keep runs. isPartial
-// says that the history lacks the node's report of the run.
+// says that the history lacks the node's report of the run, which suggests that the node cannot reach the registrars.
 func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) (node identity.NodeID, ok bool) {
 	brief, stop := lag.WithTimeout(ctx, 2*logTimeout)
 	defer stop()
@@ -154,6 +156,7 @@ func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) 
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
+			// A node may be asked two questions, and logTimeout is the time for one.
 			timeout := 2*logTimeout + lag.Slack(brief)
 			// The likeliest node gets more time, as its link may be congested. If it is dead, the lost link ends the
 			// wait.
@@ -180,13 +183,14 @@ func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) 
 }
 
 // readLog gives r the output of run from its log file on node, and returns the end. If the node was killed or its disk
-// was full, the file lacks the end and names no owner. The state in run, which comes from the registrars, is then used
-// instead.
+// was full, the file lacks the run's final state, and what the node returns is unfinished or has no submitter (By). The
+// state in run, which comes from the registrars, is then used instead.
 func (a Attacher) readLog(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (End, error) {
 	// Kept tells the reader that the output is available. The reader gets this state instead of the file's.
 	run.Kept = true
 	attached := r.Attached
 	r.Attached = func(journal.Run) error { return attached(run) }
+	// Each attempt of a run has its own log. LogID names that of the current one.
 	last, err := a.attachAt(ctx, node, journal.Run{ID: LogID(&run), By: run.By}, v, r)
 	if err != nil {
 		return End{}, fmt.Errorf("read the log on node %v: %w", node, err)

@@ -42,7 +42,7 @@ type Call struct {
 func (c *Call) Watch(ctx context.Context, n *cluster.Node, w *parent.Watcher) (end func(hasVanished bool)) {
 	ctx = context.WithoutCancel(ctx)
 	watching, cancel := context.WithCancelCause(ctx)
-	// The tie calls cancel with a *cluster.Canceled if the job is canceled or fails.
+	// Tie starts to watch the job, and calls cancel with a *cluster.Canceled if the job is canceled or fails.
 	tie := w.Tie(watching, n, c.Job, cancel)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -67,14 +67,15 @@ func (c *Call) Watch(ctx context.Context, n *cluster.Node, w *parent.Watcher) (e
 		if hasVanished {
 			tie.AwaitDeath()
 		}
-		// Cause asks the job's node once more, in case a cancel is still on its way. It returns nil if there is none.
+		// Cause asks the job's node once more, in case a cancel is still on its way. It returns its argument if there
+		// is none.
 		cancel(tie.Cause(nil))
 		wg.Wait()
 	}
 }
 
-// WatchAt asks node, which runs the job, to cancel the run if the job is canceled or fails. The caller must call end
-// when it stops following the run; end waits for the node for up to cancelTimeout.
+// WatchAt asks node to cancel c.Run if c.Job, the job on that node that waits for the run, is canceled or fails. The
+// caller must call end when it stops following the run; end waits for the node for up to cancelTimeout.
 func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	left := make(chan struct{})
@@ -85,7 +86,7 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 			<-left
 			return s.CloseSend(ctx)
 		}
-		// If the watch fails, the run still ends later, because nobody reads it.
+		// If the watch fails, the run is still canceled later, once it has had no reader for too long.
 		_, _ = watch.Open(ctx, n.Service(node, service).WithCancelGrace(time.Second), *c, hold)
 	})
 	return func() {

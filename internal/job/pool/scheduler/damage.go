@@ -35,8 +35,9 @@ type record struct {
 // add records the answer to a job, and returns the streak of its endpoint: the consecutive failures that an earlier
 // cancel may have caused. A cancel is no longer blamed after clearedAfter successes.
 //
-// If the cancel interrupted code that did not expect it, one failure is enough to reach damageStreak. A timeout then
-// counts too, if the endpoint worked before, because the job may have waited for a lock that was never released.
+// If the cancel interrupted code that did not expect it, one failure is enough to reach damageStreak, at which the
+// worker is replaced. A timeout then counts too, if the endpoint worked before, because the job may have waited for a
+// lock that was never released.
 func (h *history) add(in Input, isCanceled bool) (streak int) {
 	if h.endpoints == nil {
 		h.endpoints = map[string]record{}

@@ -9,7 +9,8 @@ import "time"
 // storageFailed removes w, which could not store the files of its job. isFull says that the disk is full or broken.
 //
 // One job may simply be too large, so the pool counts as failing only after maxFailures in a row, or at once if the
-// disk is full. Only a full disk pauses new starts. A pool that is down already has a pause.
+// disk is full. Only a full disk pauses new starts. If the pool's program cannot start at all (down), starts are paused
+// already.
 func (m *Machine) storageFailed(w *worker, isFull bool) {
 	g := w.gen
 	g.storageFailures++
@@ -19,7 +20,8 @@ func (m *Machine) storageFailed(w *worker, isFull bool) {
 	if isFull && !g.down {
 		g.backoff.until = m.now.Add(min(retryPause, pause(g.storageFailures-maxFailures)))
 	}
-	// Unless w was already stopped for another reason, its job ends normally, and the worker is not blamed.
+	// Unless w was already stopped for another reason, it counts as having finished its job, so that its exit is not
+	// taken for a crash.
 	if w.state < stopping {
 		w.state, w.reason = stopping, Done
 	}
@@ -27,8 +29,8 @@ func (m *Machine) storageFailed(w *worker, isFull bool) {
 	m.exit(w, Input{})
 }
 
-// resetStorageFailures records that the disk has room again. It resets the count of storage failures and ends their
-// pause, unless the pool is down: that pause is for programs that cannot start.
+// resetStorageFailures records that the disk has room again. At maxFailures, a full disk may have paused new starts, so
+// that pause ends. If the pool's program cannot start at all (down), the pause has that other cause, and stays.
 func (g *generation) resetStorageFailures() {
 	if g.storageFailures >= maxFailures && !g.down {
 		g.backoff.until = time.Time{}

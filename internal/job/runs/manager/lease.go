@@ -39,10 +39,10 @@ func (l *lease) isDue(now process.Instant) bool {
 	return !l.isOver && now.Sub(l.since) >= min(l.length/renewals, maxRenewPause)
 }
 
-// confirm extends l after the dispatcher confirmed a renewal. The lease counts from when the request was sent, so it
-// never ends later here than in the store. A lease that was revoked, or that ran out during the work, stays ended,
-// because the work is already being stopped. l.guard holds the deadline in the pool, and is nil before and after the
-// work.
+// confirm extends l, the time for which a run may go on, after the dispatcher confirmed a renewal. The lease counts
+// from when the request was sent, so it never ends later here than in the store. A lease that was revoked, or that ran
+// out during the work, stays ended, because the work is already being stopped. l.guard holds the deadline in the pool,
+// and is nil before and after the work.
 func (l *lease) confirm(sent, now process.Instant) {
 	if l.isOver || l.guard != nil && now >= l.end() {
 		return
@@ -87,8 +87,8 @@ func (t *leaseTable) endWork(id identity.UUID) {
 	}
 }
 
-// add starts to renew the lease of run, which counts from since, and returns it. It returns nil if run has no lease,
-// whose length is LostAfter. t.mu is held.
+// add starts to renew the lease of run, and returns it. The lease lets the run go on for LostAfter without a
+// confirmation from the registrars, counted from since. add returns nil if run has no such limit. t.mu is held.
 func (t *leaseTable) add(run *journal.Run, since process.Instant) *lease {
 	if run.LostAfter <= 0 {
 		return nil
@@ -99,7 +99,8 @@ func (t *leaseTable) add(run *journal.Run, since process.Instant) *lease {
 	return l
 }
 
-// renewAll renews all leases whenever one is due, until ctx is done.
+// renewAll renews all leases whenever one is due, until ctx is done. A lease is the time for which a run may go on
+// without a confirmation from the registrars.
 func (t *leaseTable) renewAll(ctx context.Context) {
 	// t.changed stays signaled while there are leases, so this polls only then.
 	for awaitSignal(ctx, t.changed) && sleep.For(ctx, retryPause) == nil {
@@ -126,8 +127,8 @@ func (t *leaseTable) due() []identity.UUID {
 	return nil
 }
 
-// renew asks once to renew runs, and revokes the leases of those that the store has ended. If it gets no answer, they
-// stay due.
+// renew asks the registrars once to extend the leases of the runs ids, without which these may not go on. It stops the
+// runs that the registrars consider over. If it gets no answer, the leases stay due for renewal.
 func (t *leaseTable) renew(ctx context.Context, ids []identity.UUID) {
 	sent := t.now()
 	over, err := t.dispatcher.Renew(ctx, t.node, ids)

@@ -11,9 +11,10 @@ import (
 const maxExcerpt = 256 << 10
 
 // peek serves [runs.PeekLog]: it returns the first frames of output that a.View selects and that exist already, up to
-// maxExcerpt bytes. An empty excerpt tells the reader to attach instead.
+// maxExcerpt bytes. An empty excerpt tells the reader to open a stream to the run instead, which can wait for a queued
+// run and carry more output.
 func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excerpt, _ error) {
-	r, _ := m.find(a.ID) // Without the run, the reader attaches, and so learns more.
+	r, _ := m.find(a.ID) // Without the run, the stream will tell the reader more.
 	if r == nil {
 		return excerpt, nil
 	}

@@ -17,7 +17,7 @@ const (
 )
 
 // describe sets the id, the record and the client-visible fields of the new run r, except for its state. The summary of
-// the arguments stays only in the record.
+// the arguments stays only in the record, because it is private to the run's owner and to admins.
 func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
 	r.id = s.ID
 	r.record = runs.RecordOf(s.ID, s.Actor, by, &s.Spec, r.private)
@@ -63,7 +63,7 @@ func (m *Manager) report(r *run) {
 	if frames > 0 {
 		record.Frames = r.output.last
 	}
-	// Without result and output, there is nothing that a reader could miss.
+	// Without result and output, there is nothing that a reader could miss, so a draining node need not wait for one.
 	r.isRead = job.IsEmpty(r.Result) && frames == 0
 	if r.private {
 		// NoResult says that there was a result, which the record omits.
@@ -149,8 +149,8 @@ func (r *run) listed() journal.Run {
 	listed := r.Run
 	listed.Reason = r.publicReason()
 	listed.Progress = r.publicProgress()
-	// Moves is the version of the record. Zero keeps this state from replacing the queue's entry, which has the
-	// request.
+	// Of two states of a run, registrars keep the one with more Moves. Zero keeps this one from replacing the queue's
+	// entry, which has the request that is needed to start the run.
 	if r.Run.State == journal.RunQueued {
 		listed.Moves = 0
 	}

@@ -108,13 +108,13 @@ func decode(data []byte) (*content, error) {
 	return c, nil
 }
 
-// apply adds n to c, where it replaces any earlier note about its run. It reports false for an unknown kind, or an end
-// without a record.
+// apply updates c with n, the next entry of the file in which a node logs its runs for crash recovery. Only the last
+// entry about each run counts. It reports false for an unknown kind, or an end that lacks the run's final record.
 func (c *content) apply(n note) bool {
 	switch {
 	case n.Kind == begun, n.Kind == ended && n.Record != nil:
 		c.runs[n.Run] = n
-	// The store has the run's end, or the run never began.
+	// The registrars have stored the run's end, or the run never began.
 	case n.Kind == forgotten:
 		delete(c.runs, n.Run)
 	// The author of the file shut down in order.

@@ -55,6 +55,7 @@ func fateOf(was, now provenance) Fate {
 		return Unknown
 	case isSameBoot && wouldBeLocked:
 		return Crashed
+	// IsLocal says that only one machine at a time can use the file system, which is evidence for the same machine.
 	case differ(was.Machine.Boot, now.Machine.Boot) && isSameMachine(was.Machine, now.Machine, was.IsLocal && now.IsLocal):
 		return Rebooted
 	}
