@@ -23,10 +23,10 @@ type happened struct {
 	Left    int               `json:"left,omitempty"` // How many events of cancels were left out.
 }
 
-// selectEvents returns the message with the newest events that the page shows, as an observer may see them. Events of
-// cancels, which have a Wave, are limited separately from those of lost links and processes, so that neither can crowd
-// out the other. A Wave is the id that all events of one cancel share. Left counts the events of cancels that did not
-// fit.
+// selectEvents returns the message with the newest events that the page shows, without the fields that need more than
+// the permission "observe". Events of cancels, which have a Wave, are limited separately from those of lost links and
+// processes, so that neither can crowd out the other. A Wave is the id that all events of one cancel share. Left counts
+// the events of cancels that did not fit.
 func selectEvents(entries []journal.Entry[journal.Event]) (msg happened) {
 	cancels, others := 0, 0
 	for i := range slices.Backward(entries) {

@@ -96,8 +96,8 @@ func (bt *bulkTable) nextRuns() (ids []identity.UUID) {
 
 // applyNext continues the changes that affect too many runs for one commit, such as the cancel of a batch. It stops
 // after roundRuns runs in total, or when the commit is full. bt.round, which prepares that commit, must have read these
-// runs from the store. If a client waits for a change (its key is set), some of the changed ids are kept for the
-// answer.
+// runs from the store. If a client waits for a change (its key is set), the changed ids are kept for the answer, as
+// many as it may list.
 func (bt *bulkTable) applyNext() {
 	room := roundRuns
 	for _, change := range bt.active {
@@ -113,8 +113,8 @@ func (bt *bulkTable) applyNext() {
 			room--
 		}
 		if len(change.ids) == 0 && change.done != nil {
-			// done may unblock other runs. That is safe before the commit, because none is assigned until the next
-			// round.
+			// done may unblock other runs. That is safe before the commit, because none is assigned to a node until the
+			// following commit.
 			change.done()
 		}
 	}
@@ -147,9 +147,11 @@ func (bt *bulkTable) reportProgress(calls []*call) {
 			continue
 		}
 		c.answer.Count = change.count
-		// A cancel is also unfinished while another change still holds runs that it selects.
+		// change.ids has the runs left to do. A cancel also waits for other changes that may have set aside runs that
+		// it selects, because these runs could still start after a failover.
 		c.answer.More = len(change.ids) > 0 || bt.awaitsOthers(change)
 		change.count = 0
+		// The answer also names some of the changed runs.
 		c.answer.Ended, change.changed = change.changed, nil
 		change.answeredAt = bt.round.now
 		if !c.answer.More {
@@ -166,8 +168,8 @@ func (bt *bulkTable) reportProgress(calls []*call) {
 // hold runs that it selects. The cancel missed these runs, because they are out of the dispatch order, but they still
 // wait in the store. After a failover, they would start despite the confirmed cancel.
 //
-// Such runs may be held by an internal change (one without a key) that took them out of the order, or by another
-// cancel. Two cancels can overlap unless they name different batches.
+// Such runs may be held by a change that no client waits for (its key is nil) and that took them out of the order, or
+// by another cancel. Two cancels can overlap unless they name different batches.
 func (bt *bulkTable) awaitsOthers(change *bulkChange) bool {
 	return change.cancel != nil && slices.ContainsFunc(bt.active, func(other *bulkChange) bool {
 		if len(other.ids) == 0 {

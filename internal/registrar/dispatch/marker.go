@@ -111,13 +111,13 @@ func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UU
 	if len(mt.byCancel) >= maxMarkers {
 		mt.remove(mt.leastNeeded())
 	}
-	// Jobs from before At count as canceled. It is a time that two clocks have reached, so that one fast clock cannot
-	// make later jobs look canceled.
+	// Jobs from before At count as canceled. It is a time that both this registrar's clock and that of a request's
+	// sender have reached, so that one fast clock cannot make later jobs look canceled.
 	m := cancelMarker{Cancel: *c, IsTree: isTree, At: mt.round.confirmedTime()}
 	for _, id := range ids {
 		m.IDs = append(m.IDs, id[:]...)
 	}
-	// Store the marker as a new note, and index it.
+	// Store the marker as a new record (nil means that it replaces none), and index it.
 	mt.adopt(mt.round.writeNote(nil, store.NoteCancelMarker, queue.Marshal(m)))
 }
 
@@ -134,7 +134,7 @@ func (mt *markerTable) adopt(n *store.Note) {
 	}
 }
 
-// remove deletes the cancel m from the store and from the indexes.
+// remove deletes the cancel m from the indexes, and its record, m.note, from the store.
 func (mt *markerTable) remove(m *cancelMarker) {
 	mt.round.deleteNote(m.note)
 	delete(mt.byCancel, m.Cancel.ID)
@@ -167,8 +167,8 @@ func (mt *markerTable) leastNeeded() *cancelMarker {
 	return cmp.Or(oldest, last)
 }
 
-// expire deletes the stored cancels whose runs have all been over for keepMarker. If the current transaction grows too
-// large, the rest wait for the next call.
+// expire deletes the stored cancels whose runs have all been over for keepMarker. Until then, they keep the canceled
+// jobs from starting new runs. If the current transaction grows too large, the rest wait for the next call.
 func (mt *markerTable) expire() {
 	for _, m := range mt.byCancel {
 		if mt.hasOpenRun(m) {
@@ -190,7 +190,8 @@ func (mt *markerTable) ofTreeWith(r *journal.Run) *cancelMarker {
 
 // cancelOf returns the stored cancel of a batch, an owner or a tree that covers the open run r, or nil.
 func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
-	// The cancel of a batch or an owner is indexed under each selected run that was on a node.
+	// The cancel of a batch or an owner is indexed under each selected run that was on a node. Runs that were still
+	// waiting are canceled directly, and need no such entry.
 	m := mt.find(markerKey{ofRun, r.ID}, r.By)
 	if m == nil {
 		m = mt.ofTreeWith(r)
@@ -206,9 +207,9 @@ func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
 // list the oldest first, and callers is not empty. They are passed in because r.Ancestors may lack room for all of
 // them.
 //
-// The job counts as canceled if a tree above it was, or if a stored cancel lists it. A job that bypassed the queue is
-// also covered by a later cancel of its batch or its owner (the zero batch). A queued job that ends with its caller is
-// covered by a later cancel of the caller's batch.
+// The job counts as canceled if it or an ancestor was canceled with all descendants, or if a stored cancel lists it. A
+// job that bypassed the queue is also covered by a later cancel of its batch or its owner (the zero batch). A queued
+// job that ends with its caller is covered by a later cancel of the caller's batch (CallerBatch).
 func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID) *cancelMarker {
 	if m := mt.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m

@@ -30,19 +30,21 @@ func (rt *readerTable) expect(e *store.Entry) {
 }
 
 // grantGrace extends the timeouts after which runs without an attached client are canceled. A new leader calls it,
-// because the clients' gateways may have failed along with the previous leader.
+// because the gateways, the nodes through which clients connect, may have failed along with the previous leader.
 func (rt *readerTable) grantGrace() {
 	for _, a := range rt.due {
 		// A client behind a gateway also needs time to notice that its connection is cut.
 		a.clock = unattended.Start(a.clock.Left(), a.gateway != "")
-		// Reporting an outage, even of zero length, ensures a minimum time to reconnect.
+		// Telling the clock that the cluster was unreachable, even for no time, gives the client a minimum time to
+		// reconnect.
 		a.clock.Pass(0, unattended.NoServer)
 	}
 }
 
-// attend restarts the timeout after which e is canceled for lack of a client, because a client polled with w. The
-// timeout starts shortly after until, when the poll is answered. If the polls stop without the gateway reporting that
-// the client left, the connection counts as cut, and the client gets time to reconnect.
+// attend restarts the timeout after which e is canceled for lack of a client, because a client polled with w. The poll
+// is answered by until, and the timeout starts a moment later, which leaves time for the next poll. If the polls stop
+// without the gateway, the node through which the client connects, reporting that the client left, the connection
+// counts as cut, and the client gets time to reconnect.
 func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
 	// Left is zero while the client is still there, and Vanished if its machine stopped answering. The timeout runs
 	// only if no further poll replaces it, so it can assume a cut. A client without a gateway is a node itself.
@@ -54,8 +56,8 @@ func (rt *readerTable) attend(e *store.Entry, w *queue.Await, until time.Time) {
 }
 
 // withReaderTime returns a copy of e.Waiting for the node that gets the run e. Unattended, the time that the run may go
-// without an attached client, includes any extension for an outage, because the run may begin before its client is
-// back. A run that needs no client has no entry in rt.due.
+// without an attached client, includes any extra time granted because the client could not reach the cluster, because
+// the run may begin before its client is back. A run that needs no client has no entry in rt.due.
 func (rt *readerTable) withReaderTime(e *store.Entry) queue.Waiting {
 	w := *e.Waiting
 	if a := rt.due[e.ID()]; a != nil {
@@ -74,7 +76,8 @@ type liveNames struct {
 // and one live instance is enough.
 func (rt *readerTable) liveNames() liveNames {
 	names := liveNames{isAlive: make(map[string]bool)}
-	// The error only says that nodes may be missing. These count as down, which gives their clients more time.
+	// The error only says that nodes may be missing. These count as down, which is safe: clients that connect through
+	// them only get more time before their runs are canceled.
 	nodes, _ := rt.cfg.Nodes()
 	for node, isAlive := range nodes {
 		if names.isAlive[node.Name] {
@@ -88,10 +91,10 @@ func (rt *readerTable) liveNames() liveNames {
 	return names
 }
 
-// access reports whether the run's client can currently reach the cluster, so that an outage is not held against the
-// client. A client without a gateway is a node itself, and always can. Otherwise the gateway must be alive. If the
-// gateway said that the client's machine stopped answering, and only one of several nodes is left, the gateway is
-// presumably cut off from the network.
+// access reports whether the run's client can currently reach the cluster, so that its run is not canceled for an
+// absence that is not its fault. A gateway is the node through which a client connects. A client without one is a node
+// itself, and always has access. Otherwise the gateway must be alive. If the gateway said that the client's machine
+// stopped answering, and only one of several nodes is left, the gateway is presumably cut off from the network.
 func (a *readerTimeout) access(names func() liveNames) unattended.Access {
 	if a.gateway == "" {
 		return unattended.Open
@@ -114,14 +117,14 @@ func (rt *readerTable) hasTimeLeft(run identity.UUID) bool { return rt.due[run] 
 func (rt *readerTable) memory() int { return timerCost * len(rt.due) }
 
 // takeUnattended advances the timeouts of the runs that need an attached client, and removes and returns the runs whose
-// time is up. A run whose counted time lies in the future is covered by a recent poll, and is skipped.
+// time is up. When a client asks about its run, countedUntil moves into the future, and the run is skipped until then.
 func (rt *readerTable) takeUnattended() (ids []identity.UUID) {
 	names := sync.OnceValue(rt.liveNames)
 	for id, a := range rt.due {
 		if !rt.round.now.After(a.countedUntil) {
 			continue
 		}
-		// Time in which the client's gateway is down is not held against the client.
+		// While the node through which the client connects is down, the client gets more time.
 		a.clock.Pass(rt.round.now.Sub(a.countedUntil), a.access(names))
 		a.countedUntil = rt.round.now
 		if a.clock.Left() == 0 {
@@ -132,7 +135,7 @@ func (rt *readerTable) takeUnattended() (ids []identity.UUID) {
 	return ids
 }
 
-// cancelUnattended cancels the waiting runs that had no attached client for too long. That may take several rounds, so
+// cancelUnattended cancels the waiting runs that had no attached client for too long. That may take several commits, so
 // it spares a run that starts, or whose client comes back, in the meantime.
 func (s *queueState) cancelUnattended() {
 	ids := s.readers.takeUnattended()

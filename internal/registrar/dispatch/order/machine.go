@@ -92,8 +92,8 @@ const (
 	memberCost = 512
 )
 
-// New returns an empty machine in its loading phase, in which runs can be added cheaply in any order. Call
-// [Machine.Loaded] before any other use.
+// New returns an empty Machine, which decides the order in which queued runs start. It is in its loading phase, in
+// which runs can be added cheaply in any order. Call [Machine.Loaded] before any other use.
 func New() *Machine {
 	return &Machine{
 		lanes: make(map[Kind]*lane), subqueues: make(map[Subqueue]map[string]*laneHeap), batches: make(map[BatchKey]*batch),
@@ -446,11 +446,10 @@ func (m *Machine) laneOf(k Kind) *lane {
 	return l
 }
 
-// reindexLane must follow each change to the lane l. A lane is in its endpoint's heap exactly while one of its runs can
-// start, so it adds, moves or removes it, and flags the owner's queue for that actor (the subqueue), so that nodes are
-// told of its runs. Empty heaps and lanes are deleted, unless a nested call already did that. While loading, the lanes
-// are unsorted and it does nothing. A lane has the waiting runs that differ only in their ids, and Wanted is their
-// endpoint with any further requirements.
+// reindexLane must follow each change to l, a list of waiting runs that differ only in their ids. It keeps l in the
+// heap for its endpoint and requirements (Wanted) exactly while one of its runs can start. It then also flags the
+// owner's queue for that actor, so that nodes are told of the runs. Empty heaps and lists are deleted. While loading,
+// the lists are unsorted and it does nothing.
 func (m *Machine) reindexLane(l *lane) {
 	if m.isLoading {
 		return
@@ -474,6 +473,7 @@ func (m *Machine) reindexLane(l *lane) {
 			delete(m.subqueues, subqueue)
 		}
 	}
+	// The second test keeps a list from being deleted twice.
 	if l.len() == 0 && m.lanes[l.Kind] == l {
 		delete(m.lanes, l.Kind)
 		m.memoryBytes -= l.cost()

@@ -99,6 +99,7 @@ func (e executor) send(ctx context.Context, add func(*pgx.Batch)) error {
 		// Only a direct connection has this set of the statements that it has prepared.
 		prepared, isDirect := e.conn.PgConn().CustomData()[preparedKey].(map[string]bool)
 		for _, q := range b.QueuedQueries {
+			// Statements beyond maxPrepared still work, but the server plans them each time.
 			if isDirect && !prepared[q.SQL] && len(prepared) < maxPrepared {
 				if _, err := e.conn.Prepare(ctx, q.SQL, q.SQL); err != nil {
 					return err
@@ -249,8 +250,7 @@ WHERE application_name = '` + registrarName + `' AND usename = session_user AND 
 	AND pid IN (SELECT pid FROM pg_locks WHERE relation IN ('tandem_entries'::regclass, 'tandem_term'::regclass, 'tandem_meta'::regclass))`
 
 // retryOnLockError retries statement after lock timeouts and deadlocks, until ctx is done. Before each retry, it
-// terminates the sessions of registrars that froze while holding locks, which would block all others (rule P5 of this
-// package).
+// terminates the sessions of registrars that froze while holding locks, which would block all others.
 func retryOnLockError(ctx context.Context, db executor, statement func() error) error {
 	for {
 		err := statement()

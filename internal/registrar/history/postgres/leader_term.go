@@ -88,6 +88,7 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 // an error.
 func (t *leaderTerm) acquire(ctx context.Context) (err error) {
 	s := t.store
+	// Give up if the store is closed, or its last health check failed.
 	if err := s.checkUsable(ctx); err != nil {
 		return err
 	}
@@ -109,16 +110,19 @@ func (t *leaderTerm) acquire(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	// The database may have lost commits since the last health check. If so, this check revokes the new lease.
+	// The database may have lost commits since the last health check. So run a fresh one, which in that case revokes
+	// the new lease.
 	if err := s.check(ctx); err != nil {
 		return err
 	}
 	if t.work.conn, err = pgx.ConnectConfig(ctx, s.connection()); err != nil {
 		return err
 	}
+	// Timeout is the limit for a read. A write may take twice as long.
 	waiting, stop := context.WithTimeout(ctx, 2*s.cfg.Timeout)
 	defer stop()
-	// The leader will rely on all that it reads. A first write waits until the synchronous standbys have that, too.
+	// The leader will rely on all that it reads. A first write, which only records a new commit number, waits until the
+	// synchronous standbys have that, too.
 	if err := t.work.send(waiting, t.addStamp); err != nil {
 		return err
 	}
@@ -132,12 +136,13 @@ func (t *leaderTerm) tryTakeLease(ctx context.Context) (isTaken bool, err error)
 	ctx, stop := context.WithTimeout(ctx, t.store.cfg.Timeout)
 	defer stop()
 	cfg := &t.store.cfg
+	// Give up if the store is closed, or its last health check failed.
 	if err := t.store.checkUsable(ctx); err != nil {
 		return false, err
 	}
 	t.server = t.store.location().server
-	// The list of live registrars lets a better connected one take over. By the PID, others see at once when the
-	// leader's connection is gone.
+	// Others lists the registrars that this one can reach. It may take over from a leader that is not among them and
+	// reaches fewer. By the PID, others see at once when the leader's connection is gone.
 	query := t.lease.Query(ctx, takeLeaderTerm, uuid(t.id), uuid(cfg.ID), sanitizeText(cfg.Name, maxText), uuids(cfg.Others()), t.lease.conn.PgConn().PID(), t.server)
 	err = retryOnLockError(ctx, t.lease, func() error { return query.Scan(&isTaken) })
 	// The query returns a row only on the expected server.
@@ -158,7 +163,8 @@ func (t *leaderTerm) renew() {
 
 // extendLease renews the leader's lease once. It fails if the database server changed, or another term began.
 func (t *leaderTerm) extendLease(ctx context.Context) error {
-	// Adding the stamp 0 changes nothing. It only fails if the registrar now uses another server.
+	// seen tracks the highest commit number, so adding 0 changes nothing. The call only checks that the registrar still
+	// uses t.server.
 	if err := t.store.seen.add(t.server, 0); err != nil {
 		return err
 	}
@@ -201,7 +207,8 @@ func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
 	})
 }
 
-// Get returns the entry for each id, or nil. Runs have their bodies only if whole is set. An error ends the term.
+// Get returns the entry for each id, or nil. Runs have their arguments, result and output only if whole is set. An
+// error ends this registrar's term as leader. The read gets the same time as a write, which is twice Timeout.
 func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (found []*store.Entry, err error) {
 	err = t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) (err error) {
 		found, err = get(ctx, t.work, ids, whole)
@@ -210,8 +217,8 @@ func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (
 	return found, err
 }
 
-// Commit stores changes, provided that the database still names this term as the leader's (P5). Without changes, it
-// only checks that. An error ends the term.
+// Commit stores changes, provided that the database still names this term as the leader's. Without changes, it only
+// checks that. An error ends the term.
 //
 // Each write leaves an increasing number, its stamp, in the database. Commit remembers it, so that the registrar
 // notices if the database later loses the write.
@@ -221,6 +228,7 @@ func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
 	for _, e := range changes {
 		outbox.Merge(entries, e)
 	}
+	// Timeout is the limit for a read. A write may take twice as long.
 	return t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
 		// holders says which run had each idempotency key when it was looked up. That is valid for this commit only.
 		defer clear(t.holders)

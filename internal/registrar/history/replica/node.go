@@ -77,7 +77,7 @@ func (s nodeState) leads() bool { return s.leader == s.Member }
 func (s *Store) startNode(l store.Log) *node {
 	n := &node{s: s, file: l.File, saver: newSaver(l), results: make(map[uint64]chan uint64), lastHeard: make(map[uint64]time.Time)}
 	n.LogState = l.LogState
-	// A fresh node may start one election without waiting for a timeout.
+	// Until it has seen a leader, the node may start one election without waiting for a timeout.
 	n.isFresh = true
 	n.votersNeeded = s.cfg.Group().votersNeeded()
 	n.life, n.stop = context.WithCancelCause(s.life)
@@ -96,7 +96,7 @@ func (s *Store) startNode(l store.Log) *node {
 			AsyncStorageWrites: true, CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
 			Logger: &raft.DefaultLogger{Logger: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)},
 		})
-		// An error stops the node, and its file then leaves the group.
+		// withRaft recovers the panic and stops the node. This registrar must then join the group as a new member.
 		panicIfUnfit(err)
 	})
 	n.running.Go(n.keepSaving)
@@ -121,9 +121,9 @@ func (n *node) state() nodeState {
 	return n.nodeState
 }
 
-// withRaft calls f with n.mu held, and then processes all output of Raft. It does nothing once n is stopped. A replaced
-// file stops n, because the Raft state belonged to the old file. So does a panic of Raft, after which the file must
-// join as a new member (invariant L3).
+// withRaft calls f with n.mu held, and then processes all output of Raft. It does nothing once n is stopped. If the
+// history file was replaced, n stops, because the Raft state belonged to the old file. A panic in f or Raft also stops
+// n, and this registrar must then join the group as a new member.
 func (n *node) withRaft(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -157,6 +157,7 @@ func panicIfUnfit(err error) {
 // is held.
 func (n *node) handle(ready raft.Ready) {
 	if status := n.raft.BasicStatus(); status.Lead != n.leader || status.GetTerm() != n.Term {
+		// quietTicks counts how long the leader has sent no heartbeat.
 		n.leader, n.quietTicks = status.Lead, 0
 		// Once a leader is known (non-zero), the node may no longer start an election without a timeout.
 		n.isFresh = n.isFresh && n.leader == 0
@@ -192,6 +193,7 @@ func (n *node) send(messages ...*raftpb.Message) {
 			continue
 		}
 		data, err := proto.Marshal(m)
+		// withRaft recovers the panic, and stops the node.
 		panicIfUnfit(err)
 		// Home tells the peer where this member acknowledges large messages.
 		out := message{Raft: data, Home: addressOf(n.Member)}
@@ -200,16 +202,17 @@ func (n *node) send(messages ...*raftpb.Message) {
 			out.position = logPosition{m.GetTerm(), m.GetIndex()}
 		}
 		n.s.link.send(addressOf(m.GetTo()), out)
-		// A snapshot only tells the member to copy the file. Reporting a failure makes Raft repeat it until that is
-		// done.
+		// A snapshot only tells the member to copy the leader's history file. Reporting a failure makes Raft repeat it
+		// until that is done.
 		if m.GetType() == raftpb.MsgSnap {
 			n.raft.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 		}
 	}
 }
 
-// receive passes a message of another member to Raft. It keeps a snapshot back until the file has a copy of the leader's.
-// Meanwhile, only heartbeats and requests for votes get through.
+// receive passes a message of another member to Raft. A snapshot message only tells this member to copy the leader's
+// history file, so it waits in n.snapshot until that is done. Meanwhile, only heartbeats and requests for votes get
+// through.
 func (n *node) receive(data []byte) {
 	m := new(raftpb.Message)
 	if proto.Unmarshal(data, m) != nil {
@@ -218,7 +221,7 @@ func (n *node) receive(data []byte) {
 	n.withRaft(func() {
 		n.lastHeard[m.GetFrom()] = time.Now()
 		if m.GetType() == raftpb.MsgHeartbeat {
-			// The leader is alive, so restart the count after which it is forgotten.
+			// The leader is alive, so restart the count after which this member assumes that there is no leader.
 			n.quietTicks = 0
 		}
 		switch kind := m.GetType(); {
@@ -252,7 +255,8 @@ func (n *node) apply(e *raftpb.Entry) {
 	}
 	n.Applied, n.AppliedTerm = e.GetIndex(), e.GetTerm()
 	n.unsavedBytes += len(e.GetData())
-	// The disk is making progress. If no further entry follows, the idle timer saves the applied ones.
+	// The disk is making progress, so restart the count of ticks after which a leader with a stalled disk hands over.
+	// If no further entry follows, the idle timer saves the applied ones.
 	n.stalled = 0
 	n.idle.Reset(saveAfter)
 	n.progress.send()
@@ -264,7 +268,7 @@ func (n *node) apply(e *raftpb.Entry) {
 		// The next save must write the applied state and not just the log, because the members are read from the file
 		// while no node runs.
 		n.logOnlyUntil = time.Time{}
-		// A lone member ticks slowly, and may no longer be alone.
+		// The only member of a group sends no heartbeats and so ticks slowly, but it may no longer be alone.
 		n.ticker.Reset(tickEvery)
 		n.s.changed.send()
 		return
@@ -315,7 +319,8 @@ func (n *node) tick() {
 	if n.leader != 0 || !n.isSaving {
 		n.raft.Tick()
 	}
-	// Each heartbeat resets quietTicks. A learner never campaigns, so it would otherwise keep a dead leader forever.
+	// Each heartbeat resets quietTicks. A voter starts an election within twice electionTicks. A member without a vote
+	// never does, so it would otherwise keep a dead leader forever.
 	if n.quietTicks++; n.quietTicks == 2*electionTicks {
 		_ = n.raft.ForgetLeader() // It never fails, and a leader ignores it.
 	}
@@ -334,7 +339,7 @@ func (n *node) tick() {
 
 // serves reports whether n leads, has all that earlier leaders have committed, and has recently heard from enough
 // voters. Enough means a majority of the registrars that the cluster should have, even if fewer have joined the Raft
-// group (invariant L2). n.mu is held.
+// group. n.mu is held.
 func (n *node) serves() bool {
 	voters := 0
 	for _, m := range n.Members {
@@ -342,8 +347,9 @@ func (n *node) serves() bool {
 			voters++
 		}
 	}
-	// An applied entry of the current term implies all earlier ones. isOutdated says that a file from a later Raft
-	// group must still be imported. That group may have started runs that still wait here.
+	// An applied entry of the current term implies all earlier ones. isOutdated says that another registrar has the
+	// history of a Raft group that was founded after this one, and that this history is not imported yet. That group
+	// may have started runs that still wait here.
 	hasAllCommits := n.AppliedTerm == n.Term && !n.isOutdated
 	return n.leads() && hasAllCommits && voters >= n.votersNeeded
 }

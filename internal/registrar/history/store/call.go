@@ -139,11 +139,13 @@ func (e *Entry) callKeywords() []keyword {
 
 // Calls returns the newest failed calls that q selects, at most q.Limit, and whether there are more.
 func (s *Store) Calls(q journal.RunQuery) (calls []journal.Run, more bool) {
+	// ok is false if no failed call can match q.
 	within, ok := SearchCalls(&q)
 	if !ok {
 		return nil, false
 	}
-	// A candidate has one term of each list. Every failed call is also indexed under the empty term.
+	// within.Words has a list of index terms for each filter of q, such as the wanted states. A candidate needs one
+	// term from every list. Every failed call is also indexed under the empty term.
 	in := func(t *txn) seeker {
 		var sets []seeker
 		for _, words := range within.Words {

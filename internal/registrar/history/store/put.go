@@ -13,8 +13,8 @@ import (
 
 // put merges next into the file, and reports whether anything changed. Pinned entries, such as open runs, do not age,
 // and no update makes an entry older. A run without an idempotency key gets it from its claim, the entry that reserved
-// the key for the run. A copy from another registrar does not bring back what the limits removed here, unless it still
-// holds a key.
+// the key for the run. A copy from another registrar does not bring back what the limits removed here, unless it has an
+// idempotency key that has not expired.
 func (t *txn) put(next *Entry) (changed bool, err error) {
 	old := t.load(next.ID(), withBody)
 	// WithoutSpent drops data that the queue no longer needs. The stamp is the time of the last change, backdated by
@@ -38,7 +38,8 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 		u := t.usage(e.owner())
 		isGone := e.stamp < t.state.Expired || e.stamp <= u.evicted
 		holds := e.HasKey() && t.state.holdsKey(e.stamp)
-		wasRemoved := isGone || e.Claim != nil && !e.Released // A claim is removed as soon as it no longer holds its key.
+		// A claim is removed as soon as its key expires. One that gave its key up (Released) ages like other entries.
+		wasRemoved := isGone || e.Claim != nil && !e.Released
 		if old == nil && !holds && wasRemoved {
 			return false, nil
 		}
@@ -51,8 +52,8 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 }
 
 // passKey acts if e is a claim, which reserves an idempotency key for a run, and was not given up. If the run's record
-// was stored first and has no key, passKey copies the key to it. The record must hold the key for longer than the claim
-// does.
+// was stored first and has no key, passKey copies the key to it. The key must stay taken for KeyAge after the run's
+// end, and the claim expires earlier.
 func (t *txn) passKey(e *item) error {
 	if e.Claim == nil || e.Released {
 		return nil
@@ -60,13 +61,14 @@ func (t *txn) passKey(e *item) error {
 	if run := t.load(e.Claim.Run, headOnly); run == nil || run.Record == nil || run.HasKey() {
 		return nil
 	}
-	// Only now is the large body read, which the rewrite must preserve.
+	// Only now is the large body read, which the rewrite must preserve. Keeping the stamp keeps the run's age.
 	run := t.load(e.Claim.Run, withBody)
 	return t.replace(run, &item{Entry: t.withKey(run.Entry), stamp: run.stamp})
 }
 
 // withKey returns the run e with the idempotency key that a separate entry, a claim, reserved for it. A run that was
-// learned from a node's list or event lacks its key, and the record must hold the key for longer than the claim does.
+// learned from a node's list or event lacks its key, but needs it: the key must stay taken for KeyAge after the run's
+// end, and the claim expires earlier. Without a claim, e is returned as it is.
 func (t *txn) withKey(e *Entry) *Entry {
 	// Claims are indexed by their run. Each row is this prefix, followed by the id of the claim.
 	prefix := []byte(claimKeyword(e.ID()))
@@ -125,13 +127,14 @@ func (t *txn) replace(old, e *item) (err error) {
 	}
 	err = cmp.Or(err, t.retally(id, old.entry(), e.Entry))
 	head := stored{Entry: *e.withoutBody(), Stamp: e.stamp}
-	// The age is derived from the stamp on each read.
+	// The age is derived on each read from the stamp, the time of the last change.
 	head.Age = 0
 	if r := e.Record; r != nil && len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
 		head.HasBody = true
 		err = cmp.Or(err, t.denseBucket(bucketBodies).Put(id[:], sealWithCRC(body{r.Args, r.Result, r.Details, r.Output})))
 	} else if r != nil {
-		// With HasBody set and no body, the run keeps loading as damaged, until an intact copy replaces it.
+		// With HasBody set and no body, the run keeps loading as damaged, until an intact copy replaces it. t.damaged
+		// collects the entries that need such a copy.
 		head.HasBody = e.hasDamagedBody
 		if e.hasDamagedBody {
 			t.damaged = append(t.damaged, Change{ID: id, Version: e.Version()})

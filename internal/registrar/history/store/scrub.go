@@ -37,8 +37,9 @@ var stages = []struct {
 	{bucketLists, byCancel, (*txn).isRowUsed, (*txn).dropRow},
 }
 
-// step checks a bounded number of keys in the bucket of the current stage, repairs the wrong ones, and reports whether
-// the last stage is over. It checks in a read-only transaction, so an intact file costs no write.
+// step continues the integrity check of f, which has one stage for each kind of row. It checks a bounded number of
+// keys, repairs the wrong ones, and reports whether the last stage is over. It checks in a read-only transaction, so an
+// intact file costs no write.
 func (w *scrub) step(f *file) (isOver bool, err error) {
 	var keys [][]byte // Of what needs repair.
 	// next is the key at which the next step resumes. It stays nil at the end of the stage.
@@ -62,7 +63,8 @@ func (w *scrub) step(f *file) (isOver bool, err error) {
 		return false, err
 	}
 	isOver = w.stage == len(stages)-1 && next == nil
-	// IsUncounted says that the usage lacks the entries of an earlier release. A whole pass adds them, and clears it.
+	// IsUncounted says that the totals of used space lack entries written by an earlier release. A whole pass adds
+	// them, and clears it.
 	if len(keys) > 0 || isOver && f.snapshot().IsUncounted {
 		err = f.update(func(t *txn) (err error) {
 			for _, k := range keys {
@@ -130,11 +132,12 @@ func (t *txn) addRows(key []byte) error {
 		return nil
 	}
 	if !t.hasChangeRow(e) && !t.load(e.ID(), true).hasDamagedBody {
+		// Writing the entry as new (nil) forces a fresh row in the index of changes.
 		return t.replace(nil, t.load(e.ID(), true))
 	}
 	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(indexRow(of, e.ID())) != nil })
 	// Add the rows for search and eviction. If e reserves an idempotency key for a run, the key is copied to the run's
-	// record, which must hold it for longer.
+	// record, because e expires before the key may be reused.
 	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.addToUsage(e), t.passKey(e))
 }
 
@@ -179,7 +182,7 @@ func (t *txn) dropSlot(key []byte) error {
 }
 
 // isRowUsed reports whether an index row, whose key is a keyword followed by an id, must stay. It must if that entry
-// has the keyword, or exists but is unreadable.
+// has the keyword, or exists but is unreadable, so that its keywords are unknown.
 func (t *txn) isRowUsed(key []byte) bool {
 	idStart := len(key) - len(identity.UUID{})
 	// The key is too short for a keyword and an id.
