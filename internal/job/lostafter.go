@@ -28,8 +28,9 @@ const textNever = "never"
 
 var errLostAfter = errors.New("want a duration from 10s to 6d, such as 15m, or never")
 
-// ParseLostAfter reads a duration or "never", for which it returns [NeverLost]. It refuses zero, which could mean both
-// "at once" and "never".
+// ParseLostAfter parses how long a run may go on without contact to a registrar: a duration, or "never", for which it
+// returns [NeverLost]. It refuses durations outside the allowed range, including zero, which could mean both "at once"
+// and "never".
 func ParseLostAfter(text string) (time.Duration, error) {
 	if strings.EqualFold(text, textNever) {
 		return NeverLost, nil

@@ -142,7 +142,7 @@ func (j *Job) recordCancel(cause error) {
 	if !ok { // A disconnect or a timeout names no canceller, so it counts as a cancel by the client.
 		// Wave is the id of the cancel.
 		c = &cluster.Canceled{Canceller: me, Cause: cause, Wave: identity.New()}
-		// Such a job acts under the node's identity, so its client is the node itself.
+		// A command runs its jobs under the identity of its own node (ForNode), so that node is the client.
 		if j.Role == ForNode {
 			c.Canceller = j.node.ID()
 		}

@@ -40,13 +40,14 @@ type detector struct {
 // watch scans the work that this node's jobs wait for, until t is closed. A scan finds deadlocks, and pools that can
 // run the work on an extra worker because one of their own jobs waits for it.
 //
-// Only work that has waited for minPause causes a scan, so that short calls cost nothing. Younger waits are checked
-// again after the pause.
+// Only work that has waited minPause for a worker, and still has not begun, causes a scan, so that short calls cost
+// nothing. Younger waits are checked again after the pause.
 func (t *Table) watch() {
 	d := detector{Table: t}
 	for pause := minPause; sleep.For(t.life, pause) == nil; {
 		began, waits := time.Now(), t.copyWaits()
-		// again stays nil without a scan, so that an idle table sleeps until a wait changes.
+		// scan returns the longest time until the next scan. again stays nil without a scan, so that an idle table
+		// sleeps until a wait changes.
 		var again <-chan time.Time
 		switch {
 		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun && began.Sub(w.since) >= minPause }):
@@ -66,7 +67,7 @@ func (t *Table) watch() {
 
 // pauseAfter returns how long to pause after a deadlock scan that lasted for took. The pause is normally restFactor
 // times as long, to keep scans cheap. It is not stretched shortly after a scan asked for an extra worker to break a
-// deadlock, because work may then advance by only one such loan per scan.
+// deadlock (lastUrgentLoan), because work may then advance only as fast as scans ask for such workers, one at a time.
 func (d *detector) pauseAfter(took time.Duration) time.Duration {
 	if time.Since(d.lastUrgentLoan) > maxPause {
 		took *= restFactor
@@ -108,10 +109,11 @@ func describe(waits []Wait) (all []*poolView) {
 // scan builds the wait-for graph from this node's waits and the nodes that they lead to. It returns the longest time
 // until the next scan.
 //
-// Each local wait without a loan gets one from a waiting ancestor in the pool that it needs. A deadlock is broken by an
-// urgent loan if a pool can grant one. Otherwise one wait in the cycle is ended with an error by its own node, but only
-// after the deadlock has lasted, because the graph is no consistent snapshot. A loan is an extra worker that a pool
-// grants in place of one of its waiting jobs, the lender.
+// A pool can grant an extra worker (a loan) in place of one of its jobs that is only waiting (the lender). Work that a
+// local job waits for gets a loan if one of its ancestors waits in the pool that it needs. If possible, a deadlock is
+// broken by an urgent loan, which is granted even if the lender's place is already lent. Otherwise one wait in the
+// cycle is ended with an error by its own node, but only after the deadlock has lasted, because the graph is no
+// consistent snapshot.
 func (d *detector) scan(waits []Wait) time.Duration {
 	g := newGraph()
 	g.add(describe(waits))
@@ -148,7 +150,7 @@ func (d *detector) scan(waits []Wait) time.Duration {
 }
 
 // hasLasted records the deadlock of the latest scan, and reports whether all scans for confirmAfter have chosen the
-// same work to refuse.
+// same work to refuse. One scan proves nothing, because it sees the nodes at different moments.
 func (d *detector) hasLasted(found *deadlock) bool {
 	if id := found.wait.Work.ID; id != d.suspect {
 		d.suspect, d.since = id, time.Now()
@@ -156,7 +158,8 @@ func (d *detector) hasLasted(found *deadlock) bool {
 	return time.Since(d.since) >= confirmAfter
 }
 
-// find returns the wait that view describes, or nil if that has ended or belongs to another node.
+// find returns this node's record that a job waits for some work, given view, its copy in the wait-for graph. It
+// returns nil if the wait has ended or belongs to another node.
 func (t *Table) find(view *waitView) *Wait {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -114,7 +114,8 @@ func (f *forker) dial(ctx context.Context, slot int, c process.Command) (tree *p
 // parent returns the preloaded process from which the workers of a slot are forked, once it is ready. It starts one if
 // the slot has none that is usable.
 func (f *forker) parent(ctx context.Context, slot int) (*parentProc, error) {
-	// Without variables for each slot, all workers share one parent.
+	// A slot is a worker's numbered place in the pool. Unless Slots gives each its own environment variables, all
+	// workers share one parent.
 	if len(f.cfg.Slots) == 0 {
 		slot = 0
 	}
@@ -148,8 +149,9 @@ func (p *parentProc) isUsable() bool {
 	return p.life.Err() == nil
 }
 
-// run supervises p, the preloaded process from which a slot's workers are forked. It closes p.ready when the process
-// can fork or failed to start, and returns when the process is gone: by itself, or because p.life ended.
+// run supervises p, the preloaded process from which workers are forked. slot selects its environment if the pool gives
+// each worker different variables. run closes p.ready when the process can fork or failed to start, and returns when
+// the process is gone: by itself, or because p.life ended.
 func (f *forker) run(p *parentProc, slot int) {
 	// Jobs call other actors through a local HTTP gateway. Keep it running as long as p, which may outlast a reload.
 	// That cannot fail, because the gateway already runs for a worker or for the pool.
@@ -195,7 +197,8 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	ctx, cancel := context.WithTimeoutCause(p.life, f.cfg.StartTimeout, fmt.Errorf("%w within %v", errNotReady, f.cfg.StartTimeout))
 	defer cancel()
 	c := f.cfg.workerCommand(w.slot)
-	// Without variables for each slot, one parent serves all slots, so it gets no slot number.
+	// A slot is a worker's numbered place in the pool. Unless Slots gives each its own environment variables, one
+	// parent serves all slots, so it gets no slot number.
 	if len(f.cfg.Slots) == 0 {
 		c.Env = slices.DeleteFunc(c.Env, func(variable string) bool { return strings.HasPrefix(variable, worker.EnvSlot+"=") })
 	}

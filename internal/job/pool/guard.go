@@ -27,8 +27,8 @@ type Guard struct {
 	sentKillAt process.Instant
 }
 
-// Guard applies the timeout and lease in d to the next job from the caller with that id. The guard's timer cancels the
-// job when one of them is due. The guard must be closed.
+// Guard applies the timeout and lease in d to the next job from the caller with that id. A lease is a deadline that can
+// be extended. The guard's timer cancels the job when one of them is due. The guard must be closed.
 func (p *Pool) Guard(caller identity.UUID, d Deadlines) *Guard {
 	g := &Guard{pool: p, caller: caller, expiry: expiry{Deadlines: d}}
 	p.guards.Store(caller, g)
@@ -48,7 +48,8 @@ func (g *Guard) Extend(lease process.Instant) {
 	g.timer.Reset(0)
 }
 
-// Expire cancels the job with [ErrLeaseEnded], even if it has no lease. It does not wait.
+// Expire cancels the job with [ErrLeaseEnded], as if the node's permission to run it had run out, even if that
+// permission has no time limit. It does not wait.
 func (g *Guard) Expire() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -64,8 +65,8 @@ func (g *Guard) Err() error {
 	return g.err
 }
 
-// Close unregisters g, unless a newer guard of the same caller replaced it, and stops its timer. A job that still runs
-// keeps its kill deadline, which the worker's supervising process enforces.
+// Close stops the timer with which g cancels a job at its deadlines. It unregisters g, unless a newer guard of the same
+// caller replaced it. A job that still runs keeps its kill deadline, which the worker's supervising process enforces.
 func (g *Guard) Close() {
 	g.pool.guards.CompareAndDelete(g.caller, g)
 	g.mu.Lock()
@@ -74,8 +75,8 @@ func (g *Guard) Close() {
 	g.timer.Stop()
 }
 
-// check runs on the timer of g, and rearms it. It cancels the job if a deadline is due. If the lease was extended, it
-// passes the new kill deadline to the shim, the process that supervises the worker. Both calls are made without the
+// check runs on the timer of g, and rearms it. It cancels the job if a deadline is due. If the kill deadline was
+// extended, it passes the new one to the shim, the process that supervises the worker. Both calls are made without the
 // lock.
 func (g *Guard) check() {
 	g.mu.Lock()
@@ -84,6 +85,7 @@ func (g *Guard) check() {
 		return
 	}
 	now := process.Now()
+	// why is the reason to cancel the job now, or nil. pause is the time until the next check.
 	why := g.expiry.step(now)
 	g.err = cmp.Or(g.err, why)
 	g.timer.Reset(g.expiry.pause(now))
@@ -102,8 +104,8 @@ func (g *Guard) check() {
 }
 
 // begin starts the job under its kill deadline, or returns why its time is already up. start must register the deadline
-// under id with the shim, the supervising process that enforces it even while this one is frozen. g is nil for a job
-// without deadlines, and start then gets zero.
+// under id with the shim, the supervising process that enforces it even while this one is frozen, and return the
+// supervised processes. g is nil for a job without deadlines, and start then gets zero.
 func (g *Guard) begin(id uint64, start func(kill process.Instant) (*process.Tree, error)) error {
 	if g == nil {
 		_, err := start(0)
@@ -125,7 +127,8 @@ func (g *Guard) begin(id uint64, start func(kill process.Instant) (*process.Tree
 		g.err = cmp.Or(g.err, whyKilled)
 		return g.err
 	}
-	// The lease was extended during start. Fire the timer, which passes the new deadline on.
+	// The deadline was extended during start. The timer recorded that in sentKillAt, but could not tell the shim
+	// without g.tree, so fire it again.
 	if g.sentKillAt > kill {
 		g.timer.Reset(0)
 	}
@@ -150,9 +153,10 @@ func (g *Guard) removeDeadline() {
 	}
 }
 
-// deadlineError returns the job's timeout or lease error if its deadline explains the death of w, or else nil. The
-// shim, the process that supervises w, kills it at a deadline; a shim that is frozen past one dies together with w. A
-// kill for another job's deadline adds no error here. g is nil for a job without deadlines.
+// deadlineError returns the job's timeout or lease error if its deadline explains the death of w, or else nil. A lease
+// is a deadline that can be extended. The shim, the process that supervises w, kills it at a deadline; a shim that is
+// frozen past one dies together with w. A kill for another job's deadline adds no error here. g is nil for a job
+// without deadlines.
 func (g *Guard) deadlineError(w *proc) error {
 	if g == nil || !w.exit.Expired && !w.exit.ShimDied {
 		return nil
@@ -162,7 +166,7 @@ func (g *Guard) deadlineError(w *proc) error {
 	// kill is zero if the job has no kill deadline.
 	if kill, why := g.expiry.killAt(); kill != 0 && kill <= process.Now() {
 		g.err = cmp.Or(g.err, why)
-	} else if w.tree.HasExpired(g.id) { // An extension has reached the shim too late.
+	} else if w.tree.HasExpired(g.id) {
 		// The lease was extended here, but the extension reached the shim too late.
 		g.err = cmp.Or(g.err, ErrLeaseEnded)
 	}
@@ -171,8 +175,10 @@ func (g *Guard) deadlineError(w *proc) error {
 
 // registerDeadline registers the kill deadline of j with the shim, the process that supervises w. After an error, j
 // must not begin. A worker with one job at a time uses a cheaper call, whose deadline may stay with the shim briefly
-// after its job. So that call is made even for a job without a deadline.
+// after its job. So that call is made even for a job without a deadline, which the previous job's deadline could
+// otherwise kill.
 func (j *job) registerDeadline(w *proc) error {
+	// The guard keeps the returned process tree, so that it can extend or remove the deadline later.
 	return j.guard.begin(j.id, func(kill process.Instant) (*process.Tree, error) {
 		switch {
 		case w.cfg.Concurrency <= 1:
@@ -201,8 +207,8 @@ func (j *job) noteTimeout() {
 	}
 }
 
-// deadline returns when j times out, and whether it has a deadline. The timeout of a run is kept by its guard, on
-// another clock, and is converted here. Any other job has the deadline of its context.
+// deadline returns when j times out, and whether it has a deadline. The timeout of a run is in j.guard, as an instant
+// on a machine clock that cannot be set, and is converted here. Any other job has the deadline of its context.
 func (j *job) deadline() (_ time.Time, ok bool) {
 	if j.guard == nil || j.guard.expiry.Timeout == 0 {
 		return j.ctx.Deadline()

@@ -22,6 +22,7 @@ func (c Config) loginEnv(slot int, args []string, isSaved bool) (env []string) {
 	if slices.ContainsFunc(args, func(arg string) bool { return arg == "--use" || strings.HasPrefix(arg, "--use=") }) {
 		env = append(env, grant.EnvNoUse+"=1")
 	}
+	// The settings of this worker, whose number is slot, choose a login with TANDEM_USE.
 	if c.variable(slot, envUse) != "" {
 		return env
 	}

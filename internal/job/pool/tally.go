@@ -33,8 +33,8 @@ func (t *tally) add(j *job, failure error) {
 	t.of(j.endpoint).Add(one)
 }
 
-// of returns the counts of an endpoint, and creates them if needed. The list is limited to MaxEnds entries, the last of
-// which has the empty name and is shared by all further endpoints. t.mu is held.
+// of returns an endpoint's counts of finished jobs, and creates them if needed. The list is limited to MaxEnds entries,
+// as many as the dashboard plots. The last has the empty name and is shared by all further endpoints. t.mu is held.
 func (t *tally) of(endpoint string) *work.Counts {
 	if i := slices.IndexFunc(t.ends, func(e work.Ends) bool { return e.Endpoint == endpoint }); i >= 0 {
 		return &t.ends[i].Counts
@@ -46,7 +46,7 @@ func (t *tally) of(endpoint string) *work.Counts {
 	return &t.ends[len(t.ends)-1].Counts
 }
 
-// read returns the counts of the declared endpoints, and of all others that have had a job.
+// read returns the counts of finished jobs of the declared endpoints, and of all others that have had a job.
 func (t *tally) read(declared []worker.Declared) []work.Ends {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -112,8 +112,9 @@ func (j *job) describe() work.Job {
 	var tree *process.Tree
 	if start != nil {
 		tree = start.tree
-	} else if j.program == nil { // The tree of a program is set without the lock.
-		// Only a long-lived worker's processes are safe to read here, not those of a program started for one job.
+	} else if j.program == nil {
+		// Only a long-lived worker's processes are safe to read here. Those of a program started for one job are set
+		// without the lock.
 		tree = j.worker.tree
 	}
 	d := work.Job{Context: state.Context, Opener: state.Peer, Endpoint: j.endpoint, Since: j.began, IsShared: j.isShared}
@@ -134,8 +135,9 @@ func (j *job) describe() work.Job {
 	return d
 }
 
-// describeWork sums up the waiting jobs of all keys, each of which has its own worker. It includes the calls that still
-// wait in a key's mailbox, and reports the longest wait. If withJobs is set, it also lists the running jobs.
+// describeWork sums up the waiting jobs of k, which runs a separate pool for each key that callers name. It includes
+// the calls that have not reached their pool yet (mailbox), and reports the longest wait. If withJobs is set, it also
+// lists the running jobs.
 func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -102,8 +102,9 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	var nodes []identity.NodeID
 	var queueErr error
 	silent := make(map[identity.NodeID]bool)
-	// Runs begin while others are canceled, so the rounds go on until one finds nothing new. The first needs only one page
-	// of the list, because queued runs are the newest, and does not wait until that is complete.
+	// Runs begin while others are canceled, so the rounds go on until one finds nothing new. The first reads only one
+	// page, and accepts an incomplete list. That page has the newest runs, and so the queued ones; later rounds find
+	// the rest.
 	q := journal.RunQuery{Batch: batch, By: owner, Active: true, Limit: journal.MaxPage}
 	list, err := c.List(ctx, q)
 	for round := 0; ; round++ {
@@ -176,8 +177,8 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 		wg.Go(func() {
 			manager := c.Node.Service(node, Service)
 			answer, err := CancelBatch.Call(ctx, manager, request)
-			// Pass the ends that the node could not store to the registrars, so that a crash of the node cannot undo
-			// them.
+			// Pass on to the registrars the final records of runs that the node could not store, so that a crash of the
+			// node cannot undo the cancels.
 			c.Node.Journal().PassEnds(ctx, answer.Unstored...)
 			mu.Lock()
 			defer mu.Unlock()

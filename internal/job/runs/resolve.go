@@ -26,8 +26,8 @@ type meaning struct {
 // briefSearch limits a search that only completes what is known already, so that it does not wait for silent nodes.
 const briefSearch = 1500 * time.Millisecond
 
-// resolve decides what the id of o stands for. A run comes first, because its manager reaches it also while it is queued.
-// Then comes other work that runs or waits. A batch comes last: clients choose its id, so it must not hide
+// resolve decides what the id of o stands for. A run comes first, because a cancel of the run works even while it is
+// queued. Then comes other work that runs or waits. A batch comes last: clients choose its id, so it must not hide
 // anything.
 func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 	if !journal.IsID(o.ID) {
@@ -48,6 +48,7 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 		m.targets, _ = c.locateBriefly(ctx, o.ID) // The batch is canceled even if the search for its command fails.
 	default:
 		if m.targets, err = c.locate(ctx, o.ID); err != nil {
+			// No running work was found, but the id may still name a batch, or a run that has just started.
 			return c.resolveMissing(ctx, o, err, a)
 		}
 	}

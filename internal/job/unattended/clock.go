@@ -47,9 +47,9 @@ type Clock struct {
 	added   time.Duration // The time that U3 has added.
 }
 
-// Start returns the clock of a run that may be without a reader for limit. isCut says that the last reader's gateway
-// fell silent instead of reporting a disconnect. The client then gets at least Notice, which it needs to detect that
-// and reconnect.
+// Start returns a countdown for a run that may go on for limit without a connected client. isCut says that the last
+// client's gateway fell silent instead of reporting a disconnect. The client then gets at least Notice, which it needs
+// to detect that and reconnect.
 func Start(limit time.Duration, isCut bool) Clock {
 	if isCut {
 		limit = max(limit, Notice)

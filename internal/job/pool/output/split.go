@@ -104,8 +104,8 @@ func (s *splitter) readTag(text []byte) bool {
 	return true
 }
 
-// pass sends text to the router and to the node's log, and returns its length. job is the id of the job that wrote
-// text, or [untagged] if that is not known.
+// pass sends text to the running jobs that may read it and to the node's log, and returns its length. job is the id of
+// the job that wrote text, or [untagged] if that is not known.
 func (s *splitter) pass(job uint64, text []byte) int {
 	if len(text) > 0 {
 		s.router.route(job, s.isStderr, text)

@@ -64,7 +64,7 @@ func pause(n int) time.Duration { return min(maxPause, firstPause<<min(n, 16)) }
 func (m *Machine) start(g *generation, slot int, id uint64) {
 	m.lastID++
 	w := &worker{id: m.lastID, gen: g, slot: slot, born: m.now}
-	// Such a process never reports that it is ready.
+	// A process for one job does not report that it is ready, so it gets the job at once.
 	if id != 0 {
 		w.state = ready
 		m.assign(w, id)
@@ -72,9 +72,9 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 	g.slots[slot].occupied = true
 	g.live++
 	m.workers = append(m.workers, w)
-	// Trial tells the pool to use the rules of a pending reload. A further (extra) worker also has a generation of its
-	// own, but that is a copy of the current rules. slot is an index into g.slots, and the pool numbers these from
-	// firstSlot.
+	// Trial tells the pool to use the rules of a pending reload. A worker added for work that running jobs wait for
+	// (isFurther) also has a generation of its own, but that is a copy of the current rules. slot is an index into
+	// g.slots, and the pool numbers these from firstSlot.
 	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: g.firstSlot + slot, Trial: g != m.current && !g.isFurther})
 }
 
@@ -116,7 +116,8 @@ func (g *generation) resetStartBackoff(slot int) {
 // refuses its waiting jobs.
 func (m *Machine) recordFailure(w *worker) {
 	if len(w.jobs) > 0 {
-		// A job may be to blame. No pause is needed, because this cannot repeat without another job.
+		// A job may be to blame. The failure is charged to the first one that was not canceled. No pause is needed,
+		// because this cannot repeat without another job.
 		if i := slices.IndexFunc(w.jobs, func(j job) bool { return !j.canceled }); i >= 0 {
 			m.recordOutcome(w, Failure, w.jobs[i])
 		}
@@ -143,6 +144,7 @@ func (m *Machine) recordFailure(w *worker) {
 	if g.cannotStart() && (g.backoff.failures == 0 || !w.born.Before(g.failedAt)) {
 		g.backoff.add(m.now)
 		g.failedAt = m.now
+		// g is the version of the pool's rules under which w started. Only the current one may take the pool down.
 		if g.backoff.failures >= maxFailures && g == m.current {
 			g.down = true
 			m.endAllWaiting(NoWorker)
@@ -208,7 +210,8 @@ func (m *Machine) mayStart(i int) bool {
 	return !isBackingOff && !isReservedForReload
 }
 
-// startMissingWorkers starts workers in the vacant slots. Slots whose latest start has failed try again one at a time.
+// startMissingWorkers starts workers in the vacant slots, each of which is the place of one worker. A slot whose latest
+// start failed tries again only while no other worker is starting, so such slots take turns.
 func (m *Machine) startMissingWorkers() {
 	g := m.current
 	// Such a pool starts a process only with its job.
@@ -243,14 +246,15 @@ func (m *Machine) wakeSlots() {
 	if g.IdleTimeout == 0 || m.queue.Len() == 0 {
 		return
 	}
+	// A place is room for one job, and each worker has g.Concurrency of them.
 	free := m.freePlaces()
 	// Held counts the workers that are reserved for callers who have yet to send their jobs. Here more than these are
 	// free. So the jobs wait because of a limit per owner, and more workers would not help.
 	if free > m.queue.Held() {
 		return
 	}
-	// Subtract the places that will soon be free, such as those of starting workers. false leaves out the sleeping
-	// slots.
+	// Demand is the number of jobs that need a place, including those not yet sent. Subtract the places that will soon
+	// be free, such as those of starting workers. false leaves out the sleeping slots.
 	need := m.queue.Demand() - free - m.expectedPlaces(false)
 	for _, suspect := range []bool{false, true} { // Healthy slots wake first.
 		for i := range g.slots {
@@ -268,13 +272,15 @@ func (m *Machine) wakeSlots() {
 	}
 }
 
-// vacancies returns how many programs of a pool with PerJob may start now, and the slot for the next one.
+// vacancies returns how many processes may start now in a pool that starts one for each job (PerJob), and the slot for
+// the next one. A slot is the place of one process.
 //
-// Healthy slots are preferred, and then the one that was freed longest ago. Workers may be huge, so a slot is allocated
-// only when no existing one is usable. With PerJob, each job gets its own process.
+// Healthy slots are preferred, and then the one that was freed longest ago. The configured number of slots, g.Workers,
+// may be huge, so a slot is allocated only when no existing one is usable.
 func (m *Machine) vacancies() (n, best int) {
 	g := m.current
-	if m.closed || g.down || m.now.Before(g.backoff.until) { // A pause also holds for the slots that have no entry yet.
+	// After failed starts, the whole pool backs off or is down. The loop would check only the allocated slots.
+	if m.closed || g.down || m.now.Before(g.backoff.until) {
 		return 0, 0
 	}
 	for i := range g.slots {
@@ -289,7 +295,7 @@ func (m *Machine) vacancies() (n, best int) {
 			best = i
 		}
 	}
-	if n == 0 && len(g.slots) < g.Workers { // The slots that have no entry yet are all vacant.
+	if n == 0 && len(g.slots) < g.Workers {
 		n = 1
 		best = len(g.slots)
 		g.slots = append(g.slots, slot{})

@@ -30,7 +30,8 @@ type accessProbe struct {
 	answer func() unattended.Access
 }
 
-// ask returns whether a client of that gateway could attach now. Calls at about the same time share one request.
+// ask returns whether a client could now connect to its run through that gateway, and if not, what is down. Calls at
+// about the same time share one request.
 func (p *accessProbes) ask(gateway string) unattended.Access {
 	p.mu.Lock()
 	if p.byGateway == nil {
@@ -48,9 +49,9 @@ func (p *accessProbes) ask(gateway string) unattended.Access {
 	return latest.answer()
 }
 
-// send asks the dispatcher whether a client of that gateway could connect to its run now. It does so by waiting for a
-// run that does not exist. The dispatcher answers a ping from memory, but needs its store to refuse this request. The
-// refusal also says whether the gateway is up.
+// send asks the dispatcher whether a client could now connect to its run through that gateway; Open means yes. It asks
+// to wait for a run that does not exist. A ping would not do, because it succeeds even if the store is down, whereas
+// refusing this request takes the store. The refusal also says whether the gateway is up.
 func (p *accessProbes) send(gateway string) unattended.Access {
 	ctx, stop := lag.WithTimeout(p.stopped, queue.AnswerTimeout)
 	defer stop()

@@ -77,21 +77,22 @@ func (l *logFiles) has(_ context.Context, id identity.UUID) (bool, error) {
 	return ok, nil
 }
 
-// readEnd returns the end of a run from its log. ok is false if the log has none, or only a part of it.
+// readEnd returns the final record of a run, with its outcome and result, from its log. ok is false if that record is
+// missing or incomplete.
 func (l *logFiles) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
 	// Only one file is loaded at a time, to bound memory.
 	l.loading.Lock()
 	defer l.loading.Unlock()
-	// File 0 of a log holds the end.
+	// File 0 of a log holds the final record. Segments serves only to check that the log exists.
 	if _, ok := l.dir.Segments(id); !ok || json.Unmarshal(l.dir.Read(id, 0), &end) != nil || !end.Run.IsOver() {
 		return loggedEnd{}, false
 	}
 	return end, true
 }
 
-// loadRun returns a run that only the log still knows, for one reader, or nil. If the log has no end, the node was
-// killed or its disk was full. The run then counts as lost, and has no owner; the reader takes the registrars' word
-// instead.
+// loadRun rebuilds a run that is no longer in memory from its log, or returns nil if it has none. Each reader gets its
+// own copy. If the log has no final record, the node was killed or its disk was full. The run then counts as lost, and
+// has no owner; the reader gets the true state from the registrars.
 func (l *logFiles) loadRun(id identity.UUID) *run {
 	if ok, _ := l.has(context.Background(), id); !ok {
 		return nil
@@ -106,10 +107,11 @@ func (l *logFiles) loadRun(id identity.UUID) *run {
 			r.output.result = end.Result // A larger one is read again when the reader is ready for it.
 		}
 	} else {
-		// Without an end, the frame counts come from the files themselves.
+		// Without a final record, the frame counts come from the files themselves.
 		r.output.last, lastPrinted = l.lastFrame(id), l.lastFrame(printedID(id))
 	}
-	// The function printed text, which has a second log. Both outputs stay empty, so readers get all frames from disk.
+	// The function printed text, which has a second log. Like r.output, it gets only the number of its last frame, so
+	// readers get all frames from disk.
 	if lastPrinted > 0 {
 		r.printed = &printed{output: &output{last: lastPrinted}}
 	}
@@ -177,8 +179,9 @@ func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) p
 	return p
 }
 
-// readMissing reads p from the log into next: the result if next is the end of the run, and otherwise frames. If the file
-// is gone by now, next tells the reader what it misses.
+// readMissing completes next, a message to a reader of the run, with data that is no longer in memory. p locates that
+// data in the log: the result if next reports the end of the run, and otherwise frames of output. If the file is gone
+// by now, next tells the reader what it misses.
 func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 	// The zero piece means that there is nothing to read.
 	if p.size == 0 {
@@ -188,6 +191,7 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 		if end, ok := l.readEnd(id); ok {
 			next.End.Result = end.Result
 			next.End.NoResult = false
+			// Kept tells the reader that this node still has the run's output.
 			next.End.Run.Kept = true
 		}
 		return

@@ -73,13 +73,15 @@ func (o *outbox) addBegin(r *run) {
 	}
 	// Key and Request are the hashes of the idempotency key and of its request.
 	record := journal.RunRecord{Run: r.Run, NoArgs: true, Key: r.record.Key, Request: r.record.Request}
+	// The run did not wait in the queue, so it exists since the moment it begins. Runs report their times in UTC.
 	record.Run.Since = time.Now().UTC()
 	record.Run.Begun = record.Run.Since
 	o.notes.Begin(r.id, &record)
 }
 
-// awaitNote waits until all notes so far are written. Work must not begin sooner, because after a crash a run without a
-// note counts as never begun, and is queued again (R10). The error is a refusal.
+// awaitNote waits until the node's crash recovery file has a note of each run that is about to begin. Work must not
+// begin sooner, because after a crash a run without a note counts as never begun, and is queued again (invariant R10).
+// If the write takes too long, the error refuses the run as busy.
 func (o *outbox) awaitNote() error {
 	// A node without a state directory keeps no notes.
 	if o.notes == nil {
@@ -103,9 +105,9 @@ func (o *outbox) awaitSync() {
 // hasRoom reports whether the ends that wait for the store leave room for another run.
 func (o *outbox) hasRoom() bool { return o.notes.Size() < o.maxSize }
 
-// addEnd keeps the final record of a run on disk until the store has it (R11). The run's lease is renewed for as long,
-// so that the registrars do not declare the run lost. Without a state directory (o.notes) and a lease, there is nothing
-// to keep.
+// addEnd keeps the final record of a run on disk until the store has it (invariant R11). A run may have a lease, a time
+// after which the registrars declare it lost unless the node renews it. Renewals go on while the run is in o.ends.
+// Without a state directory (o.notes) and a lease, there is nothing to keep.
 //
 // The caller must queue the record for sending before it releases o.mu, because a record that is not waiting to be sent
 // counts as stored.
@@ -195,7 +197,9 @@ func (o *outbox) probeStore(ctx context.Context, p *storeProbes) {
 		return
 	}
 	neverHadStore := p.misses > 0 && !p.hasFound
+	// minNotes is the least space that any node allows for these results.
 	if p.misses >= maxMisses || neverHadStore && o.notes.Size() > minNotes/2 {
+		// This drops the results, except those of runs from the queue that the dispatcher has yet to confirm.
 		o.releaseUnqueued()
 	}
 	p.misses++
@@ -229,7 +233,8 @@ func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 	mayOverflow := o.notes != nil && size+o.argBytes() > maxReported
 	for id, end := range o.ends {
 		end.mayBeDropped = end.mayBeDropped || mayOverflow
-		// The end is still on its way, through the dispatcher or through the journal.
+		// The final record is still on its way: the queue has yet to confirm it (isHeld), or the journal has yet to
+		// send it.
 		if o.isHeld(id) || !o.node.Journal().IsReported(id) {
 			continue
 		}

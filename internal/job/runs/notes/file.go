@@ -76,7 +76,8 @@ func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}
 // power cut does not turn a refused run into a lost one.
 func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
 
-// add makes n the latest note of its run, and queues it for writing without waiting. A nil File notes nothing.
+// add queues n, a note of a run's state for crash recovery, for writing without waiting. It replaces the run's earlier
+// note; the kind forgotten only removes that. A nil File notes nothing.
 //
 // A note with a record or needsSync must outlast a power cut, and is also scheduled for a sync. Any other note means
 // that the registrars have stored the run or that it never began, so its pending sync is dropped.
@@ -106,8 +107,8 @@ func (f *File) add(n note) {
 	chans.Signal(f.mustWrite)
 }
 
-// Size returns how many bytes the latest notes of all runs take, except for runs that were dropped with [File.Forget]
-// or [File.Withdraw]. A nil File is empty.
+// Size returns how many bytes it takes to record the latest state of the runs that would need recovery after a crash. A
+// nil File is empty.
 func (f *File) Size() int {
 	if f == nil {
 		return 0
@@ -117,9 +118,9 @@ func (f *File) Size() int {
 	return f.size
 }
 
-// AwaitWrite waits until the notes added so far would outlast a crash of this process. After a failed write, it is
-// enough that the file is marked as incomplete, because recovery then does not take a missing note for a run that never
-// began. Only the end of ctx is an error. A nil File has nothing to wait for.
+// AwaitWrite waits until the notes added so far, which record the start and end of runs, would outlast a crash of this
+// process. After a failed write, it is enough that the file is marked as incomplete, because recovery then does not
+// take a missing note for a run that never began. Only the end of ctx is an error. A nil File has nothing to wait for.
 func (f *File) AwaitWrite(ctx context.Context) error {
 	if f == nil {
 		return nil
@@ -189,9 +190,9 @@ const (
 )
 
 // Close stops the background writes, and unlocks the file. It is called once, and does nothing on a nil File. An error
-// says that notes may be lost.
+// says that the file may lack some of its notes, which record the start and end of runs for crash recovery.
 //
-// Settled says that nothing is left to recover, so the file is removed. Otherwise Close writes and syncs the remaining
+// If p is Settled, nothing is left to recover, so the file is removed. Otherwise Close writes and syncs the remaining
 // notes for the node's next start, and rewrites the file if that fails.
 func (f *File) Close(p Parting) error {
 	if f == nil {
