@@ -116,6 +116,7 @@ func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 			// Zero voters means that the number is not configured. One lets this registrar be its own majority.
 			g.Voters = max(g.Voters, 1)
 		}
+	// The only voter with a default directory skips this case after joinTimeout, and so may serve alone.
 	case !r.hasDefaultDir || r.voters() != 1 || age < joinTimeout:
 		// The registrars that it should join may be a majority on the other side of a split.
 		g.Size = max(g.Size, 2)

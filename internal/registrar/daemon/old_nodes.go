@@ -32,12 +32,14 @@ const (
 // refuseOldNodes finds out which processes of unsupported releases are Tandem's own nodes, and drains those. Programs
 // of users may be of any release, and are left alone. After a failure, the next call tries again.
 func (r *registrar) refuseOldNodes(ctx context.Context) {
+	// update returns the old processes that are due to be asked what they are.
 	forEachNode(ctx, r.oldNodes.update(time.Now(), r.discovery.Nodes()), func(ctx context.Context, node identity.NodeID) {
 		r.oldNodes.record(node, r.kindOf(ctx, node.UUID))
 	})
 	forEachNode(ctx, r.oldNodes.toDrain(), func(ctx context.Context, node identity.NodeID) {
 		_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: new(oldGrace)})
-		// ErrNotFound means that the node's release cannot drain, so asking again is pointless.
+		// A node recorded as refusedNode is not asked to drain again. ErrNotFound means that the node's release cannot
+		// drain, so asking again is pointless.
 		if err == nil || errors.Is(err, cluster.ErrNotFound) {
 			r.oldNodes.record(node, refusedNode)
 		}

@@ -37,6 +37,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 		s.trees.share(r, e.ID())
 		return queue.Answer{Run: publicRun(e)}
 	}
+	// Turn the run's delay and expiry into absolute times, and refuse a run that could never start.
 	if refused := s.alarms.setTimes(r, &a.Waiting); refused.Refusal != 0 {
 		return refused
 	}
@@ -55,7 +56,8 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 		return refused
 	}
 	// Record whether the endpoint is known to exist, so that a typo can fail later. Checked says that the client
-	// verified it, but is also set if no node answered. So it counts only for actors without declarations (Variants).
+	// verified it, but is also set if no node answered. So it counts only for actors whose pools never declared their
+	// endpoints (Variants is nil).
 	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
 	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
 	return s.accept(a)
@@ -69,6 +71,8 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	r.State = journal.RunQueued
+	// The run waits at the registrars (Stored). No node has it or its output (Kept), has been offered it (To), or
+	// enforces time limits on it yet.
 	r.Stored = true
 	r.Kept = false
 	r.Node = identity.NodeID{}
@@ -87,7 +91,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	// A plan has options such as delays and retries. The suffix hides the run from old dispatchers, which would ignore
 	// them.
 	if p := a.Waiting.Plan; p != nil {
-		a.Waiting.Endpoint += planSuffix // Hides the run from dispatchers that would ignore its plan.
+		a.Waiting.Endpoint += planSuffix
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}
@@ -114,10 +118,10 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	return queue.Answer{Run: publicRun(e)}
 }
 
-// check returns the reason to refuse the new run, or the zero Answer. isDeclared says that pool declared the run's
-// endpoint and allows its owner. The actor name is checked only if neither such a declaration nor the client vouches
-// for it. If the queue is full and the run descends from a job with many open descendants, the refusal names that job
-// as a likely cause.
+// check returns the reason to refuse the new run, or the zero Answer to accept it. isDeclared says that pool declared
+// the run's endpoint and allows its owner. The actor name is checked only if there is no such declaration, and the
+// client does not say that a node checked it (a.Checked). If the queue is full and the run descends from a job with
+// many open descendants, the refusal names that job as a likely cause.
 func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
 	switch r := &a.Record.Run; {
 	case r.ID == identity.UUID{} || r.Actor.Name == "":

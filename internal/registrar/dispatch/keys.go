@@ -24,6 +24,8 @@ type keyTable struct {
 	admitsKey map[string]bool                 // Whether each owner has room for a further key.
 }
 
+// newKeyTable returns an empty table, which ensures that an idempotency key or an id starts only one run. The table
+// uses the store through rd. It consults o and ancestry for the ids that batches and parent jobs already use.
 func newKeyTable(cfg *Config, rd *round, o *order.Machine, ancestry *tree.Index) *keyTable {
 	return &keyTable{
 		cfg: cfg, round: rd, order: o, ancestry: ancestry,
@@ -43,9 +45,9 @@ func (c *call) key() (_ journal.Hash, owner string) {
 	return journal.Hash{}, ""
 }
 
-// read loads, for the idempotency keys in calls, the claims that hold them and the runs of these claims. It also finds
-// out whether each owner has room for another key. The previous round's results are discarded, because nodes release
-// keys without telling the dispatcher.
+// read loads, for the idempotency keys in calls, their reservations and the runs for which they are reserved. It also
+// finds out whether each owner has room for another key. The results of the previous read are discarded, because nodes
+// release keys without telling the dispatcher.
 func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 	clear(kt.holders)
 	clear(kt.admitsKey)
@@ -83,15 +85,16 @@ func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 }
 
 // findEarlier deduplicates a start by its idempotency key, or else by its run id. If isFound is true, the caller
-// returns the answer and queues nothing. A true repeat gets the existing run. A start that only reports an abandoned
-// claim gets an empty answer.
+// returns the answer and queues nothing. A true repeat gets the existing run. A request with Abandoned set asks for no
+// new run, and gets an empty answer.
 //
-// The start is refused if its key is claimed for a run that the store lacks, because a node may be running that run. A
-// claim for this very run is no obstacle if it has not yet allowed any node to start it. The start is also refused if
-// its key or id was used for a different request, or if its id names something else, such as a batch.
+// The start is refused if its key is reserved for a run that the store lacks, because a node may be running that run. A
+// reservation for this very run is no obstacle if it has not yet allowed any node to start it. The start is also
+// refused if its key or id was used for a different request, or if its id names something else, such as a batch.
 func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	if a.Abandoned != (identity.UUID{}) {
-		// A node claimed the key and went silent. It may have started the run, so the run is recorded as running there.
+		// A node reserved the key and went silent. It may have started the run, so the run is recorded as running
+		// there.
 		kt.listAbandoned(a)
 		return queue.Answer{}, true
 	}
@@ -117,11 +120,11 @@ func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	return queue.Answer{Run: publicRun(e)}, true
 }
 
-// listAbandoned stores the run of a as running on the node that has claimed its key and then gone silent. That node may have
-// begun the run, so it must not be queued.
+// listAbandoned stores the run of a as running on the node that reserved its idempotency key and then went silent. That
+// node may have begun the run, so it must not be queued.
 func (kt *keyTable) listAbandoned(a *queue.Add) {
 	r, holder := &a.Record.Run, kt.holders[a.Record.Key]
-	// a.Abandoned is the id of that node's claim, which a claim has in Attempt.
+	// a.Abandoned is the id of that node's reservation, and holder.Attempt is the id of the current one.
 	if holder == nil || holder.Attempt != a.Abandoned || kt.round.entries[r.ID] != nil {
 		return // The node has released the key meanwhile, or has reported the run.
 	}
@@ -142,7 +145,7 @@ func excludes(holder, c *journal.Claim) bool {
 }
 
 // isSameStart reports whether two records with one id may come from the same request. Actor and owner must agree. The
-// hashes of the requests are compared only if both records have one.
+// hashes of the requests are compared only if both records have one, because a client need not supply a hash.
 func isSameStart(a, b *journal.RunRecord) bool {
 	if subqueueOf(&a.Run) != subqueueOf(&b.Run) {
 		return false
@@ -151,13 +154,13 @@ func isSameStart(a, b *journal.RunRecord) bool {
 	return a.Request == b.Request || a.Request == none || b.Request == none
 }
 
-// claim reserves an idempotency key for a run that does not pass through the queue. If the key is held for another run,
-// or c has Keeps and is not the claim that holds the key, the answer has the holder. A further claim for the same run
-// is stored, too, because a message that gives up the first may be on its way.
+// claim reserves an idempotency key for a run that does not pass through the queue. The zero Answer grants the
+// reservation c, called a claim. If the key is held for another run, the answer has the claim that holds it. A further
+// claim for the same run is stored, too, because a message that gives up the first may be on its way.
 //
-// A claim with Keeps lets a node start the run, so the run's id must be free. The claim is stored under c.Attempt,
-// which therefore must not be the id of another kind of entry or of a released claim. Only a new key counts against the
-// owner's quota.
+// c.Keeps also asks that c's node alone may start the run. Then no other claim may hold the key, even for the same run,
+// and the run's id must be free. A claim is stored under its own id, c.Attempt, which therefore must not be the id of
+// another kind of entry or of a released claim. Only a new key counts against the owner's quota.
 func (kt *keyTable) claim(c *journal.Claim) queue.Answer {
 	holder, old := kt.holders[c.Key], kt.round.entries[c.Attempt]
 	switch {

@@ -112,13 +112,13 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 	return hasLeftParts
 }
 
-// prepareAttempt sets the retries, the timeout and the lease of the run e, which goes to the actor of want. The lease
-// is how long the run may go on without contact to a registrar. They are decided only now, because the function on that
-// node provides the defaults. given is the copy of the request that the node gets.
+// prepareAttempt sets the retries, the timeout and the lease of the run e, which goes to the actor that asked for work
+// with want. The lease is how long the run may go on without contact to a registrar. They are decided only now, because
+// the function on that node provides the defaults. given is the copy of the request that the node gets.
 //
 // The function's timeout applies unless the client set one. A run that is to be retried after the loss of its node
-// needs a lease, by default InGroup, because a lost attempt is retried only if its work is known to be dead. If a retry
-// is left, prepareAttempt stores a copy of the run (a template) from which to make that attempt.
+// needs a lease, because a lost attempt is retried only if its work is known to be dead. If a retry is left,
+// prepareAttempt stores a copy of the run (a template) from which to make that attempt.
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	// The client's options (Plan) override the defaults of the function.
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
@@ -130,12 +130,14 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 	enforces := want.Enforces
 	if enforces != nil && r.Retries > 0 && policy.RetryOn&queue.OnLost != 0 {
 		enforces = new(*enforces)
+		// InGroup is the node's default for runs that must have a lease.
 		enforces.LostAfter = cmp.Or(enforces.LostAfter, enforces.InGroup)
 	}
 	enforces.Apply(r, given)
 	// The template of the previous attempt is outdated.
 	rt.remove(r.ID)
 	if r.MayRetry() {
+		// Write the template as a new entry, and load it into rt.
 		rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: e.Waiting, Policy: policy})))
 	}
 }
@@ -157,13 +159,15 @@ func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 		return
 	}
 	t.Cancel = cancelFor(run, c)
+	// Store the changed template, and reload the one in memory from what was written.
 	rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
 	// The canceller contacts the node itself, so the dispatcher's copy is only a delayed fallback.
 	rt.assigned.cancelLater(run, t.Cancel)
 }
 
-// wantsRetry reports whether an attempt follows end, unless the run is canceled. The version of end must show that it
-// belongs to this attempt. The policy must cover it, or the job must have asked for a retry itself. t may be nil.
+// wantsRetry reports whether a run should be retried after the attempt whose final record is end. It does not check
+// whether the run was canceled since. t is the copy of the run made when an attempt went to its node, or nil, and end
+// must belong to that attempt. The retry policy must cover the outcome, or the job must have asked for a retry itself.
 func (t *retryTemplate) wantsRetry(end *journal.RunRecord) bool {
 	r := &end.Run
 	// Moves is the version. A node reports an attempt exactly ReportVersionStep above its assignment.

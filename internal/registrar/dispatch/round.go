@@ -38,8 +38,8 @@ type round struct {
 	notices      map[identity.UUID]*queue.Notice // By node.
 }
 
-// begin starts a new round at now. It forgets the reads, writes and notices of the previous round, and drops the
-// prefetched runs if they are old.
+// begin starts a new round, the transaction for one batch of requests. It forgets the previous round's reads, writes
+// and messages to nodes, and drops the prefetched runs if they are old.
 func (rd *round) begin(now time.Time) {
 	rd.now, rd.writtenBytes = now, 0
 	rd.entries = make(map[identity.UUID]*store.Entry)
@@ -57,8 +57,8 @@ func (rd *round) confirmedTime() time.Time {
 	return slices.MinFunc([]time.Time{rd.now, rd.senderTime}, time.Time.Compare)
 }
 
-// read loads the entries ids from the store. It skips zero ids, and those that the round already read or wrote, so that
-// uncommitted changes are not overwritten. It modifies ids.
+// read loads the entries ids from the store into rd, the dispatcher's current transaction. It skips zero ids, and those
+// that rd already read or wrote, so that uncommitted changes are not overwritten. It modifies ids.
 func (rd *round) read(ctx context.Context, ids []identity.UUID) error {
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool {
 		_, isRead := rd.entries[id]
@@ -74,8 +74,8 @@ func (rd *round) read(ctx context.Context, ids []identity.UUID) error {
 	return err
 }
 
-// runAt returns the entry of a run that the round has read, or nil. Entries without a Record, such as notes, are not
-// runs.
+// runAt returns the entry of a run that the current transaction has read or written, or nil. The store also has entries
+// that are not runs, and those have no Record.
 func (rd *round) runAt(id identity.UUID) *store.Entry {
 	if e := rd.entries[id]; e != nil && e.Record != nil {
 		return e

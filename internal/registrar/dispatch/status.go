@@ -43,8 +43,8 @@ func (s *queueState) status(isSample bool) *queue.Status {
 }
 
 // addUnknown adds the runs whose nodes do not answer to status, and counts the waiting runs that they block. Runs
-// already declared lost are left out. Runs that bypassed the queue count in the total, but in no queue's row. The nodes
-// that have been silent longest are listed first.
+// already declared lost are left out. Runs that bypassed the queue count in the total, but in no queue's row. To bound
+// its size, status names only the MaxSilent nodes that have been silent longest.
 func (lm *lossMonitor) addUnknown(status *queue.Status) {
 	var all []identity.UUID
 	byNode, byActor := make(map[identity.NodeID][]identity.UUID), make(map[string]int)
@@ -59,6 +59,8 @@ func (lm *lossMonitor) addUnknown(status *queue.Status) {
 		}
 	}
 	status.Unknown = len(all)
+	// A running run blocks waiting ones that must run after it, or that exceed its batch's limit. Behind counts them by
+	// actor name.
 	behind := lm.order.Behind(all)
 	for i := range status.Queues {
 		q := &status.Queues[i]
@@ -93,9 +95,10 @@ func (lm *lossMonitor) describeSilent(node identity.NodeID, runs []identity.UUID
 }
 
 // forecast answers, for each run, with the time until it is declared lost if its node stays silent, or -1 if no node
-// has the run. Runs that the dispatcher does not track yet are picked up first; the round must have read those.
+// has the run. The caller must have loaded the runs that the dispatcher does not track yet into s.round.
 func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	for _, id := range runs {
+		// Start tracking a run that began without the dispatcher's knowledge, such as one that was never queued.
 		s.discover(s.round.runAt(id))
 		left, cause := s.detector.Left(id)
 		// The failure detector gives no cause for a run that it does not watch.

@@ -53,7 +53,8 @@ func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vot
 	case err != nil:
 		return
 	}
-	// A vote with an Attempt and no Holder means yes, so a refusal names the attempt in another field.
+	// Attempt is the id of the claim. A vote with an Attempt and no Holder means yes, so a refusal has that id in
+	// another field.
 	if v.Why != "" {
 		v.Refuses, v.Attempt = v.Attempt, identity.UUID{}
 	}

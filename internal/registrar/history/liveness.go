@@ -31,8 +31,9 @@ type livenessMonitor struct {
 	undeliverable map[identity.UUID]time.Time // Since when each node with kept cancels is silent.
 }
 
-// watchLiveness checks the nodes once a second, until the history closes.
+// watchLiveness looks once a second for silent or dead nodes that have open runs, until the history closes.
 func (h *History) watchLiveness() {
+	// The maps carry what one check learned about each node over to the next.
 	s := livenessMonitor{h, make(map[identity.UUID]time.Time), make(map[identity.UUID]bool), make(map[identity.UUID]time.Time)}
 	for sleep.For(h.lifetime, watchEvery) == nil {
 		// An error means that the store is unreachable, so ends of runs may arrive late. Until backWait after the
@@ -77,7 +78,8 @@ func (s *livenessMonitor) checkNodes() error {
 
 // tell reports to the dispatcher which of the nodes with open runs (busy) are silent. Only the leader does so. The
 // report includes a node's open runs when the node falls silent, every rereadAfter from then on, and when the node has
-// a new run that the dispatcher must track. A read counts as done only if the dispatcher accepts the report.
+// a new run that the dispatcher must track. s.read and s.wasSilent record when each node's runs were last read, and
+// whether it was silent then. They advance only if the dispatcher accepts the report.
 func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identity.UUID]node) error {
 	if !s.isLeader() {
 		return nil
@@ -89,10 +91,12 @@ func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identi
 	now, isSilent := time.Now(), make(map[identity.UUID]bool)
 	for id := range busy {
 		n, answers := answering[id]
-		// A node is flagged when it reports a run that the dispatcher must track.
+		// A node is flagged when it reports a run that bypassed the queue, but has a deadline or a parent job for the
+		// dispatcher to track.
 		isDue := !n.flaggedAt.IsZero() && !n.flaggedAt.Before(s.read[id])
 		if !answers {
 			report.Silent = append(report.Silent, id)
+			// The runs are read repeatedly, because a late report of the node may have reached another registrar.
 			isDue = !s.wasSilent[id] || now.Sub(s.read[id]) >= rereadAfter
 		}
 		if !isDue || len(isSilent) == maxReread {
@@ -134,8 +138,9 @@ func (s *livenessMonitor) expireCancels(answering map[identity.UUID]node) error 
 	return nil
 }
 
-// forecast asks the dispatcher when the runs of silent nodes will be declared lost, and sets their SettlesAt. The field
-// stays zero if no dispatcher answers, or it knows no time.
+// forecast asks the dispatcher when the runs of silent nodes will be declared lost, and stores that estimate in
+// SettlesAt, in whole seconds and, like all times of runs, in UTC. The field stays zero if no dispatcher answers, or it
+// knows no time.
 func (h *History) forecast(runs []journal.Run) {
 	var silent []*journal.Run
 	var ids []identity.UUID

@@ -60,9 +60,10 @@ func (h *History) takers() map[identity.NodeID]bool {
 	return takes
 }
 
-// managerNodes returns up to maxManagerNodes nodes that manage runs and answer. Of those that take runs from the queue,
-// the one with the lowest uuid comes first, so that all registrars choose the same node. The choice matters when one
-// node must accept cancels on behalf of runs that are still queued.
+// managerNodes returns nodes that manage runs and answer. The list is sent to clients with lists of runs, so it is cut
+// to maxManagerNodes. Of those that take runs from the queue, the one with the lowest uuid comes first, so that all
+// registrars choose the same node. The choice matters when one node must accept cancels on behalf of runs that are
+// still queued.
 func (c nodeSnapshot) managerNodes() []identity.NodeID {
 	all := c.where(func(n node) bool { return n.managesRuns && !n.isSilent })
 	first := -1
@@ -112,6 +113,7 @@ func (h *History) StandIn(id, owner string) error {
 	if id != "" {
 		selection = queue.Selection{Run: found[0].ID(), Owner: found[0].Record.Run.By}
 	}
+	// The placeholder needs a node that answers and takes runs from the queue. All registrars put the same one first.
 	managerNodes := slices.DeleteFunc(c.managerNodes(), func(n identity.NodeID) bool { return !c.nodes[n].takesQueued })
 	// Only servers may cancel all runs of an owner. IsServer is nil if every node has that right.
 	if id == "" && h.cfg.IsServer != nil {

@@ -88,11 +88,13 @@ func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, e
 	if err != nil {
 		return NewToken{}, err
 	}
+	// text is the secret. The expiry is stored in UTC, whatever zone the client used.
 	text, t, err := l.Mint(enroll.Token{Kind: r.Kind, Owner: r.Name, Scopes: r.Scopes, Expires: r.Expires.UTC()})
 	if err != nil {
 		return NewToken{}, err
 	}
-	// Login tokens work only after the server reloads them. Other kinds are looked up in the stored list on use.
+	// Login tokens work only after the server reloads them, which it can do while the other servers are told. Other
+	// kinds are looked up in the stored list on use.
 	if r.Kind == enroll.Login {
 		defer l.AwaitReload(ctx)
 	}
@@ -112,7 +114,7 @@ func (l LocalTokens) RevokeTokens(ctx context.Context, r Revocation) (Tokens, er
 }
 
 // tellOtherServers sends the changed tokens to the other servers. It returns a text that says which were not reached,
-// or "".
+// or "". The wait is limited, because a server that misses the change gets it later in the background.
 func (l LocalTokens) tellOtherServers(ctx context.Context) string {
 	telling, stop := context.WithTimeout(ctx, 2*enroll.TellTimeout)
 	defer stop()

@@ -49,8 +49,8 @@ var rules = sync.OnceValue(func() map[string]rule {
 	}
 })
 
-// Topics returns the last tokens of the subjects below api on which a machine may publish. Each topic also has a form
-// that addresses all registrars.
+// Topics returns the kinds of requests that a worker machine may send to the registrars, each as the last part of its
+// message subject. Each is also listed with the suffix that addresses all registrars instead of one.
 func Topics() (all []string) {
 	for topic := range rules() {
 		all = append(all, topic, topic+hedge.ToAll)

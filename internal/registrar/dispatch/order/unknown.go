@@ -2,8 +2,8 @@ package order
 
 import "github.com/tandem-actors/tandem/identity"
 
-// Exempt sets whether the running run id is exempt from the limit of its batch, so that a long-silent node does not
-// stall the batch. The run blocks its group either way.
+// Exempt sets whether the running run id is exempt from its batch's limit of concurrent runs, so that a long-silent
+// node does not stall the batch. If the run is in a group, whose runs go one at a time, it still blocks the others.
 func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
 	w := m.working[id]
 	if w.batch == nil || w.isExempt == isExempt {
@@ -16,6 +16,7 @@ func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
 	} else {
 		w.batch.exempt--
 	}
+	// The change may block or unblock the batch's waiting runs.
 	m.reindexBatch(w.batch)
 }
 

@@ -109,6 +109,7 @@ func (a *Address) fresh() *pgx.ConnConfig {
 	last := a.url.Load()
 	if again, err := parseAddress(last.text, a.password); err == nil {
 		next := again.url.Load()
+		// A missing or half-written password file causes no error, but may yield no password.
 		next.cfg.Password = cmp.Or(next.cfg.Password, last.cfg.Password)
 		// If another goroutine stored a URL meanwhile, that one wins.
 		a.url.CompareAndSwap(last, next)

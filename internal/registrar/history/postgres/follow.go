@@ -6,8 +6,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
-// followURL rereads the URL of the database until the store closes (P10). It uses a new one after it has read that twice,
-// because the file may be half written. If the URL has no source to reread, followURL returns at once.
+// followURL rereads the URL of the database until the store closes, so that connections use the current password
+// (invariant P10). It uses a new one after it has read that twice, because the file may be half written. If the URL has
+// no source to reread, followURL returns at once.
 func (s *Store) followURL() {
 	var last string
 	for s.cfg.Address.Reread != nil && sleep.For(s.life, watchEvery) == nil {

@@ -43,11 +43,12 @@ func (s saver) save(ctx context.Context, entries []*store.Entry) error {
 }
 
 // saveNew stores entries that are probably new. It writes without reading first, unless an entry must inherit fields
-// from the stored one. Entries that conflict are then read, merged and written again. The first write happens even
-// without rows, because it checks the leader term.
+// from the stored one. Entries that conflict with a stored version are then read, merged and written again. The first
+// write happens even without rows, because a leader must learn from it whether it still leads.
 func (s saver) saveNew(ctx context.Context, entries []*store.Entry) (err error) {
 	rows := make([]row, len(entries))
 	for i, e := range entries {
+		// An entry copied from another store keeps its age, the time since its last change.
 		rows[i] = row{Entry: e, age: e.Age}
 	}
 	if slices.ContainsFunc(entries, needsEarlier) {
@@ -72,7 +73,8 @@ FROM unnest($1::uuid[], $2::bigint[], $3::boolean[]) n (id, version, needs) JOIN
 
 // merge reads the stored versions of entries, and returns the merged rows that differ from them. Each row names the
 // version that it is based on, so that the write detects a concurrent change. Runs that the registrars, rather than
-// their nodes, called lost (IsVerdict) are collected in s.declared.
+// their nodes, called lost (IsVerdict) are collected in s.declared, so that the caller notices if a node still reports
+// them as open.
 func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row, err error) {
 	ids := make([]pgtype.UUID, len(entries))
 	versions := make([]int64, len(entries))
@@ -80,6 +82,8 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 	for i, e := range entries {
 		ids[i] = uuid(e.ID())
 		versions[i] = int64(e.Version())
+		// Only a node's report is a complete record. Any other inherits from the stored one, so its body (arguments,
+		// result and output) is read, too.
 		needsBody[i] = needsEarlier(e)
 	}
 	earlier := make(map[identity.UUID]stored)
@@ -147,9 +151,9 @@ var upsert = sync.OnceValue(func() string {
 		strings.Join(names, ", "), strings.Join(arrays, ", "), strings.Join(updates[1:], ", "), tailDigits)
 })
 
-// write upserts rows in one transaction, and returns the entries that conflicted with a stored version and must be
-// merged again. If s writes for the leading registrar (leaderTerm is set), the same transaction checks that it still
-// leads and that no idempotency key changed hands.
+// write upserts rows, which were made from entries, in one transaction. It returns the entries that conflicted with a
+// stored version and must be merged again. If s writes for the leading registrar (leaderTerm is set), the same
+// transaction checks that it still leads and that no idempotency key changed hands.
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
 	// The statement takes one array for each column.
 	ages := make([]pgtype.Interval, len(rows))
@@ -160,6 +164,7 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 	for i, r := range rows {
 		// Leave out what the queue no longer needs, such as the request of a run that has started.
 		r.Entry = r.WithoutSpent()
+		// The age is the time since the entry's last change, and is zero for a new entry.
 		ages[i] = pgtype.Interval{Microseconds: max(r.age, 0).Microseconds(), Valid: true}
 		for c, value := range r.values() {
 			arrays[c][i] = value

@@ -65,12 +65,14 @@ func (t *leaderTerm) Get(_ context.Context, ids []identity.UUID, whole bool) ([]
 	return entries, t.endOnError(err)
 }
 
-// Holders returns the claim that holds each idempotency key, or nil. It fails if the term is over.
+// Holders returns the reservation of each idempotency key, with nil for a key that is free. It fails if this
+// registrar's term as leader is over.
 func (t *leaderTerm) Holders(_ context.Context, keys []journal.Hash) (holders []*journal.Claim, err error) {
 	for _, key := range keys {
 		// Holder reports no read errors. That is safe, because a failed file also fails the commit that relies on this.
 		holders = append(holders, t.file.Holder(key))
 	}
+	// With nil, endOnError only reports whether the term has already ended.
 	return holders, t.endOnError(nil)
 }
 

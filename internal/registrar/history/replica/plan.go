@@ -99,9 +99,10 @@ func byKnowledge(a, b hello) int {
 	)
 }
 
-// best returns the best-informed registrar of the Raft group that all should join. A working group of several voters
-// wins, then the latest generation, the most voters, and the oldest group. A group has a higher generation than those
-// it replaced. Registrars that are in no group count as one group, which ranks lowest.
+// best chooses the Raft group that all registrars should join, and returns the status of its best-informed member: the
+// leader, or else the one with the most current usable file. A working group of several voters wins, then the latest
+// generation, the most voters, and the oldest group. A group has a higher generation than those it replaced. Registrars
+// that are in no group count as one group, which ranks lowest.
 func (v *view) best() hello {
 	bestOfGroup := make(map[identity.UUID]hello)
 	// The best-informed registrar of each group sorts last, and so stays in the map.
@@ -155,6 +156,7 @@ func (v *view) size() int {
 // is missing, because without it queued runs may have to wait for an operator's release. It is short if a registrar was
 // silent, or the answers may be from different moments.
 func (v *view) founding() (wait time.Duration, ok bool) {
+	// best is the most current member of the group that all should join. size counts all registrars, even silent ones.
 	best, size := v.best(), v.size()
 	able := v.count(func(h hello) bool { return h.IsAble })
 	// IsReady says that this registrar is connected to the others. Before that, it cannot judge who is missing.
@@ -167,12 +169,15 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	witnesses := v.count(func(h hello) bool { return h.Past.IsWhole })
 	isNew := last == 0 && witnesses == 0
 	switch {
+	// A file is missing, and too few witnesses are left to make up for it.
 	case !isNew && able < max(size, last) && witnesses < majority(max(size, last)):
 		return foundAfter, true
-	// A queued run that only the missing file has would need that release when the file joins later.
+	// Even with enough witnesses, a missing file may have the only copy of a queued run. That run would need an
+	// operator's release if the file joined later.
 	case able < last:
 		return foundAfter, true
-	// If a group existed (Generation > 0), it may only seem dead, because its members answered at different moments.
+	// allAnswered is false if a registrar that gossip calls alive missed the poll. If a group existed (Generation > 0),
+	// it may only seem dead, because its members answered at different moments.
 	case !v.allAnswered() || best.Log.Generation > 0 && size > 1:
 		return confirmAfter, true
 	}
@@ -199,8 +204,9 @@ type follower struct {
 }
 
 // nextChange returns the leader's next change to the members r of the Raft group, or nil. v has the answers to the
-// latest poll of all registrars. A member that was removed joins again if it returns. A new member begins as a learner,
-// and votes once it has caught up. A silent voter is removed if a learner replaces it, or there are too many.
+// latest poll of all registrars. A new member begins as a learner, and votes once it has caught up. A silent learner is
+// removed at once, since a removed member joins again if it returns. A silent voter is removed if a learner replaces
+// it, or there are too many.
 func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb.ConfChange {
 	change := func(kind raftpb.ConfChangeType, id uint64, name string) *raftpb.ConfChange {
 		return &raftpb.ConfChange{Type: &kind, NodeId: &id, Context: []byte(name)}
@@ -232,6 +238,7 @@ func (v *view) nextChange(r store.Roster, followers map[uint64]follower) *raftpb
 	if i := slices.IndexFunc(silent, func(m store.Member) bool { return next != nil && m.Name == next.Name }); i >= 0 {
 		return change(raftpb.ConfChangeRemoveNode, silent[i].ID, silent[i].Name)
 	}
+	// The number of voters should be odd, because one more tolerates no further failure.
 	hasReplacement := next != nil && voters%2 == 1 // With an even number of voters, the learner fills a vacancy instead.
 	// v.Voters is the configured number, or zero. v.Size counts the known registrars. Three voters are the fewest that
 	// survive a failure.

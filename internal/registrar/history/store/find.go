@@ -188,7 +188,8 @@ func (e *Entry) withoutBody() *Entry {
 const maxMatches = 4096
 
 // ending returns the candidates whose ids end with the digits of id. The index has the last four bytes of each id in
-// reverse, so a shorter suffix takes a scan by prefix.
+// reverse, so a shorter suffix takes a scan by prefix. A short suffix may match many ids, so that scan stops after
+// maxMatches.
 func (t *txn) ending(id string) seeker {
 	switch prefix, ok := endPrefix(id); {
 	// The text is not the end of an id, so the set is empty.
@@ -240,8 +241,8 @@ func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects f
 }
 
 // runs returns the candidates for q, by all of its filters that have an index, and within the trees of roots if there
-// are any. Any open run on a node may be shown as unknown, so a query for that state includes them all. Without another
-// filter, the index of states serves to list all runs.
+// are any. An open run is shown as unknown while its node is silent. The index cannot tell that, so a query for that
+// state includes all open runs on nodes. Without another filter, the index of states serves to list all runs.
 func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 	// The end of an id leaves so few candidates that no other index is needed.
 	if q.ID != "" {
@@ -328,9 +329,9 @@ func (s *Store) WithKey(key journal.Hash) []*Entry {
 	return found
 }
 
-// Holder returns the run for which an idempotency key is reserved, in the form of a claim, or nil. It prefers a run
-// that started. If an entry indexed under the key is unreadable, the key counts as taken, so that its work cannot run
-// twice.
+// Holder returns the reservation (claim) of an idempotency key, which names its run, or nil if the key is free. It
+// prefers a run that is already stored, and then sets Started. If an entry indexed under the key is unreadable, the key
+// counts as taken, so that its work cannot run twice.
 func (s *Store) Holder(key journal.Hash) (holder *journal.Claim) {
 	for _, e := range s.WithKey(key) {
 		if r := e.Record; r != nil {

@@ -144,6 +144,7 @@ func (l Log) unapplied() (entries []*Entry) {
 		if logged.Type != 0 || Unmarshal(logged.Data, &c) != nil {
 			continue
 		}
+		// Another process may have encoded the command, so nil and malformed entries are dropped.
 		for _, e := range Valid(c.Entries) {
 			if logged.Index > l.Commit && e.IsUnbegun() {
 				e = e.Held()
@@ -175,10 +176,10 @@ func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
 // must remain recoverable from the log, so l must have the Applied and the Roster of the last [Store.SaveLog].
 func (s *Store) ExtendLog(ctx context.Context, l Log) error { return s.writeLog(ctx, l, nil, true) }
 
-// writeLog saves the Raft log l and further history entries in one transaction. Log entries that were found damaged
-// when l was read now count as lost. With overtakes, applied entries that wait in memory are not written first, which
-// keeps the write small; they can be recovered from the log. If the file of l was replaced, the result is
-// [ErrOtherFile]; that must not fail the transaction, which other writes share.
+// writeLog saves the Raft log l and further history entries in one transaction. Log entries that were unreadable when l
+// was loaded are added to the file's count of lost commits. With overtakes, applied entries that wait in memory are not
+// written first, which keeps the write small; they can be recovered from the log. If the file of l was replaced, the
+// result is [ErrOtherFile]; that must not fail the transaction, which other writes share.
 func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes bool) error {
 	var refusal error
 	apply := func(t *txn) error {
@@ -191,7 +192,7 @@ func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes
 				return err
 			}
 		}
-		// The flag says that the saved Raft state may be stale after damage, and l replaces that state.
+		// MayLackLast says that damage may have undone the last write of the Raft state. l replaces that state.
 		t.state.MayLackLast = false
 		if l.unreadable > 0 {
 			t.state.LostCommits = t.state.lostCommits() + l.unreadable

@@ -33,9 +33,10 @@ func (c *maintenance) await(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-// stepMaintenance does one bounded step of each task that is due: checking the file, counting batches, expiry and
-// eviction. A new file restarts the schedule. failure is the result of the preceding write; after one, only tasks that
-// free space run. It reports whether more is due at once, and returns failure or its own error.
+// stepMaintenance does one bounded step of each task that is due: checking the history file f, recounting the runs of
+// batches, expiry and eviction. A new file restarts the schedule in c. failure is the result of the preceding write;
+// after one, only tasks that free space run. It reports whether more is due at once, and returns failure or its own
+// error.
 func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, failure error) (isBusy bool, err error) {
 	now := time.Now()
 	if c.file != f {
@@ -65,8 +66,8 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 				return err
 			}
 			// Writes fail, and an earlier release's file still lacks the index that expiry needs, so remove entries
-			// without it. Unexpired ones may go only if the disk stays full and the file exceeds minCeiling, below
-			// which it cannot be the cause.
+			// without it. Unexpired ones may go only if the disk stays full (fullDiskLimit is set) and the file exceeds
+			// minCeiling. A smaller file is not what fills the disk.
 			return t.relieve(f.fullDiskLimit.Load() > 0 && f.used(t) > capacity(minCeiling), b)
 		})
 		isBusy = isBusy || more
@@ -118,21 +119,23 @@ func (c *maintenance) stepScrub(f *file) (isBusy bool, err error) {
 	return false, nil
 }
 
-// afterExpiry runs once a minute, after expiry. It lifts the limit of a full disk that has room again, grows the reserve,
-// releases mapped pages, and gives up on entries that have long been damaged.
+// afterExpiry runs once a minute, after expiry. If a full disk lowered the file's size limit and has room again, it
+// restores the limit. It also removes entries that have long been damaged.
 func (s *Store) afterExpiry(f *file) error {
 	if f.fullDiskLimit.Load() > 0 && f.probeGrowth() == nil {
 		f.fullDiskLimit.Store(0)
 	}
 	// The reserve is filler that is freed when the disk is full. If there is no room for it, entries may still fit.
 	_ = f.keepReserve()
+	// Drop the mapped pages from resident memory, or the process would seem to grow to the size of the file.
 	f.release()
 	return s.giveUp(f)
 }
 
-// evict removes failed calls if they exceed their share, or else other entries if the file is too large. It reports
-// whether it has done so. It removes a little more than necessary, so that not every write causes an eviction. Nothing
-// is evicted until the usage of all owners is counted.
+// evict removes the records of failed calls to actors if they exceed their own allowance, a fixed fraction of the size
+// limit, or else other entries if the file is too large. It reports whether it has done so. It removes a little more
+// than necessary, so that not every write causes an eviction. Nothing is evicted until the usage of all owners is
+// counted.
 func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	st := f.snapshot()
 	var calls int64
