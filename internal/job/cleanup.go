@@ -17,8 +17,8 @@ func WaitForCleanup(p *cluster.Portal) *cluster.Portal {
 	return p.WithCancelGrace(MaxCleanup).WithLateMessages()
 }
 
-// Open opens the endpoint t of p, as [cluster.Task.Open] does with a portal from [WaitForCleanup]. When ctx is
-// done, the endpoint is canceled at once, even if body is busy.
+// Open opens the endpoint t of p, as [cluster.Task.Open] does, but after a cancel it waits for the endpoint to clean
+// up. When ctx is done, the endpoint is canceled at once, even if body is busy.
 //
 // body should read with its second context, reading, which outlasts a cancel or a failure. It then gets all
 // output before the error.
@@ -40,6 +40,7 @@ func Open[Arg, First, Down, Up, Ret any](
 		})()
 		err := body(scope, reading, s, first)
 		state := s.State()
+		// The caller's cancel counts only if it came before the result, and before anybody else's cancel.
 		isCanceledByCaller := ctx.Err() != nil && endsByOwnCancel(state)
 		// t.Open treats a cancel through s as a success, so the cause is returned explicitly. An unrelated error of
 		// body takes precedence.

@@ -85,7 +85,8 @@ func CodeOf(err error, actor identity.ActorID) Code {
 		return CodeGone
 	case errors.As(err, new(StoppingError)), !isRemote && errors.Is(err, cluster.ErrClosed):
 		return CodeStopping
-	// The timeout also wins if a refusal arrived just after it.
+	// A refusal, such as that of a busy actor, may arrive just after this node's timeout. err then holds both, and the
+	// timeout wins because it came first.
 	case !isRemote && errors.Is(err, context.DeadlineExceeded), isLateRefusal(err):
 		return CodeDeadline
 	case canceled != nil:

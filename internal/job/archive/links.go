@@ -71,7 +71,8 @@ func (s *selection) relative(target string) (string, error) {
 	return filepath.Rel(top, target)
 }
 
-// follow decides how the symbolic link name goes into the archive, so that it does not dangle for the reader. It
+// follow decides how the symbolic link name goes into the archive, so that it does not dangle for the reader, the
+// client that unpacks it. That client sent the job's input files (w.unpacked), and so has those that are unchanged. It
 // returns either the target to write, or content: the path whose content replaces the link. isNamed says that a pattern
 // selects the link itself, not a directory above it.
 //
@@ -125,7 +126,8 @@ func (w walk) addCopy(content, name string) error {
 	if err != nil {
 		return Named(name, err)
 	}
-	// Links inside the copy need this mapping. w is a value and the slice is clipped, so only this subtree sees it.
+	// Record where the copy comes from, so that links inside it can be resolved on disk and redirected into the copy. w
+	// is a value and the slice is clipped, so only this subtree sees it.
 	w.copies = append(slices.Clip(w.copies), copied{content, name})
 	return w.add(w.root, content, name, info)
 }

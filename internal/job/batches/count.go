@@ -63,11 +63,13 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	// So far, the set has only the runs of unresponsive nodes. c.add extends it by the runs that were retried.
+	// toCorrect holds the runs that the tallies miscount. So far, these are the runs of unresponsive nodes. c.add adds
+	// the runs that were retried, whose failures must not count.
 	silent := maps.Clone(c.toCorrect)
 	// Doubt tells users why the counts may be incomplete.
 	c.Doubt = list.Doubt
 	c.noteIncomplete(s.Store.Tallies(queue.TallyQuery{Batch: of.ID, Label: of.OnlyLabel}, c.add))
+	// Recount the runs in toCorrect, and then derive the totals and c.State from the counts.
 	c.correct(silent)
 	c.conclude(&list)
 	q := of.Query()
@@ -191,7 +193,8 @@ func (c *counter) conclude(list *journal.RunList) {
 		c.Ended = c.all.Ended
 	}
 	switch {
-	// If the history may have dropped early runs, the jobs that seem to be missing may in fact have run.
+	// If the history may have dropped early runs, the jobs that seem to be missing may in fact have run. The check
+	// needs a first run, and the batch's id, which is zero for runs that share only a label.
 	case c.Total > 0 && c.ID != identity.UUID{} && MayLackRuns(list, c.ID, c.Since):
 		c.Doubt = cmp.Or(c.Doubt, OlderThanHistory(list))
 		c.Missing = 0
@@ -228,6 +231,8 @@ func MayLackRuns(list *journal.RunList, batch identity.UUID, since time.Time) bo
 	if list.Oldest.IsZero() || HasTime(batch) && !identity.Born(batch).Before(list.Oldest) {
 		return false
 	}
+	// Trimmed says that a limit on age or size cut the history. submitPause is the longest expected gap between two
+	// runs of a batch. An id without a time does not suggest that the batch began before the cut, so it gets no margin.
 	margin := -clockError
 	if list.Trimmed && HasTime(batch) {
 		margin = submitPause

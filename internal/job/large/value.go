@@ -190,7 +190,7 @@ func (v *Value) awaitPart(ctx context.Context) ([]byte, error) {
 		return nil, v.err
 	}
 	part := v.ringSlice(v.read, min(partSize, v.written-v.read))
-	// Once the last part is handed out, Withhold can no longer promise that the receiver lacks the value.
+	// Once the last part is handed out, the receiver may have the whole value, even if v is closed right away.
 	v.hasGivenAll = v.read+len(part) == v.size
 	return part, nil
 }

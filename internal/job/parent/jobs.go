@@ -76,11 +76,9 @@ func (j *Jobs) Add(ctx context.Context, id identity.UUID) {
 	}
 }
 
-// Remove undoes Add, before the endpoint returns. If failure is not nil and the job was not canceled, the requests of
-// the job are canceled because of it. Remove does nothing if no job with that id runs.
-//
-// A successful job is forgotten at once. A failed or canceled one is kept for failureLife, because its requests may
-// still be on their way. A nil *Jobs tracks nothing.
+// Remove records the end of the job id, and must be called before the job's endpoint returns. If failure is not nil and
+// the job was not canceled, the requests that the job sent are canceled because of it. Remove does nothing if j is nil
+// or no such job runs.
 func (j *Jobs) Remove(id identity.UUID, failure error) {
 	if j == nil {
 		return
@@ -92,6 +90,8 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	if e == nil || e.ctx == nil {
 		return
 	}
+	// A successful job is forgotten at once. A failed or canceled one is kept for failureLife, because requests that it
+	// sent may still arrive, and ask for its ancestors and whether it failed.
 	if failure == nil && e.ctx.Err() == nil {
 		delete(j.byID, id)
 		return
@@ -138,9 +138,9 @@ func (j *Jobs) read(e *entry) entry {
 	return *e
 }
 
-// watch lets a gateway watch the job id on behalf of a request that the job sent. Its first value is the name of the
-// job's caller, or nil if there is no job to watch. It then waits until the job is canceled or ends, or the watcher
-// closes its stream.
+// watch lets a gateway watch the job id on behalf of a request that the job sent, so that the request ends if the job
+// fails or is canceled. Its first value is the name of the job's caller, or nil if there is no job to watch. It then
+// waits until the job is canceled or ends, or the watcher closes its stream.
 //
 // The result is the encoded cancel for the request, or nil if the job was not canceled and did not fail. A cancel from
 // further up keeps its wave, the id that links all effects of one cancel.
@@ -182,7 +182,8 @@ func (j *Jobs) watch(ctx context.Context, c *cluster.Child[*string, cluster.None
 		return nil, nil
 	}
 	cause := context.Cause(job)
-	// Hop counts the steps that a cancel has traveled.
+	// Hop counts the steps that a cancel has traveled. Span links it to its trace, and Kill says that the work gets no
+	// time to clean up.
 	passed := &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
 	if up, ok := errors.AsType[*cluster.Canceled](cause); ok {
 		passed.Wave = up.Wave

@@ -30,8 +30,8 @@ func (p *Pool) FetchLimit() int {
 
 // setFetchLimit sets how large an argument the pool may stream to a worker, judging by w, which just became ready. Zero
 // turns streaming off. Streaming needs a node that carries large values, and a worker that takes arguments in parts. An
-// upload that breaks off cancels its job, so the worker must also be reusable after a cancel, which checksProcesses
-// implies.
+// upload that breaks off cancels its job, so the worker must also be reusable after a cancel. It is if the pool can
+// look for processes that a canceled job left behind (checksProcesses).
 func (p *Pool) setFetchLimit(w *proc) {
 	limit := 0
 	if w.cfg.Values != nil && w.has(worker.FeatureParts) && w.checksProcesses {
@@ -57,6 +57,7 @@ func (s served) decodeArgument(sent value.Undecoded, opener *child) (payload, er
 // If the transfer fails, w is told to discard the parts that it has. Nothing has run then, so the error matches
 // ErrBusy, and the caller may send the job again.
 func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
+	// j.activeCtx ends when the job is canceled. End it also when w is killed, so that either stops the transfer.
 	defer context.AfterFunc(w.killCtx, j.cancelActive)()
 	fetching, giveUp := context.WithCancelCause(j.activeCtx)
 	defer giveUp(nil)
@@ -135,9 +136,9 @@ type delivery struct {
 }
 
 // divertResult streams a large result from the pipe of w to the caller, so that the node need not hold it whole. It
-// runs on the reader of w, and returns false if f must be read as usual: f is no large result, no plain call awaits it,
-// or w is stopping. A worker with concurrent jobs waits only briefly for a slow caller, because their frames are stuck
-// behind this one.
+// runs on the reader of w, and returns false if f must be read as usual: f is no large result, the node cannot stream
+// values (Values is nil), no plain call awaits it, or w is stopping. A worker with concurrent jobs waits only briefly
+// for a slow caller, because their frames are stuck behind this one.
 func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) bool {
 	if f.Kind != worker.KindResult || size <= large.Min || w.cfg.Values == nil {
 		return false

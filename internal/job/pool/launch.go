@@ -53,9 +53,11 @@ func (p *Pool) launch(ctx context.Context, w *proc) (err error) {
 	if w.cfg.Protocol == MCP {
 		return p.launchMCP(ctx, w, c)
 	}
-	// With IsWorker, a kill deadline spares a worker whose answer already waits in the pipe.
+	// A worker is killed when its job misses a hard deadline. IsWorker spares it if the job's answer already waits in
+	// the pipe, because the job then finished in time.
 	c.IsWorker = true
-	// The variable that TapEnv names tells the worker which pipes lead to the router.
+	// The variable that TapEnv names tells the worker which pipes lead to the router, so that it writes tags only to
+	// these.
 	c.Env, c.TapEnv = append(c.Env, worker.EnvOutput+"="+w.router.Secret), worker.EnvPipes
 	if w.cfg.Fork {
 		w.tree, w.in, w.out, err = w.cfg.forker.dial(ctx, w.slot, c)
@@ -86,6 +88,7 @@ func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *p
 	}
 	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+string(worker.FeatureBackground))
 	c.Files = []*os.File{calls, answers}
+	// StartTree closes calls and answers in this process, even if it fails.
 	if tree, err = group.StartTree(ctx, c); err != nil {
 		return nil, nil, nil, errors.Join(err, in.Close(), out.Close())
 	}
@@ -147,13 +150,15 @@ func (p *Pool) acceptHello(w *proc, f *worker.Frame) error {
 	}
 	w.endpoints, w.features = f.Endpoints, f.Features
 	w.conn.SetMaxBytes(w.maxBytes())
-	// Such a worker promises never to tag the output of one owner's work with another owner's job.
+	// Such a worker promises never to tag the output of one owner's work with another owner's job. A job may then read
+	// the output with its tag even while it shares the worker with other owners.
 	if w.has(worker.FeatureOwners) {
 		w.router.TrustTags()
 	}
 	if n := w.cfg.Concurrency; n > 1 && !w.has(worker.FeatureConcurrent) {
 		return fmt.Errorf("it runs one job at a time, but the pool has concurrency: %d; update its library (tandem worker helper prints the current one), or leave that setting out", n)
 	}
+	// A pool with one worker for each key bypasses the queue, which is what applies defaults and schedules.
 	if w.cfg.PerKey && len(f.Defaults)+len(f.Schedules) > 0 {
 		return errors.New("it declares defaults or schedules, but the runs of a pool with per_key do not wait in the queue; leave them out")
 	}
@@ -171,15 +176,16 @@ func (p *Pool) acceptHello(w *proc, f *worker.Frame) error {
 	return nil
 }
 
-// startHint returns the likely mistake if w has failed without saying hello, or "". stderr is its last output.
+// startHint returns the likely mistake if w has failed before sending its first frame, the hello, or "". stderr is its
+// last output.
 func (w *proc) startHint(stderr string) string {
 	const (
 		ordinary = "if it is an ordinary program and no worker, set protocol: lines"
 		launcher = "a launcher must pass descriptors 3 and 4 on to the worker; sudo, ssh, docker run and Python's subprocess close them by default"
 	)
 	isEOF, text := errors.Is(w.failure, io.EOF), strings.ToLower(stderr)
-	// A forked worker certainly speaks the protocol, because its parent said hello. isImporting marks the parent
-	// itself, while it starts.
+	// With Fork, one parent process loads the program, and workers are forked from it. They certainly speak the
+	// protocol, because the parent said hello. isImporting is set if w is that parent, and is still loading.
 	isForked := w.cfg.Fork && !w.isImporting
 	switch {
 	// Servers send no hello, and a worker with endpoints did send one.
@@ -195,7 +201,8 @@ func (w *proc) startHint(stderr string) string {
 		return ""
 	case strings.Contains(text, "descriptor") || strings.Contains(text, "ebadf"):
 		return "it ended without saying hello; " + launcher
-	// It took a signal to stop the program, so it kept running after it closed the pipe.
+	// Rung is the last step that was needed to stop the program, and the steps after Asked are signals. So the program
+	// kept running after it closed the pipe.
 	case w.exit.Rung > process.Asked:
 		return "it closed descriptor 4 without saying hello; " + launcher + "; " + ordinary
 	}

@@ -26,7 +26,8 @@ type RunPolicy struct {
 }
 
 // RunPolicy returns what the function behind endpoint declares for its runs, completed by what the pool knows: whether
-// this system enforces kill deadlines, how long a cancel may take, and the default length of a lease (LostAfter).
+// this operating system lets it kill workers at a deadline, and how long a canceled job may take to end. It also
+// supplies the default for LostAfter, the time after which a run on an unresponsive node counts as lost.
 func (p *Pool) RunPolicy(endpoint string) RunPolicy {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -35,7 +35,8 @@ func (t Topic) Subject(realm string) string {
 }
 
 // Ask sends a question to any registrar over the bus of q, and decodes the reply into answer. It retries for a moment,
-// because the node may be reconnecting. If no registrar answers in time, the error matches [cluster.ErrUnreachable].
+// because the node may be reconnecting. If no registrar answers in time, the error matches [cluster.ErrUnreachable]. If
+// none even listens to t, it also matches errUnserved, so that callers can do without the service.
 func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) error {
 	limited, stop := lag.WithTimeout(ctx, t.Timeout)
 	defer stop()

@@ -27,6 +27,7 @@ func FramesBefore(run *journal.Run) uint64 { return uint64(max(run.Attempt-1, 0)
 // run's id. With retries, each attempt gets a derived id, so that no reader mistakes the end of an attempt for the end
 // of the run.
 func LogID(run *journal.Run) identity.UUID {
+	// Retries is how many are allowed. Attempt counts from 1, and is 0 for a run that never allowed any.
 	if run.Retries == 0 && run.Attempt <= 1 {
 		return run.ID
 	}

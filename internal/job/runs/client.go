@@ -113,7 +113,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 // it updates *run and returns true, and the caller tries again. A busy node or a done ctx is no sign of that.
 //
 // For an ended run, relocate clears Kept, so that readers turn to the history. Otherwise it asks the registrars for a
-// newer state; Moves is the version of that state. It polls only for a run that was not known to be running.
+// newer state. It polls only for a run that was not known to be running.
 func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool {
 	if ctx.Err() != nil || errors.Is(err, cluster.ErrBusy) {
 		return false
@@ -129,6 +129,8 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 		if err != nil {
 			return false
 		}
+		// Moves rises whenever the run is given to a node or taken back. An answer with fewer moves is outdated, so
+		// another node in it means nothing.
 		hasMoved := now.Moves > run.Moves || now.Moves == run.Moves && now.Node != run.Node
 		if hasMoved || now.IsOver() {
 			*run = now

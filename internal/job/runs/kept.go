@@ -42,7 +42,8 @@ func (e *SilentError) Error() string {
 func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
 
 // cancelLater leaves a cancel with the registrars, which deliver it to each of nodes when that is back. It does so even
-// if ctx is done. The result is the error for the user, and what names the runs in it.
+// if ctx is done. The result is the error for the user, and what names the runs in it. Its Err is nil if the registrars
+// stored the cancel. nodes must not be empty.
 func (c Client) cancelLater(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) *SilentError {
 	if cancel.By.IsZero() {
 		cancel.By = c.self(ctx)
@@ -103,9 +104,10 @@ func (c Client) cause(reason string) (cause error) {
 	return cause
 }
 
-// cancelSilent completes a cancel by owner, which reaches only nodes that answer. It lists the owner's runs on silent
-// nodes, and leaves the cancel with the registrars for these nodes. A failed or incomplete list that shows no such run
-// is asked for again. The result is nil if there are certainly none, and otherwise matches [cluster.ErrUnreachable].
+// cancelSilent completes a cancel by owner, which reaches only nodes that answer. It lists the owner's runs on the
+// other, silent nodes, and leaves the cancel with the registrars for these nodes. A failed or incomplete list that
+// shows no such run is asked for again. The result is nil if there are certainly none, and otherwise matches
+// [cluster.ErrUnreachable].
 func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	q := journal.RunQuery{By: owner, Active: true, Limit: math.MaxInt32}
 	ctx = context.WithoutCancel(ctx) // The search for the work may have used up the time. Each list has a deadline.

@@ -53,13 +53,14 @@ func (o *Order) may(name string) error {
 	return o.May(name)
 }
 
-// Stop cancels the job, context, run, batch or actor that has the id of o, and waits for its end. If ctx is done
-// during the wait, and the cancel is known to have arrived, that is no error: the result has IsEnding.
+// Stop cancels the job, context, run, batch or actor that has the id of o, and waits for its end. A context is one call
+// of an actor's endpoint. If ctx is done during the wait, and the cancel is known to have arrived, that is no error:
+// the result has IsEnding.
 //
-// The error is that of o.May, or a [*journal.AmbiguousError] if several things may be meant. It matches
-// [cluster.ErrNotFound] only if all nodes have denied the id, and [cluster.ErrUnreachable] if the work may go on. It is
-// a [*SilentError] if the cancel was left with the registrars. With an error, the result has only its Kind, if that is
-// known.
+// The error is that of the permission check o.May, or a [*journal.AmbiguousError] if several things may be meant. It
+// matches [cluster.ErrNotFound] only if all nodes have denied the id, and [cluster.ErrUnreachable] if the work may go
+// on. It is a [*SilentError] if the cancel was left with the registrars. With an error, the result has only its Kind,
+// if that is known.
 func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
 	// The canceller may not see the work of others, so a short id must match only its own.
 	if !o.SeesAll {
@@ -97,6 +98,8 @@ func (c Client) stopOne(ctx context.Context, o *Order) (Stopped, error) {
 	case err != nil:
 		return Stopped{}, err
 	case m.run != nil:
+		// If the run is another owner's and may not be canceled, a call of the canceller with the same id is canceled
+		// instead.
 		return c.stopRunOrOwnCall(ctx, o, *m.run)
 	}
 	return c.stopBatch(ctx, o, m)
@@ -122,6 +125,8 @@ func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, 
 	if err != nil {
 		return Stopped{}, err
 	}
+	// Whether the job may have started a run is known only after its end. hasEnded is false if ctx was done before
+	// that.
 	if hasEnded && j.MayBeRun() {
 		// An incomplete or missing answer of the registrars is an error here, because the run could go on unnoticed.
 		switch run, err := c.startedRun(ctx, j.ID, incomplete, unanswered); {
@@ -149,8 +154,8 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 		// The lookup may miss a run on a node that does not answer. That is acceptable, because a canceled request that
 		// waits for such a node has the registrars deliver the cancel later.
 		var unacceptable []uncertainty
-		// No answer at all is an error if the request ended while it still waited. A request with an Endpoint was
-		// already doing its work directly, and starts no run.
+		// If the request ended while it still waited, a registrar must answer the lookup, or its run could go on
+		// unnoticed. A request with an Endpoint was already doing its work directly, and starts no run.
 		if hasEnded && targets[0].Endpoint == "" {
 			unacceptable = []uncertainty{unanswered}
 		}
@@ -258,9 +263,9 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 // confirmTimeout is how long the node of a run gets to confirm a cancel, after the wait for its end has timed out.
 const confirmTimeout = time.Second
 
-// isEnding reports whether the work of run is known to be canceled, after the wait for its end timed out. A manager
-// answers a cancel only when the work has ended, so the timeout proves nothing. isEnding therefore cancels the work
-// directly, which shows whether the cancel arrives.
+// isEnding reports whether the work of run is known to be canceled, after the wait for its end timed out. The run's
+// node answers a cancel only when the work has ended, so the timeout proves nothing. isEnding therefore cancels the
+// work directly, which shows whether the cancel arrives.
 func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
 	// A node that does not answer can confirm nothing.
 	if run.IsSilent() {
@@ -290,7 +295,8 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 	o.Wave = cmp.Or(o.Wave, identity.New())
 	c.Wave = o.Wave
 	canceled, err := c.CancelBatch(ctx, id, o.Owner, o.Reason)
-	// A request with the id of the batch is the command that still adds runs to it.
+	// A request with the id of the batch is the command that still adds runs to it. It may have another owner than the
+	// newest run, so it needs its own permission check.
 	isAdding := len(m.targets) > 0 && c.mayStop(ctx, o, m.targets) == nil
 	if isAdding {
 		if _, err := c.Node.StopID(ctx, id.String(), c.causeOf(ctx, o)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
@@ -398,7 +404,8 @@ func (s Stopped) String() string {
 	return text
 }
 
-// describe says what was stopped and how it has ended, without its descendants.
+// describe says what was stopped and how it has ended, without its descendants. A context is one call of an actor's
+// endpoint, and Opener is the caller.
 func (s Stopped) describe() string {
 	id := journal.Short(s.ID)
 	switch s.Kind {

@@ -11,8 +11,8 @@ type trial struct {
 	started bool // Its workers were started.
 }
 
-// configure begins a reload. The new rules r stay on trial until their first worker is ready, and replace any earlier
-// trial.
+// configure begins a reload. The pool's new settings r stay on trial until their first worker is ready, and replace any
+// earlier trial.
 func (m *Machine) configure(r Rules) {
 	m.abortReload()
 	// The jobs that wait now may exceed the queue's limit, because the trial may take a worker that they wait for.
@@ -26,8 +26,9 @@ func (m *Machine) configure(r Rules) {
 	size := r.Workers
 	if r.PerJob && r.Variables == nil {
 		size = 0
-		// An unallocated slot counts as vacant, so allocate all that an old worker may block: its own, whose number in
-		// the pool is firstSlot+slot, and all that had variables, which may name its device.
+		// An unallocated slot counts as vacant, so allocate every slot that an old worker may block. That is the
+		// worker's own slot, whose number in the pool is firstSlot+slot. It is also each slot that had variables under
+		// the old settings, because the worker's GPU may have moved there.
 		for _, w := range m.workers {
 			size = max(size, min(max(w.gen.firstSlot+w.slot+1, len(w.gen.Variables)), r.Workers))
 		}
@@ -42,9 +43,9 @@ func (m *Machine) configure(r Rules) {
 	}
 }
 
-// advanceReload drives a pending reload. It starts workers with the new rules in the vacant slots. If none is vacant,
-// it picks the slot with the fewest jobs in the way, and makes the old workers yield it. If all new workers exit before
-// one is ready, the reload is rolled back.
+// advanceReload drives a pending reload of the pool's settings. It starts workers with the new settings in the vacant
+// slots, each of which is the place of one worker. If none is vacant, it picks the slot with the fewest jobs in the
+// way, and makes the old workers yield it. If all new workers exit before one is ready, the reload is rolled back.
 func (m *Machine) advanceReload() {
 	t := m.trial
 	if t == nil {
@@ -57,7 +58,7 @@ func (m *Machine) advanceReload() {
 		}
 		return
 	}
-	// Slots that already fail under the old rules are no fair test, and are left out unless all fail.
+	// Slots that already fail under the old settings are no fair test, and are left out unless all fail.
 	candidates := m.candidates()
 	for _, i := range candidates {
 		if m.isVacant(t.generation, i) {
@@ -79,9 +80,10 @@ func (m *Machine) advanceReload() {
 	}
 }
 
-// candidates returns the slots in which a pending reload (the trial) may start workers. It avoids slots whose starts or
-// jobs fail under the current rules, because a failure there would say nothing about the new ones. If all slots fail,
-// all are candidates.
+// candidates returns the slots in which a pending reload of the pool's settings (the trial) may start workers. A slot
+// is the place of one worker, and may come with a device such as a GPU. Slots in which starts fail, or jobs do
+// (suspect), are avoided, because a failure there would say nothing about the new settings. If all slots fail, all are
+// candidates.
 func (m *Machine) candidates() []int {
 	var all, good []int
 	for i := range m.trial.slots {
@@ -129,8 +131,9 @@ func (m *Machine) abortReload() {
 	}
 }
 
-// endTrial ends a pending reload, and reports how, which is Commit or Rollback. No worker has to yield its slot to the
-// reload any more. Workers whose rules are not the current ones stop when their jobs have ended.
+// endTrial ends a pending reload of the pool's settings, and tells the pool how it ended: with Commit or Rollback. No
+// worker has to make room for a new one any more. Workers whose settings are not the current ones stop when their jobs
+// have ended.
 func (m *Machine) endTrial(how Action) {
 	m.trial = nil
 	for _, w := range m.workers {
@@ -142,9 +145,10 @@ func (m *Machine) endTrial(how Action) {
 	m.order(Order{Action: how})
 }
 
-// isVacant reports whether no live worker keeps a worker of g from starting in slot i.
+// isVacant reports whether no live worker keeps a worker of g from starting in slot i. g is one version of the pool's
+// settings. A slot is the place of one worker, and may come with a device such as a GPU.
 //
-// If all live workers belong to g, the slot's own flag decides. Otherwise a worker with other rules, as during a
+// If all live workers belong to g, the slot's own flag decides. Otherwise a worker with other settings, as during a
 // reload, may still hold the slot's device.
 func (m *Machine) isVacant(g *generation, i int) bool {
 	if g.slots[i].occupied || g.live == len(m.workers) {

@@ -31,6 +31,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 		e = workRefused
 	} else if r.state == starting && !isRefused && r.record.Key != (journal.Hash{}) {
 		e = keyUsed
+		// The run never began, so its record gets the present as its start time (Since).
 		r.err, r.Run.Since = err, time.Now().UTC()
 	}
 	if r.transition(e) { // Otherwise the stop of the node has ended the run already.
@@ -70,6 +71,7 @@ func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
 			close(r.decided)
 		}
 	default:
+		// An invalid or forbidden request would fail again, so it is not retried.
 		r.noRetry = r.noRetry || isBadRequest(err, r.Run.Actor)
 		m.conclude(r, end, err)
 	}
@@ -104,6 +106,7 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	// A run counts as replaced by a newer run of its group only if that cancel really ended it.
 	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
 	isStopped := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause)
+	// isCanceled says that a user or a program also canceled the run. Canceller is whose cancel really ended the work.
 	end.Run.Drained = isStopped && !r.isCanceled && end.Run.Canceller.Equal(m.node.ID())
 	r.noRetry = r.forbidsRetry(err)
 	r.End = end
@@ -161,6 +164,7 @@ func (m *Manager) forget(r *run) {
 	m.retried = slices.DeleteFunc(m.retried, func(other *run) bool { return other == r })
 	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })
 	m.outputs.remove(r.output)
+	// A function that printed text has a second output, which includes that text.
 	if r.printed != nil {
 		m.outputs.remove(r.printed.output)
 	}
@@ -190,8 +194,8 @@ func (m *Manager) awaitGone(r *run, err error) error {
 	return cmp.Or(context.Cause(r.ctx), err)
 }
 
-// stopAtActor cancels the work of r on the node of its actor. It retries until that work is gone, or this node has left
-// the cluster, which ends m.left.
+// stopAtActor cancels the work of r on the node of its actor. It retries after a short pause until that work is gone,
+// or this node has left the cluster, which ends m.left.
 func (m *Manager) stopAtActor(r *run) {
 	for m.left.Err() == nil {
 		ctx, stop := context.WithTimeout(m.left, goneTimeout)

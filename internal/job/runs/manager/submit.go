@@ -35,6 +35,8 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	if err := checkLimits(m.actors.enforcer(s.Actor.UUID), &s, nil); err != nil {
 		return run, err
 	}
+	// IsPrivate keeps the run's arguments out of the history. IsChecked tells the dispatcher that the actor has the
+	// endpoint.
 	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.actors.isPrivate(s.Actor), IsChecked: true}
 	// With the pool's declaration, the dispatcher can check later runs itself.
 	next.Pool = m.declarer.find(s.Actor.Name)
@@ -44,6 +46,7 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	// queue again, and so learn the details.
 	case errors.As(err, new(*runs.UnconfirmedError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil:
 		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}
+	// No registrar serves the queue, so nothing was added. ErrBusy tells the client that it may safely try again.
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.
 	}

@@ -67,9 +67,9 @@ func appendText(texts []string, path string) []string {
 	return texts
 }
 
-// locate returns what the file system says about an open file in dir. The directory tells a hard link from its
-// original, and the time of birth tells two files apart that have had the same inode. After an error it returns the
-// zero value, which proves nothing about the file's author.
+// locate returns what tells an open file in dir from its copies. The directory's inode tells a hard link from its
+// original, and the time of birth tells apart two files that had the same inode. After an error it returns the zero
+// value, with which the file proves nothing about the node that wrote it.
 func locate(disk *os.File, dir string) provenance {
 	fd := int(disk.Fd())
 	var file, parent unix.Stat_t
@@ -77,8 +77,8 @@ func locate(disk *os.File, dir string) provenance {
 	if unix.Fstat(fd, &file) != nil || unix.Stat(dir, &parent) != nil || unix.Fstatfs(fd, &system) != nil {
 		return provenance{}
 	}
-	// If the file proves that its author crashed, the processes named in it are killed. Root must not trust another
-	// user's file for that.
+	// If the file proves that the node that wrote it crashed, the processes named in it are killed. Root must not trust
+	// another user's file for that.
 	if os.Geteuid() == 0 && file.Uid != 0 {
 		return provenance{}
 	}

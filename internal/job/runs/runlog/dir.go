@@ -98,7 +98,8 @@ func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 	// Ids begin with a timestamp, so this puts the oldest log first.
 	d.closed = slices.SortedFunc(maps.Values(d.logs), func(a, b *runLog) int { return bytes.Compare(a.id[:], b.id[:]) })
 	for _, l := range d.closed {
-		// The file with the run's end has the number 0. Subtracting 1 wraps that around, so it sorts last.
+		// Sort the files in the order of writing, which is also that of removal. first is the number of a file's first
+		// frame of output, or 0 for the file with the run's end. Subtracting 1 wraps 0 around, so that file sorts last.
 		slices.SortFunc(l.files, func(a, b file) int { return cmp.Compare(a.first-1, b.first-1) })
 	}
 	// An empty update removes the files that exceed the bounds.
