@@ -62,6 +62,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	}
 	background, stopBackground := context.WithCancel(ctx)
 	defer stopBackground()
+	// Give unused memory back to the system, and drain the nodes whose release is too old.
 	r.wg.Go(func() { returnMemory(background) })
 	r.wg.Go(func() { r.refuseOldProcesses(background) })
 	// Handover servers carry the history from a lone registrar to its successor. Their copies are outdated from now on,
@@ -133,7 +134,8 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	if r.cfg.Server != nil {
-		// A server always has keys. It also admits machines that joined with keys of their own.
+		// cfg.Server lets machines join with keys of their own, which must be accepted, too. It requires cfg.Keys, so
+		// r.keys is not nil.
 		r.keys.server = r.cfg.Server
 	}
 	// Fail early if the TLS files are unusable.
@@ -143,7 +145,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.openState(); err != nil {
 		return err
 	}
-	// Fetch the history that a predecessor may have left at a handover server.
+	// The previous registrar may have uploaded its history to another process when it stopped. Fetch it from there.
 	if err := r.takeOver(ctx); err != nil {
 		return err
 	}
@@ -170,6 +172,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.startVoter(); err != nil {
 		return err
 	}
+	// This opens r.history and r.data, the second NATS connection, which the HTTP API needs.
 	if err := r.startService(ctx, url); err != nil {
 		return err
 	}
@@ -245,8 +248,9 @@ func (r *registrar) dialConfig(url, name string, queued int) transport.DialConfi
 	return c
 }
 
-// startService opens the connection for events and requests, and starts what uses it: the history, the records of machines,
-// the search for work, the checks of ports and clocks, and the API over NATS.
+// startService opens r.data, the NATS connection for events and requests, and starts what uses it. That is the history,
+// the tracking of machines that joined, the service that finds work by its id, the services by which registrars probe
+// each other's ports and compare their clocks, and the API over NATS.
 func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err := r.dialData(ctx, url, natsapi.Name+" "+r.cfg.Name); err != nil {
 		return err
@@ -277,6 +281,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 
 // startDiscovery joins the other registrars. It fails if their release is too old.
 func (r *registrar) startDiscovery(ctx context.Context) (err error) {
+	// Try the port first, because the gossip library gives a less helpful error if it is taken.
 	if err = checkFree(r.cfg.Gossip, "tcp", "udp"); err != nil {
 		return &ListenError{PortGossip, r.cfg.Gossip, err}
 	}

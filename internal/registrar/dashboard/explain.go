@@ -66,7 +66,8 @@ func (d *Dashboard) explainRun(ctx context.Context, run *journal.Run, u user) *j
 }
 
 // stepsOf returns the steps in the path of a cancel that lead to run or start from it. The other steps may concern
-// other owners, so depths are recomputed without them, and counts of tasks are cleared.
+// other owners, so depths are recomputed without them. The counts of canceled tasks are cleared, because they cover a
+// whole actor.
 func stepsOf(run *journal.Run, path []journal.Step) (own []journal.Step) {
 	for _, step := range path {
 		if step.Actor.UUID != run.ID && step.By.UUID != run.ID {
@@ -80,7 +81,7 @@ func stepsOf(run *journal.Run, path []journal.Step) (own []journal.Step) {
 			step.Depth = own[i].Depth + 1
 		} else if step.By.UUID == run.ID {
 			// The run itself passed the cancel on, on behalf of the canceller that its owner already sees in its
-			// record.
+			// record. ByRun tells readers that By is a run.
 			step.For, step.ByRun = run.Canceller, true
 		}
 		own = append(own, step)

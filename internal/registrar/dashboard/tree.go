@@ -69,7 +69,8 @@ func (d *Dashboard) findTree(id identity.UUID, u user) (t tree) {
 	t.Rows = arrange(found)
 	for i := range t.Rows {
 		row := &t.Rows[i]
-		// Ancestors have rows, but the searches did not return them. Each costs a read, so only the first rows get one.
+		// Ancestors have rows, but the searches did not return them. Each costs a read, so only the first rows get one:
+		// maxBranches for each of the three searches, and as many again for ancestors.
 		if found[row.ID] == nil && i < 4*maxBranches {
 			lookUp(row.ID)
 		}

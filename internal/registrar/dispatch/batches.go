@@ -43,8 +43,8 @@ type batchData struct {
 	Paused bool          `cbor:"4,keyasint,omitempty"`
 }
 
-// adopt puts the pause and the concurrency limit of a batch into effect, as stored in the note n. It keeps the note for
-// later changes, and starts the time after which an unused setting expires. A damaged note is ignored.
+// adopt puts the pause and the concurrency limit of a batch into effect, as stored in the record n. It keeps n for
+// later changes, and starts the time after which an unused setting expires. A damaged record is ignored.
 func (bt *batchTable) adopt(n *store.Note) {
 	var b batchData
 	if queue.Unmarshal(n.Data, &b) != nil {

@@ -20,9 +20,9 @@ type link struct {
 func (l link) firstPage() identity.UUID { return store.LinksID(l.root, l.owner, 0) }
 func (l link) bucket() identity.UUID    { return store.LinksID(l.root, l.owner, store.LinkBucket(l.run)) }
 
-// share records that the start asked was answered with the existing run found. It links each ancestor of asked to that
-// run, so that a wait for the ancestor's tree includes the run. No link is needed from the run itself, or from one of
-// its own ancestors.
+// share records that the request for the new run asked was answered with the existing run found, for example because
+// both have the same deduplication key. It links each ancestor of asked to found, so that a wait for that ancestor and
+// its descendants includes found. No link is needed from found itself, or from one of its own ancestors.
 func (tt *treeTable) share(asked *journal.Run, found identity.UUID) {
 	ancestorsOfFound := tt.ancestorsOf(found, asked.By)
 	for _, root := range asked.Ancestors.IDs() {
@@ -45,7 +45,8 @@ func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
 func (tt *treeTable) storeLinks(ctx context.Context) error {
 	var pages []identity.UUID
 	for _, l := range tt.links {
-		// A link goes on its tree's first page or, if that is full, into an overflow bucket, so both are read.
+		// A tree's links are kept in entries of the store, called pages. A link goes on the first page or, if that is
+		// full, on an overflow page (bucket), so both are read.
 		pages = append(pages, l.firstPage(), l.bucket())
 	}
 	if err := tt.round.read(ctx, pages); err != nil {

@@ -12,9 +12,10 @@ import (
 
 var errTermOver = errors.New("its term is over: it has lost the other registrars or its store")
 
-// run is the dispatcher's event loop, and returns when the leader term is over. It does a round whenever requests
-// arrive, maintenance or the alarm of a run is due, or an earlier round left work. A round for leftover work also takes
-// the waiting requests. A node report changes only memory, and needs no round.
+// run is the dispatcher's event loop, and returns when this registrar stops leading, ctx is done, or a round fails. A
+// round handles a set of requests in one commit. One begins whenever requests arrive, maintenance is due, the delay or
+// expiry of a run is due (its alarm), or an earlier round left work. A round for leftover work also takes the waiting
+// requests. A node's report changes only memory, and needs no round.
 func (s *queueState) run(ctx context.Context, in *inbox) error {
 	maintenanceTimer := time.NewTimer(0)
 	defer maintenanceTimer.Stop()
@@ -84,8 +85,8 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	needsProof := false
 	for _, c := range calls {
 		named = s.appendIDs(named, c.request)
-		// senderTime serves to cross-check the local clock. Samples may come from this registrar, so they do not set
-		// it.
+		// senderTime comes from another process's clock, so that a local clock that is far ahead cannot make everything
+		// look old. Samples may come from this registrar, so they do not set it.
 		if !queue.IsSample(c.request) {
 			s.round.senderTime, needsProof = c.sent, true
 		}
@@ -110,9 +111,10 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	if err := s.losses.renew(ctx, calls); err != nil {
 		return err
 	}
-	// Cancel superseded runs before picking runs for nodes, so that none of them starts.
+	// Cancel the runs that a newer run is to replace before picking runs for nodes, so that none of them starts.
 	s.replace()
 	taken := s.take(calls)
+	// One read fetches the picked runs, and those that s.bulk changes below.
 	if err := s.round.readTaken(ctx, s.order, taken, s.bulk.nextRuns()); err != nil {
 		return err
 	}
@@ -211,6 +213,7 @@ func (s *queueState) handle(c *call) {
 	}
 	switch r := c.request.(type) {
 	case *queue.Tree:
+		// A tree is a run or a job with its descendants. It is canceled only if r asks for that.
 		c.answer = s.cancelTree(r, c.roots)
 	case queue.Join:
 		// A run that bypasses the queue joins the tree of its parent.
@@ -243,6 +246,7 @@ func (s *queueState) handle(c *call) {
 	case *queue.BatchChange:
 		c.answer = s.batches.change(r)
 	case *queue.Size:
+		// An owner announces how many jobs it will add to a batch in all.
 		s.batches.setSize(r)
 	case queue.Forecast:
 		// The sender asks when these runs will be declared lost if their nodes stay silent.
@@ -250,8 +254,10 @@ func (s *queueState) handle(c *call) {
 	case queue.Waiters:
 		c.answer.Waits = s.explainWaits(r)
 	case queue.StatusQuery:
+		// A sample has only the counts of runs, which may be slightly out of date.
 		c.answer.Status = s.status(r.IsSample)
 	case queue.Declare:
+		// A node announces which endpoints and owners its pools accept.
 		for _, p := range r.Pools {
 			s.pools.declare(p)
 		}
@@ -259,7 +265,8 @@ func (s *queueState) handle(c *call) {
 }
 
 // sendResults sends what a round held back until its commit: the answers to calls and to long polls, and the notices
-// for nodes.
+// for nodes. When maintenance is due, it also answers the polls that timed out, and offers ready runs to all actors
+// instead of a few.
 func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
 	for _, c := range calls {
 		// A call that was parked as a long poll has no reply address here.

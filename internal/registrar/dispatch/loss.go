@@ -41,9 +41,9 @@ func newLossMonitor(rd *round, o *order.Machine, d *detector.Machine, assigned *
 	return &lossMonitor{round: rd, order: o, detector: d, assigned: assigned}
 }
 
-// watch gives the failure detector the limits of the unfinished run r, as just read from the store: its lease
-// (LostAfter), which its node must keep renewing, and its timeout (KilledAfter). If r is not known to have started, its
-// node may still start it within BeginWithin, so the timeout counts from then.
+// watch gives the failure detector the limits of the unfinished run r, as just read from the store: how long its node
+// may go without renewing the run's lease (LostAfter), and its timeout (KilledAfter). If r is not known to have
+// started, its node may still start it within BeginWithin, so the timeout counts from then.
 func (lm *lossMonitor) watch(r *journal.Run) {
 	// Attempt counts from 1, but is 0 for a run without retries. Retry counts from 0.
 	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
@@ -57,8 +57,8 @@ func (lm *lossMonitor) watch(r *journal.Run) {
 }
 
 // renew extends the leases that nodes ask for in calls. A run whose lease expires is declared lost. If the store or an
-// uncommitted write shows that an attempt is over, the answer says so instead, and the node must stop the work (rule
-// Q11 of this package). The same holds for a canceled run if the node asks before starting it (IsLate).
+// uncommitted write shows that an attempt is over, the answer says so instead, and the node must stop the work. The
+// same holds for a canceled run if the node asks before starting it (IsLate).
 func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
 	var named []identity.UUID
 	for _, x := range callsOf[*queue.Exchange](calls) {
@@ -122,6 +122,7 @@ func (s *queueState) loseOverdue(ctx context.Context) error {
 			return err
 		}
 		for _, id := range ids {
+			// loseIfDue checks again with the stored run, which may have begun or ended since the detector last saw it.
 			if e := s.round.runAt(id); !s.round.isFull() && s.loseIfDue(e) {
 				lost[e.Record.Run.Node]++
 			}
@@ -189,7 +190,8 @@ func (lm *lossMonitor) loadCheckpoint() {
 func (lm *lossMonitor) saveCheckpoint() {
 	obsolete := lm.checkpoints
 	lm.checkpoints = nil
-	// The checkpoint omits times below expireEvery, the interval at which it is saved.
+	// The checkpoint omits times below expireEvery, the interval at which it is saved. It names at most maxCheckpointed
+	// runs and as many nodes; the next leader counts from zero for the others.
 	if checkpoint := lm.detector.Checkpoint(expireEvery, maxCheckpointed); len(checkpoint.Worked)+len(checkpoint.Silent) > 0 {
 		var old *store.Note
 		if len(obsolete) > 0 {

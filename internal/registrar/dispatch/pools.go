@@ -126,9 +126,9 @@ func (pt *poolTable) adopt(n *store.Note) {
 	}
 }
 
-// save stores the declarations d, unless they are nameless or unchanged, or a new name would exceed maxNames. Runs for
-// such a name are accepted only while it has a live actor. A new name invalidates the cache of live actors, which was
-// filtered by the names known before.
+// save stores d, the endpoints and owners that the pools with one actor name accept. It does nothing if d is nameless
+// or unchanged, or if a new name would exceed maxNames. Runs for a name that is not stored are accepted only while it
+// has a live actor. A new name invalidates the cache of live actors, which was filtered by the names known before.
 func (pt *poolTable) save(d nameData) {
 	old, isKnown := pt.names[d.Name]
 	hasRoom := isKnown || len(pt.names) < maxNames
@@ -154,9 +154,9 @@ func (pt *poolTable) declare(p queue.Pool) {
 	}
 }
 
-// noteEndpoint records that runs ask for an endpoint, and whether an actor is known to have it. That later tells a typo
-// from a pool that is merely down. An endpoint that once existed stays so. New entries are limited in number and
-// length, because clients choose them. The map is copied so that save can detect the change.
+// noteEndpoint records that runs ask for an endpoint of the actors called name, and whether an actor is known to have
+// it. That later tells a typo from a pool that is merely down. An endpoint that once existed stays so. New entries are
+// limited in number and length, because clients choose them. The map is copied so that save can detect the change.
 func (pt *poolTable) noteEndpoint(name, endpoint string, exists bool) {
 	d := pt.names[name].nameData
 	existed, isNoted := d.Exists[endpoint]

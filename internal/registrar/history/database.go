@@ -40,8 +40,8 @@ func (h *History) subject(registrar identity.UUID) string {
 }
 
 // serveOrigin subscribes to the requests in which other registrars ask which store this one uses. The answer is the
-// identity (origin) of its database as a text, or an empty map for a file. The requests also serve as pings. Messages
-// without a reply subject are ignored, and Close ends the subscription.
+// identity (origin) of its database as a text, or an empty map for a file. A request is an empty map, too, and also
+// serves as a ping. Messages without a reply subject are ignored, and Close ends the subscription.
 func (h *History) serveOrigin() error {
 	empty := store.Marshal(struct{}{})
 	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", func(_, reply string, question []byte) {
@@ -71,7 +71,7 @@ func (h *History) askOrigin(r Registrar, wait time.Duration) ([]byte, error) {
 
 // checkSameStore returns an error until this registrar has verified that the others use the same database. Until then
 // it must not grant idempotency keys, acknowledge the reports of nodes or run the queue, because two databases would
-// mean two queues (invariant B2).
+// mean two queues.
 func (h *History) checkSameStore() error {
 	if h.isCompared.Load() {
 		return nil
@@ -84,6 +84,7 @@ func (h *History) checkSameStore() error {
 // databases must differ maxMismatches times in a row, because registrars do not all notice at once that theirs was
 // replaced by a copy.
 func (h *History) compareStores() {
+	// The registrar that last had the same store is not asked again.
 	var lastMatch Registrar
 	for mismatches, pause := 0, comparePause; ; {
 		group := h.cfg.Group()
@@ -146,6 +147,7 @@ func (h *History) compareWithOldest(group Group, alike *Registrar) error {
 // all registrars use the same database, because two databases would each have a leader.
 func (h *History) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for h.checkSameStore() != nil {
+		// The check is tried every comparePause. Polling more often adds little delay once it succeeds.
 		if err := sleep.For(ctx, comparePause/4); err != nil {
 			return nil, err
 		}

@@ -56,9 +56,9 @@ func (t *goneTable) how(node identity.UUID) string {
 }
 
 // takeGone handles the notice that a node ended, in the background: it marks the node's open runs as lost, and answers
-// with their number. A node is believed about itself. A notice from the next node in its state directory is refused
-// while the node still answers, because the two may wrongly share a state directory. Without an answer, the sender
-// repeats the notice.
+// with their number. A node is believed about itself. The sender, g.By, may also be a successor that found the node's
+// files in its state directory. Its notice is refused while the node still answers, because the two may wrongly share
+// that directory. Without an answer, the sender repeats the notice.
 func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 	// A worker runs the function. If the backlog is full, the notice is dropped.
 	chans.TrySend(h.deathNotices, func() {

@@ -133,8 +133,9 @@ type contextsInput struct {
 	Cache string `header:"Cache-Control" maxLength:"255" doc:"With no-cache, all nodes are asked again. Otherwise their answers may be up to a second old."`
 }
 
-// listContexts returns the oldest running contexts and the pools, optionally only those of one node or actor. Nodes
-// that did not answer are listed as silent, so the client knows that work may be missing.
+// listContexts returns the oldest running contexts and the pools, optionally only those of one node or actor. A context
+// is one call of an actor's endpoint. Nodes that did not answer are listed as silent, so the client knows that work may
+// be missing.
 func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Contexts], error) {
 	v := s.currentView()
 	// Staleness is the time since a listed node was last heard from. This list comes from the nodes themselves, and
@@ -153,6 +154,7 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 		if len(n.Direct) > 0 {
 			list.Direct[n.node.UUID.String()] = n.Direct
 		}
+		// A node lists only its oldest contexts. Total counts all of them, whichever actor they belong to.
 		list.Total += n.Total
 		for _, p := range n.Pools {
 			// The filter works on events, so wrap the pool's actor in one.
@@ -180,9 +182,9 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 	return answerWith(v, list.Head, list), nil
 }
 
-// setJobIDs sets the Job of each context to the id by which users cancel it. That is usually the id of the request that
-// opened the context. If a registered actor opened it, the context's own id is used, because the actor's id would
-// cancel all of the actor's work.
+// setJobIDs sets the Job of each context to the id by which users cancel it. A context is one call of an actor's
+// endpoint, and its Opener is the caller. Usually that is a request, whose id is used. If it is a registered actor, the
+// context's own id is used, because the actor's id would cancel all of the actor's work.
 func (s *Server) setJobIDs(contexts []Running) {
 	isLookedUp := make(map[string]bool)
 	isActor := make(map[identity.UUID]bool)

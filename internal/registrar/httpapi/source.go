@@ -16,9 +16,9 @@ type feedSource[T any] struct {
 	sendEvents func(batch []journal.Entry[T]) error // Sends the events that the reader asked for.
 }
 
-// send writes the source to out until either side ends. If from is an index and the ring still has all later
-// events, it starts with those. Otherwise it starts with the current state. The first events may then repeat part
-// of that state, but none is lost.
+// send writes the source to out until either side ends. from is the position of the last event that the client got, or
+// "". If f.ring, the buffer of recent events, still has all later ones, send starts with those. Otherwise it starts
+// with the current state. The first events may then repeat part of that state, but none is lost.
 func (f feedSource[T]) send(ctx context.Context, s *Server, out *stream, from string) error {
 	at, err := f.start(from, out)
 	if err != nil {

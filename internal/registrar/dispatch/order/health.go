@@ -78,8 +78,8 @@ func (h *Health) findRecord(subqueue Subqueue, node identity.NodeID) *record {
 	return nil
 }
 
-// useRecord returns the failure statistics of node for a subqueue, creating them if necessary. It marks them as used at
-// now, which keeps them from expiring.
+// useRecord returns the failure statistics of node for the actor name and the owner in subqueue, creating them if
+// necessary. It marks them as used at now, which keeps them from expiring.
 func (h *Health) useRecord(now time.Time, subqueue Subqueue, node identity.NodeID) *record {
 	if h.actors == nil {
 		h.actors = make(map[string]map[identity.NodeID]*nodeHealth)
@@ -98,6 +98,7 @@ func (h *Health) useRecord(now time.Time, subqueue Subqueue, node identity.NodeI
 		r = &record{node: n, failureRate: firstRate}
 		n.owners[subqueue.Owner] = r
 	}
+	// Health reads no clock, so h.now keeps the latest time, against which expiry is measured.
 	h.now, r.used = now, now
 	return r
 }
@@ -204,9 +205,10 @@ func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 	return isWorse, isProven && !r.isTrusted()
 }
 
-// Allow returns how many of the wanted runs node may take now. A healthy node gets them all, and isFree is true. A node
-// that fails much more than others gets single trial runs with exponential backoff. The backoff grows longest if the
-// node is proven to be at fault, and stays short while its earlier successes speak for it.
+// Allow returns how many of the wanted runs node may take now from subqueue, which holds one owner's runs for one actor
+// name. A healthy node gets them all. If the runs fail much more there than elsewhere, isFree is false, and the node
+// gets single runs to test it, with exponential backoff. The backoff grows longest if successes on other nodes prove
+// that this one is at fault. It stays short while the node's own earlier successes speak for it.
 func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, wanted int) (n int, isFree bool) {
 	// A node that takes none of these runs must get no statistics, or it would look healthier than the others.
 	if wanted == 0 {
@@ -231,8 +233,9 @@ func (h *Health) Allow(now time.Time, subqueue Subqueue, node identity.NodeID, w
 	return 1, false
 }
 
-// IsSuspect reports whether the runs of a subqueue fail so much more on node than elsewhere that it gets only
-// occasional trial runs. A node without statistics is not suspect.
+// IsSuspect reports whether the runs for the actor name and the owner in subqueue fail so much more on node than
+// elsewhere that it gets only an occasional run, to test whether it recovered. A node without statistics is not
+// suspect.
 func (h *Health) IsSuspect(subqueue Subqueue, node identity.NodeID) bool {
 	r := h.findRecord(subqueue, node)
 	if r == nil {
@@ -252,7 +255,8 @@ func (h *Health) Trials(subqueue Subqueue, node identity.NodeID) int {
 }
 
 // Failing returns the sorted names of the nodes on which runs for actor demonstrably fail while they go well elsewhere.
-// A node that serves other owners well is listed only if enough of its failed runs then succeeded on another node.
+// If a node serves other owners well, one owner's inputs may be at fault. Such a node is listed only if enough of its
+// failed runs then succeeded on another node.
 func (h *Health) Failing(actor string) (names []string) {
 	for node, n := range h.actors[actor] {
 		for owner, r := range n.owners {

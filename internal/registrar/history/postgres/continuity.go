@@ -137,8 +137,9 @@ WITH meta AS (
 // settle reports whether the tables can be used as sum describes them. Otherwise it takes one step toward that, and the
 // caller reads them again. After a restart or failover of PostgreSQL, each registrar confirms that the new server has
 // the commits it saw, by adding itself to the column witnesses. Then settle records where the tables now are, and the
-// fingerprints of the cluster's keys. If commits may be lost, queued runs may have run already, so it makes them wait
-// until an operator releases them. seen is the number of the last commit seen before sum was read.
+// fingerprints of the cluster's keys, which keep other clusters from using the tables. If commits may be lost, queued
+// runs may have run already, so it makes them wait until an operator releases them. seen is the number of the last
+// commit seen before sum was read.
 func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []identity.UUID) (isSettled bool, err error) {
 	since, isNew := s.seen.enter(sum.server)
 	if isNew {
@@ -147,6 +148,7 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 		seen = s.seen.last()
 		s.reconnect()
 	}
+	// A registrar may take one Timeout to connect or read, and two to write.
 	awaited := []identity.UUID{s.cfg.ID}
 	if time.Since(since) < 3*s.cfg.Timeout { // The others may need that long to give up the earlier server.
 		awaited = append(awaited, others...)

@@ -43,9 +43,9 @@ func sizeOf(parcels []parcel) (size int) {
 	return size
 }
 
-// addLane creates the lane (paced send queue) for an address whose registrar acknowledges pieces. Addresses change with
-// restarts, so a full table is cleared; live peers are added again by their next message. address is "" if the sender
-// named none at which it acknowledges.
+// addLane creates a lane for the registrar at address. A lane is a queue that sends data only as fast as the receiver
+// acknowledges it. address is "" if that registrar sends no acknowledgments, and then gets no lane. Addresses change
+// with restarts, so a full table is cleared; live peers are added again by their next message.
 func (l *link) addLane(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

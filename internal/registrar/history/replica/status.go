@@ -38,6 +38,8 @@ func (s *Store) unavailable() error {
 // Status returns the status of the file, with a fault if the Raft group is down. While the group works, it warns of
 // members that are silent or behind, because the next failure could then cost the majority.
 func (s *Store) Status() store.Status {
+	// s.records and s.events queue this registrar's writes to the group, and drop entries when they are full. h tells
+	// how the latest writes of records went.
 	status, h := s.file.Status(), s.records.state()
 	status.Dropped += s.records.Usage().Dropped + s.events.Usage().Dropped
 	// If the file itself fails, the status already names that cause.
@@ -71,7 +73,8 @@ func (s *Store) Ready() error {
 	return nil
 }
 
-// isReady reports whether this registrar has caught up with its group, or waiting longer would not help.
+// isReady reports whether this registrar has caught up with its group, or waiting longer would not help. A rolling
+// update waits for that before it goes on to the next registrar.
 func (s *Store) isReady() bool {
 	v, state := s.view.Load(), s.nodeState()
 	// A lone registrar has nobody to catch up with, and waiting does not mend a failing disk.
@@ -91,8 +94,8 @@ func (s *Store) isReady() bool {
 		leadsTooFew := state.leads() && len(v.all()) < v.votersNeeded()
 		return s.records.state().hasServed || cannotElect || leadsTooFew
 	}
-	// If there never was a group (Generation is zero), and too few registrars run to found one, the next registrar must
-	// be allowed to start.
+	// If there never was a group (Generation is zero), and too few registrars run to found one, only the start of the
+	// next registrar helps. isFounding says that enough of them run, so a group is about to form.
 	_, isFounding := v.founding()
 	return !isFounding && state.Generation == 0 && v.allAnswered()
 }

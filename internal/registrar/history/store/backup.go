@@ -75,7 +75,7 @@ func (s *Store) Backup(ctx context.Context, w io.Writer, b Backup) error {
 			return err
 		}
 		// The status is taken last, because reading the entries may reveal damage. Doubt lists the reasons why the
-		// backup may be incomplete.
+		// backup may be incomplete, and Lost counts the entries that the store dropped or could not read.
 		if status := s.Status(); status.Problem != nil {
 			b.Doubt, b.Lost = strings.TrimPrefix(b.Doubt+"; "+status.Problem.Error(), "; "), status.Lost
 		}

@@ -93,6 +93,7 @@ func readPages(r io.ReaderAt, length int64) (p *pages, meta []byte) {
 		isInPlace := size >= metaLength && (at == 0 || at == size)
 		isValid := isInPlace && sum.Sum64() == native.Uint64(m[metaSum:])
 		if isValid {
+			// With only one valid meta page, the caller must assume that the last transaction may be lost.
 			p.metas++
 		}
 		if isValid && (meta == nil || native.Uint64(m[metaTx:]) > native.Uint64(meta[metaTx:])) {

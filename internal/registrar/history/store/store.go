@@ -127,7 +127,8 @@ func (s *Store) usableFile() (f *file, err error) {
 		f = nil
 	}
 	if errors.As(err, new(*brokenError)) && s.cfg.Dir != "" {
-		// If an earlier damaged file was still being salvaged into this one, it must not be overwritten.
+		// If an earlier damaged file was still being salvaged into this one, it must not be overwritten. isSalvaging
+		// tells that for a file that was open, and wasSalvaging for one that failed to open.
 		aside := s.asidePath(isSalvaging || wasSalvaging(path))
 		// Log: The registrar has moved the file to `moved_to`, reads what it can from there, and copies the rest from
 		// other registrars. Check the disk.
@@ -145,6 +146,7 @@ func (s *Store) usableFile() (f *file, err error) {
 		f, err = s.openFile("")
 	}
 	if f != nil {
+		// From now on entries may exist on disk, even while no file is open.
 		s.hadFile.Store(true)
 	}
 	s.file.Store(f)
