@@ -100,8 +100,9 @@ func (t *Table) Begin(ctx context.Context, n *cluster.Node, r Request) (*Job, er
 	return j, nil
 }
 
-// isOnlyRequest reports whether j was sent by a running job that has no other request in t. j then needs no slot,
-// because all requests that hold one may be waiting for that job. sender is nil for ordinary clients. t.mu is held.
+// isOnlyRequest reports whether j was sent by a running job that has no other request in t. j is then exempt from the
+// limit on concurrent requests, because all those that fill the limit may be waiting for that job. sender is nil for
+// ordinary clients. t.mu is held.
 func (t *Table) isOnlyRequest(j *Job) bool {
 	if j.sender == nil {
 		return false

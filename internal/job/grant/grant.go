@@ -137,7 +137,8 @@ func (g *Grant) NotePoll(id identity.UUID) (isRepeat bool) {
 	return isRepeat
 }
 
-// HasRun reports whether the job may access the run id, because the job started that run or shares it.
+// HasRun reports whether the job may access the run id, because the job started that run or got it in place of a
+// duplicate that it tried to start.
 func (g *Grant) HasRun(id identity.UUID) bool {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()

@@ -204,6 +204,7 @@ func (g *graph) findDeadlock() *deadlock {
 // Starting an extra worker for the awaited work is better than refusing that work. The deepest work comes first,
 // because it is the closest to freeing a worker.
 func (g *graph) chooseDeadlock() *deadlock {
+	// A job is stuck if it can never end, because it waits for work that only other stuck jobs could make way for.
 	g.markStuck()
 	var lendable, others []*deadlock
 	for _, w := range g.waits {
@@ -211,9 +212,10 @@ func (g *graph) chooseDeadlock() *deadlock {
 		if g.doers[w.Work.ID] != nil || !g.isStuck(w) {
 			continue
 		}
-		// The depth is the number of nested callers that wait for the work.
+		// The depth is the number of nested callers that wait for the work. The blockers are the jobs that fill the
+		// pools which could do it.
 		d, jobs := &deadlock{wait: w, depth: len(g.chain(w))}, g.blockers(w)
-		// A pool without an Obstacle can start an extra worker.
+		// A pool without an Obstacle can start an extra worker. d.lender is a job in that pool.
 		if i := slices.IndexFunc(jobs, func(j *jobView) bool { return j.pool.Room.Obstacle == "" }); i >= 0 {
 			d.lender = jobs[i]
 			lendable = append(lendable, d)
@@ -236,7 +238,8 @@ func (g *graph) chooseDeadlock() *deadlock {
 }
 
 // path returns the stuck jobs through which w waits for goal, ending with goal, or nil. It searches the wait-for graph
-// depth first, and seen holds the jobs already visited.
+// depth first, and seen holds the jobs already visited. A job or a wait is stuck if it can never end, because all the
+// jobs that block it are stuck too.
 func (g *graph) path(w *waitView, goal *jobView, seen map[*jobView]bool) []*jobView {
 	if !g.isStuck(w) {
 		return nil
@@ -260,7 +263,8 @@ func (g *graph) path(w *waitView, goal *jobView, seen map[*jobView]bool) []*jobV
 }
 
 // refusal returns the error for the work that is refused to break d. The error lists the cycle, and says which limit to
-// raise. Jobs of other owners stay anonymous, because their names may reveal keys.
+// raise. Jobs of other owners stay anonymous, because an actor's name may contain the key that it serves, such as a
+// user's id.
 func (d *deadlock) refusal() *CycleError {
 	var steps []string
 	for _, j := range d.cycle {

@@ -40,8 +40,9 @@ func (j *Waiter) Poll(life context.Context, work Work, c Client) *Wait {
 	return w
 }
 
-// addPoll records a polled run, and reports whether that is new and within the limit. stop ends the wait for it. At the
-// limit, addPoll ends the waits for runs that the job has not polled for pollYields.
+// addPoll records that the job polls a run, which counts as waiting for it when deadlocks are detected. It reports
+// whether the run is new and within the limit of maxPolls. stop ends the recorded wait. A job may never poll a run
+// again, so at the limit, addPoll makes room by ending the waits for runs that were not polled for pollYields.
 func (j *Waiter) addPoll(run identity.UUID, stop context.CancelFunc) bool {
 	j.Table.mu.Lock()
 	defer j.Table.mu.Unlock()
@@ -65,7 +66,8 @@ func (j *Waiter) addPoll(run identity.UUID, stop context.CancelFunc) bool {
 	return true
 }
 
-// EndPoll ends the wait for a polled run, if there is one. A job without a Table records no waits.
+// EndPoll records that the job no longer waits for a run whose state it kept polling. Such waits are tracked in j.Table
+// to detect deadlocks, so there is nothing to do without a table.
 func (j *Waiter) EndPoll(run identity.UUID) {
 	if j.Table == nil {
 		return

@@ -59,6 +59,8 @@ func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.
 		return none, err
 	}
 	c := &byteClient{opener: opener, arg: &arg}
+	// merge sends standard error to standard output. sendsStderr says that the caller gets all of standard error, so
+	// that errors need not quote it.
 	run := &program{args: args, env: environ(arg.Env), dir: arg.Dir, client: c, merge: arg.Merge, sendsStderr: true}
 	err = s.pool.schedule(&job{ctx: ctx, endpoint: s.name, program: run})
 	if c.failure != nil {

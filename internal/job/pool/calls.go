@@ -29,8 +29,8 @@ func (c Config) checkCalls(wrong func(format string, args ...any)) {
 }
 
 // withheld returns the variables of the node that the pool's processes do not inherit. Those that select a saved login
-// are always withheld. If jobs may call other actors (Calls), so are the node's gateway and token: clients would prefer
-// them to the job's own token, and act with the rights of the node's operator.
+// are always withheld, so that jobs do not act as the node's operator. If jobs may call other actors (Calls), so are
+// the node's gateway and token: clients would prefer them to the job's own token.
 func (c Config) withheld() []string {
 	logins := []string{envUse, grant.EnvNoLogin, grant.EnvNoUse}
 	if len(c.Calls) == 0 {
@@ -57,7 +57,8 @@ func (c *Config) holdGateway() (url string, release func(), err error) {
 }
 
 // issueToken returns a token with which j may call the actors in Calls until it ends, or "" if there are none. These
-// calls carry the ancestors (lineage) and the origin of j, so that their work is attributed to j.
+// calls carry the ancestors (lineage) of j, so that their work is attributed to j. The token is valid only as long as
+// that of the client that started the work (the origin).
 func (s *settings) issueToken(j *job) string {
 	if len(s.Calls) == 0 {
 		return ""

@@ -35,9 +35,9 @@ type keyWorker struct {
 	exitedWorker *proc  // The worker, once it has exited.
 }
 
-// runKey starts the worker for one key, and passes its endpoints to started. ctx belongs to the actor that serves the
-// key, called an entity. runKey returns when ctx is done and all processes have ended. Until then the entity keeps its
-// name, so that no second worker starts for the key.
+// runKey starts the worker that holds the state of one key, such as a user's id, and passes its endpoints to started.
+// ctx belongs to the actor that serves the key, called an entity. runKey returns when ctx is done and all processes
+// have ended. Until then the entity keeps its name, so that no second worker starts for the key.
 func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([]cluster.Endpoint)) (err error) {
 	w, err := k.newKey(ctx, own.Node())
 	if err != nil {
@@ -50,6 +50,7 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 		return err
 	}
 	defer remove()
+	// The end of killCtx kills the worker's processes at once, for this key alone or for all keys of k.
 	p.killCtx, p.killAll = context.WithCancel(k.killCtx)
 	// The hour is a placeholder: the timer is reset to each deadline of the scheduler.
 	p.timer = time.AfterFunc(time.Hour, p.tick)
@@ -75,12 +76,13 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 	return nil
 }
 
-// newKey prepares a pool with one worker for the entity in which ctx runs. An entity is the actor that serves one key.
-// The worker learns its key, owner and fencing token from variables; unless keys are shared, the owner is parsed from
-// the entity's name. Queueing and the idle timeout are left to the entity. The caller must still set the pool's timer
-// and killCtx.
+// newKey prepares a pool with one worker for the entity in which ctx runs. An entity is the actor that holds the state
+// of one key, such as a user's id. The worker learns its key, owner and fencing token from variables; unless keys are
+// shared, the owner is parsed from the entity's name. Queueing and the idle timeout are left to the entity. The caller
+// must still set the pool's timer and killCtx.
 func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error) {
 	// A zero timeout would select the mailbox's short default. With maxTime, jobs wait practically without a limit.
+	// endEntity does nothing until the worker is ready.
 	w := &keyWorker{kind: k, mailbox: cluster.Mailbox{Size: k.cfg.Queue, Timeout: maxTime}, endEntity: func() {}}
 	w.actor, _ = cluster.Self(ctx)
 	owner := ""
@@ -95,9 +97,12 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 	}
 	// The token grows with each new instance of the entity, so a store can reject the writes of an earlier one.
 	fence, _ := cluster.Fence(ctx)
+	// decided and dropped report whether a worker could start with these settings. They hold no resources of their own,
+	// so release does nothing.
 	s := &settings{Config: k.cfg.Config, rights: k.cfg.rights, forker: k.cfg.forker, decided: make(chan error, 1), dropped: make(chan struct{}), release: func() {}}
 	s.Workers = 1
-	// Jobs wait in the entity's mailbox. Only the one behind a running stream waits in the pool.
+	// Jobs wait in the entity's mailbox. A streaming job lets the next one out of the mailbox while it still has the
+	// worker, so that one needs a place in the pool's queue.
 	s.Queue = min(s.Queue, 1)
 	s.IdleTimeout = 0
 	s.Env = map[string]string{worker.EnvKey: escapeKey(cluster.Key(ctx)), worker.EnvKeyOwner: owner, worker.EnvFence: strconv.FormatUint(fence, 10)}
@@ -109,10 +114,12 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 	return w, nil
 }
 
-// start starts the worker of a key, and returns when it is ready. ctx belongs to the actor that serves this key, called
-// an entity. From then on, the end of the worker also ends that actor.
+// start starts the worker that holds the state of one key, such as a user's id, and returns when it is ready. ctx
+// belongs to the actor that serves this key, called an entity. From then on, the end of the worker also ends that
+// actor.
 func (w *keyWorker) start(ctx context.Context) error {
 	p := w.pool
+	// Applying the settings starts the worker, and waits until it is ready.
 	if _, err := p.apply(ctx, p.config()); err != nil {
 		return err
 	}
@@ -130,8 +137,8 @@ func (w *keyWorker) start(ctx context.Context) error {
 // escapeKey encodes s as in the name of an entity.
 func escapeKey(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
-// endpoints returns the endpoints of the actor that serves the key of w, once the worker is ready: those for jobs, and
-// the list of tools of an MCP server.
+// endpoints returns the endpoints of the actor whose only worker is w, once w is ready: those for jobs, and the list of
+// tools of an MCP server.
 func (w *keyWorker) endpoints() []cluster.Endpoint {
 	e := w.pool.currentEntrance()
 	all := e.jobEndpoints()
@@ -145,9 +152,10 @@ func (w *keyWorker) endpoints() []cluster.Endpoint {
 	return all
 }
 
-// close stops the worker gracefully. ctx belongs to the actor that serves the worker's key. If the node loses the
-// exclusive right to that actor's name, as cluster.Fence reports, close kills the worker at once, because another node
-// may soon start the same key. It then waits, until life is done, for processes that survived the kill.
+// close gracefully stops the worker that holds the state of one key, such as a user's id. ctx belongs to the actor that
+// serves this key. If the node loses the exclusive right to that actor's name, as cluster.Fence reports, close kills
+// the worker at once, because another node may soon start the same key. It then waits, until life is done, for
+// processes that survived the kill, so that the actor does not give up its name while they run.
 func (w *keyWorker) close(ctx, life context.Context) {
 	p := w.pool
 	var watcher sync.WaitGroup
@@ -169,9 +177,9 @@ func (w *keyWorker) close(ctx, life context.Context) {
 	}
 }
 
-// endFailure is called after the worker is gone. It returns an error if the worker was asked to exit and did not do so
-// cleanly, because it may save its state on the way out. The error does not quote the worker's output, which belongs to
-// the key's owner.
+// endFailure is called after the worker that held the state of one key, such as a user's id, is gone. It returns an
+// error if the worker was asked to exit and did not do so cleanly, because it may save its state on the way out. The
+// error does not quote the worker's output, which belongs to the key's owner.
 func (w *keyWorker) endFailure() error {
 	gone := w.exitedWorker
 	// gone is nil if no worker was started. HTTP and MCP servers usually end by a signal, and so do workers that are
@@ -179,8 +187,8 @@ func (w *keyWorker) endFailure() error {
 	if gone == nil || gone.cfg.Protocol != Worker || gone.cfg.Ladder.Ask < 0 {
 		return nil
 	}
-	// The exit is orderly only if the entity closed, or the worker itself asked to retire. Anything else is a crash or
-	// a cancel, which is already logged.
+	// The exit is orderly only if the key's actor closed, or the worker itself asked to retire. Anything else is a
+	// crash or a cancel, which is already logged.
 	if gone.stopCause != scheduler.Closing && gone.retireReason == "" {
 		return nil
 	}

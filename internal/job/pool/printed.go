@@ -25,7 +25,8 @@ func (w *proc) beginOutput(j *job) {
 		j.printed.To = j.tracker.attempt.OnOutput
 	}
 	j.getsOutput = true
-	// While processes left by such jobs run, output that names no job is withheld. Check whether they have ended.
+	// While processes left by such jobs run, output that names no job is withheld. Check whether they have ended. nil
+	// says that no such job has just finished.
 	w.checkAppLeftovers(nil)
 	w.router.Begin(&j.printed)
 }
@@ -35,7 +36,8 @@ func (w *proc) endOutput(j *job) {
 	if j.getsOutput {
 		j.getsOutput = false
 		// The job stems from a schedule in the pool's code, so it may handle any user's data. If it left processes
-		// running, their output must not reach the callers of later jobs.
+		// running, their output must not reach the callers of later jobs. So look for processes that started after j
+		// did (startMark), and withhold unattributed output while any remain.
 		if j.printed.IsApp {
 			w.checkAppLeftovers(new(j.startMark))
 		}
@@ -55,6 +57,7 @@ func (w *proc) checkAppLeftovers(began *process.Mark) {
 	if w.appMark = cmp.Or(w.appMark, began); w.appMark == nil {
 		return
 	}
+	// nil exempts no process from the search.
 	left, err := w.tree.StartedSince(*w.appMark, nil)
 	// After a failed search, the next check decides. A system that never lists processes would hide the text for good.
 	isSettled := err == nil || errors.Is(err, errors.ErrUnsupported)

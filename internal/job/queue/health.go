@@ -41,7 +41,8 @@ const (
 	maxNamed   = 5  // How many names a problem lists.
 )
 
-// Problems returns what needs an operator, and what to do about it. The texts have names that users chose.
+// Problems returns what needs an operator, and what to do about it. The texts have names that users chose, so the
+// caller must filter out control characters before printing them.
 func (s *Status) Problems() (problems []string) {
 	sum := s.Total()
 	if s.MaxBytes > 0 && s.Bytes*100 >= s.MaxBytes*nearlyFull {

@@ -34,9 +34,10 @@ func (c *Client) Tree(ctx context.Context, t Tree) (_ TreeState, canceled int, _
 	return a.Tree, a.Count, err
 }
 
-// Join adds a run to the tree of its parent, just before the run starts without the queue. r needs ID, By, Parent and
-// Ancestors, and Join replaces the last two with the dispatcher's values. The refusal [Stopped] means that an ancestor
-// was canceled, and the run must not start.
+// Join tells the dispatcher that a run descends from its parent, so that cancels of its ancestors reach it. It is
+// called just before the run starts without the queue. r needs ID, By, Parent and Ancestors, and Join replaces the last
+// two with the dispatcher's values. The refusal [Stopped] means that an ancestor was canceled, and the run must not
+// start.
 func (c *Client) Join(ctx context.Context, r *journal.Run) error {
 	a, err := c.Ask(ctx, Join{Run: r})
 	if err == nil && a.Run != nil {

@@ -130,7 +130,8 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 	case errors.Is(err, errOtherAttempt):
 		return nil, nil
 	}
-	// Unless the reader failed or already saw this attempt at work, ask the registrars whether the run moved or ended.
+	// Ask the registrars whether the run moved or ended. mayReattach is false if the reader itself failed, or if it saw
+	// this attempt running, because only a queued attempt can move.
 	if f.mayReattach && f.Client().relocate(ctx, &f.run, err) {
 		return nil, nil
 	}
@@ -156,7 +157,8 @@ func (f *follower) moveTo(ctx context.Context, now journal.Run) {
 
 // askDispatcher returns a run as the dispatcher has it now.
 func (a Attacher) askDispatcher(ctx context.Context, id identity.UUID) (journal.Run, error) {
-	// An Await is normally a long poll. One that reports a reader as having left is answered at once.
+	// An Await is normally a long poll. One that reports a reader as having left is answered at once. It does not
+	// affect the run's real readers, because Attached is not set.
 	answer, err := a.queueClient().Ask(ctx, &queue.Await{Run: id, Left: queue.Disconnected})
 	if err != nil || answer.Run == nil {
 		return journal.Run{}, cmp.Or[error](err, &UnknownError{ID: id.String()})
@@ -199,7 +201,8 @@ func (f *follower) catchUp(ctx context.Context) error {
 	if err := f.reader.Attached(f.run); err != nil {
 		return err
 	}
-	// The reader gets the run with each retry, and its decoded times may be in the local zone.
+	// The reader gets the run with each retry. Its times are reported in UTC, but decoding may have left them in the
+	// local zone.
 	f.run.InUTC()
 	for i, a := range f.run.Earlier() {
 		if a.Number < f.attempt {
@@ -270,7 +273,8 @@ func (a Attacher) detachInQueue(ctx context.Context, run identity.UUID) {
 	// ctx is usually done, because the client has left.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer stop()
-	// The message is the reader's last poll. Vanished says that the client's machine stopped answering.
+	// The message is the reader's last poll. The dispatcher heeds Left only from a poll that counts as a reader's
+	// (Attached). Vanished says that the client's machine stopped answering.
 	last := queue.Await{Run: run, Attached: true, Gateway: a.Gateway, Left: queue.Disconnected}
 	if a.HasVanished != nil && a.HasVanished() {
 		last.Left = queue.Vanished

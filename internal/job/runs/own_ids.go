@@ -29,7 +29,8 @@ func (c Client) Owns(ctx context.Context, id, owner string) (bool, error) {
 	return a.IsOwn || len(a.Runs)+len(a.Batches) > 0, cmp.Or(err, uncertain.Because(a.MayOwn))
 }
 
-// NamedID returns the id of the run, the batch or the tree that q asks for, or "".
+// NamedID returns the id of the run, the batch or the tree that q asks for, or "". A tree is a run with its
+// descendants, and has the id of that run.
 func NamedID(q *journal.RunQuery) string {
 	if id := cmp.Or(q.Batch, q.Tree); id != (identity.UUID{}) {
 		return id.String()

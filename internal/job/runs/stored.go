@@ -62,8 +62,8 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 	add.Record.Run.Since = time.Now().UTC()
 	// Trim the record to the limits of the history and of one message.
 	q.Fit(&add.Record)
-	// Unattended is how long the run may wait without a reader. The queue takes zero for forever, and needs the gateway
-	// only to excuse a reader during its outage.
+	// Unattended is how long the run may wait without a reader. The queue takes zero for forever. It needs the client's
+	// gateway only so as not to cancel the run while that gateway is down and the client cannot read.
 	if r.Spec.Unattended != Forever {
 		add.Waiting.Unattended = r.Spec.Unattended
 		add.Waiting.Gateway = r.Gateway
@@ -146,7 +146,8 @@ func traceOf(ctx context.Context) traceContext {
 	return traceContext{span.TraceID(), span.SpanID(), byte(span.TraceFlags()), telemetry.InjectBaggage(ctx)}
 }
 
-// Context returns a ctx with the trace, the baggage and the origin of the client of r.
+// Context returns a ctx with the trace and the OpenTelemetry baggage of the client that sent r. It also carries the
+// origin, which names that client's token, so that revoking the token ends the job's right to call other actors.
 func (r *StoredRequest) Context() context.Context {
 	t := &r.Trace
 	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: t.Trace, SpanID: t.Span, TraceFlags: trace.TraceFlags(t.Flags), Remote: true})

@@ -146,10 +146,11 @@ func (c *conn) probe(method string, params object, answered func()) {
 }
 
 // call sends a request, and returns its result. If report is not nil, it gets the progress, and params must have _meta.
-// When ctx is done, call tells the server and returns.
+// When ctx is done, call returns at once.
 //
-// Only a call with report, which is that of a tool, is canceled at the server, and only if its request was sent. A
-// response that arrived just before the server's output ended still counts.
+// Only a call with report, which runs a tool, is canceled at the server, and only if its request was sent. The other
+// calls (the handshake, pings and lists of tools) start no work that needs stopping. A response that arrived just
+// before the server's output ended still counts.
 func (c *conn) call(ctx context.Context, method string, params object, report func(progress)) (json.RawMessage, error) {
 	id, response := c.lastID.Add(1), make(chan message, 1)
 	r := request{answered: func(m message) { response <- m }}

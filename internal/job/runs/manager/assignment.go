@@ -45,6 +45,8 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		c.leases.remove(a.Run.ID)
 		return
 	}
+	// after is the outcome of the work that the run waited for. confirmed is the last time at which the run was known
+	// to be this node's. promised is how long the run may go without a reader before it is canceled.
 	taken := &assignment{
 		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
@@ -76,7 +78,8 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	}
 	if err == nil {
 		traced, span := startAttempt(stored.Context(), &a.Run)
-		// Only an accepted run exports its span. A returned run gets the same span ids at its next assignment.
+		// admit checks the node's limits and starts the run. Only an accepted run exports its span. A returned run gets
+		// the same span ids at its next assignment.
 		if _, err = c.host.admit(traced, a.Run.By, &s, taken); err == nil {
 			span.End()
 		}
@@ -110,6 +113,7 @@ func (a *assignment) releaseWorker() {
 	if a.worker != nil {
 		a.worker.Release()
 	}
+	// starting counts the runs that this node was given and has not begun yet.
 	a.reserver.starting--
 	chans.Signal(a.reserver.changed)
 }
@@ -117,24 +121,27 @@ func (a *assignment) releaseWorker() {
 // giveBack returns a run that certainly did not begin to the queue, with the next request to the dispatcher. It pauses
 // the search for workers, so that the run does not come straight back. c.mu is held.
 func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
-	// This node no longer answers for the run, so it deletes its record on disk and stops renewing its lease.
+	// This node no longer answers for the run, so it deletes its record on disk and stops telling the registrars that
+	// it has the run.
 	c.outbox.release(id)
 	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version})
+	// The run no longer counts among those that this node has taken for the pool.
 	c.decrementBusy(taken.reserver.pool)
 	taken.reserver.pause = true
 	chans.Signal(c.wake)
 }
 
 // addEnd saves the end of a queued run in the outbox, which keeps it until the store has it, and adds it to the next
-// request to the dispatcher. A large record is sent through the journal instead, and the request carries only its
-// state. That is not done if a retry may follow, because only the dispatcher can tell whether such an end is final.
-// c.mu is held.
+// request to the dispatcher. A large record is sent directly to the registrars' history instead, and the request
+// carries only its state. That is not done if a retry may follow, because only the dispatcher can tell whether such an
+// end is final. c.mu is held.
 func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	// Trim the record to the limits of the history and of one message.
 	c.dispatcher.Fit(&record)
 	c.outbox.addEnd(record)
 	if record.Size() > maxEndSize && !record.Run.MayRetry() {
 		c.node.Journal().Report(record)
+		// The flags say that this copy lacks the arguments, the result and the output.
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}
 	c.ended = append(c.ended, ended{record: record, pool: taken.reserver.pool})
@@ -175,6 +182,7 @@ func useWorker(r *run, by string) (done func()) {
 		return func() {}
 	}
 	r.assignment.worker.Use(r.id)
+	// Revoke does nothing unless the run is waiting in the pool, which it may not have reached yet. So it is repeated.
 	return repeatUntilBegun(revokeAfter, r, func() { p.Revoke(r.id, job.Owner(by)) })
 }
 
@@ -227,6 +235,7 @@ func (c *consumer) confirmLate(ctx context.Context, id identity.UUID, taken *ass
 	if ok, err := c.dispatcher.MayBegin(ctx, c.node.ID().Node, id); err != nil || !ok {
 		return fmt.Errorf("%w: the registrars have not confirmed the run", cluster.ErrUnreachable)
 	}
+	// The answer may have been delayed, so its age counts from the request.
 	taken.confirmed = sent
 	return nil
 }

@@ -72,11 +72,12 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 	key := offerKey{o.Subqueue, o.Actor.UUID}
 	s := c.reservers[key]
 	if s == nil {
+		// Each reserver is a goroutine that serves one actor and one owner, so their number is limited.
 		if c.isClosed.Load() || len(c.reservers) >= maxReservers {
 			return
 		}
-		// The pool is still starting, so a run would get neither the pool's default options nor its lease, the time
-		// after which the run is killed if the node is cut off from the registrars.
+		// Ignore the offer while the pool is still starting, because a run would get neither the pool's default options
+		// nor its lease, the time after which the run is killed if the node is cut off from the registrars.
 		if c.actors.isSpawning != nil && c.actors.isSpawning(o.Actor.Name) {
 			return
 		}
@@ -109,6 +110,7 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// The next request to the queue asks for one run for each reserved worker, which here is only the lent one.
 	c.addReservation(&reservation{reserver: s, worker: worker, since: time.Now()})
 }
 
@@ -137,9 +139,9 @@ func (r *reserver) run() {
 	}
 }
 
-// awaitDemand waits until more runs are offered than workers are reserved, and both the actor and the node have room.
-// An offer expires unless the dispatcher repeats it. When r is stopped or has nothing left to do, awaitDemand
-// unregisters r and returns false. A pending pause is served first, so that a new offer cannot skip it.
+// awaitDemand waits until the dispatcher offers more queued runs than workers are reserved, and both the actor and the
+// node have room. An offer expires unless the dispatcher repeats it. When r is stopped or has nothing left to do,
+// awaitDemand unregisters r and returns false. A pending pause is served first, so that a new offer cannot skip it.
 func (r *reserver) awaitDemand() bool {
 	for {
 		r.consumer.mu.Lock()
@@ -148,6 +150,7 @@ func (r *reserver) awaitDemand() bool {
 		}
 		// r.pause is set after the actor refused a run or a reservation.
 		mustPause, isWanted := r.pause, r.reservations < r.offer.Runs && r.hasRoom()
+		// r.starting counts the runs that this node was given and has not begun yet.
 		isIdle := r.offer.Runs == 0 && r.reservations+r.starting == 0
 		isDone := isIdle && !mustPause || r.ctx.Err() != nil
 		r.pause = false
@@ -247,8 +250,8 @@ func (r *reserver) checkServes(endpoint string) error {
 // queueTask is the endpoint at which a pool of any release lets one caller wait.
 const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
 
-// findWorker waits until the actor of r has room for a run, or the dispatcher's offer expires. A local pool holds the
-// free worker for the reservation. Any other actor only says that it has one.
+// findWorker waits until the actor of r has room for a run, or the dispatcher stops announcing that runs wait for it. A
+// local pool holds the free worker for the reservation. Any other actor only says that it has one.
 func (r *reserver) findWorker() (_ *reservation, err error) {
 	p := &reservation{reserver: r}
 	ctx, stop := r.whileOffered()
@@ -289,6 +292,7 @@ func (r *reserver) waitInQueue(ctx context.Context) error {
 	}
 	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
 	isInvited := false
+	// Each use of another's name needs a fresh caller id.
 	ctx = r.consumer.node.As(ctx, r.key.Owner, identity.New())
 	// Queues says that this caller waits at only one actor. The actor replies with Invited when a worker is free.
 	_, err := queueTask.Open(ctx, r.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.AskReply) error {

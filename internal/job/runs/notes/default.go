@@ -52,8 +52,8 @@ func isOld(e os.DirEntry) bool {
 	return err == nil && time.Since(info.ModTime()) > keepForeign
 }
 
-// isFree reports whether no process holds the lock of the file at path, as a live node does with its notes. It finds
-// out by taking a shared lock. A file that cannot be opened does not count as free.
+// isFree reports whether no process holds the lock of the file at path, as a live node does with the file in which it
+// records its runs. It finds out by taking a shared lock. A file that cannot be opened does not count as free.
 func isFree(path string) bool {
 	disk, err := os.Open(path)
 	if err != nil {

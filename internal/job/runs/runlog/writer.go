@@ -32,8 +32,9 @@ func (d *Dir) Create(id identity.UUID) *Writer {
 	return &Writer{dir: d, log: l}
 }
 
-// Write appends the frame with the number seq, and ends the segment when it is full. It does not buffer, so the log
-// keeps the last output of a run whose node is killed. For a moment after a failure, frames are dropped.
+// Write appends the frame of output with the number seq, and closes the current file of the log when it is full. It
+// does not buffer, so the log keeps the last output of a run whose node is killed. For a moment after a failure, frames
+// are dropped, so that a full disk is not tried for each. A nil Writer keeps no log.
 func (w *Writer) Write(seq uint64, frame []byte) {
 	if w == nil || w.file == nil && time.Now().Before(w.retry) {
 		return
