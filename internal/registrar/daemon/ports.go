@@ -87,9 +87,10 @@ func (f *findings) addf(format string, args ...any) {
 	f.all = append(f.all, fmt.Sprintf(format, args...))
 }
 
-// probe checks the network to other registrars and to silent nodes, and returns the problems as sentences for
-// operators. It also names processes that are too old. Each registrar is asked for its ports over NATS. If that fails,
-// it is reported as down if gossip misses it too, and otherwise its NATS route is the suspect.
+// probe checks the network to other registrars and to nodes that are no longer heard over NATS, and returns the
+// problems as sentences for operators. It also names processes that are too old. Each registrar is asked for its ports
+// over NATS. If that fails, it is reported as down if gossip misses it too, and otherwise its NATS route is the
+// suspect.
 func (r *registrar) probe(ctx context.Context) []string {
 	s := r.discovery.Status()
 	f := findings{all: append(oldRegistrars(s), r.oldNodes.refusals()...)}
@@ -106,7 +107,8 @@ func (r *registrar) probe(ctx context.Context) []string {
 			case slices.Contains(s.Missing, m):
 				f.addf("registrar %s at %s answers neither by gossip nor by NATS: start it, or check its network", m.Name, m.Addr)
 			case r.broker != nil && (errors.Is(err, context.DeadlineExceeded) || !r.broker.IsLinked(server)):
-				// With embedded NATS (r.broker), the request would have used this route, so probe it.
+				// With embedded NATS (r.broker), the request would have used this route, so probe it. Other errors than
+				// a timeout do not point to the route, unless the two NATS servers are not linked.
 				r.probePorts(ctx, &f, m, ports{Route: route})
 			}
 		})
@@ -121,6 +123,7 @@ func (r *registrar) probe(ctx context.Context) []string {
 
 // probePorts tries the gossip address of the registrar m and its ports p, and adds a finding for each that does not
 // answer. The probes run in the background, so the caller must wait for f. UDP pings may be lost, and are repeated.
+// Only registrars gossip at m.Addr. p.Ring is for a second protocol, which shows which of all processes are alive.
 func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Member, p ports) {
 	connects := func(addr string) bool {
 		c, err := (&net.Dialer{Timeout: portTimeout}).DialContext(ctx, "tcp", addr)
@@ -154,6 +157,7 @@ func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Mem
 			continue // It is not meant for other machines.
 		}
 		f.Go(func() {
+			// A wildcard host such as 0.0.0.0 is replaced by the host of m.
 			if addr := withMemberHost(m.Addr, port.addr); !port.answers(addr) {
 				f.addf("registrar %s does not answer at %s (%s): open that port on both machines", m.Name, addr, port.what)
 			}
@@ -174,6 +178,7 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 		}
 	}
 	members = slices.DeleteFunc(members, func(m discovery.RingMember) bool { return m.Role != discovery.RoleNode || heard[m.ID] })
+	// toProbe limits the number of nodes, and prefers those that answer a ping.
 	for _, m := range toProbe(members, r.ring.PingAt) {
 		f.Go(func() {
 			// Ask NATS whether the node subscribes to its control subject; known is false if NATS cannot tell. The

@@ -83,7 +83,8 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 // stopRuns cancels the given runs concurrently, waits up to endTimeout for each, and counts the outcomes. All share one
 // cancel id, the wave, so that explanations show them as a single cancel.
 func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []journal.Run) canceledRuns {
-	// Act under the user's name, so that the runs name the user as their canceller.
+	// Act under the user's name, so that the runs name the user as their canceller. Each such use of a name needs a
+	// fresh caller id.
 	ctx = n.As(ctx, c.By, identity.New())
 	wave := identity.New()
 	result := canceledRuns{Failed: []uncanceled{}}
@@ -155,7 +156,7 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 	d.cfg.Logger.Info("dashboard cancels", slog.String("id", selected.ID.String()), slog.String("by", c.By), slog.String("reason", c.Reason))
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
 		begun := time.Now()
-		// n.As makes the user the canceller.
+		// n.As makes the user the canceller. It needs a fresh caller id for each use.
 		limited, stop := context.WithTimeout(n.As(ctx, c.By, identity.New()), maxAction)
 		defer stop()
 		result.Canceled, err = batches.ClientOf(n).Cancel(limited, selected, c.Reason, c.Kill)
@@ -165,6 +166,7 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 		return err
 	})
 	if err != nil {
+		// The cancel may have arrived despite the error, so report the outcome as unknown.
 		return result, uncertainCancel(err)
 	}
 	return result, nil
@@ -185,8 +187,8 @@ func (d *Dashboard) confirmCancel(ctx context.Context, n *cluster.Node, c *looku
 	if len(rest.Failed) > 0 {
 		return result, fmt.Errorf("%d runs of %s may go on: %s", len(rest.Failed), s.Name(), rest.Failed[0].Why)
 	}
-	// Runs that are still cleaning up count as canceled. The number of those that already ended was in the answers that
-	// timed out, so it is taken from the history.
+	// Runs that are still cleaning up (Ending) count as canceled, and the second field says that there are some. The
+	// number of those that already ended was in the answers that timed out, so it is taken from the history.
 	result = canceledBatch{rest.Ending, rest.Ending > 0}
 	q = s.Query()
 	q.States, q.Limit = journal.RunCanceled, math.MaxInt32
@@ -219,7 +221,8 @@ func (d *Dashboard) setPaused(r *http.Request, u user, isPaused bool) (none batc
 }
 
 // retryBatch queues the failed runs of the batch in the path again. It continues if the browser disconnects. In the
-// body, also names further states to retry, and no_input allows repeating runs without their input.
+// body, also names further states to retry, and no_input allows repeating runs that had streamed input, now with an
+// empty one.
 func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried, err error) {
 	var in struct {
 		Also    []string `json:"also"`

@@ -80,7 +80,8 @@ func (f *failures) add(run *journal.Run, causeOf func(pattern string) cause) {
 	}
 }
 
-// largest returns the largest groups, and the number of the other runs.
+// largest returns the largest groups, and the number of the other runs. The list is never nil, and is copied after the
+// cut so that it does not keep the other groups in memory.
 func (f *failures) largest() (listed []*failureGroup, others int) {
 	listed = append([]*failureGroup{}, f.groups...)
 	slices.SortStableFunc(listed, func(a, b *failureGroup) int { return cmp.Compare(b.Count, a.Count) })

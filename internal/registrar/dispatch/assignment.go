@@ -99,6 +99,7 @@ func (at *assignmentTable) add(e *store.Entry) {
 	run := journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}
 	a := &assignment{run: run, since: at.round.now}
 	if e.Waiting != nil {
+		// Parts has the ids of the stored pieces of a large request, which must be deleted later.
 		a.parts = e.Waiting.Parts
 		a.cancel = e.Waiting.Cancel
 		// Moves is the version of a run.

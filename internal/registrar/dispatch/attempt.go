@@ -52,7 +52,7 @@ func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 //
 // If the stored run has earlier attempts and a higher version (Moves), the report is a duplicate whose retry is already
 // queued. A report from a node that does not hold the assignment is only merged into the store. A canceled or already
-// finished run is never retried, and a cancel overrides a drain as the cause of the end.
+// finished run is never retried.
 func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	r := &end.Record.Run
 	stored, a := s.round.runAt(r.ID), s.assigned.of(r.ID)
@@ -71,8 +71,9 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 		r.Inherit(&template.Run)
 	}
 	isCanceled := a.cancel != nil || s.markers.cancelOf(r) != nil
+	// Drained says that nothing but the shutdown of its node stopped the run, which is untrue after a cancel.
 	r.Drained = r.Drained && !isCanceled
-	// Merge as the store will, so that the answers of this round agree with it.
+	// Merge as the store will, so that the answers of this transaction agree with it.
 	merged := store.Merge(stored, end)
 	wasOpen := stored != nil && stored.IsOpen()
 	if isCanceled || !wasOpen || !template.wantsRetry(end.Record) {
@@ -80,6 +81,7 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 		s.finish(a, end.Record)
 		return false
 	}
+	// Count the attempt in its node's failure statistics, and store its record separately before the retry replaces it.
 	s.noteHealth(a, end.Record)
 	s.retries.keepAttempt(merged.Record)
 	next := s.retries.nextAttempt(template, merged.Record)
@@ -116,6 +118,7 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	// Delete the stored pieces of the run's request, including those kept for a retry.
 	s.parts.release(slices.Concat(a.parts, s.retries.remove(r.ID)))
 	a.parts = nil
+	// Stop watching for the loss of the run, and count its outcome in the failure statistics of its node.
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
 	// Let a new run use the text that prevented duplicates of this one (Unique), and wake whatever waits for the run.
@@ -175,10 +178,12 @@ func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	s.requeue(revise(e, queue.ReturnVersionStep-gained))
 }
 
-// requeue takes the run e from its node and puts it back into the queue, after a return or for a retry. It modifies e.
+// requeue takes the run e from its node and puts it back into the queue, because the node returned it unstarted or for
+// a retry. It modifies e.
 //
-// The run may have been canceled while it was away. A cancel stored with the run, or one of its tree, batch or owner,
-// ends the run at once. If a matching bulk cancel is still under way, that cancel ends and counts the run instead.
+// The run may have been canceled while it was away. A cancel stored with the run, or one of its ancestors, batch or
+// owner, ends the run at once. If a cancel of many runs selects it and is still under way, that cancel ends and counts
+// the run instead.
 func (s *queueState) requeue(e *store.Entry) {
 	run := &e.Record.Run
 	// Clear what the assignment set: the node, the actor instance, and the limits that this node enforced.
@@ -186,6 +191,7 @@ func (s *queueState) requeue(e *store.Entry) {
 	run.To = identity.NodeID{}
 	run.Actor = identity.ActorID{Name: run.Actor.Name}
 	run.LostAfter, run.KilledAfter = 0, 0
+	// Forget that a node has the run, and drop the copy that was kept for building a retry.
 	s.untrack(run.ID)
 	s.retries.remove(run.ID)
 	s.round.write(e)
@@ -201,13 +207,13 @@ func (s *queueState) requeue(e *store.Entry) {
 	}
 }
 
-// checkAssigned reconciles the assignments ids with their stored entries during maintenance, because nodes also report
-// directly to the store.
+// checkAssigned periodically compares the runs ids, which the dispatcher believes to be on nodes, with their stored
+// entries (nil if missing), because nodes also report directly to the store.
 //
-// A run that bypassed the queue gets joinWithin to appear in the store. Any other run that is missing or over gives up
-// its assignment. An entry without Waiting shows that the run started. Otherwise the node gets a reminder, because the
-// answer with the assignment may have been lost. For each open run, checkAssigned updates the failure detector, applies
-// a cancel of the run's tree, and resends a pending cancel.
+// A run that bypassed the queue gets joinWithin to appear in the store. Any other run that is missing or over releases
+// what it occupied. An entry without Waiting shows that the run started. Otherwise the node gets a reminder, because
+// the answer with the assignment may have been lost. For each open run, checkAssigned updates the time limits after
+// which it counts as lost, applies any cancel that it inherits from an ancestor, and resends a pending cancel.
 func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 	for i, e := range entries {
 		a := s.assigned.of(ids[i])

@@ -69,15 +69,16 @@ type refusals struct {
 	why    string
 }
 
-// announce tells actors about ready runs that they do not know of. A subqueue holds the runs of one owner for one actor
-// name. Normally, announce covers only the subqueues that have changed, and tells a random few actors, so that one run
-// does not wake a whole fleet. With isMaintenanceDue, it covers all subqueues and actors.
+// announce tells actors about ready runs that they do not know of, in messages called offers. A subqueue holds the runs
+// of one owner for one actor name. Normally, announce covers only the subqueues that have changed, and tells a random
+// few actors, so that one run does not wake a whole fleet. With isMaintenanceDue, it covers all subqueues and actors.
 func (ot *offerTable) announce(isMaintenanceDue bool) {
 	// Forget how long offers have waited if no ready run is left, and drop outdated reports that a node is full.
 	if isMaintenanceDue {
 		maps.DeleteFunc(ot.backlogSince, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
 		maps.DeleteFunc(ot.reportedFullAt, func(_ recipient, said time.Time) bool { return ot.round.now.Sub(said) > fullTimeout })
 	}
+	// With true, Subqueues returns only those that may have gained ready runs since the last call.
 	for _, subqueue := range ot.order.Subqueues(!isMaintenanceDue) {
 		told, actors := ot.told[subqueue], ot.pools.actorsOf(subqueue.Actor)
 		actors = slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return told[a.UUID] })
@@ -181,8 +182,9 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 // refusalTimeout, and no actor ever had it. The runs end through endAll, except those that are not due yet (Later), or
 // come from a backup and await an operator's approval (Held). Other refused runs wait for a suitable pool.
 //
-// Refusals expire unless actors repeat them. The timeout restarts while there is no actor, while some actor did not
-// refuse, or while a pool is loading and may yet bring the endpoint.
+// An actor is not asked again for refusalTimeout after it refused, so its refusal is kept twice as long, which gives it
+// time to repeat it. The timeout restarts while there is no actor, while some actor did not refuse, or while a pool is
+// loading and may yet bring the endpoint.
 func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkChange) {
 	for n, refused := range ot.refused {
 		maps.DeleteFunc(refused.actors, func(_ identity.UUID, said time.Time) bool { return ot.round.now.Sub(said) > 2*refusalTimeout })

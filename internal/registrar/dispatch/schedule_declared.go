@@ -20,8 +20,8 @@ type declaration struct {
 	receivedAt time.Time
 }
 
-// noteDeclared remembers which schedules the pools of a node declare. They stay pending, and are stored only once their
-// pool is seen alive.
+// noteDeclared remembers which schedules the pools of a node declare. It stores nothing itself. Each pool with
+// schedules is marked as pending, and the flag prompts a later pass that stores them if the pool is alive on that node.
 func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })

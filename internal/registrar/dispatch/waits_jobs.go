@@ -27,9 +27,10 @@ func (w jobWaits) expire(now time.Time) {
 	}
 }
 
-// noteJobWait records that a running job waits for the trees of roots, so that cycles can be detected. If state, the
-// job's answer, shows nothing open, the job goes on and its wait is removed. So only the first job of a cycle is let
-// go, and the others then wait for its end.
+// noteJobWait records that a running job waits for the runs roots and their descendants, so that cycles of waiting jobs
+// can be detected. state is the answer that the job gets, and leaves out runs that in turn wait for the job. If it
+// shows nothing unfinished, the job goes on and its wait is removed. That breaks the cycle, so its other jobs keep
+// waiting until this one ends.
 func (wt *waitTable) noteJobWait(job journal.Lineage, owner string, roots []identity.UUID, state queue.TreeState) {
 	for _, root := range roots {
 		t := target{ofTree, root, owner}
@@ -45,7 +46,7 @@ func (wt *waitTable) noteJobWait(job journal.Lineage, owner string, roots []iden
 }
 
 // blockedByJob returns the runs, batches and trees of owner that cannot end before job, which is given with its
-// ancestors.
+// ancestors. A tree is a run with its descendants.
 func (wt *waitTable) blockedByJob(job journal.Lineage, owner string) map[target]bool {
 	b := wt.newBlockedSearch(owner)
 	b.addJob(job)
@@ -56,8 +57,9 @@ func (wt *waitTable) blockedByJob(job journal.Lineage, owner string) map[target]
 	return b.seen
 }
 
-// addJob marks a job as blocked, and with it its running ancestors, which may wait for its result. The lineage comes
-// from a client, so runs of other owners are ignored.
+// addJob adds a job to the work that the search has found to be blocked. It also adds the job's running ancestors,
+// which may wait for its result, and the queued runs whose turn comes only after one of these. The ids in job come from
+// a client, so runs of other owners are ignored.
 func (b *blockedSearch) addJob(job journal.Lineage) {
 	for _, id := range job.IDs() {
 		if a := b.waits.assigned.of(id); a != nil && journal.IsOwnedBy(a.run.By, b.owner) {
@@ -66,9 +68,9 @@ func (b *blockedSearch) addJob(job journal.Lineage) {
 	}
 }
 
-// addIndirect extends the search by what waits for the blocked target t without being a queued dependent: running jobs
-// that poll t, and trees that share t. A tree shares an existing run, with its descendants, if one of its jobs got that
-// run in place of a new one.
+// addIndirect is a step in the search for all work that cannot end before a given job. t was found to be such work, so
+// addIndirect adds the running jobs that poll t. If t is a tree, a run with its descendants, it also adds the trees in
+// which a job got that run in place of a duplicate, because these wait for t too.
 func (b *blockedSearch) addIndirect(t target) {
 	for job := range b.waits.jobs[t] {
 		b.addJob(job)

@@ -25,6 +25,7 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	}
 	r, o := &e.Record.Run, orderOf(e)
 	switch {
+	// The run was restored from a copy that may be outdated, such as a backup.
 	case o.Held:
 		return &journal.Wait{Cause: journal.WaitHold, Text: "it is on hold until an operator releases it, because it may have run already"}, nil
 	case e.Waiting.IsDelayed && r.NotBefore.After(now):
@@ -48,7 +49,8 @@ func delayOf(r *journal.Run) *journal.Wait {
 	return w
 }
 
-// wait returns the explanation for users that a run waits for the end of the run, batch or tree t.
+// wait returns the explanation for users that a run waits for the end of the run, batch or tree t. A tree is a run with
+// its descendants.
 func (t target) wait() *journal.Wait {
 	w := &journal.Wait{Cause: journal.WaitAfter, Run: t.id, Text: fmt.Sprintf("it begins after %s %s", t.kind, journal.Short(t.id))}
 	switch t.kind {

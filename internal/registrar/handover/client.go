@@ -66,7 +66,8 @@ type Client struct {
 	Logger *slog.Logger
 }
 
-// Lookup returns each address of hostPort. A name that does not exist has none.
+// Lookup returns each address of hostPort. A name that does not exist has none. The lookup has its own timeout, so that
+// a hanging resolver cannot block the caller.
 func Lookup(ctx context.Context, hostPort string) ([]string, error) {
 	host, port, err := net.SplitHostPort(hostPort)
 	if err != nil {
@@ -136,9 +137,9 @@ func (c *Client) Fetch(ctx context.Context) error {
 }
 
 // Discard asks the servers to delete their copy of the directory, so that no later registrar runs the same queue again.
-// Without an id file, nothing was sent or fetched, so there is no copy. If no server confirms in time, Discard calls
-// disarm, which must make the directory safe to use beside its copy. After an error, the directory must be neither used
-// nor sent.
+// Sending or fetching the directory leaves the id of the copy in a file, so without that file there is no copy. If no
+// server confirms in time, Discard calls disarm, which must make the directory safe to use beside its copy. After an
+// error, the directory must be neither used nor sent.
 func (c *Client) Discard(ctx context.Context, disarm func(why error) error) error {
 	path := filepath.Join(c.Dir, idFile)
 	id, err := os.ReadFile(path)
@@ -149,7 +150,8 @@ func (c *Client) Discard(ctx context.Context, disarm func(why error) error) erro
 	if err != nil {
 		return err
 	}
-	// The wait outlasts a shutdown. Otherwise two quick updates in a row could call disarm needlessly.
+	// The wait outlasts a shutdown. Otherwise a registrar that is stopped just after its start would call disarm
+	// needlessly.
 	ctx = context.WithoutCancel(ctx)
 	why := c.retry(ctx, c.Timeout, func(addrs []string) error {
 		failures := errors.New("no handover server has confirmed")
@@ -178,7 +180,8 @@ func (c *Client) Sweep(ctx context.Context) {
 	for pause := retryPause; sleep.For(ctx, pause) == nil; pause = min(2*pause, 10*time.Second) {
 		addrs, failures := c.servers(ctx)
 		for _, addr := range addrs {
-			// The empty id matches no archive, so the server sets its archive aside instead of deleting it.
+			// The empty id matches no archive, so the server sets its archive aside instead of deleting it. Nobody may
+			// have fetched that archive, and an operator can then still restore it.
 			_, err := c.clear(ctx, addr, "")
 			failures = errors.Join(failures, err)
 		}
@@ -200,7 +203,8 @@ func (c *Client) Sweep(ctx context.Context) {
 // otherwise sets it aside for an operator to restore. outcome is the constant discarded after a deletion, the new path
 // of an archive that was set aside, or empty if the server holds none.
 func (c *Client) clear(ctx context.Context, addr, id string) (outcome string, err error) {
-	// The caller's cancel is ignored, because an abandoned request could arrive late and set the next upload aside.
+	// The caller's cancel is ignored, because an abandoned request could arrive late and set the next upload aside. A
+	// short timeout, with room to connect and get an answer, bounds the wait instead.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), 3*dialTimeout)
 	defer stop()
 	err = c.ask(ctx, http.MethodDelete, addr, strings.NewReader(id), func(r io.Reader) (err error) {
@@ -256,6 +260,8 @@ func (c *Client) ask(ctx context.Context, method, addr string, body io.Reader, r
 	if err != nil {
 		return err
 	}
+	// Connecting and the handshake have short limits of their own, so that a dead server does not use up the time that
+	// a whole transfer may take.
 	client := http.Client{Timeout: transferTimeout, Transport: &http.Transport{
 		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, DisableKeepAlives: true,
 		TLSClientConfig: tlsConfig(c.Keys), TLSHandshakeTimeout: 5 * dialTimeout,
@@ -323,7 +329,8 @@ func addFile(archive *tar.Writer, path string) error {
 	return err
 }
 
-// unpack saves the id and the known files of a tar archive, up to the last of c.Files.
+// unpack saves the known files of a tar archive in c.Dir, up to the last of c.Files. It also saves the archive's id,
+// with which the server can later be told to delete its copy.
 func (c *Client) unpack(r io.Reader) error {
 	names := append([]string{idFile}, c.Files...)
 	// The directory counts as empty until the last of c.Files exists. An archive that ends before that is an error.

@@ -86,7 +86,8 @@ func (h *History) noteReport(id identity.NodeID, r *journal.Report) {
 func (h *History) flagForDispatcher(from identity.NodeID, r *journal.Report) {
 	for i := range r.Records {
 		run := &r.Records[i].Run
-		// LostAfter is the lease, and KilledAfter the timeout. Stored is set for runs from the queue.
+		// LostAfter is how long the run's node may be out of contact, and KilledAfter is the run's timeout. Stored is
+		// set for runs from the queue.
 		needsDispatcher := max(run.LostAfter, run.KilledAfter) > 0 || run.Ancestors != ""
 		if !run.Stored && !run.IsOver() && needsDispatcher {
 			h.nodes.change(from, func(n *node) { n.flaggedAt = time.Now() })
@@ -106,8 +107,8 @@ type nodeSnapshot struct {
 // nodeSnapshot updates the table of live nodes from the registry, and returns a copy.
 func (h *History) nodeSnapshot() nodeSnapshot {
 	isAlive, incomplete := h.cfg.Nodes()
-	// The registrar just started or is cut off, so ends of runs may reach the store late. Snapshots say so until
-	// backWait after that.
+	// The registry may lack nodes, because the registrar just started or is cut off. The results of runs may then reach
+	// the store late, so until backWait after that, snapshots carry a flag that results may be missing.
 	if incomplete != nil {
 		h.outage.prolong(backWait)
 	}
@@ -180,9 +181,11 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 	}
 	entries := make([]*store.Entry, len(answer.Runs))
 	for i, r := range answer.Runs {
+		// A list has no arguments or output. FromList lets the node's full report replace the entry later.
 		entries[i] = partialEntry(r, store.FromList)
 	}
 	if len(entries) > 0 {
+		// Nothing waits for the write, so it needs no callback.
 		h.entries.Put(entries, nil)
 	}
 	return answer.RunList, err == nil
@@ -199,18 +202,20 @@ func forEachParallel[T any](all []T, f func(T)) {
 }
 
 // watchNodes polls the live nodes until the history closes. It delivers the cancels that were stored while a node was
-// unreachable, and fetches the runs of new nodes. Silent nodes are asked too, to notice when they are back.
+// unreachable, and fetches the runs of new nodes. Nodes that left the last request unanswered are asked too, to notice
+// when they are back.
 func (h *History) watchNodes() {
 	for sleep.For(h.lifetime, watchEvery) == nil {
 		c := h.nodeSnapshot()
 		hasCancels, err := h.entries.NodesWithCancels(h.lifetime)
-		// Stored cancels count only once this registrar has verified that the others use the same database. Otherwise
-		// the next pass tries again.
+		// This registrar's database may not be the cluster's. So its cancels wait until the other registrars are known
+		// to use the same one.
 		if err == nil && h.checkSameStore() == nil {
 			forEachParallel(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		}
 		forEachParallel(c.where(func(n node) bool {
-			// A young node that says it manages no runs may not have started that service yet.
+			// A young node that claims neither to manage runs nor to report them may not have started its service for
+			// runs yet.
 			mayBeStarting := !n.managesRuns && !n.reportsRuns && time.Since(n.since) < youngFor
 			return !n.areRunsFetched || n.isSilent || mayBeStarting
 		}), h.copyRuns)
@@ -222,6 +227,7 @@ func (h *History) watchNodes() {
 // fetched, so the next poll tries again.
 func (h *History) copyRuns(id identity.NodeID) {
 	for q := (journal.RunQuery{Limit: journal.MaxPage}); ; {
+		// ask also stores the runs of the page. With nil for the ids, q selects them. watchEvery is the timeout.
 		page, ok := h.ask(h.lifetime, id, q, nil, watchEvery)
 		if !ok {
 			return

@@ -103,7 +103,8 @@ type drainInput struct {
 // would keep all jobs from starting, so that needs force, unless it is already draining.
 func (s *Server) drainRegistrar(ctx context.Context, in *drainInput) (*answer[Drained], error) {
 	before := s.cfg.Registrar.Status()
-	// Only the registrar of a server enrolls machines. Members includes this registrar, or is empty without gossip.
+	// A server is a registrar that also lets machines join, for which it has this handler. Members includes this
+	// registrar, or is empty without gossip.
 	isOnlyServer := s.cfg.Enrolling.Handler != nil && len(before.Members) < 2
 	if isOnlyServer && !before.Draining && !in.Force {
 		return nil, web.Problemf(http.StatusConflict, "only-server", "%s is the only server that runs; once it is drained, no job starts until it is restarted on its machine", before.Name).

@@ -158,8 +158,8 @@ func (c *Client) Evict(ctx context.Context, node identity.UUID, how Eviction) (E
 	return submit[Evicted](ctx, c, "v1/nodes/"+node.String()+"/evict", how)
 }
 
-// Drain prepares to stop the registrar. Without force, the only server of a cluster answers with a [*StatusError] of
-// status 409.
+// Drain prepares to stop the registrar. If it is the only running server that machines can join, no job could start
+// afterwards. Without force, it then answers with a [*StatusError] of status 409.
 func (c *Client) Drain(ctx context.Context, force bool) (Drained, error) {
 	r := request{method: http.MethodPost, path: "v1/drain"}
 	if force {

@@ -47,7 +47,7 @@ func noServerProblem() *web.Problem {
 // listMachines returns the machines that joined the server's cluster, including absent ones. If the list may be
 // incomplete, the answer is marked as degraded.
 func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machines], error) {
-	// Only the registrar of a server tracks machines.
+	// Only a server, which is a registrar that also lets machines join, tracks them.
 	if s.cfg.Machines == nil {
 		return nil, noServerProblem()
 	}
@@ -59,6 +59,7 @@ func (s *Server) listMachines(ctx context.Context, _ *struct{}) (*headed[Machine
 	v.degraded = cmp.Or(v.degraded, uncertain.Reason(incomplete))
 	// The argument is the longest time since a listed node was heard from. This answer does not report one.
 	head := v.headWithStaleness(0)
+	// The append makes an empty list appear in JSON as [], not as null.
 	return answerWith(v, head, Machines{head, append([]machines.Machine{}, all...)}), nil
 }
 
@@ -69,7 +70,7 @@ type removeMachineInput struct {
 
 // removeMachine removes a machine from the server's cluster, which invalidates its key, and records who asked and why.
 func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*answer[RemovedMachine], error) {
-	// Only the registrar of a server tracks machines.
+	// Only a server, which is a registrar that also lets machines join, tracks them.
 	if s.cfg.Machines == nil {
 		return nil, noServerProblem()
 	}
@@ -80,6 +81,7 @@ func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*an
 	case errors.Is(err, enroll.ErrNoMachine):
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "no machine has the id %q", in.ID).WithHint("see the ids with: tandem machines")
 	case err != nil:
+		// The server could not update its list of machines, so nothing has changed.
 		return nil, ledgerProblem(err)
 	default:
 		return &answer[RemovedMachine]{RemovedMachine{apiVersion, removed}}, nil

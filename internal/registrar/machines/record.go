@@ -58,10 +58,10 @@ func (r record) encode() []byte {
 	return data
 }
 
-// mergedWith merges new observations into r, so that servers can add theirs in any order (invariant M2). The result has
-// one entry for each of the maxNodes most recently seen nodes, newest first, with gaps filled from older observations.
-// Nodes that ended long before the newest keep only their id and time, which suffices to declare their runs lost if the
-// machine is removed.
+// mergedWith merges new observations into r, so that servers can add theirs in any order. The result has one entry for
+// each of the maxNodes most recently seen nodes, newest first, with gaps filled from older observations. Nodes that
+// ended long before the newest no longer describe the machine. They keep only their id and time, which suffices to
+// declare their runs lost if the machine is removed.
 func (r record) mergedWith(news []observation) record {
 	all := slices.Concat(r.Nodes, news)
 	slices.SortStableFunc(all, func(a, b observation) int {

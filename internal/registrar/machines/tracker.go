@@ -99,6 +99,7 @@ func newTracker(cfg Config) *Tracker {
 	t.isSettled = make(map[string]bool)
 	for _, m := range cfg.Service.State.Roster().Machines {
 		if m.IsRemoved() { // An earlier start may not have finished that.
+			// false means that the cleanup is still to be done.
 			t.isSettled[m.Hash] = false
 		}
 	}
@@ -156,7 +157,8 @@ func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Ti
 	// Nodes of release 0.4 and users' own programs send no description.
 	if !isDescribed && n.Actors > 0 {
 		for _, r := range t.cfg.Registry.List(discovery.Query{Node: id.String()}) {
-			// maxNodes also bounds this list. Names with a colon are entities or internal actors, not pools.
+			// maxNodes also bounds this list. Names with a colon belong to internal actors or to those started on
+			// demand for one key, not to pools.
 			if len(s.Pools) < maxNodes && !strings.Contains(r.Actor.Name, ":") {
 				s.Pools = append(s.Pools, enroll.MachinePool{Name: r.Actor.Name})
 			}

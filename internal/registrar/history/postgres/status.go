@@ -222,9 +222,9 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 			bytes, key_bytes, evictions, ` + leaderIsAlive + `, coalesce(registrar, $2), coalesce(name, '')
 		FROM tandem_meta m, tandem_term`
 	var realm string
-	// accepted is where the registrars last used the tables, and witnesses are those that checked a new server.
-	// lacksFiles says that a queue was imported from no majority of the registrars' files. isShort says that the size
-	// limit removed entries within the age limit.
+	// accepted is where the registrars last used the tables, and witnesses are the registrars that found no commit
+	// missing after a failover. lacksFiles says that a queue was imported from no majority of the registrars' files.
+	// isShort says that the size limit removed entries within the age limit.
 	err = db.Query(ctx, sql, s.cfg.Age, uuid(identity.UUID{})).Scan(
 		&sum.server, &sum.accepted.origin, &sum.accepted.server, &sum.accepted.timeline, &sum.revision,
 		&realm, &sum.cluster, &sum.witnesses, &sum.stamp, &sum.lacksFiles,
@@ -240,6 +240,7 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 	if err := sum.locate(ctx, db); err != nil {
 		return sum, err
 	}
+	// The tables also count as this cluster's if one of its registrars, including this one, leads their queue.
 	return sum, m.admit(time.Now(), &sum, union(s.cfg.Others(), []identity.UUID{s.cfg.ID}))
 }
 

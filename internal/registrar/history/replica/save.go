@@ -96,6 +96,7 @@ func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 		n.Last, n.firstUnsaved = n.Applied, n.Applied+1
 		// The next save must be a full one, because replaying the saved log would not lead to this state.
 		n.logOnlyUntil = time.Time{}
+		// Wake those who wait for entries to be applied.
 		n.progress.send()
 		mustSave = true
 	}
@@ -131,15 +132,15 @@ func (n *node) keepSaving() {
 		case <-n.idle.C:
 			err = n.save(true)
 		case <-n.life.Done():
-			_ = n.save(true) // After a failure, the next node applies the entries again.
+			_ = n.save(true) // After a failure, the entries are applied again at the next start.
 			return
 		}
 	}
 }
 
 // save writes what Raft needs on disk in one transaction, and only then sends the responses that depend on it. Under
-// load it writes just the log, and lets applied entries gather for saveAfter or up to maxUnsaved bytes, so that they
-// share pages. With isIdle, applied entries are written even if Raft needs nothing. A failure stops n.
+// load it writes just the log, and lets applied entries gather for saveAfter or up to maxUnsaved bytes, so that fewer
+// disk pages are written. With isIdle, applied entries are written even if Raft needs nothing. A failure stops n.
 func (n *node) save(isIdle bool) error {
 	n.mu.Lock()
 	l := store.Log{File: n.file, LogState: n.LogState}
@@ -156,7 +157,7 @@ func (n *node) save(isIdle bool) error {
 	}
 	responses := n.responses
 	n.responses, n.firstUnsaved = nil, n.Last+1
-	// While isSaving is set, an election does not time out.
+	// While isSaving is set, an election does not time out, because votes may be waiting for a slow disk.
 	n.mustSave, n.isSaving = false, isNeeded
 	n.mu.Unlock()
 	if isNeeded {

@@ -94,14 +94,15 @@ func (s *Store) Serve() error {
 // closeTimeout is how long Close waits for the other registrars.
 const closeTimeout = time.Second
 
-// Close writes what waits, lets another member lead, and closes the file. Leader terms must be closed before.
+// Close writes what waits, lets another member lead, and closes the file. The caller must first close every term that
+// [Store.Lead] returned.
 func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
 	// Await with no new entries flushes those that wait, which needs a leader. Errors are ignored, because nodes repeat
 	// the reports that were not confirmed.
 	if n := s.runningNode(); n != nil && n.state().leader != 0 {
-		_ = s.records.Await(ctx, nil) // Nodes repeat what was not confirmed.
+		_ = s.records.Await(ctx, nil)
 		_ = s.events.Await(ctx, nil)
 		n.handOver(ctx)
 	}
@@ -112,7 +113,8 @@ func (s *Store) Close() error {
 	s.running.Wait()
 	s.node.Load().close()
 	s.link.wait()
-	// No other registrar has the entries that are left in the outboxes, so they go straight to the file.
+	// If no other registrar shares the history, entries may bypass the Raft log. Those that are still uncommitted then
+	// go straight to the file, so that they are not lost.
 	if s.isAlone() {
 		s.file.Put(append(s.records.Entries(), s.events.Entries()...))
 	}

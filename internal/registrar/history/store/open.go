@@ -41,6 +41,7 @@ func (s *Store) NodesWithCancels() map[identity.UUID]bool { return s.nodesOf(byC
 // in memory. It skips from node to node without reading all rows.
 func (s *Store) nodesOf(kind string) map[identity.UUID]bool {
 	nodes := make(map[identity.UUID]bool)
+	// The keyword of an entry is the kind followed by the node's id, or empty if the entry is in neither index.
 	for _, e := range s.unwritten() {
 		if node, ok := bytes.CutPrefix([]byte(e.nodeKeyword()), []byte(kind)); ok {
 			nodes[identity.UUID(node)] = true

@@ -71,7 +71,8 @@ func (s *Store) readFile(id identity.UUID, read func(*txn)) error {
 }
 
 // Lookup returns the entry for each id, or nil, including changes that are not on disk yet. Only with whole do runs
-// have their bodies: arguments, result and output. Lookup fails if the store's file no longer has the id file.
+// have their bodies: arguments, result and output. Lookup fails if the history file with the id file was replaced after
+// damage.
 func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*Entry, error) {
 	found := make([]*Entry, len(ids))
 	// Read memory first, so that an entry which is written meanwhile is not missed.
@@ -95,10 +96,12 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*
 const idsPerPage = 1024
 
 // Unsettled calls yield for each unfinished run, without its arguments and output, and for each note that the queue
-// still needs. Notes are what the queue stores besides runs, such as schedules. file is the id of the file that the
-// caller expects, and Unsettled fails if that was replaced. No transaction is open while yield runs.
+// still needs. Notes are what the queue stores besides runs, such as schedules. A damaged history file is replaced by
+// one with a new id, so Unsettled fails unless the current one has the id file. No transaction is open while yield
+// runs.
 func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*Entry)) error {
 	err := s.walk(file, []keyword{hashedKeyword(byState, journal.RunQueued), hashedKeyword(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
+		// false leaves out the arguments and the output.
 		entries, err := s.Lookup(file, ids, false)
 		for _, e := range entries {
 			// The ids are only candidates, and a run may have ended meanwhile.
@@ -167,8 +170,9 @@ func (s *Store) mayHave(states string, matches func(*Entry) bool) bool {
 	return isLogged || isFound || isUnread
 }
 
-// each calls yield for each entry indexed under a keyword, including its body, and for all unwritten entries, which
-// yield must filter. It reads one at a time, because entries may be large. file is the id of the expected file.
+// each calls yield for each entry indexed under a keyword, with the arguments and output of runs. It also passes all
+// entries that still wait in memory, which yield must filter. It reads one at a time, because entries may be large. It
+// fails if the history file with the id file was replaced after damage.
 func (s *Store) each(ctx context.Context, file identity.UUID, of keyword, yield func(*Entry) error) error {
 	return s.walk(file, []keyword{of}, func(ids []identity.UUID) error {
 		for one := range slices.Chunk(ids, 1) {
@@ -185,8 +189,9 @@ func (s *Store) each(ctx context.Context, file identity.UUID, of keyword, yield 
 	})
 }
 
-// walk calls visit with the ids indexed under any of the keywords, in ascending order and a page at a time. Unwritten
-// entries are not indexed, so their ids come last, whatever their keywords. file is the id of the expected file.
+// walk calls visit with the ids indexed under any of the keywords, in ascending order and a page at a time. Entries
+// that still wait in memory are not indexed, so their ids come last, whatever their keywords. walk fails if the history
+// file with the id file was replaced after damage.
 func (s *Store) walk(file identity.UUID, keywords []keyword, visit func([]identity.UUID) error) error {
 	unwritten := s.unwritten()
 	var from, last identity.UUID
@@ -224,7 +229,8 @@ func (t *txn) idsOf(of keyword, first, last identity.UUID) (ids []identity.UUID)
 	for k, _ := c.Seek(indexRow(of, first)); k != nil && bytes.Compare(k, end) <= 0 && len(ids) < idsPerPage; k, _ = c.Next() {
 		ids = append(ids, identity.UUID(k[len(of):]))
 	}
-	// The count of reads decides when mapped pages are released. Adjacent rows share pages, so 16 count as one.
+	// The file is memory-mapped, and its pages are released after a number of reads to limit memory use. Adjacent rows
+	// share pages, so 16 count as one.
 	t.reads += len(ids) / 16
 	return ids
 }

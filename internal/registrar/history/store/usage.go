@@ -33,8 +33,8 @@ func ownerOf(name string) owner {
 	return owner([]byte(hashedKeyword("", name)))
 }
 
-// owner returns the hashed owner whose usage includes e. Events of ends that nobody asked for, such as that of an idle
-// entity, share the zero owner, so that they can be evicted first.
+// owner returns the hashed owner whose usage includes e. Events of ends that nobody asked for, such as that of an actor
+// that stopped for being idle, share the zero owner, so that they can be evicted first.
 func (e *Entry) owner() owner {
 	if e.Event != nil && e.Event.IsRoutineEnd() {
 		return owner{}
@@ -69,9 +69,10 @@ func (e *Entry) IsPinned() bool {
 	return e.IsOpen() || e.isPending()
 }
 
-// HasKey reports whether e keeps work from running twice, and so must last for KeyAge. That applies to a run with an
-// idempotency key, a reservation of such a key (Claim) that was not given up, and a cancel that no longer awaits
-// delivery. A cancel that still awaits delivery is never removed, and needs no such protection.
+// HasKey reports whether e must be kept for KeyAge, the lifetime of an idempotency key, even if the file is full. That
+// applies to a run with such a key, and to a reservation of a key (Claim) that was not given up. A cancel that no
+// longer awaits delivery (Released) is kept equally long. One that still does is never removed, and needs no such
+// protection.
 func (e *Entry) HasKey() bool {
 	switch {
 	case e.Record != nil:
@@ -82,7 +83,8 @@ func (e *Entry) HasKey() bool {
 	return e.Cancel != nil && e.Released
 }
 
-// classOf returns the eviction class of e, which last changed at stamp. The body of a run has a class of its own.
+// classOf returns the class of e, which decides how early e is evicted from a full file. stamp is when e last changed.
+// The result does not apply to a run's arguments and output, which are evicted separately.
 func (s *state) classOf(e *Entry, stamp moment) class {
 	switch {
 	// An idempotency key protects its entry until the key expires.
@@ -98,8 +100,8 @@ func (s *state) classOf(e *Entry, stamp moment) class {
 	return plain
 }
 
-// bodyClass returns the eviction class of a run's body. An open run has the stamp neverAges, and its body holds its
-// arguments. The body of an ended run also holds its output.
+// bodyClass returns the eviction priority of a run's bulky data: its arguments and, once it has ended, its output.
+// stamp is when the run last changed, or neverAges while it is unfinished.
 func bodyClass(stamp moment) class {
 	if stamp == neverAges {
 		return openArgs
@@ -122,8 +124,8 @@ func (s slot) key() []byte {
 	return append(binary.BigEndian.AppendUint64(key, uint64(s.stamp)), s.id[:]...)
 }
 
-// slotOf decodes a key of the eviction index: 6 bytes of owner, 1 of class, 8 of stamp, and the id. It panics with a
-// [*brokenError] if the key is malformed.
+// slotOf decodes a key of the eviction index: 6 bytes of owner, 1 of eviction priority (class), 8 for the time of the
+// entry's last change, and the entry's id. It panics with a [*brokenError] if the key is malformed.
 func slotOf(key []byte) slot {
 	if len(key) != slotSize || class(key[6]) >= classes {
 		panicDamaged("a slot has the key %x", key)
@@ -140,7 +142,8 @@ type usage struct {
 }
 
 // usageOf decodes the usage of an owner from a list of varints. Missing or negative numbers read as zero. The list has
-// the bytes in each eviction class, and then the times of the newest evicted entry and body.
+// the bytes at each eviction priority, and then two times: that of the newest evicted entry, and that of the newest run
+// that was stripped of its arguments and output.
 func usageOf(of owner, value []byte) usage {
 	u := usage{owner: of}
 	next := func() int64 {
@@ -174,8 +177,9 @@ func (u *usage) isEmpty(expired moment) bool {
 	return u.bytes == [classes]int64{} && max(u.evicted, u.stripped) <= expired
 }
 
-// setUsage stores the usage of an owner as varints: the bytes in each class, and the times of the newest evicted entry
-// and body. It deletes the row if the owner uses no bytes, and all that was evicted would have expired by now.
+// setUsage stores the usage of an owner as varints: the bytes at each eviction priority, the time of the newest evicted
+// entry, and that of the newest run that was stripped of its arguments and output. It deletes the row if the owner uses
+// no bytes, and all that was evicted would have expired by now.
 func (t *txn) setUsage(u usage) error {
 	if u.isEmpty(t.state.Expired) {
 		return t.Bucket(bucketUsage).Delete(u.owner[:])
@@ -197,7 +201,7 @@ func bytesBelowClass(all [classes]int64, end class) (n int64) {
 }
 
 // setSlot sets the size in the row s of the eviction index, and adjusts the usage of the owner and the file by the
-// difference. A size of zero removes the row.
+// difference. A size of zero removes the row. Usage is summed for each eviction priority (class).
 func (t *txn) setSlot(s slot, size int) (err error) {
 	b, key := t.denseBucket(bucketSlots), s.key()
 	old := b.Get(key)
@@ -226,12 +230,13 @@ func (t *txn) setSlot(s slot, size int) (err error) {
 // overhead is roughly how many bytes an entry takes in the indexes and in pages that are not full.
 const overhead = 512
 
-// addToUsage adds an entry to the eviction index and to its owner's usage. The body of a run gets a row of its own,
-// because it is evicted earlier.
+// addToUsage adds an entry to the eviction index and to its owner's usage. The body of a run (its arguments, result and
+// output) gets a row of its own, because it is evicted earlier.
 func (t *txn) addToUsage(e *item) error {
 	s := slot{e.owner(), t.state.classOf(e.Entry, e.stamp), e.stamp, e.ID()}
-	// An entry with an idempotency key is in the class keyed, which is safe from eviction, until the key expires. It is
-	// then plain, and the size zero deletes any row that it still has as keyed.
+	// An entry with an idempotency key is in the class keyed, which is safe from eviction, until the key expires. It
+	// then moves to the class of ordinary entries (plain), and the size zero deletes any row that it still has as
+	// keyed.
 	if s.class == plain && e.HasKey() {
 		if err := t.setSlot(slot{s.owner, keyed, s.stamp, s.id}, 0); err != nil {
 			return err
@@ -245,8 +250,9 @@ func (t *txn) addToUsage(e *item) error {
 	return t.setSlot(s, len(t.Bucket(bucketBodies).Get(s.id[:])))
 }
 
-// removeFromUsage removes an entry from the eviction index and from its owner's usage, by setting its size to zero in
-// each class in which it may have a row.
+// removeFromUsage removes e from the eviction index and from the bytes that its owner uses. The index is keyed by
+// owner, eviction priority (class), time of the last change (stamp) and id. An entry may have rows in several classes,
+// and a size of zero deletes each.
 func (t *txn) removeFromUsage(e *item) error {
 	s := slot{owner: e.owner(), stamp: e.stamp, id: e.ID()}
 	for _, s.class = range e.classes(&t.state) {
@@ -271,8 +277,8 @@ func (e *item) classes(s *state) []class {
 	return all
 }
 
-// oldestSlot returns the oldest row of the eviction index for an owner and a class, if any. Keys sort by owner, class
-// and time.
+// oldestSlot returns the oldest row of the eviction index for an owner and an eviction priority (class), if any. Keys
+// sort by owner, class and time.
 func (t *txn) oldestSlot(of owner, c class) (slot, bool) {
 	prefix := append(of[:], byte(c))
 	if k, _ := t.Bucket(bucketSlots).Cursor().Seek(prefix); bytes.HasPrefix(k, prefix) {
