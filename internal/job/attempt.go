@@ -242,7 +242,8 @@ func (r *runner) serveProgram(ctx, reading context.Context, program *programStre
 // sending. reading outlasts a cancel, so that the last output arrives.
 func (r *runner) serve(ctx, reading context.Context, s *Stream) error {
 	r.hasStarted = true
-	// A job that waits for this work could let it use the job's own worker. That is no longer needed.
+	// If the caller is itself a job, its pool may provide a worker for this work to avoid a deadlock. Record that the
+	// work has one now.
 	r.wait.Begun()
 	// Other goroutines use j.started to await the end and to read the last output. r.job is nil if the caller chose the
 	// actor itself.

@@ -87,7 +87,8 @@ func (s *Spec) Wanted() string {
 	return s.Endpoint
 }
 
-// Size returns how many bytes the argument has, or the arguments of the program.
+// Size returns the number of bytes in the argument, plus those in a program's arguments, environment and working
+// directory.
 func (s *Spec) Size() int {
 	size := len(s.Arg)
 	if s.Program == nil {

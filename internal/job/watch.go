@@ -73,7 +73,8 @@ func whyUnwatched(err error) string {
 	return err.Error()
 }
 
-// outputOf returns the last output of the job that has failed with err, as its pool has reported it.
+// outputOf returns the last output of the job that has failed with err, as its pool has reported it. It returns nil if
+// there is none. err is not unwrapped, because a wrapped error has the output of other work.
 func outputOf(err error) []byte {
 	var text string
 	switch e := err.(type) { //nolint:errorlint // A wrapped one belongs to other work.

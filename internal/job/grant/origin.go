@@ -38,7 +38,7 @@ func (o Origin) Attach(ctx context.Context) context.Context { return work.WithOr
 // only then is its id included. The text is stored, so the format must not change.
 func (o Origin) text() string {
 	var flags byte
-	// Such a token counts only while it has a name.
+	// Such a token is valid only while the file of tokens lists a name for it.
 	if o.NeedsLabel {
 		flags |= flagLabel
 	}

@@ -234,7 +234,8 @@ func Merge(active *journal.RunList, found work.List, limit int) List {
 	return list
 }
 
-// ofRun converts a run to a list entry. A waiting run shows why it waits, and any other run shows its node.
+// ofRun converts a run to a list entry. A waiting run shows why it waits, and any other run shows its node. Lists give
+// all times in UTC.
 func ofRun(r *journal.Run) ActiveJob {
 	j := ActiveJob{
 		ID: r.ID, Kind: KindRun, State: r.State, Actor: r.Actor.Name, Endpoint: r.Endpoint, By: r.By, Since: r.Since.UTC(),
@@ -249,8 +250,9 @@ func ofRun(r *journal.Run) ActiveJob {
 	return j
 }
 
-// ofItem converts work that a node reports to a list entry. Work that an actor started is listed under the id of its
-// context, because the id of the actor would cancel all of that actor's work.
+// ofItem converts work that a node reports to a list entry. A job is normally listed under the id of its caller
+// (Opener), which is new for each job. Work that an actor started is listed under the id of the call (Context), because
+// canceling the actor's id would cancel all of its work. Lists give all times in UTC.
 func ofItem(i *work.Item) ActiveJob {
 	j := ActiveJob{
 		ID: i.Context, Kind: KindJob, State: Running, Actor: i.Actor.Name, Endpoint: i.Endpoint, Node: i.Actor.Node.Name,

@@ -62,6 +62,7 @@ func (p *Pool) addLoan(j *job, l lend.Loan) {
 	// most end by themselves, and many at once would overload the host.
 	loan.IsStream = cfg.Protocol != Lines && slices.Contains(cfg.serves, worker.Declared{Name: l.Work.Endpoint, Streams: true})
 	for id, other := range p.jobs {
+		// known.ID identifies the job in this pool, and known.Caller the request or run that it carries out.
 		switch known := &other.grant.Waiter.Job; {
 		case known.ID == l.Lender.ID:
 			loan.Lender = id

@@ -89,8 +89,8 @@ func (p *Pool) config() *settings { return p.cfg.Load() }
 func (p *Pool) KeepsHistory() bool { return p.config().KeepsHistory() }
 
 // Close fails all waiting jobs, cancels all running ones, stops all workers at the same time, and returns when none of
-// their processes is left. That takes at most the timeouts of the [Ladder] together. When ctx is done, all processes
-// are killed at once. Close may be called twice; both calls wait.
+// their processes is left. That takes at most the sum of the timeouts in the [Ladder], the steps from a request to
+// cancel up to SIGKILL. When ctx is done, all processes are killed at once. Close may be called twice; both calls wait.
 func (p *Pool) Close(ctx context.Context) error {
 	defer context.AfterFunc(ctx, p.killAll)()
 	p.endWorkers()

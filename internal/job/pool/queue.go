@@ -170,6 +170,7 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 // when the caller leaves or its job arrives.
 func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskReply, cluster.None, spread.AskReply], a spread.Ask) (cluster.None, error) {
 	p := e.pool
+	// j holds the caller's place in the queue, and is signaled when a worker is free for it.
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
 		p.mu.Lock()
 		p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: c.Peer().UUID}, Ask: a})

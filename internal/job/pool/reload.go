@@ -198,8 +198,9 @@ func (p *Pool) decide(commit bool) {
 	if old := p.cfg.Swap(s); old != s {
 		old.release()
 	}
-	// The entrance has the endpoints of the pool's actor, which cannot change. A new one is needed at the start, and if
-	// s has other endpoints or needs more time for cancels.
+	// The entrance is the set of endpoints through which callers reach the pool, and it cannot change. A new one is
+	// needed at the start, and if s has other endpoints or needs more time for cancels. The reload returns the old one
+	// (s.replaced), for its caller to drain.
 	if p.entrance == nil || !p.entrance.fits(s) {
 		s.replaced, p.entrance = p.entrance, newEntrance(p, s)
 	}

@@ -24,7 +24,8 @@ func (v View) Cursor(last uint64, newestFirst iter.Seq[Block]) Cursor {
 	if v.OnlyEnd {
 		c.At = c.To - 1 // No frame has such a number, so the reader waits for the end.
 	} else if v.Tail != nil {
-		// Tail asks for the last lines, which begin skip bytes into a frame. It never moves the reader backward.
+		// Tail asks for the last lines, which begin skip bytes into the frame with the number c.partial. It never moves
+		// the reader backward.
 		if after, skip := tail(newestFirst, last, *v.Tail); after >= c.At {
 			c.At = after
 			c.partial = after + 1

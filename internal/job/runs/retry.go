@@ -138,7 +138,8 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 // a run that certainly had none can be repeated as it was.
 func (o *options) missingInput(record *journal.RunRecord) string {
 	run := &record.Run
-	// Only the report of the end says whether an endpoint was sent anything.
+	// Only the report of the end says whether an endpoint was sent anything. A Partial record lacks that report from
+	// the node, and so does a run that was lost after it may have begun.
 	isUnreported := record.Partial || run.State == journal.RunLost && !HasNeverBegun(run)
 	switch {
 	case o.NoInput:

@@ -248,10 +248,10 @@ func (s *loanCapacity) use(lender uint64, depth int) {
 // countLoanCapacity counts what loans use now, and the room that is left for others. A loan runs work in place of its
 // lender, the job that waits for that work. It uses a spare ordinary worker or a further (extra) one.
 //
-// A lender normally has one loan at a time, which s.use records. takesSeat exempts loans in ordinary workers unless
-// owners have a limit, and a stream stops counting at turnEnd. With a limit per owner, ordinary workers are spare only
-// if the pool may have no further ones. A granted loan without a worker (PerJob) counts as the process that it will
-// start.
+// A lender normally has one loan at a time, which s.use records. A stream stops counting at turnEnd, so that its lender
+// can make other calls. A loan in an ordinary worker adds no load beyond the pool's size, so it counts (takesSeat) only
+// if the pool limits the workers per owner. With such a limit, ordinary workers are spare only if the pool may have no
+// further ones. A granted loan without a worker (PerJob) counts as the process that it will start.
 func (m *Machine) countLoanCapacity() loanCapacity {
 	s := loanCapacity{lenders: map[uint64]bool{}}
 	// Policy.Workers is the limit per owner, or 0. Under a limit, free workers are kept for the other owners.
@@ -294,18 +294,19 @@ func (m *Machine) takesSeat(w *worker) bool {
 	return w == nil || w.gen.isFurther || m.current.Policy.Workers > 0
 }
 
-// provideWorker finds a worker for the loan l, and deducts it from s. It returns false if l must wait for a job to end.
-// In order, it tries a spare ordinary worker, a further worker with room, one that is starting, and a new one. If none
-// may start, a stopping worker still promises room.
+// provideWorker finds a worker for the loan l, which is a request to run work in place of the job that waits for it,
+// the lender. It deducts the worker from s, and returns false if l must wait for a job to end. In order, it tries a
+// spare ordinary worker, an extra (further) worker with room, one that is starting, and a new one. If none may start, a
+// stopping worker still promises room.
 //
-// Unless the loan is urgent, each lender gets one further worker at a time, and the second half of them is only for the
-// deepest loan. Otherwise all trees of calls could grow to the limit, and none could finish.
+// Unless the loan breaks a deadlock (IsUrgent), each lender gets one further worker at a time, and the second half of
+// them is only for the most deeply nested call. Otherwise all trees of calls could grow to the limit, and none could
+// finish.
 func (m *Machine) provideWorker(l *loan, s *loanCapacity) bool {
-	// A loan runs work in place of its lender, the job that waits for that work, and its depth is how deeply the call
-	// is nested. Further workers are extra ones for loans. An urgent loan breaks a deadlock. s.use records in s.lenders
-	// that a job has lent its seat, which is its right to run.
+	// s.use records in s.lenders that a job has lent its seat, which is its right to run.
 	g := m.current
-	// With a limit per owner, a job lends its seat only once at a time, unless that would leave a deadlock.
+	// If each owner may use only so many workers (Policy.Workers), a job lends its seat only once at a time, unless
+	// that would leave a deadlock.
 	mayUseSpare := g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]
 	if s.spare > 0 && mayUseSpare {
 		s.spare--
@@ -376,6 +377,7 @@ func (m *Machine) startFurther(id uint64) *worker {
 	for slices.ContainsFunc(m.workers, func(w *worker) bool { return w.gen.firstSlot+w.slot == g.firstSlot }) {
 		g.firstSlot++
 	}
+	// The 0 is the index of the only slot in g.
 	m.start(g, 0, id)
 	return m.workers[len(m.workers)-1]
 }

@@ -120,10 +120,11 @@ func (m *Manager) decide(id identity.UUID, isRetried bool) {
 		return
 	}
 	r.isRetried = true
-	// The first attempt may have the number 0 or 1.
+	// Attempts count from 1, and 0 also stands for the first.
 	r.Run.Attempt = max(r.Run.Attempt, 1) + 1
 	r.Run.State, r.Run.Begun = journal.RunQueued, time.Time{}
 	r.Run.Progress = nil
+	// Clear the run's node, and wake the readers so that they see it queued again.
 	r.leaveNode()
 	delete(m.all, id)
 	m.keepIn(&m.retried, r)

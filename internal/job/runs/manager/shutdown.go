@@ -35,7 +35,8 @@ func (m *Manager) Drain(ctx context.Context) error {
 	if err != nil && !errors.As(err, new(*cluster.EndError)) {
 		return err
 	}
-	// Wait for the dispatcher to confirm all ends and returns, because a run that is not returned counts as lost.
+	// Wait for the dispatcher to confirm the runs that ended, and the unstarted ones that this node gave back to the
+	// queue. They would otherwise count as lost.
 	returning, stop := context.WithTimeout(ctx, keepUnread)
 	defer stop()
 	m.await(returning, m.consumer.isDone)
@@ -85,9 +86,9 @@ func (m *Manager) Stop(why error) {
 	m.Leave(context.Background())
 }
 
-// CancelAll cancels all runs in the name of the node, with why as the cause, and refuses new ones. Runs get their end
-// at once, unless that end could let other work begin too early. CancelAll then waits briefly, so that readers learn
-// why their runs ended.
+// CancelAll cancels all runs in the name of the node, with why as the cause, and refuses new ones. Runs are reported as
+// ended at once, unless that could let a retry or a waiting run start while their work is still stopping. CancelAll
+// then waits briefly, so that readers learn why their runs ended.
 func (m *Manager) CancelAll(why error) {
 	why = m.canceledByNode(why)
 	m.mu.Lock()
@@ -110,8 +111,9 @@ func (m *Manager) CancelAll(why error) {
 	m.await(leaving, func() bool { return m.readers == 0 })
 }
 
-// holdsUpOthers reports whether the end of r may let another run or attempt begin. Only the dispatcher knows which runs
-// wait for it, so that is assumed for all work of a pool. The manager's lock is held.
+// holdsUpOthers reports whether the end of r may let another run or attempt begin. Any queued run may be set to start
+// after r, which only the dispatcher knows. So the result is true for every unfinished run from the queue in a local
+// pool of processes. The manager's lock is held.
 func (r *run) holdsUpOthers() bool {
 	// Only an open run from the queue can hold up others.
 	if r.state.isFinal() || r.assignment == nil {
@@ -164,6 +166,7 @@ func (m *Manager) Leave(ctx context.Context) {
 	flushing, stop := work.Transfers(m.node.Journal()).WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()
 	m.await(flushing, m.consumer.isDone)
+	// Stop talking to the dispatcher, which has confirmed all ends or is out of time.
 	m.stopExchanges()
 	_ = m.node.Journal().AwaitReports(flushing) // The node must stop even without registrars.
 }
@@ -181,8 +184,9 @@ func (m *Manager) Wait() {
 	}
 }
 
-// CloseNotes closes the file in the state directory from which the next instance of the node delivers unstored ends. It
-// is called once, after [Manager.Wait]. haveEnded says that all processes of the node's pools are gone.
+// CloseNotes closes the file in the state directory that records this node's runs, so that after a restart the node can
+// report the outcomes that the registrars have not stored. It is called once, after [Manager.Wait]. haveEnded says that
+// all processes of the node's pools are gone; otherwise the next start must kill them.
 func (m *Manager) CloseNotes(haveEnded bool) error {
 	// Settled means that each run assigned to this node began or was returned. Otherwise the file must stay.
 	m.mu.Lock()

@@ -46,11 +46,11 @@ func (m *Manager) resetUnattended(r *run) {
 }
 
 // countDown cancels r, and forbids its retry, when it was without a reader for too long, unless ctx is done first. It
-// checks regularly whether the client could attach at all, so that an outage does not count against the run. ctx is
-// checked again under the lock, because a reader may just have arrived.
+// checks regularly whether the client could attach at all, so that time without a dispatcher or the client's gateway
+// does not count against the run. ctx is checked again under the lock, because a reader may just have arrived.
 func (m *Manager) countDown(ctx context.Context, r *run, client clientState) {
-	// The dispatcher may have promised the client more time to get here. isCut adds time after a lost link to its
-	// gateway.
+	// If the run comes from the queue, the client may have been promised more time to attach to this node. It also gets
+	// more if this node lost the link to the gateway through which the client connects (isCut).
 	clock := unattended.Start(max(r.unattended, client.promised), client.isCut)
 	for clock.Left() > 0 {
 		begun := time.Now()
