@@ -24,6 +24,7 @@ func canceledBy(c *journal.KeptCancel) ending {
 // whatever waited for the run.
 func (s *queueState) end(e *store.Entry, how ending) {
 	s.dequeue(e)
+	// A large request is stored apart from the entry, in parts.
 	s.parts.release(e.Waiting.Parts)
 	// Change a copy with the next version, which supersedes the stored entry.
 	e = revise(e, 1)
@@ -56,8 +57,8 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 	}})
 }
 
-// cancel cancels the runs that c selects, as far as they have not begun. One run is canceled in this round. The cancel of
-// a batch or an owner may take several rounds.
+// cancel cancels the runs that c selects, as far as they have not begun. One run is canceled in the next commit. The
+// cancel of a batch or an owner may take several commits.
 func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	switch e := s.round.runAt(c.Run); {
 	case c.Run == identity.UUID{} && c.Batch == identity.UUID{} && c.Owner == "":
@@ -75,9 +76,9 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 	}
 }
 
-// cancelMany starts the cancel of a batch or an owner, unless c is a repeat. It stores the cancel, so that jobs which
-// have not heard of it yet cannot start further runs. The runs that have not begun may be too many for one commit, so
-// s.bulk cancels them in portions.
+// cancelMany starts the cancel of a batch or an owner, or just accepts c with the zero Answer if it is a repeat. It
+// stores the cancel, so that jobs which have not heard of it yet cannot start further runs. The runs that have not
+// begun may be too many for one commit, so s.bulk cancels them in portions.
 func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 	if s.bulk.find(c.ID) != nil {
 		return queue.Answer{}
@@ -92,7 +93,8 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 			ids = append(ids, id)
 		}
 	}
-	// The argument false says that this is not the cancel of a tree.
+	// Store the cancel with the runs that must start no others. false says that onNodes lists the selected runs
+	// themselves, and not the roots of a tree of runs to cancel.
 	s.markers.add(c, false, onNodes)
 	// So far, ids has the runs that are assigned but not started. Their nodes may not have received them yet.
 	onTheirWay := len(ids)
@@ -115,6 +117,7 @@ func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 		s.end(e, canceledBy(c))
 		return true
 	case e.Waiting.Cancel == nil:
+		// Change a copy whose version supersedes the stored entry, but stays below that of the node's reports.
 		e = revise(e, queue.CancelVersionStep)
 		e.Waiting.Cancel = cancelFor(e.ID(), c)
 		s.round.write(e)
@@ -129,8 +132,8 @@ func cancelFor(run identity.UUID, c *journal.KeptCancel) *journal.KeptCancel {
 	return &journal.KeptCancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
 }
 
-// stopRun cancels the run e in any state: a waiting run ends, and the node of an assigned run gets the cancel after
-// this round. A run that started without the queue is tracked first, so that its node can be reached.
+// stopRun cancels the run e in any state: a waiting run ends, and the node of an assigned run gets the cancel after the
+// next commit. A run that started without the queue is tracked first, so that its node can be reached.
 func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 	s.discover(e)
 	s.cancelOne(e, c)

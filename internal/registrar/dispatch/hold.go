@@ -10,16 +10,17 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// release lifts the hold of the selected runs. Runs restored from a backup are on hold, because they may have run
-// already. A single run is released at once, if it matches the rest of the selection and no cancel took it out of the
-// dispatch order. Any other selection starts a bulk change, unless an earlier copy of the request did.
+// release lets the selected runs start. Queued runs from a backup (Held) need this approval by an operator, because
+// they may have run already. A single run is released at once, if it matches the rest of the selection and no cancel
+// took it out of the dispatch order. Any other selection is released in portions over the next commits, unless an
+// earlier copy of the request already began that.
 func (s *queueState) release(of queue.Selection) queue.Answer {
 	selects := func(k *order.Kind) bool { return k.Held && matches(of, k) }
 	if of.Run == (identity.UUID{}) {
 		if s.bulk.find(of) == nil {
 			s.bulk.start(&bulkChange{ids: s.order.List(selects), key: of, apply: s.releaseOne})
 		}
-		// The round adds the progress of the bulk change to this answer later.
+		// The request is accepted. Its progress is added to this answer later.
 		return queue.Answer{}
 	}
 	e := s.round.runAt(of.Run)

@@ -19,9 +19,9 @@ const (
 	schedulePage    = 64 // How many schedules an answer has.
 )
 
-// answer carries out a request about schedules, and answers with their state. Pending declarations of pools are applied
-// first. A repeated removal is recognized by its request id, and succeeds although the schedule is gone. An error comes
-// from the store, and ends the leader term.
+// answer carries out a request about schedules, and answers with their state. Pools can declare schedules in their
+// code, and pending changes to those are applied first. A repeated removal is recognized by its request id, and
+// succeeds although the schedule is gone. An error comes from the store, and ends the leader term.
 func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
 	// The client may just have started the declaring pool, so the cached list of live actors is dropped.
 	if st.hasNewDeclarations {
@@ -58,9 +58,9 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 	return st.describe(ctx, c)
 }
 
-// put adds a schedule or replaces its settings, and returns a refusal or the zero Answer. isDeclared says that the
-// schedule comes from a pool's code. An existing schedule keeps its pause and its last run. It fires only for times
-// from now on, except that a run which is already due is kept if the timing is unchanged.
+// put adds a schedule or replaces its settings, and returns a refusal, or the zero Answer on success. isDeclared says
+// that the schedule comes from a pool's code. An existing schedule keeps its pause and its last run. It fires only for
+// times from now on, except that a run which is already due is kept if the timing is unchanged.
 func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused queue.Answer) {
 	c := st.all[next.ScheduleKey]
 	if c == nil {
@@ -74,6 +74,7 @@ func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused que
 		return refusal(queue.Invalid, "%v", err)
 	}
 	if !c.isDue(st.round.now) || c.Timing != withDefaults(next.Timing) {
+		// Mark the times up to now as used, so that no run is made up for them.
 		c.Past = c.Past.Start(st.round.now)
 	}
 	// An expression that release 0.5.0 stored may now match other days, and shows a warning until DaysAccepted is set.
@@ -93,8 +94,8 @@ func withDefaults(t queue.Timing) queue.Timing {
 	return queue.Timing{Cron: t.Cron, Timezone: cmp.Or(t.Timezone, "UTC"), Overlap: cmp.Or(t.Overlap, cron.Skip)}
 }
 
-// checkRoom returns a refusal if the cluster or owner is at its limit of schedules. The last eighth of the cluster's
-// limit is reserved for schedules that pools declare in code.
+// checkRoom returns a refusal if the cluster or owner is at its limit of schedules, and the zero Answer if one more
+// fits. The last eighth of the cluster's limit is reserved for schedules that pools declare in code.
 func (st *scheduleTable) checkRoom(owner string, isDeclared bool) (refused queue.Answer) {
 	if n := len(st.all); n >= maxSchedules || !isDeclared && n >= maxSchedules-maxSchedules/8 {
 		return refusal(queue.Full, "the cluster has %d schedules, which is the limit; remove some", n)
@@ -111,9 +112,9 @@ func (st *scheduleTable) checkRoom(owner string, isDeclared bool) (refused queue
 	return refused
 }
 
-// runNow queues a run of c outside of its ticks. If the previous run is still waiting, that run serves the purpose,
-// unless the schedule's policy is to replace it. The round must have read id and the previous run. It returns the zero
-// Answer if no new run is needed.
+// runNow queues a run of c with that id, apart from the scheduled times. If the previous run is still waiting, that run
+// serves the purpose, unless the schedule's policy is to replace it. The current transaction (st.round) must have read
+// id and the previous run. If no new run is needed, runNow returns the zero Answer, which means success.
 func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 	if st.round.runAt(id) != nil { // The request is a repeat.
 		return queue.Answer{}
@@ -121,7 +122,7 @@ func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 	if last := st.round.runAt(c.LastRun); last != nil && last.IsWaiting() && c.Overlap != cron.Replace {
 		return queue.Answer{}
 	}
-	// The zero tick marks the run as manual.
+	// The zero scheduled time marks the run as manual.
 	answer := st.queueRun(c, id, time.Time{})
 	if answer.Refusal == 0 {
 		st.save(c)
@@ -129,9 +130,9 @@ func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 	return answer
 }
 
-// change pauses, resumes or removes c. A resumed schedule fires only for times from now on, so the runs missed in the
-// pause are not made up. One that was not paused keeps a run that is due. Resuming also clears the warning that the
-// cron expression matches other days since an upgrade.
+// change pauses, resumes or removes c, and returns a refusal, or the zero Answer on success. A resumed schedule fires
+// only for times from now on, so the runs missed in the pause are not made up. One that was not paused keeps a run that
+// is due. Resuming also clears the warning that the cron expression matches other days since an upgrade.
 //
 // A schedule that a live pool may still declare in its code cannot be removed, because it would come back. The ids of
 // recent removals are kept, so that a repeated request succeeds.
@@ -140,6 +141,7 @@ func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused 
 	case queue.PauseSchedule:
 		st.pause(c, "paused by "+r.By)
 	case queue.ResumeSchedule:
+		// A paused schedule is never due. Start marks the times up to now as used.
 		if !c.isDue(st.round.now) {
 			c.Paused, c.Past = "", c.Past.Start(st.round.now)
 		}

@@ -40,7 +40,7 @@ func newTreeTable(rd *round, ancestry *tree.Index, markers *markerTable) *treeTa
 // owner's run, they are invalid and r becomes a root.
 //
 // setAncestors refuses r if an ancestor was canceled, or if the index of trees is full; its last eighth is reserved for
-// small trees. Otherwise it returns the zero Answer.
+// small trees. Otherwise it accepts r by returning the zero Answer.
 func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 	// Ancestors are listed from the oldest to the parent. They are runs, or calls, which have no records.
 	known := namedAncestors(r)

@@ -97,10 +97,11 @@ type found struct {
 }
 
 // readRuns reads the runs that q selects from the store, along with how far back the store reaches. err reports only a
-// failure to read the runs. f.Incomplete also covers other reasons to distrust the result. c tells which nodes are
-// silent, because their runs match the state unknown.
+// failure to read the runs. f.Incomplete is also set if the store's reach is unknown, or if this registrar has yet to
+// verify that the others use the same database. c tells which nodes are silent, because their runs match the state
+// unknown.
 func (h *History) readRuns(q journal.RunQuery, c nodeSnapshot) (f found, err error) {
-	// A query for a tree also finds the existing runs that its jobs got in place of new ones.
+	// A job that asks to start a run may get an existing one. A query for the job's descendants finds that run too.
 	f.Entries, f.More, err = past{h.entries}.runsWithShared(h.lifetime, q, c)
 	failure := err
 	if err == nil {

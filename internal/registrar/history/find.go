@@ -99,7 +99,7 @@ func (s *search) lookUp() {
 
 // readStore loads the matching runs from the store. After one failure, the store is not tried again, and the answer
 // counts as incomplete. A query by id then falls back on what nodes said, so that running work can be followed and
-// canceled during an outage.
+// canceled while the store is down.
 func (s *search) readStore() {
 	if s.failure == nil {
 		s.found, s.failure = s.readRuns(s.q, s.nodeSnapshot)
@@ -110,7 +110,8 @@ func (s *search) readStore() {
 	// A run may have ended without the store knowing. So a run whose node does not answer keeps its last state, with a
 	// warning that it may be over.
 	s.nodeSnapshot.mayLackEnds = true
-	// A failed read may still return entries. They are combined with the nodes' answers, which lack private data.
+	// A failed read may still return entries. They are combined with the nodes' answers, which lack the runs' arguments
+	// and their summaries.
 	named := make(map[identity.UUID]*store.Entry)
 	for _, e := range s.Entries {
 		named[e.ID()] = e
@@ -208,9 +209,9 @@ func (s *search) refreshFromNodes() (isChanged bool) {
 }
 
 // displayedRun returns the run of e as users should see it. The stored state holds if the run is over, waits in the
-// queue, or is on a node that answers. Otherwise the run is unknown. Shortly after an outage it is only flagged as
-// unconfirmed, because its end may still be on its way to the store. The last cases are for records that release 0.3
-// marked as lost without changing their state.
+// queue, or is on a node that answers. Otherwise the run is unknown. If the store or a registrar was recently out of
+// reach (mayLackEnds), it is only flagged as unconfirmed, because its end may still be on its way to the store. The
+// last cases are for records that release 0.3 marked as lost without changing their state.
 func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	r := e.Record.Run
 	n, isAlive := c.nodes[r.Node]
@@ -270,6 +271,7 @@ func (s *search) result() journal.RunList {
 			r.Kept = true
 		case hasAnswered && !r.IsOver():
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
+			// Start the countdown to declaring the run lost, unless it has begun, and tell the client when it ends.
 			r.SettlesAt = s.forgotten.note(r.ID).UTC().Round(time.Second)
 		default:
 			r.Kept = r.State == journal.RunQueued || r.State == journal.RunRunning
@@ -277,12 +279,14 @@ func (s *search) result() journal.RunList {
 		if !s.q.Private {
 			r.Summary = ""
 		}
-		// Nodes of 0.5.0 take a run without ancestors in a tree for the answer of an older registrar, so it gets the
-		// tree's root as one. This concerns an existing run that a job of the tree got in place of a new one.
+		// A query for the descendants of a run (Tree) also finds existing runs that they got when they asked to start
+		// one. Such a run may have no ancestors, which nodes of 0.5.0 take for the answer of an older registrar. So it
+		// gets the tree's root as one.
 		if r.Ancestors == "" && r.ID != s.q.Tree {
 			r.Ancestors = r.Ancestors.With(s.q.Tree)
 		}
-		// Records of earlier releases may have type tags and the job's input in their summaries.
+		// Users must not see two things that earlier releases left in summaries: the tags for Python types, such as
+		// "$tuple", and the job's standard input.
 		untagSummary(&r)
 		r.HideStdin()
 		list.Runs = append(list.Runs, r)
@@ -316,7 +320,8 @@ func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 			return id, true
 		}
 	}
-	// A run is unconfirmed if its node does not answer shortly after an outage.
+	// A run is unconfirmed if its node does not answer while the store may lack its end, such as just after this
+	// registrar started or was cut off.
 	if i := slices.IndexFunc(runs, func(r journal.Run) bool { return r.Unconfirmed }); i >= 0 {
 		return runs[i].Node, true
 	}
@@ -330,8 +335,8 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 	return record, uncertain.Reason(err)
 }
 
-// ReadRecord returns the record of a run, a failed call or an earlier attempt. If there is none, it returns nil, with
-// an [*uncertain.Error] if the record may exist nevertheless.
+// ReadRecord returns the record of a run, a failed call or an earlier attempt, with its arguments, result and output.
+// If there is none, it returns nil, with an [*uncertain.Error] if the record may exist nevertheless.
 func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	e, err := h.get(id, true /* with bodies */)
 	// A failed read may still return an outdated entry. That is good enough for a finished run.
@@ -360,7 +365,8 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	judged := []journal.Run{h.nodeSnapshot().displayedRun(e)}
 	h.forecast(judged)
 	record.Run = judged[0]
-	// Records of earlier releases may have type tags in the summary, and the job's input.
+	// Users must not see two things that earlier releases left in records: the tags for Python types in the summary of
+	// the arguments, such as "$tuple", and the job's standard input.
 	untagSummary(&record.Run)
 	record.HideStdin()
 	return &record, nil
@@ -400,7 +406,8 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 	for _, e := range entries {
 		if e.Event != nil {
 			event := *e.Event
-			// The encoding of an event omits its node, so the entry carries it.
+			// The encoding of an event omits its node, so the entry carries it. Decoded times may be in the local zone,
+			// and answers give them in UTC.
 			event.Node, event.Time = e.Node, event.Time.UTC()
 			events = append(events, event)
 		}

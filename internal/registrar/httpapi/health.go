@@ -73,8 +73,8 @@ func (s *Server) checks() []check {
 
 // gradedChecks runs the checks whose problems may be mere warnings, and also records their results in status. The
 // history grades its own problem. A problem with the voters is a failure only without a majority, and clock skew is
-// always a warning. Voters are the registrars that grant the names of singletons and entities. Parts that are not
-// configured are skipped.
+// always a warning. Voters are the registrars that decide by majority which node may run an actor of which only one
+// instance may exist. Parts that are not configured are skipped.
 func (s *Server) gradedChecks(status *Status) (checks []check) {
 	if s.cfg.History != nil {
 		history := s.cfg.History.Status()

@@ -192,9 +192,10 @@ type Checkpoint struct {
 }
 
 // Checkpoint returns the elapsed times that the next leader should continue from: how long started runs with a timeout
-// have run, and how long nodes have been silent. It omits times below least, and names at most limit runs and as many
-// nodes. Runs on silent nodes come first, because a node that answers reports a timeout itself. Times inherited from
-// the previous leader and not yet applied (m.earlier) are passed on.
+// have run, and how long nodes have been silent. To keep the checkpoint small, it omits times below least, and names at
+// most limit runs and as many nodes. The next leader counts the omitted times from zero. Runs on silent nodes come
+// first, because a node that answers reports a timeout itself. Times inherited from the previous leader and not yet
+// applied (m.earlier) are passed on.
 func (m *Machine) Checkpoint(least time.Duration, limit int) Checkpoint {
 	p := Checkpoint{make(map[identity.UUID]time.Duration), make(map[identity.UUID]time.Duration), make(map[identity.UUID]int)}
 	for _, wantsSilent := range [...]bool{true, false} {

@@ -115,11 +115,13 @@ func (m *Machine) unblockFirstInGroup(g *group) {
 	switch {
 	case len(g.members) == 0:
 		delete(m.groups, g.key)
+		// An empty group need not be checked for superseded runs.
 		delete(m.replacing, g)
 	// A lane holds similar waiting runs, as either parked or ready to start. remove reports false if the run is ready
 	// already.
 	case g.members[0].lane.parked.remove(g.members[0].id):
 		g.members[0].lane.ready.add(g.members[0].id, false /* isSortedLater */)
+		// Let nodes be offered the run.
 		m.reindexLane(g.members[0].lane)
 	}
 }

@@ -88,7 +88,8 @@ func Open(cfg Config) (_ *Store, err error) {
 	if cfg.Cluster == nil {
 		cfg.Cluster = func() []string { return nil }
 	}
-	// The background goroutines have a pool of their own, so that clients' reads cannot hold them up.
+	// The background goroutines have a pool of their own, so that clients' reads cannot hold them up. planOnce makes
+	// PostgreSQL reuse the plans of their statements.
 	s := &Store{cfg: cfg, background: executor{extraSettings: planOnce}, outbox: outbox.New(maxWaiting), closing: make(chan struct{})}
 	// The stamp numbers the last commit seen before this start. A database with a lower one has lost commits.
 	if err := s.loadStamp(); err != nil {
@@ -105,6 +106,7 @@ func Open(cfg Config) (_ *Store, err error) {
 		s.readers.pool.Close()
 		return nil, err
 	}
+	// These check the database's health, remove old entries, pick up a changed database URL, and flush buffered writes.
 	s.running.Go(s.watch)
 	s.running.Go(s.keepPruning)
 	s.running.Go(s.followURL)

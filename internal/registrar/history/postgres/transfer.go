@@ -60,8 +60,9 @@ var (
 // A Source calls yield for each entry of a history, and describes it. Only a nil error says that these were all.
 type Source func(yield func(*store.Entry) error) (store.Backup, error)
 
-// Restore puts a backup into a database that no registrar uses, and marks its open runs as restored. If the database has
-// entries, it fails unless replace is set. Then kept is the table that has them now. After an error nothing has changed.
+// Restore puts a backup into a database that no registrar uses, and marks its open runs as restored, so that the queued
+// ones, which may have run since, wait for an operator to release them. If the database has entries, it fails unless
+// replace is set. Then kept is the table that has them now. After an error nothing has changed.
 func Restore(ctx context.Context, a *Address, from Source, replace bool) (b store.Backup, kept string, err error) {
 	err = a.transact(ctx, func(tx executor) (err error) {
 		var hasEntries bool
@@ -123,7 +124,8 @@ func (a *Address) transact(ctx context.Context, change func(executor) error) err
 		if err := migrate(ctx, db, commandTimeout); err != nil {
 			return err
 		}
-		// Find the origin, which identifies this database and differs in a copy made from a dump.
+		// Find the origin, which identifies this database and differs in a copy made from a dump. It is saved below if
+		// the tables have none yet, so that registrars can later recognize such a copy.
 		var p location
 		if err := db.Query(ctx, `SELECT `+thisServer).Scan(&p.server); err != nil {
 			return err

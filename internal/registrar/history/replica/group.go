@@ -24,8 +24,8 @@ const (
 // watchGroup polls the registrars and maintains the Raft group, until the store closes. A new group is founded if none
 // can elect a leader, and a majority of the registrars has usable files. That must hold without a break for some time,
 // so that missing registrars can return. Only the registrar with the most up-to-date file (best) founds it. Polls are
-// frequent until all live registrars answer, have a vote, and got their last write into the log (IsServed). A lasting
-// outage is logged every ten minutes.
+// frequent until all live registrars answer, have a vote, and got their last write into the log (IsServed). If writes
+// to the history keep failing, that is logged every ten minutes.
 func (s *Store) watchGroup() {
 	var couldFoundSince time.Time // Since when, or zero.
 	var warned time.Time
@@ -36,6 +36,7 @@ func (s *Store) watchGroup() {
 		change := s.changed.next()
 		v := s.poll()
 		s.view.Store(v)
+		// ok says that a new group is needed and possible, and wait is how long that must hold first.
 		wait, ok := v.founding()
 		if ok && v.best().ID == v.self.ID {
 			couldFoundSince = cmp.Or(couldFoundSince, time.Now())
@@ -101,11 +102,11 @@ func (s *Store) leave() error {
 	return nil
 }
 
-// act takes the next step toward one Raft group of all registrars. It founds a group, joins one, or stops Raft if this
-// history file is a duplicate or an old copy, which must not vote. Within a group, the leader changes the members, and
-// each member fetches what its file lacks. The best-informed member starts the first election, once a majority of the
-// voters answers. A leader proposes a change only after applying an entry of its own term, so that it knows the current
-// members.
+// act takes the next step toward one Raft group of all registrars. It founds a group if the caller has decided so
+// (mayFound), joins one, or stops Raft if this history file is a duplicate or an old copy, which must not vote. Within
+// a group, the leader changes the members, and each member fetches what its file lacks. The best-informed member starts
+// the first election, once a majority of the voters answers. A leader proposes a change only after applying an entry of
+// its own term, so that it knows the current members.
 func (s *Store) act(v *view, mayFound bool) error {
 	// best is the best-informed registrar of the group that all should join: its leader, or else the one that has
 	// applied the most entries. Among groups, a working one with several voters wins. n is nil unless Raft runs here.
@@ -123,7 +124,8 @@ func (s *Store) act(v *view, mayFound bool) error {
 		return nil
 	}
 	n.withRaft(func() {
-		// A leader serves only while it hears this many voters, and no file of a later group awaits its import.
+		// A leader serves only while it hears this many voters, and no registrar has a file from a later group. Such a
+		// file must be imported first, because that group may have run the queued runs.
 		n.votersNeeded, n.isOutdated = v.votersNeeded(), v.isOutdated()
 		if best.ID == v.self.ID && v.canHaveLeader(best.Log.Roster) {
 			n.campaign()
@@ -144,6 +146,7 @@ func (s *Store) act(v *view, mayFound bool) error {
 // join sends the Raft group of leader the entries that it lacks of this history file, and gives the file a new member
 // id. The leader then adds that member.
 func (s *Store) join(v *view, leader hello) error {
+	// Leave the current group first, so that Raft no longer writes to the file.
 	if err := s.leave(); err != nil {
 		return err
 	}

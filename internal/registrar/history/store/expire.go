@@ -64,7 +64,7 @@ func (t *txn) occupant(s slot) (*item, error) {
 }
 
 // isOccupied reports whether s, a row of the eviction index, still describes the entry e, which may be nil. Time, owner
-// and class must match, and a row for a body needs that body to exist.
+// and class must match, and a row for a run's body (its arguments, result and output) needs that body to exist.
 func (t *txn) isOccupied(s slot, e *item) bool {
 	if e == nil || e.stamp != s.stamp || e.owner() != s.owner {
 		return false
@@ -73,10 +73,12 @@ func (t *txn) isOccupied(s slot, e *item) bool {
 	return slices.Contains(e.classes(&t.state), s.class) && (!isBody || t.Bucket(bucketBodies).Get(s.id[:]) != nil)
 }
 
-// vacate frees what the row s of the eviction index stands for, and charges that to b. The row of a body removes only
-// the run's arguments, result and output. An entry whose idempotency key expired merely loses its protection from
-// eviction, unless it served only to reserve that key (Claim). isWhole reports that a whole entry was removed.
+// vacate frees what the row s of the eviction index stands for, and deducts the freed bytes from b, the work that the
+// transaction may still do. The row of a body removes only the run's arguments, result and output. An entry whose
+// idempotency key expired merely loses its protection from eviction, unless it served only to reserve that key (Claim).
+// isWhole reports that a whole entry was removed.
 func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
+	// classes is the number of classes of stored data, so this sum covers all of it.
 	before := bytesBelowClass(t.state.Bytes, classes)
 	defer func() { b.spend(before - bytesBelowClass(t.state.Bytes, classes)) }()
 	e, err := t.occupant(s)
@@ -100,8 +102,8 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 	// Expired is the cutoff, which never moves back.
 	t.state.Expired = max(t.state.Expired, t.state.Clock.ago(age))
 	for _, u := range t.usages() {
-		// These are the classes that age: holders of keys, ordinary entries, routine events, and bodies of finished
-		// runs.
+		// These are the classes that age: holders of keys, ordinary entries, routine events, and the arguments, results
+		// and output of finished runs.
 		for _, c := range [...]class{keyed, plain, routine, output} {
 			// Skip empty classes. But u does not show the entries that just moved from keyed to plain.
 			if u.bytes[c] == 0 && (c != plain || u.bytes[keyed] == 0) {
@@ -112,6 +114,7 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 				// end is exclusive, and a key expires at exactly KeyAge.
 				end = t.state.Clock.Now.minus(KeyAge) + 1
 			}
+			// Each slot is a row of the eviction index, and its stamp is the time from which the item's age counts.
 			for s, ok := t.oldestSlot(u.owner, c); ok && s.stamp < end && !b.isSpent(); s, ok = t.oldestSlot(u.owner, c) {
 				if _, err := t.vacate(s, b); err != nil {
 					return err
@@ -134,9 +137,9 @@ func byWeight(a, b usage) int {
 }
 
 // evict frees about size bytes, within the budget b: of failed calls if isOfCalls is set, and otherwise of other
-// entries. Events of ends that nobody asked for go first, and then the data of whoever uses most, so the owners are
-// reordered after each removal. Unfinished runs stay, and so do entries whose idempotency keys still keep work from
-// running twice.
+// entries. Routine events, such as the stop of an idle actor, go first, and then the data of whoever uses most, so the
+// owners are reordered after each removal. Unfinished runs stay, and so do entries whose idempotency keys still keep
+// work from running twice.
 func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	// The classes below keyed are the removable ones.
 	hasNothing := func(u usage) bool { return bytesBelowClass(u.bytes, keyed) == 0 }
@@ -162,8 +165,8 @@ func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	return nil
 }
 
-// recount recomputes the file's byte totals for the removable classes, which are those below keyed, from the usage of
-// each owner.
+// recount recomputes the file's byte totals for the classes of data that may be evicted, from the usage of each owner.
+// The classes from keyed on are protected from eviction, and keep their totals.
 func (t *txn) recount() {
 	clear(t.state.Bytes[:keyed])
 	for _, u := range t.usages() {
@@ -176,6 +179,7 @@ func (t *txn) recount() {
 // evictOne removes the oldest item of an owner's least valuable class, and returns the new usage. An item is a whole
 // entry, or the body of a run: its arguments, result and output. It records the time of what it removed, so that copies
 // from other registrars do not bring that back. Only the loss of an ordinary entry counts as shortening the history.
+// The removal is deducted from b, the work that the transaction may still do.
 func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	// Classes are numbered from the least valuable. The caller ensures that a removable one has bytes.
 	c := class(slices.IndexFunc(u.bytes[:], func(n int64) bool { return n > 0 }))
@@ -186,7 +190,8 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 		return u, t.setUsage(u)
 	}
 	isWhole, err := t.vacate(s, b)
-	// The body of an open run has a stamp in the far future, because it does not age.
+	// The stamp is the time from which an item's age counts. For the body of an unfinished run, which does not age, it
+	// is in the far future.
 	stamp := min(s.stamp, t.state.Clock.Now)
 	u = t.usage(u.owner)
 	// output is the class of the bodies of finished runs. isWhole says that an entry was removed, and not just its
@@ -203,7 +208,8 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 }
 
 // relieve makes room in a file of an earlier release whose disk is too full to build the index that normal expiry
-// needs. It removes the first entries if they have expired, or else, with mayEvict, their large bodies or themselves.
+// needs. It removes the oldest entries if they have expired. With mayEvict, it also removes unexpired ones, or only
+// their bodies (arguments, result and output) if these are large. b limits the work of the transaction.
 func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 	var ids []identity.UUID
 	c := t.Bucket(bucketEntries).Cursor()

@@ -135,7 +135,7 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 		return f, nil
 	}
 	_ = f.close() // The first error says more.
-	// The file was new. Half written, as on a full disk, it would count as damaged at the next attempt.
+	// The file was empty before, so removing it loses nothing.
 	if info != nil && info.Size() == 0 && !f.temporary {
 		_ = os.Remove(f.path) // Half of a new file, as a full disk leaves it, would count as damaged.
 	}
@@ -323,6 +323,7 @@ func (f *file) run(begin func(func(*bolt.Tx) error) error, do func(*txn) error) 
 // release takes the pages of the file out of the resident memory of the process. They stay in the cache of the system,
 // which drops them when it needs the room. Otherwise the process would seem to grow to the size of the file.
 func (f *file) release() {
+	// Restart the count of reads that triggers the next release.
 	f.reads.Store(0)
 	_ = f.recoverDamage(func() error { // A failure shows at the next read.
 		// The transaction keeps the mapping in place.

@@ -40,8 +40,9 @@ type state struct {
 	LostCommitsAt moment `cbor:"26,keyasint,omitempty"`
 }
 
-// lostCommits returns how many entries of the Raft log were lost to damage. Like other losses, they are reported only
-// for KeyAge, the life of an idempotency key.
+// lostCommits returns how many entries of the Raft log were lost to damage. The count feeds a warning in the store's
+// status. It returns to zero once KeyAge has passed since the last loss, when the idempotency keys in those entries
+// would have expired anyway.
 func (s *state) lostCommits() uint64 {
 	if s.Clock.Now.since(s.LostCommitsAt) > KeyAge {
 		return 0
@@ -62,7 +63,8 @@ func (s *state) dateOldEntries(n latest, isKnown bool, wall time.Time) (last int
 		last = wall.UnixMilli()
 	}
 	if !isKnown {
-		// Start the file's own clock at its usual first value, but not before the stamp of any entry.
+		// Start the file's own clock at its usual first value, but not before n.stamp, the latest reading of that clock
+		// in the entries.
 		now := max(firstMoment, n.stamp)
 		*s = state{Clock: clock{Now: now, Offset: last - int64(now)}}
 	}
@@ -83,7 +85,7 @@ func (t *txn) loadState(wall time.Time) (s state) {
 		// Earlier releases stored when the file began (since), and up to when entries expired (floor).
 		since := max(t.meta(metaSince), t.meta(metaFloor))
 		// A start in the future means that the wall clock was ahead then. The oldest entry, if any, is a better
-		// estimate.
+		// estimate, unless floor is in the future too, because the history cannot reach back before floor.
 		if first := t.firstBorn().UnixMilli(); since > nowMillis && t.meta(metaFloor) <= nowMillis && first > 0 {
 			since = first // The file was made while the clock was ahead.
 		}
@@ -109,9 +111,9 @@ type latest struct {
 	stamp moment
 }
 
-// add raises n to the times of e, unless e is nil. A pinned entry, such as an open run, does not age and has no real
-// stamp, so only the creation time in its id counts. n.time is in Unix milliseconds, and n.stamp is by the file's own
-// clock. touched is when e was created or its run ended.
+// add raises n to the times of e, unless e is nil. n.time is the latest time at which an entry was created or its run
+// ended (touched), in Unix milliseconds. n.stamp is the latest time from which an entry's age counts, by the file's own
+// clock. A pinned entry, such as an unfinished run, does not age, so only the creation time in its id counts.
 func (n *latest) add(e *stored) {
 	if e == nil {
 		return
@@ -149,6 +151,7 @@ func (s *state) stampOf(e *stored) moment {
 	switch {
 	case e.IsPinned():
 		return neverAges
+	// A stored neverAges is out of date, because e is not pinned. It is treated like a missing stamp.
 	case e.Stamp != 0 && e.Stamp != neverAges:
 		return e.Stamp
 	}
