@@ -16,7 +16,8 @@ var errLent = errors.New("a job has lent its seat")
 // worker, in place of a job that waits for it (the lender). Otherwise nested calls could fill a pool with waiting jobs,
 // and deadlock.
 func (r *runner) waitOrBorrow() error {
-	// A request has a grant only if a job sent it. That job can lend only if it has a table of waits.
+	// granted describes the job that sent the request, and is nil if no job did. That job can lend its place only if
+	// its node tracks what jobs wait for, in Waiter.Table.
 	granted := grant.Of(r.job.ctx)
 	callerLends := granted != nil && granted.Waiter.Table != nil
 	// Work that must not wait, or that rules out certain actors, does not borrow. A loan may take time, and the work
@@ -49,8 +50,8 @@ func lacksWorker(err error) bool {
 }
 
 // useLoan runs the work on an extra worker that a pool reserves because one of its jobs, the lender, waits for this
-// work. refusal is the error of the ordinary search, and is returned if no pool lends. If the lender's pool refuses the
-// work after all, useLoan goes back to the ordinary search.
+// work. refusal is the error of the ordinary search for a free worker, and is returned if no pool reserves an extra
+// one. If the lender's pool refuses the work after all, useLoan goes back to the ordinary search.
 func (r *runner) useLoan(refusal error) error {
 	// If the pools were merely busy, Await also waits for a search for lenders on other nodes.
 	actor := r.wait.Await(r.ctx, errors.Is(refusal, cluster.ErrBusy))

@@ -33,20 +33,23 @@ func (r atActor) endCall(err error) error {
 	defer j.mu.Unlock()
 	hasResult, isTaken := j.calling.hasResult, r.work.Upload != nil && r.work.Upload.IsTaken()
 	j.calling = calling{}
-	// The actor consumed part of the upload, but no function ran. The upload cannot be replayed to another actor, so
-	// only the text of err is kept, which prevents a retry here. CodeBusy tells the client to send the job again.
+	// The actor consumed part of the argument's upload, but the job's handler did not run. The upload cannot be
+	// replayed to another actor, so only the text of err is kept, which prevents a retry here. CodeBusy tells the
+	// client to send the job again.
 	if isTaken && !hasResult && r.hasLostUpload(err) {
 		return Refuse(CodeBusy, errors.New(err.Error()))
 	}
-	// Any other transfer counts as a start, so that the job is not repeated.
+	// Otherwise, fetching the argument or delivering a large result counts as a start, so that the job is not repeated.
 	r.hasStarted = hasResult || isTaken
 	return err
 }
 
-// hasLostUpload reports whether err proves that no function has got the argument, although the actor has begun to fetch it.
+// hasLostUpload reports whether err proves that the job's handler never received its large argument, although the actor
+// began to fetch it.
 func (r atActor) hasLostUpload(err error) bool {
 	if errors.As(err, new(*cluster.LinkLost)) {
-		// Withhold closes the upload, and reports whether its last part was never sent.
+		// Withhold closes the upload, and reports whether its last part was never sent. The handler cannot start
+		// without that part.
 		return r.work.Upload.Withhold()
 	}
 	// A pool answers busy when it gives up on a slow upload.

@@ -30,8 +30,9 @@ func (e *NotStoredError) Unwrap() error { return e.Err }
 // IsStorageType reports whether the error of an [Exec] says by that label that the node could not store the files.
 func IsStorageType(label string) bool { return label == TypeNoStorage || label == TypeStorageInUse }
 
-// NotStored returns nil unless err, the error of an [Exec], says that the pool p could not store the files. An error
-// that the actor has only passed on does not count. Neither does one that is merely the cause of a cancel.
+// NotStored returns nil unless err, the error of an [Exec], says that the pool p could not store the files sent with
+// the job. An error that arose in another actor, and that p only passed on, does not count. Neither does one that is
+// merely the cause of a cancel.
 func NotStored(p *cluster.Portal, err error) *NotStoredError {
 	remote, ok := errors.AsType[*cluster.RemoteError](err)
 	if !ok || !remote.Source.Equal(p.ID()) || errors.As(err, new(*cluster.Canceled)) {

@@ -164,7 +164,8 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 	}
 	var content string
 	target = filepath.ToSlash(target)
-	// Only a walk by patterns can omit a link's target. follow then adjusts the target, or names content to copy.
+	// Only a walk by patterns can omit a link's target. follow then adjusts the target, or returns the path whose
+	// content replaces the link. isNamed says that a pattern selects the link itself, not a directory above it.
 	if w.selection != nil {
 		target, content = w.follow(name, target, isNamed)
 	}
@@ -178,7 +179,7 @@ func (w walk) entry(dir *os.Root, base, name string) error {
 }
 
 // add adds the file or directory source of dir to the archive as name. A file that was removed meanwhile is skipped. A
-// directory that is only searched for matches gets no entry of its own.
+// directory that is only searched for matches (w.selected is false) gets no entry of its own.
 func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
 	// Without an archive to write, a checksum to compute or an owner to check (selection), only the size matters.
 	onlyCounts := w.tar == nil && w.WantsSum == nil && w.selection == nil
@@ -188,6 +189,7 @@ func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
 		if w.Added != nil {
 			w.Added(name, info, Sum{})
 		}
+		// Count the file against the archive's limits on entries and bytes.
 		return w.spend(info.Size(), w.MaxSize)
 	case info.Mode().IsRegular():
 		f, err := dir.OpenFile(source, os.O_RDONLY|noWait, 0) // If it has become a named pipe, this must not wait.

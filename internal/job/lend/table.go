@@ -157,9 +157,9 @@ func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cl
 var errNoLender = errors.New("the job that was to lend its seat waits no longer")
 
 // lend lets l.Work run in place of l.Lender, a job on this node that only waits. It asks that job's pool to reserve a
-// worker, and calls held when one is reserved. A queued run does not come by itself, so it is then fetched from the
-// registrars. lend returns when the work has begun in that pool (hasBegun), the reservation has ended, or ctx is done.
-// It fails if the lender no longer waits.
+// worker, and calls held when one is reserved. If the work is a queued run, no caller will send it to that worker, so
+// lend has it fetched from the registrars. lend returns when the work has begun in that pool (hasBegun), the
+// reservation has ended, or ctx is done. It fails if the lender no longer waits.
 func (t *Table) lend(ctx context.Context, l Loan, held func()) (hasBegun bool, err error) {
 	p := t.poolOf(l.Lender.ID)
 	if p == nil {

@@ -87,9 +87,10 @@ func (j *job) canceller() (who, why string) {
 	return "the pool", "it stops the worker, or cannot pass on a message"
 }
 
-// isKeepable decides whether the new worker w may be reused after a cancel. It may not if keep is false, or if workers
-// are never asked to cancel. By default, it may only if the pool can verify that a job left nothing running: the worker
-// reports its threads, and the system lists processes. With keep: true, it is reused without that proof.
+// isKeepable decides whether the new worker w may be reused after a cancel. It may not if the pool's setting keep is
+// false, or if workers are never asked to cancel. By default, it may only if the pool can verify that a job left
+// nothing running: the worker reports its threads, and the system lists processes. With keep: true, it is reused
+// without that proof.
 //
 // isKeepable also records in w.checksProcesses whether to look for leftover processes.
 func (w *proc) isKeepable() bool {
@@ -118,8 +119,9 @@ func (w *proc) isKeepable() bool {
 // end, or turn out to belong to another job. The last argument of reportLeftover says whether the worker will report
 // when the leftover is gone.
 func (p *Pool) awaitClean(w *proc, j *job) bool {
-	// An HTTP server never confirms that it stopped a request. When a run's lease ends, its node has been cut off for
-	// so long that other work may start in its place. So the server must be replaced (package rule D6).
+	// An HTTP server never confirms that it stopped a request. j.guard, which only runs have, reports ErrLeaseEnded
+	// when the node has been cut off from the registrars for so long that other work may start in the run's place. The
+	// request must not go on beside that work, so the server is replaced.
 	if w.cfg.Protocol == HTTP && j.guard != nil && errors.Is(j.guard.Err(), ErrLeaseEnded) {
 		p.reportLeftover(w, j, "a request without a lease", false)
 		return false

@@ -15,7 +15,7 @@ import (
 // portTries is how many ports a server is offered, if other programs keep taking them first.
 const portTries = 3
 
-// checkHTTP reports the mistakes in the settings of an HTTP server.
+// checkHTTP calls wrong for each mistake in the settings of an HTTP server.
 func (c Config) checkHTTP(wrong func(format string, args ...any)) {
 	if c.Protocol != HTTP {
 		if !c.HTTP.IsZero() {
@@ -32,6 +32,7 @@ func (c Config) checkHTTP(wrong func(format string, args ...any)) {
 	if c.Ping != (Ping{}) {
 		wrong("ping: an HTTP server gets health checks instead; use http.health_interval")
 	}
+	// Env has the variables of all workers, and Slots has further ones for each single worker.
 	for _, variables := range append([]map[string]string{c.Env}, c.Slots...) {
 		if _, ok := variables[httpworker.EnvPort]; ok {
 			wrong("env, slots: the pool chooses a free port and sets %s itself; leave it out", httpworker.EnvPort)

@@ -47,6 +47,7 @@ type client interface {
 func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	in := scheduler.Input{Event: scheduler.Exited}
 	var err error
+	// An exec job exchanges raw bytes with its client, as in a shell. Only such a job can transfer files.
 	switch c, isExec := j.program.client.(*byteClient); {
 	// Check the request again, because the settings may have been reloaded while the job waited.
 	case isExec && w.cfg.accepts(c.arg) != nil:
@@ -54,9 +55,11 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	case isExec && (c.arg.Files || len(c.arg.Fetch) > 0):
 		err = p.runInScratch(ctx, w, j, c)
 	default:
+		// Start to watch the disk's use now, so that a failure can tell whether other jobs took the room meanwhile.
 		use := p.storage.newUsage()
 		if err = p.execProgram(ctx, w, j); lacksDirectory(err) && w.cfg.hasTmp() {
-			// The disk refused the temporary directory. The failure is early (true), so the job can go to another pool.
+			// The job's temporary directory could not be made. true says that the client has sent nothing yet, so the
+			// job can go to another pool.
 			err = use.failure(err, true)
 		}
 	}
@@ -83,8 +86,8 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	p.removeWorker(w, in)
 }
 
-// programOutcome returns what the end of the program of j says about the health of its slot. A program that never
-// started, exceeded a limit or ran out of time says nothing.
+// programOutcome returns what the end of the program of j says about the health of its slot, the position in the pool
+// that may have a device such as a GPU. A program that never started, exceeded a limit or ran out of time says nothing.
 func programOutcome(w *proc, j *job) scheduler.Outcome {
 	switch {
 	case w.tree == nil || w.exit.Exceeded != 0 || isExpiry(j.err):
@@ -101,10 +104,11 @@ func isFinalStartError(err error) bool {
 	return errors.Is(err, process.ErrMayHaveRun) || IsBadRequest(err) || isExpiry(err)
 }
 
-// execProgram runs the program of j to its end. It returns an error only if the program does not start.
+// execProgram runs the program of j to its end. It returns an error only if the program does not start. A later failure
+// is recorded in j.
 func (p *Pool) execProgram(ctx context.Context, w *proc, j *job) error {
-	// Invalidate the job's token at the end. Its open requests learn of a failure if the status is nonzero without a
-	// cancel.
+	// At the end, invalidate the token with which the program calls the cluster, and cancel its unfinished calls. Their
+	// cause says that the job failed if the exit status is nonzero and the job was not canceled.
 	defer func() { j.grant.Revoke(j.ctx.Err() == nil && w.exit.Code != 0) }()
 	s, err := p.startProgram(ctx, w, j)
 	if err == nil {
@@ -136,7 +140,8 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 		c.Env = append(c.Env, "BAGGAGE="+b)
 	}
 	var s process.Stdio
-	// The guard refuses a run whose time is up, and supplies its kill deadline, which is zero if there is none.
+	// j.guard enforces the job's time limits. It fails if the time is already up. Otherwise it passes the time at which
+	// the program must be killed, or zero for none. With merge, standard error goes to standard output.
 	err := j.guard.begin(process.ProgramID, func(kill process.Instant) (_ *process.Tree, err error) {
 		c.Deadline = kill
 		if s, err = process.NewStdio(&c, j.program.merge); err == nil {
@@ -264,7 +269,9 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process
 			w.kill()
 		}
 	}
+	// Stop what still runs. nil skips the request to exit and begins with signals. The end of killCtx kills at once.
 	exit := w.tree.Stop(w.killCtx, nil)
+	// Exceeded and Expired say that the program was killed at a resource limit or at its deadline.
 	if ctx.Err() != nil || exit.Exceeded != 0 || exit.Expired {
 		exit.Leftovers = 0 // The program did not end by itself.
 	}

@@ -62,7 +62,7 @@ func (p *Pool) read(w *proc) {
 	}
 }
 
-// route handles one frame of w. An error means that w has violated the protocol.
+// route handles one frame of w, which is size bytes long. An error means that w has violated the protocol.
 //
 // Progress, messages and credit, which permits the caller to send more input, are passed on. A result, an error or a
 // confirmed cancel becomes the job's answer, which counts as complete only if it came before the pool canceled the job
@@ -120,6 +120,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	default:
 		return &worker.BadFrame{Why: fmt.Sprintf("a worker may not send %q here", f.Kind)}
 	}
+	// Record which child processes are not the job's, so that they do not count as left behind by it.
 	w.noteProcesses(&a, f)
 	if isShared && !a.clean && w.has(worker.FeatureSettle) {
 		a.cleaned = make(chan *answer, 1)
@@ -148,8 +149,8 @@ func (w *proc) noteProcesses(a *answer, f *worker.Frame) {
 }
 
 // recipient returns the unanswered job that the frame f is about. It handles all other frames itself, and returns nil:
-// pongs, the worker's retirement, and the report that an answered job has finished its cleanup. Other frames for
-// finished jobs are counted as late.
+// pongs, the worker's notice that it takes no more jobs, and the report that an answered job has finished its cleanup.
+// Other frames for finished jobs are counted as late.
 func (p *Pool) recipient(w *proc, f *worker.Frame) *job {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,6 +164,7 @@ func (p *Pool) recipient(w *proc, f *worker.Frame) *job {
 		return j
 	case j != nil && f.Kind == worker.KindClean:
 		a := &answer{clean: true}
+		// Record which child processes are not the job's, so that they do not count as left behind by it.
 		w.noteProcesses(a, f)
 		select {
 		case j.answer.cleaned <- a:

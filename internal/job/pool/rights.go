@@ -28,6 +28,8 @@ const (
 // the limits.
 func (c Config) checkRights(wrong func(format string, args ...any)) {
 	checkPatterns("inherit", c.Inherit, wrong)
+	// The user may be a range of ids, so that each worker has its own. If Workers is zero, each entry of Slots gives
+	// one worker. Without Slots, the default shrinks to fit the range.
 	if user, err := c.user(); err != nil {
 		wrong("user: %w", err)
 	} else if user.IsRange() && user.Count()/2 < max(1, cmp.Or(c.Workers, len(c.Slots))) {

@@ -99,8 +99,8 @@ func (u *usage) unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize 
 // store writes the archive entry e by calling write. After a disk error, it removes the job's files and writes no more.
 //
 // If other jobs took the room (isInUse), a retry may succeed, unless this job needs more than all jobs ever stored
-// together (peak). To find out, store returns nil for further entries and only adds up their sizes. It returns the disk
-// error as soon as a retry is known to be useless.
+// together (peak). To find out, store returns nil for further entries and only adds up their sizes, while u.failed
+// keeps the error for the end of the archive. It returns the disk error as soon as a retry is known to be useless.
 func (u *usage) store(root *os.Root, e *archive.Entry, write func(*archive.Entry) error) error {
 	if e.Mode.IsRegular() {
 		u.need += e.Size
@@ -114,7 +114,7 @@ func (u *usage) store(root *os.Root, e *archive.Entry, write func(*archive.Entry
 		}
 		// Adding nothing updates peak, because other jobs may have written meanwhile.
 		u.add(0)
-		// false says that the caller has already begun to send its files.
+		// false says that the job's client has already begun to send its files.
 		u.failed = u.failure(err, false)
 		// Tell the other jobs how much the disk held, and how much of that is about to be removed.
 		u.storage.bytesWhenFull.Store(u.peak)

@@ -25,15 +25,16 @@ func (e *Excerpt) isOf(run *journal.Run) bool {
 }
 
 // Peek gives r the output that run has so far, including what a function has printed, and does not wait for more. It is
-// meant for readers that poll. Its result has only the Run, and it calls only r.Frame and r.Gap.
+// meant for readers that poll. Its result has only the Run, and it calls only r.Frame, for each numbered piece of
+// output, and r.Gap, for pieces that are missing.
 //
-// Peek asks the run's node with plain calls, which leave no events and do not count as a reader that keeps the run
-// going. If they do not suffice, as for a large frame or a run that the node lacks, it attaches to the run as a regular
-// reader.
+// Peek asks the run's node with single requests instead of a stream. These leave no events in the journal and do not
+// count as a reader that keeps the run going. If they do not suffice, as for a large frame or a run that the node
+// lacks, it attaches to the run as a regular reader.
 func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow, v.Logs = true, true
-	// A plain call works only for the current attempt, and only while a node has the output (Kept). So v must neither
-	// name an attempt nor begin in an earlier one.
+	// A single request works only for the current attempt, and only while a node has the output (Kept), which none does
+	// while the run is queued. So v must neither name an attempt nor begin in an earlier one.
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsInQueue(&run); {
 		excerpt, err := PeekLog.Call(ctx, a.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})

@@ -69,8 +69,8 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 		}
 		*root = now
 	}
-	// The count includes runs that the tree shares with other trees, except those that in turn wait for the asking job,
-	// c.Waiter.
+	// The count includes the existing runs that jobs of the tree got when they tried to start duplicates (WithShared).
+	// It omits those that in turn wait for the asking job, c.Waiter, because the two would wait for each other forever.
 	state, _, err := c.queueClient().Tree(ctx, queue.Tree{Root: root.ID, By: root.By, WithShared: true, Waiter: c.Waiter})
 	// The root itself counts as open until both the dispatcher and its record say otherwise.
 	if state.IsRootOpen || !root.IsOver() {
@@ -90,8 +90,8 @@ func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error)
 	return len(list.Runs), err
 }
 
-// countSurvivors returns how many descendants go on after s, a cancel without Tree. Only runs and jobs have
-// descendants. The number is only a hint for the user, so it is zero unless the dispatcher answers quickly.
+// countSurvivors returns how many descendants go on after the work in s was canceled without them. Only runs and jobs
+// have descendants. The number is only a hint for the user, so it is zero unless the dispatcher answers quickly.
 func (c Client) countSurvivors(ctx context.Context, s *Stopped) int {
 	if s.Kind != KindRun && s.Kind != KindJob {
 		return 0
@@ -153,9 +153,9 @@ func incompleteCancelError(root identity.UUID, err error) error {
 // errNoRoot refuses the cancel of a tree.
 var errNoRoot = job.Refuse(job.CodeArgument, errors.New("only a run or a job has a tree; give the id of one, or cancel without tree"))
 
-// findRoot returns the run or job at the root of the tree that o cancels. A job that no node has may have ended and
-// left descendants, so it is then searched through these. A batch, an actor and a single attempt of a job have no tree,
-// and are refused.
+// findRoot returns the run or job at the root of the tree that o cancels. A job that no reachable node has may have
+// ended and left descendants, so it is then searched through these. A batch, an actor and a single attempt of a job
+// have no tree, and are refused.
 func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) {
 	// A job that this process serves needs no search.
 	if j := o.localJob(); j != nil {
@@ -172,7 +172,8 @@ func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) 
 	case m.batch != nil:
 		return none, errNoRoot
 	}
-	// The id belongs to work on a node. If it differs from the id of that work's job, it names only one attempt.
+	// The id belongs to work on a node, and m.targets has the calls that the search found for it. If the id differs
+	// from the id of that work's job, it names only one attempt.
 	w := workOf(m.targets[0], o.ID)
 	if w.Kind == KindActor || w.ID != job.ID(w.Opener, m.targets[0].Context) {
 		return none, errNoRoot

@@ -32,15 +32,16 @@ type Tail struct {
 	complete   chan struct{} // Closed then. It is nil until somebody waits for that.
 }
 
-// Begin resets t for a new job with that label. It returns the mark, a line that the worker writes to standard error
-// where the job's output begins.
+// Begin resets t for a new job, which the text job identifies. It returns the mark, a line that the worker writes to
+// standard error where the job's output begins.
 func (t *Tail) Begin(job string) (mark string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines = nil
 	t.job = job
 	t.ended = false
-	// Lines before the mark belong to earlier jobs. Without a secret, there are no marks to wait for.
+	// Lines before the mark belong to earlier jobs. Secret is the random prefix that tells marks from other output. If
+	// it is empty, there are no marks to wait for.
 	t.awaitsMark = t.Secret != ""
 	t.isComplete, t.complete = false, nil
 	return t.Secret + job
@@ -82,8 +83,9 @@ func (t *Tail) Share() {
 // take processes a line of standard error, and keeps it for error messages if it belongs to the latest job. It returns
 // the line without any mark, and the label of the job that wrote it. ok is false if the line was only a mark.
 //
-// A mark is the secret followed by a job's label. The first mark of the latest job ends the skipping of older output,
-// and the second says that the job's output is complete.
+// The worker separates the output of jobs with marks: the random prefix t.Secret followed by a job's label. t.job is
+// the label of the latest job, and t.marked is the one in the latest mark. The first mark of the latest job ends the
+// skipping of older output (t.awaitsMark), and the second says that the job's output is complete.
 func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

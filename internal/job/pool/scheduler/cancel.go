@@ -59,6 +59,7 @@ func (m *Machine) enforceCancels(w *worker) {
 			culprit = j
 		}
 	}
+	// drainDeadline is when the wait for the other jobs ends.
 	if culprit == nil || mayWait && !m.isPast(w.drainDeadline(*culprit)) {
 		return
 	}

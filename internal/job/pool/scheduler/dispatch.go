@@ -35,8 +35,9 @@ func (m *Machine) submit(in Input) {
 	}
 }
 
-// update applies a message from a backlog, a caller that holds many waiting jobs. It ends the backlog's entry if the
-// backlog has left, and sends a status if one was requested.
+// update applies a message in which a caller with many waiting jobs describes them. in.Job identifies that caller's
+// entry in the queue. update ends the entry if the caller no longer waits at this pool. Otherwise it tells the caller
+// how busy the pool is, if the caller asked.
 func (m *Machine) update(in Input) {
 	switch hasLeft, isAsked := m.queue.Update(m.now, in.Job, in.Demand); {
 	case hasLeft:
@@ -65,7 +66,8 @@ func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 	// Busy out of Of places are taken, including those that are held for callers that were asked to send their jobs.
 	s.Busy = min(capacity, m.Stats().Running+m.queue.Held())
 	s.Of = capacity
-	// Soon says that a worker is on its way. Slots that the idle timeout emptied do not count.
+	// Soon says that a worker is on its way. false leaves out the workers that the idle timeout stopped, because they
+	// start again only when a job needs them.
 	s.Soon = m.expectedPlaces(false) > 0
 	return s, ok
 }
@@ -94,19 +96,20 @@ func (m *Machine) dispatch() {
 	}
 }
 
-// dispatchToSuspects gives waiting jobs to suspect slots, which normally get only trial jobs because their jobs keep
-// failing. If all failures of a slot belong to one owner, that owner's jobs may be at fault, so the slot still serves
-// other owners.
+// dispatchToSuspects gives waiting jobs to suspect slots. A slot holds one worker at a time, and is suspect if its jobs
+// keep failing. It then normally gets only an occasional job, to test whether it has recovered. If all failures of a
+// slot belong to one owner, that owner's jobs may be at fault, so the slot still serves other owners.
 func (m *Machine) dispatchToSuspects() {
 	g := m.current
 	if g.suspects == 0 {
 		return
 	}
 	for i := range g.slots {
+		// Continue while the slot is suspect because of a single owner, and other owners have jobs waiting.
 		for s := &g.slots[i]; m.isWantedByOthers(s); {
 			w, room := m.roomIn(i)
 			// s.owner is the owner whose jobs failed. leftForQueue subtracts the places that only look free, because
-			// their job has ended but a call that it made still runs on an extra worker.
+			// their job has ended but a call that it made still runs on an extra worker beyond the pool's size.
 			id, isInvite, ok := m.queue.NextOfOthers(m.now, s.owner, m.leftForQueue(room))
 			if !ok {
 				break
@@ -126,11 +129,12 @@ func (m *Machine) dispatchToSuspects() {
 	}
 }
 
-// roomIn returns the worker of a slot, if any, and how many jobs the slot could take if it were not suspect. A slot is
-// suspect if its jobs keep failing. Workers from before a reload do not count.
+// roomIn returns the worker of a slot, if any, and how many jobs the slot could take if it were not suspect. A slot
+// holds one worker at a time, and is suspect if its jobs keep failing. Workers from before a reload do not count.
 func (m *Machine) roomIn(slot int) (_ *worker, room int) {
 	g := m.current
 	if g.PerJob { // Each job gets a new process, so only a vacant slot has room.
+		// mayStart is false if the pool is closed, backs off after failures, or needs the slot for a reload.
 		if !g.slots[slot].occupied && m.mayStart(slot) {
 			return nil, 1
 		}
@@ -144,8 +148,9 @@ func (m *Machine) roomIn(slot int) (_ *worker, room int) {
 	return nil, 0
 }
 
-// assign records that w runs the job id, and whether that job is a probe, which tests a slot that keeps failing. A
-// worker that reaches MaxJobs is replaced when its jobs end. A MaxJobs of zero means no limit.
+// assign records that w runs the job id, and whether that job is a probe, which tests whether a position in the pool
+// (slot) has recovered after its jobs kept failing. A worker that reaches MaxJobs is replaced when its jobs end. A
+// MaxJobs of zero means no limit.
 func (m *Machine) assign(w *worker, id uint64) {
 	g := w.gen
 	w.jobs = append(w.jobs, job{id: id, owner: m.owners[id], began: m.now, probe: g.isProbeDue(&g.slots[w.slot])})
@@ -173,7 +178,8 @@ func (w *worker) compare(o *worker) int {
 }
 
 // rank orders the workers that have room; the lowest rank gets the next job. A worker that a cancel may have damaged
-// comes last, so that it becomes idle and can be replaced. Other workers are ranked by the health of their slots.
+// comes last, so that it becomes idle and can be replaced. Among the others, a worker ranks behind if the jobs at its
+// position in the pool keep failing, unless it is time to test that position again.
 func (w *worker) rank() int {
 	if w.mayBeDamaged {
 		return math.MaxInt
@@ -213,8 +219,9 @@ func (m *Machine) room(w *worker) int {
 }
 
 // roomForLoans returns how many more jobs w can take now, for work that running jobs wait for. Such work may also use
-// the extra workers beyond the pool's size. If the jobs in the slot of w keep failing (suspect), w takes a single trial
-// job, and only when it is neither busy nor reserved, and a trial is due.
+// the extra workers beyond the pool's size. A slot is a position in the pool, and outlives its worker. If the jobs in
+// the slot of w keep failing (suspect), w takes a single trial job, and only when it is neither busy nor reserved, and
+// enough time has passed or enough jobs have succeeded elsewhere.
 func (m *Machine) roomForLoans(w *worker) int {
 	if !w.takesJobs() {
 		return 0
@@ -251,9 +258,10 @@ func (m *Machine) freePlaces() (n int) {
 	return n
 }
 
-// expectedPlaces returns how many more jobs will soon be able to begin without the end of a regular job. It counts the
-// current slots whose worker is starting, being replaced, answering a ping, or ending canceled jobs. Slots whose starts
-// or jobs keep failing promise nothing. Slots that the idle timeout emptied count only if withAsleep is set.
+// expectedPlaces returns how many more jobs will soon be able to begin without waiting for an uncanceled job to end. A
+// slot holds one worker at a time. expectedPlaces counts the slots of the current configuration whose worker is
+// starting, being replaced, answering a ping, or ending canceled jobs. Slots whose starts or jobs keep failing promise
+// nothing. Slots that the idle timeout emptied count only if withAsleep is set.
 func (m *Machine) expectedPlaces(withAsleep bool) int {
 	g, slots := m.current, 0
 	counts := func(s *slot) bool {
@@ -266,7 +274,8 @@ func (m *Machine) expectedPlaces(withAsleep bool) int {
 			slots++
 		}
 	}
-	// An empty slot is about to get a worker. With PerJob, it needs none in advance, and already counts as free.
+	// An empty slot is about to get a worker. With PerJob, each job starts its own process, so the slot needs no worker
+	// in advance, and already counts as free.
 	for i := range g.slots {
 		if s := &g.slots[i]; !g.PerJob && !s.occupied && counts(s) {
 			slots++
@@ -285,8 +294,8 @@ func (m *Machine) limitQueue(in Input) {
 		m.surplus = 0
 		return
 	}
-	// The limit grows by the free workers that are held for callers that were asked to send their jobs, and may not do
-	// so, and by the workers on their way, including those of slots that the idle timeout emptied (the argument true).
+	// Free workers may be held for callers that were asked to send their jobs. Those jobs may never come, so these
+	// workers raise the limit. So do workers on their way, including (true) those that the idle timeout stopped.
 	limit := m.current.Queue + min(m.freePlaces(), m.queue.Held()) + m.expectedPlaces(true)
 	// Only these events add waiting jobs: a job arrives, a caller lines up without sending its job yet, or a caller
 	// with many jobs reports their number.
@@ -297,6 +306,7 @@ func (m *Machine) limitQueue(in Input) {
 			m.rejectQueued(in.Job, Refused)
 		}
 	}
+	// While the queue is still too long, Trim refuses the newest waiting jobs.
 	for id, ok := m.queue.Trim(limit + m.surplus); ok; id, ok = m.queue.Trim(limit + m.surplus) {
 		m.rejectQueued(id, Refused)
 	}
@@ -304,8 +314,8 @@ func (m *Machine) limitQueue(in Input) {
 	m.surplus = min(m.surplus, max(0, m.queue.Waiting()-m.current.Queue))
 }
 
-// rejectQueued ends a job or caller that the queue refused. A backlog, which stands for many jobs, stays in the queue,
-// and is told how many of them still count.
+// rejectQueued ends a job or caller that the queue refused. A backlog, which is a caller with many waiting jobs, stays
+// in the queue. It is told how many of them may keep waiting, and why the others were refused.
 func (m *Machine) rejectQueued(id uint64, why Reason) {
 	// The queue has already removed anything but a backlog.
 	if m.queue.Has(id) {

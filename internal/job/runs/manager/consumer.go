@@ -86,8 +86,8 @@ type ended struct {
 }
 
 // notify handles a notice from the dispatcher. It starts to reserve workers for the offered runs, until ctx is done. It
-// also records the assigned runs that the dispatcher has not seen begin, so that the next request returns those that
-// never arrived. c.mu is held.
+// also records the assigned runs that the dispatcher has not seen begin, so that the node's next request to the
+// dispatcher gives back those that never arrived. A run's version says which of its assignments is meant. c.mu is held.
 func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	for _, o := range n.Offers {
 		c.takeOffer(ctx, o)
@@ -148,9 +148,10 @@ type request struct {
 	sent         process.Instant
 }
 
-// exchange sends the dispatcher one request with the ended runs, the returned runs and the free workers, and starts the
-// runs in the answer. If the request fails, the ended runs are also reported straight to the registrars' history, and
-// exchange waits briefly for a dispatcher. It returns false if there was nothing to send, or ctx is done.
+// exchange sends the dispatcher one request with the ended runs, the runs that the node gives back unstarted, and the
+// free workers, and starts the runs in the answer. If the request fails, the ended runs are also reported straight to
+// the registrars' history, and exchange waits briefly for a dispatcher. It returns false if there was nothing to send,
+// or ctx is done.
 func (c *consumer) exchange(ctx context.Context) bool {
 	q := c.dispatcher
 	// Wait a few milliseconds, so that the ends of short runs can share this request.
@@ -163,7 +164,8 @@ func (c *consumer) exchange(ctx context.Context) bool {
 		return false
 	}
 	sent := time.Now()
-	// Leases count from this instant, on the clock that the pools use. sent only measures the round trip.
+	// Some runs may work only for a limited time without contact to the registrars. That time counts from req.sent, on
+	// the clock that the pools use. The variable sent only measures the round trip.
 	req.sent = c.now()
 	// Watch reports the progress of a large transfer, so that a stopping node keeps waiting for it.
 	a, err := q.Try(lag.Watch(ctx, work.Transfers(c.node.Journal()).Moved), &req.Exchange)
@@ -262,6 +264,7 @@ func (c *consumer) nextRequest(room int) *request {
 		busy[e.pool]--
 	}
 	if !c.hasLostAnswer {
+		// Ask for runs for the workers that are reserved, and list those workers in req.reservations.
 		c.addWants(req, busy)
 	}
 	// These Wants ask for nothing. They tell the dispatcher why offered runs are not taken.
@@ -297,10 +300,12 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 		case isDraining || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
 			p.giveUp()
 			return true
+		// s.pool is nil unless the actor is a pool of this node.
 		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity():
 			return false
 		// This is the reserver's first worker in req. Plans tells a dispatcher of release 0.5.0 not to withhold runs
-		// with retries or times.
+		// with options such as retries. Enforces says which time limits this node can enforce, and Defaults has the
+		// retries and timeouts that the endpoints declare.
 		case !isWanted:
 			i, wants[s] = len(req.Wants), len(req.Wants)
 			req.Wants = append(req.Wants, queue.Want{
@@ -330,8 +335,8 @@ func (p *reservation) giveUp() {
 
 // settleRequest applies the dispatcher's answer a to req. It forgets the ended runs and those given back to the queue,
 // which are now stored, passes on the decisions about retries, starts the leases of the new runs, and updates how many
-// more runs the node could get. An end that was sent only in part stays in the outbox until its whole record is stored.
-// c.mu is held.
+// more runs the node could get. A lease is how long a run may work without contact to the registrars. If only a part of
+// an ended run's record was sent, c.outbox keeps the record until all of it is stored. c.mu is held.
 func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	for _, e := range c.ended[:len(req.Ended)] {
 		delete(c.held, e.record.Run.ID)
@@ -359,7 +364,8 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	c.hasLostAnswer = false
 	c.ended, c.returned = slices.Delete(c.ended, 0, len(req.Ended)), slices.Delete(c.returned, 0, len(req.Returned))
 	// a.Left has the number of runs still waiting for each Want, which is the request for runs of one owner and actor.
-	// The Wants with reservations come first.
+	// The Wants with reservations come first. The dispatcher also sends that number unasked, as an offer. If one
+	// arrived during the request, it is unknown which number is newer, so the larger one counts.
 	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
 		s := req.reservations[i][0].reserver
 		if s.offerCount != req.offers[i] { // A later offer may have overtaken the answer.

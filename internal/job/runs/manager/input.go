@@ -17,7 +17,8 @@ type delivery struct {
 }
 
 // feed starts a goroutine that sends the input of r to s. It runs until the input or the work ends, or until stop is
-// called, which waits for it. Unless ready is nil, the end of the input counts as taken only when ready is closed.
+// called, which waits for it. If ready is not nil, the caller closes it once the uploaded files are stored. Only then
+// is the end of the input confirmed to its sender.
 func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -86,6 +87,7 @@ func isClosedFirst(ctx context.Context, c <-chan struct{}) bool {
 
 // send gives input to the work of a run. It reports false if the work takes none.
 func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) {
+	// The client may know of the run's assignment before this node does, so the lookup waits for runs on their way.
 	r, err := m.findArriving(ctx, in.ID)
 	if err != nil {
 		return false, err

@@ -94,12 +94,14 @@ func WithSpawning(is func(name string) bool) Option {
 // New offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
 func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
 	limits = limits.withDefaults(memlimit.Get())
+	// copies limits the bytes of large messages that are on their way to readers.
 	m := &Manager{node: n, limits: limits, log: log, copies: semaphore.NewWeighted(limits.copies()), all: make(map[identity.UUID]*run), outputs: outputCache{each: limits.Output, total: limits.Memory}}
 	// Unless an option says otherwise, no actor is a local pool.
 	m.actors.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.dispatcher = queue.ClientOf(n.Journal())
 	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
+	// applied records when each cancel that the registrars kept for this node last arrived.
 	m.applied = make(map[identity.UUID]time.Time)
 	m.attempts = make(map[identity.UUID]*run)
 	// These are fields so that tests can replace them.
@@ -125,7 +127,8 @@ func (m *Manager) createParts() {
 		mu: &m.mu, byRun: make(map[identity.UUID]*lease),
 	}
 	// The outbox keeps the ends of runs until the registrars have stored them. They may take a quarter of the memory
-	// limit, but at least minNotes bytes.
+	// limit, but at least minNotes bytes. isHeld reports whether the dispatcher has yet to confirm the end of a run
+	// from the queue.
 	m.outbox = &outbox{
 		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
 		mu: &m.mu, ends: make(map[identity.UUID]*pendingEnd),
@@ -138,12 +141,13 @@ func (m *Manager) createParts() {
 		m.outbox.notes = m.successor.CreateNotes(n.ID().Node)
 	}
 	// standIns receives cancels on behalf of queued runs, and declarer tells the queue which pools this node has.
-	// access finds out whether clients can reach the cluster, so that an outage does not cancel runs for lack of a
-	// reader.
+	// access finds out whether clients can reach the cluster, so that runs are not canceled for lack of a reader while
+	// no reader can connect.
 	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
 	m.declarer = newDeclarer(n, m.dispatcher)
 	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}
 	// The consumer takes runs from the queue. One with more than maxArgs bytes of arguments can never start here.
+	// OwnerArgs limits these bytes for each owner, unless it is zero.
 	m.consumer = &consumer{
 		host: m, node: n, dispatcher: m.dispatcher, actors: &m.actors, leases: m.leases, outbox: m.outbox, now: m.now,
 		maxArgs: min(limits.Memory, cmp.Or(limits.OwnerArgs, limits.Memory)), working: &m.working, wake: make(chan struct{}, 1),
@@ -155,7 +159,8 @@ func (m *Manager) createParts() {
 // serve offers the endpoints of m, and starts its goroutines.
 func (m *Manager) serve() error {
 	n := m.node
-	// This context outlasts m.stopped, because a stopping node must still deliver ends and renew leases.
+	// This context outlasts m.stopped, because a stopping node must still deliver ends and keep contact with the
+	// registrars. It ends when the node leaves the queue, which other methods see through m.left.
 	exchanging, stop := context.WithCancel(context.Background())
 	m.left, m.stopExchanges = exchanging, stop
 	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
@@ -170,9 +175,10 @@ func (m *Manager) serve() error {
 	if err != nil {
 		return err
 	}
+	// From here on, stopping must also end the subscription.
 	m.stopExchanges = sync.OnceFunc(func() { stop(); unsubscribe() })
-	// These goroutines fetch runs from the queue, tell it which pools this node has, renew the leases without which
-	// jobs are killed, and see to it that the ends of runs get stored.
+	// These goroutines fetch runs from the queue, tell it which pools this node has, renew the registrars' time-limited
+	// permission to run jobs, and see to it that the ends of runs get stored.
 	m.working.Go(func() { m.consumer.exchangeAll(exchanging) })
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
@@ -204,8 +210,8 @@ func (m *Manager) canceledByNode(why error) error {
 	return &cluster.Canceled{Canceller: m.node.ID(), Cause: why, Wave: identity.New()}
 }
 
-// find returns the run or the attempt with that id. A start counts only when the work has begun, because the actor may
-// still refuse it.
+// find returns the run or the attempt with that id. A run whose client still waits for the actor to accept it counts as
+// unknown, because the actor may refuse it.
 func (m *Manager) find(id identity.UUID) (*run, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,8 +11,9 @@ import (
 func (m *Manager) TakesQueued() bool { return m.consumer.isOpen() }
 
 // receiveNotice handles a message from the dispatcher: offers of runs, questions about assigned runs, cancels, or the
-// request for a stand-in. A stopped manager ignores it. A stand-in is an idle request that represents a queued run on a
-// node, so that cancels which search only nodes find the run. It is confirmed on the subject reply.
+// request for a stand-in. A stopped manager ignores it. A stand-in is a request that does no work, but has the id and
+// owner of a queued run, so that cancels which search only nodes find the run. The node confirms on the subject reply
+// that it opened the stand-in.
 func (m *Manager) receiveNotice(_, reply string, data []byte) {
 	var n queue.Notice
 	if queue.Unmarshal(data, &n) != nil {
@@ -23,6 +24,7 @@ func (m *Manager) receiveNotice(_, reply string, data []byte) {
 	if m.stopped.Err() != nil {
 		return
 	}
+	// The consumer, which takes runs from the queue, handles the offers and the questions.
 	m.consumer.notify(m.stopped, &n)
 	for i := range n.Cancels {
 		m.applyCancel(&n.Cancels[i])

@@ -52,7 +52,7 @@ func (f *File) needsRewrite() bool { return f.failed() != nil || f.length > 2*in
 
 // write appends the pending notes, which record the starts and ends of runs, and wakes those who wait for them. If
 // writing fails, it marks the file as incomplete, so that the node's next process does not take a missing note for a
-// run that never began (package rule N1). If even that fails, the waiters stay blocked.
+// run that never began. If even that fails, the waiters stay blocked.
 func (f *File) write() {
 	f.mu.Lock()
 	data, taken := f.pending, f.lastAdded
@@ -144,12 +144,14 @@ func (f *File) sync() {
 	}
 }
 
-// rewrite replaces the file with one that has only the current notes, and reports whether that worked. This both
-// compacts the file and repairs it after a failure. Notes that arrive meanwhile stay pending.
+// rewrite replaces the file with one that has only the current notes, which record the starts and ends of runs, and
+// reports whether that worked. This both compacts the file and repairs it after a failure. Notes that arrive meanwhile
+// stay pending.
 func (f *File) rewrite() bool {
 	f.mu.Lock()
 	frames := slices.Collect(maps.Values(f.frames))
-	// The new file includes the effect of all notes so far, and so of the first covered bytes of f.pending.
+	// Notes are numbered in order. The new file includes the effect of those up to the number taken, so the first
+	// covered bytes of f.pending no longer need to be written.
 	taken, covered := f.lastAdded, len(f.pending)
 	f.mu.Unlock()
 	disk, length, err := f.install(frames)
@@ -179,9 +181,9 @@ func (f *File) rewrite() bool {
 	return err == nil
 }
 
-// install writes a header and frames to a temporary file, and renames that to f.path. The file is locked and synced
-// first, so that other nodes never see it unlocked or incomplete. Unless the directory is the default one, install also
-// reserves room, so that running work can still be recorded when the disk is full.
+// install writes a header and frames, the encoded records of runs, to a temporary file, and renames that to f.path. The
+// file is locked and synced first, so that other nodes never see it unlocked or incomplete. In a directory that the
+// user chose, install also reserves room, so that running work can still be recorded when the disk is full.
 func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error) {
 	if err := os.MkdirAll(f.dir.cfg.Path, 0o700); err != nil {
 		return nil, 0, err
@@ -200,7 +202,7 @@ func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error)
 		length += int64(len(frame))
 	}
 	if !f.dir.cfg.IsDefault {
-		// slack is how many bytes of outdated records the file may always have, so it needs more room than that.
+		// Outdated records may always take slack bytes before the file is compacted. As much again is for new ones.
 		reserve(disk, length+2*slack)
 	}
 	if err = errors.Join(w.Flush(), f.dir.sync(disk)); err == nil {
