@@ -86,9 +86,9 @@ func (r *registrar) takeOver(ctx context.Context) error {
 	return nil
 }
 
-// holdQueue puts the waiting runs on hold, because a handover server may still have a copy of them, from which a later
-// registrar would run them again. why says why that copy was not deleted. The hold is completed even if ctx is
-// canceled.
+// holdQueue keeps the waiting runs from starting until an operator releases them. The server that kept the history
+// while the registrar was replaced may still have a copy of them, from which a later registrar would run them again.
+// why says why that copy was not deleted. holdQueue finishes even if ctx is canceled.
 func (r *registrar) holdQueue(ctx context.Context, why error) error {
 	// Log: The handover pod may still have a copy of the queue, so waiting runs are put on hold. Delete that pod, and
 	// [release them](history.md#runs-on-hold) when it is gone.

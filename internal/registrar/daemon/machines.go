@@ -44,8 +44,8 @@ type guardedBus struct {
 	guard *machines.Guard // It is nil unless the registrar is that of a server.
 }
 
-// Subscribe subscribes handle to subject. At a server, requests first pass the guard, which limits what joined machines
-// may ask.
+// Subscribe subscribes handle to subject. If machines can join this registrar with keys of their own, b has a guard.
+// Requests then pass it first, and it limits what these machines may ask.
 func (b *guardedBus) Subscribe(subject, queue string, handle machines.Handler) (unsubscribe func(), err error) {
 	if b.guard != nil {
 		handle = b.guard.Protect(subject, handle)
@@ -53,8 +53,9 @@ func (b *guardedBus) Subscribe(subject, queue string, handle machines.Handler) (
 	return b.NATS.Subscribe(subject, queue, handle)
 }
 
-// dialData opens r.data, the connection for events and requests. At a server, it also starts the guard that limits what
-// machines may ask there. The guard is needed only once a machine has a key of its own.
+// dialData opens r.data, the connection for events and requests. If machines can join with keys of their own
+// (cfg.Server), it also starts the guard that limits what they may ask on that connection. The guard is needed only
+// once such a machine has joined.
 func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	// With a queue size of 0, publishing waits for the connection instead of dropping messages.
 	bus, err := r.dial(ctx, url, name, 0)

@@ -154,8 +154,9 @@ func (d *Dashboard) searchRuns(f *runFilter) runList {
 		// Doubt says why the list may be incomplete, and Oldest how far back the history reaches.
 		list.Doubt, list.Oldest = cmp.Or(list.Doubt, page.Doubt), page.Oldest
 		for i, run := range page.Runs {
+			// The run must match the filter's pool, function, node, schedule and group.
 			if f.hasNames(&run) {
-				// Listing such a failed run reads its record.
+				// If the run failed and the user may see why, listing it reads its full record from the store.
 				if hasCause(&run, f.user) {
 					causesRead++
 				}

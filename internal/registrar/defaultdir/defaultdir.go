@@ -56,10 +56,9 @@ type dir struct {
 	lastUsed time.Time
 }
 
-// Claim returns the directory that the registrar with label has used before, or a new one. No other registrar gets the
-// directory until lock is closed. Claim may wait for seconds if the registrar's predecessor is still stopping. Before
-// it makes a new directory, it removes abandoned ones. Only a directory with the same gossip address is worth that
-// wait: the caller has that port now, so the holder of the lock is stopping.
+// Claim returns the state directory below root that the registrar described by label has used before, or a new one. No
+// other registrar gets the directory until lock is closed. Claim may wait for seconds if the registrar's predecessor is
+// still stopping. Before it makes a new directory, it removes abandoned ones.
 func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 	if err := statedir.MakePrivate(root); err != nil {
 		return "", nil, err
@@ -70,6 +69,8 @@ func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 	}
 	for _, d := range candidates(all, label) {
 		var timeout time.Duration
+		// Wait only if the directory's last user had the same address for the membership protocol (Gossip). The caller
+		// has that port now, so the holder of the lock is stopping.
 		if d.label.Gossip == label.Gossip {
 			timeout = lockTimeout
 		}
@@ -88,8 +89,8 @@ func Claim(root string, label Label) (path string, lock io.Closer, err error) {
 	return path, lock, nil
 }
 
-// list returns the directories below root that have a label, the most recently used first. A directory was last used
-// when its label or its history file was last written.
+// list returns the directories below root that have a valid label, the file that says which registrar used them. It
+// sorts the most recently used first. A directory was last used when its label or its history file was last written.
 func list(root string) (all []dir, err error) {
 	entries, err := os.ReadDir(root)
 	for _, e := range entries {

@@ -67,10 +67,11 @@ type scheduleData struct {
 
 // adopt loads a schedule from its stored record n, when this registrar becomes the leader and after each change. It
 // ignores a damaged record. The cron expression is parsed again only if it changed or is not parsed yet, and the cached
-// next tick is dropped.
+// time of the next run is dropped.
 func (st *scheduleTable) adopt(n *store.Note) {
 	var d scheduleData
-	// Past has the periods whose ticks are used up. A valid schedule has at least one, from when it was added.
+	// Past has the periods for which no further run may be queued. A valid schedule has at least one, from when it was
+	// added.
 	if queue.Unmarshal(n.Data, &d) != nil || len(d.Past) == 0 {
 		return
 	}
@@ -130,14 +131,14 @@ func (st *scheduleTable) save(c *schedule) {
 	st.adopt(st.round.writeNote(c.note, store.NoteSchedule, queue.Marshal(c.scheduleData)))
 }
 
-// nextTick returns the next tick of c, which may already be due, or zero if c is paused or its expression is
-// unreadable. The result is cached until that tick arrives or the wall clock goes back.
+// nextTick returns when c should queue its next run, which may be in the past, or zero if c is paused or its expression
+// is unreadable. The result is cached until that time arrives or the wall clock goes back.
 func (c *schedule) nextTick(now time.Time) time.Time {
 	if c.expr == nil || c.Paused != "" {
 		return time.Time{}
 	}
 	if !now.Before(c.next) || now.Before(c.asOf) {
-		// Past has the periods whose ticks are used up, so no tick is returned twice.
+		// Past has the periods that were already handled, so no scheduled time gets two runs.
 		c.next = c.Past.Next(c.expr, now)
 		// Round(0) strips the monotonic reading, which would hide that the wall clock was set back.
 		c.asOf = now.Round(0)
@@ -208,12 +209,13 @@ func (st *scheduleTable) tickAll(ctx context.Context) error {
 	return nil
 }
 
-// followClock repairs a schedule that was added while the clock was far ahead, and so would not tick for a long time.
-// If its start stays in the future for trustClockAfter, the schedule restarts from when that was first noticed. The
-// wait keeps a briefly wrong clock from causing ticks. If the commit is already large, a later round does the repair.
+// followClock repairs a schedule that was added while the clock was far ahead, and so would queue no run for a long
+// time. If its start stays in the future for trustClockAfter, the schedule restarts from when that was first noticed.
+// The wait keeps a briefly wrong clock from causing runs. If the commit is already large, a later round does the
+// repair.
 func (st *scheduleTable) followClock(c *schedule) {
 	switch {
-	// Past has the periods whose ticks are used up. It begins when the schedule was added.
+	// Past has the periods for which no further run may be queued. It begins when the schedule was added.
 	case !c.Past.IsAfter(st.round.now):
 		c.clockBehindSince = time.Time{}
 	case c.clockBehindSince.IsZero():
@@ -253,8 +255,8 @@ func (c *schedule) skipsTick(last *store.Entry) bool {
 	return false
 }
 
-// tick handles the due tick of c: it queues a run, or skips the tick if the overlap policy forbids a run beside last,
-// the previous one. If the queue refuses the run, the tick stays due and is tried again.
+// tick handles a tick of c, a scheduled time that has come. It queues a run, or skips the tick if the overlap policy
+// forbids a run beside last, the previous one. If the queue refuses the run, the tick stays due and is tried again.
 func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 	if c.skipsTick(last) {
 		c.Skipped++
@@ -262,13 +264,14 @@ func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 		c.problem = refused.Why
 		return
 	}
-	// This uses up the tick and all others up to now, so an outage is made up by only one run.
+	// Mark all ticks up to now as handled, so that those missed while the registrars were down cause only one run.
 	c.Past = c.Past.Tick(c.next, st.round.now)
 	st.save(c)
 }
 
-// queueRun queues a copy of the template of c under id. tick is zero for a manual run. The endpoint was validated when
-// the schedule was stored, and is not checked again. On success, queueRun updates c, which the caller must save.
+// queueRun queues a run of the schedule c under id. tick is the time for which the run is scheduled, or zero for a
+// manual run. The endpoint was validated when the schedule was stored, and is not checked again. On success, queueRun
+// updates c, which the caller must save.
 func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time) queue.Answer {
 	var a queue.Add
 	_ = queue.Unmarshal(queue.Marshal(c.Template), &a) // A deep copy, which cannot fail.
@@ -281,7 +284,7 @@ func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time)
 	answer := st.addRun(&a)
 	if answer.Refusal == 0 {
 		c.LastRun, c.LastAt = id, st.round.now
-		// Skipped counts the ticks that were skipped since the latest run.
+		// Skipped counts the scheduled times that were skipped since the latest run.
 		c.Skipped = 0
 	}
 	return answer

@@ -83,15 +83,16 @@ func (s *queueState) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	// The runs arrived unsorted. After an error, the caller discards the whole state.
 	s.order.Loaded()
-	// The checkpoint says how long nodes were already silent under the previous leader.
+	// A stored checkpoint says how long nodes were already silent under the previous leader.
 	s.losses.loadCheckpoint()
-	// Restore the cancels and ancestors of runs on nodes, and then continue unfinished cancels of whole trees of runs.
+	// Restore the cancels and ancestors of runs on nodes from the copies that are kept for their retries. Then continue
+	// unfinished cancels of whole trees of runs.
 	s.resumeRetries()
 	s.resumeTrees()
 	// Clients that were attached to waiting runs get time to reconnect.
 	s.readers.grantGrace()
 	// A group runs one run at a time. Its last run may just have been lost, with processes that are still dying. The
-	// store does not show that, so all idle groups pause for lostPause (package rule Q8).
+	// store does not show that, so all idle groups pause for lostPause.
 	s.maintenance.resumeGroups = s.order.PauseGroups()
 	s.maintenance.resumeAt = s.round.now.Add(lostPause)
 	return err
@@ -125,7 +126,8 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 // adopt adds a stored entry that the dispatcher does not know yet. A note, which is queue state other than a run, goes
 // to the table for its kind, and a finished run only frees what waited for it. A run that bypassed the queue (Stored is
 // false) is merely watched until it ends. A run that the queue gave to a node also counts against the limits of its
-// group and batch. A waiting run is queued, provided that it still has its request.
+// group and batch. A waiting run is queued, provided that it still has its request (e.Waiting), which is dropped once a
+// node reports the run. Entries that are neither notes nor runs are ignored.
 func (s *queueState) adopt(e *store.Entry) {
 	if e.Note != nil {
 		s.adoptNote(e)
@@ -251,7 +253,8 @@ func (s *queueState) stillWaits(e *store.Entry) bool {
 }
 
 // revise returns a copy of the run e that may be changed. Its version, the field Moves, is higher by step, so the copy
-// replaces e in every store.
+// replaces e in every store. step is 1, except for a cancel of an assigned run and for a return to the queue, which
+// have steps of their own.
 func revise(e *store.Entry, step int) *store.Entry {
 	next := *e
 	// Age is the time since the entry last changed.

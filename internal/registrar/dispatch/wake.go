@@ -31,8 +31,9 @@ func (s *queueState) wakeDue(ctx context.Context) error {
 }
 
 // wake handles the timer (alarm) of the waiting run e. A run that expired or lost its stored options ends. A delayed
-// run becomes due; if it is a retry, it keeps avoiding the node where it failed only if another node has the actor. The
-// next alarm ends that avoidance. An alarm that fired early is set again.
+// run becomes due; if it is a retry, it keeps avoiding the node where it failed (w.Avoid) only if another node has the
+// actor. The next alarm lets that node take it too, so that it does not wait forever for the others. An alarm that
+// fired early is set again.
 func (s *queueState) wake(e *store.Entry) {
 	switch r, w := &e.Record.Run, e.Waiting; {
 	case hasLostPlan(w):
@@ -45,6 +46,7 @@ func (s *queueState) wake(e *store.Entry) {
 		}
 	case w.IsDelayed && s.round.hasCome(s.alarms.endOfDelay(e)):
 		hasOther := slices.ContainsFunc(s.pools.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
+		// advance stores the change, and queues the run again.
 		s.advance(e, func(w *queue.Waiting) {
 			w.IsDelayed = false
 			if !hasOther {
@@ -76,6 +78,7 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 			return true
 		}
 		if end.State == journal.RunOK || e.Waiting.Plan.AfterAny {
+			// Storing the outcome marks the dependency as met, and advance queues the run again.
 			s.advance(e, func(w *queue.Waiting) { w.AfterEnd = end })
 		} else {
 			s.end(e, how)
@@ -91,7 +94,8 @@ func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
 	// Work on a copy whose version is higher by 1, so that it replaces the stored entry.
 	e = revise(e, 1)
 	change(e.Waiting)
-	// If this clock is behind the run's own times, counting from now would let the run expire early.
+	// If this clock is behind the time when the run was requested (Since) or may start (NotBefore), counting from now
+	// would let the run expire early.
 	e.Waiting.Due = slices.MaxFunc([]time.Time{s.round.now, e.Record.Run.NotBefore, e.Record.Run.Since}, time.Time.Compare).Truncate(time.Second)
 	s.round.write(e)
 	s.enqueue(e)

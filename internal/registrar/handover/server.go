@@ -188,8 +188,8 @@ func (s *Server) holds(id string) bool {
 	return err == nil && own == id
 }
 
-// setAside stops offering the archive, but keeps it under a new name for an operator to restore. It returns the new
-// path, or "" if there is no archive.
+// setAside stops offering the archive of a registrar's history, but keeps it under a new name for an operator to
+// restore. It returns the new path, or "" if there is no archive.
 func (s *Server) setAside() (string, error) {
 	if s.isEmpty() {
 		return "", nil

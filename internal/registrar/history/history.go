@@ -89,9 +89,11 @@ func Open(cfg Config) *History {
 		h.entries = cfg.Database
 		h.storeReady = h.checkSameStore
 	}
-	// A registrar with a database must first check that the others use the same one, unless a nil Fail turns that check
-	// off. Files need no such wait, because they decide nothing without a majority.
+	// A registrar with a database must first check that the others use the same one, and calls cfg.Fail to stop if they
+	// do not. A nil Fail turns that check off. Files need no such wait, because they decide nothing without a majority.
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil)
+	// Background goroutines work off these channels: receipts acknowledges reports, claims answers requests for
+	// idempotency keys, and deathNotices marks the runs of ended nodes as lost. calls buffers records of failed calls.
 	h.receipts = make(chan func(), maxReceipts)
 	h.calls = fairbox.New[*journal.RunRecord](maxCallBytes)
 	h.deathNotices = make(chan func(), maxDeathNotices)
@@ -119,8 +121,8 @@ func (h *History) Serve(c *journal.Collector) error {
 	if err := h.serveOrigin(); err != nil {
 		return err
 	}
-	// Without Actors, there is no queue. The queue starts first, because clients take a registrar that lists runs but
-	// ignores the queue for an old release.
+	// The queue needs Actors to list the live actors, so without it there is no queue. The queue starts first, because
+	// clients take a registrar that lists runs but ignores the queue for an old release.
 	if h.cfg.Actors != nil {
 		if err := h.serveQueue(); err != nil {
 			return err
@@ -131,6 +133,8 @@ func (h *History) Serve(c *journal.Collector) error {
 		return err
 	}
 	h.unsubscribes = append(h.unsubscribes, stop)
+	// These goroutines ping the other registrars, deliver stored cancels to nodes, check which nodes are alive, look
+	// for open runs that their nodes no longer have, and store the records of failed calls.
 	h.running.Go(h.watchRegistrars)
 	h.running.Go(h.watchNodes)
 	h.running.Go(h.watchLiveness)
@@ -239,7 +243,7 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
 	// noteReport records that the sender manages runs, and whether it takes queued ones. But r.Ends, the outcomes that
 	// other nodes could not store, are relayed by gateways and commands, which have no runs of their own. A report of
-	// only released keys or cancels may omit whether the node takes queued runs.
+	// only freed idempotency keys or cancels may omit whether the node takes queued runs.
 	if len(r.Ends) == 0 && (len(r.Records) > 0 || len(r.Released)+len(r.Cancels) == 0) {
 		h.noteReport(from, r)
 	}

@@ -58,6 +58,8 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 	if s.cfg.Backups == nil {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "this registrar has no history")
 	}
+	// CheckComplete finds losses in the store. Even an intact store may be out of date if the registrar is stopping or
+	// not ready.
 	incomplete := s.cfg.Backups.CheckComplete()
 	if err := s.notReady(); err != nil {
 		incomplete = err
@@ -90,8 +92,9 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 	}}, nil
 }
 
-// sendBackup writes a backup to w. When the server stops, it cancels the backup and interrupts a blocked write, so that
-// a slow client cannot delay the shutdown.
+// sendBackup writes a backup of the history to w. If incomplete is not nil, the backup notes it as the reason why
+// records may be missing. When the server stops, it cancels the backup and interrupts a blocked write, so that a slow
+// client cannot delay the shutdown.
 func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomplete error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
@@ -115,8 +118,9 @@ func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomple
 	return s.cfg.Backups.Backup(ctx, w, incomplete)
 }
 
-// Backup returns a backup of the history. The caller must check and close it. The registrar may be silent for timeout
-// at a time. With allowStale, it also answers if it may lack something.
+// Backup returns a backup of the history. The caller must verify that the backup is intact, and close it. The transfer
+// fails if the registrar sends nothing for timeout. A registrar that may lack records refuses, unless allowStale is
+// set.
 func (c *Client) Backup(ctx context.Context, allowStale bool, timeout time.Duration) (io.ReadCloser, error) {
 	r := request{method: http.MethodGet, path: "v1/backup", accept: backupType, timeout: timeout}
 	if allowStale {

@@ -21,8 +21,8 @@ type LeaseQuery struct {
 	Limit int    `query:"limit" minimum:"0" maximum:"1000000" doc:"Maximum number of leases. 0 is no limit."`
 }
 
-// listLeases returns who holds the names of singletons and entities. The list is empty if this registrar does not vote
-// on names.
+// listLeases returns who holds the names that only one actor may have at a time. Registrars grant these names by vote,
+// and the list is empty if this one takes no part in that.
 func (s *Server) listLeases(_ context.Context, q *LeaseQuery) (*headed[Leases], error) {
 	v := s.currentView()
 	// Staleness is how long ago the nodes in an answer were heard from. The leases are the registrar's own data, so it

@@ -43,9 +43,9 @@ type Machine struct {
 	Pools    []enroll.MachinePool `json:"pools" doc:"Those of these nodes."`
 }
 
-// List returns the enrolled machines that were not removed, the servers, and the nodes with the shared key, all sorted
-// by name. Each node appears once. If the store cannot be read, List returns what it knows together with an
-// [*uncertain.Error].
+// List returns the machines that joined with a key of their own and were not removed, the servers, and the nodes that
+// log in with the cluster's shared key, all sorted by name. If the store cannot be read, List returns what it knows
+// together with an [*uncertain.Error].
 func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
 	// Include the nodes that connected since the last periodic scan.
 	t.scanClients(time.Now())
@@ -60,6 +60,7 @@ func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
 	if err != nil {
 		incomplete = uncertain.Errorf("the records of machines cannot be read: %w", err)
 	}
+	// Drop the nodes that are already listed with a machine, so that each appears once.
 	for _, m := range all {
 		for _, n := range m.Nodes {
 			delete(live, n.UUID)
@@ -98,9 +99,9 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 	return all, err
 }
 
-// recent returns the observations of nodes that the stored records may lack, by the hash of their machine's key. These
-// are this server's unsaved ones, and the descriptions that nodes publish, which also cover nodes that just connected
-// to another server. The caller holds t.mu.
+// recent returns what is known about nodes but may not be stored yet, grouped by the hash of the key with which their
+// machine logs in. It combines what this server has seen and not saved with the descriptions that nodes publish, which
+// also cover nodes that just connected to another server. The caller holds t.mu.
 func (t *Tracker) recent() map[string][]observation {
 	all := make(map[string][]observation)
 	for hash, r := range t.unsaved {
@@ -168,7 +169,7 @@ func (t *Tracker) summarize(r record, live map[identity.UUID]discovery.NodeRecor
 	if nodes == nil {
 		nodes = r.lastRunning()
 	}
-	// The nodes are ordered by when they were last seen, so the newest gives the name, the address and the time.
+	// The most recently seen node comes first, so it gives the name, the address and the time.
 	for _, s := range nodes {
 		m.Name, m.Address = cmp.Or(m.Name, s.Node.Name), cmp.Or(m.Address, s.Address)
 		m.LastSeen = cmp.Or(m.LastSeen, s.Seen.Truncate(time.Second))

@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// read flushes the buffered writes and then calls query, so that a registrar reads its own writes (package rule P2).
-// The error is safe to show to clients.
+// read flushes the buffered writes and then calls query, so that a registrar reads its own writes. The error is safe to
+// show to clients.
 func (s *Store) read(ctx context.Context, query func(context.Context) error) error {
 	return s.readUnflushed(ctx, func(ctx context.Context) error {
 		if s.outbox.Usage().Bytes > 0 {
@@ -33,10 +33,11 @@ func (s *Store) read(ctx context.Context, query func(context.Context) error) err
 
 // readUnflushed calls query with a timeout, without flushing buffered writes. Clients must not learn where the database
 // is, so errors are replaced by general ones, and unexpected ones are logged. A failure triggers a health check, unless
-// the caller gave up or the outage is already known.
+// the caller gave up or the database is already known to be unusable.
 func (s *Store) readUnflushed(ctx context.Context, query func(context.Context) error) error {
 	limited, stop := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer stop()
+	// Skip the query if the store is closed, or the last health check failed.
 	if s.checkUsable(limited) != nil {
 		return errUnusable
 	}
@@ -301,6 +302,7 @@ func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*que
 	if q.Label != "" {
 		f.add(`label = ?`, sanitizeText(q.Label, maxIndexed))
 	} else {
+		// Runs without a batch have the zero id, and are left out.
 		f.add(`batch > ?`, uuid(identity.UUID{}))
 	}
 	if q.Batch != (identity.UUID{}) {

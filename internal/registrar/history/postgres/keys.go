@@ -28,7 +28,8 @@ var holderQuery = `
 
 // scanHolder decodes the row that holds an idempotency key, or returns nil if there is none. The row is either a Claim,
 // which reserves the key for a run that may not have started yet, or the record of a run. A record proves that the run
-// exists, so it is returned as a Claim with Started set.
+// exists, so it is returned as a Claim with Started set. For a Claim row, the second column says whether its run has a
+// record.
 func scanHolder(r pgx.Row) (*journal.Claim, error) {
 	var found stored
 	var isStarted bool
@@ -62,7 +63,7 @@ func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.C
 
 // Holders returns the reservation that ties each idempotency key to a run, or nil for a free key, in one round trip. It
 // remembers the holders, so that the next commit can check that they are unchanged. An error ends this registrar's
-// leadership.
+// leadership, because the leader can no longer be sure what is stored.
 func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
 	holders := make([]*journal.Claim, len(keys))
 	ask := func(b *pgx.Batch) {
@@ -75,13 +76,14 @@ func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journ
 			})
 		}
 	}
+	// The leader allows this read as much time as a write, which is twice the usual timeout.
 	err := t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error { return t.work.send(ctx, ask) })
 	return holders, err
 }
 
 // guardKey adds statements to b that end the leader term, and so fail the commit, if another run took the idempotency
-// key of e after Holders read it. Only one run may hold a key (invariant P4). A leftover registrar of release 0.4 can
-// take a key in between: it grants keys without being the leader, under the same advisory lock.
+// key of e after Holders read it. Only one run may hold a key. A leftover registrar of release 0.4 can take a key in
+// between: it grants keys without being the leader, under the same advisory lock.
 func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
 	// e holds a key if it is the record of a run, or a reservation of the key (Claim) that was not given up.
 	var c journal.Claim
@@ -102,7 +104,7 @@ func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
 // AdmitsKey returns [store.ErrNoRoomForKey] if owner may not store another idempotency key. Keys may take a fixed part
 // of the store's size limit, and the last eighth of that part is reserved for owners with few keys. So the owner's
 // usage is read only when the rest is full. The sizes were measured when old entries were last removed. A failed query
-// ends this registrar's leadership.
+// ends this registrar's leadership, because the leader can no longer be sure what is stored.
 func (t *leaderTerm) AdmitsKey(ctx context.Context, owner string) error {
 	s := t.store
 	s.health.mu.Lock()
@@ -113,6 +115,7 @@ func (t *leaderTerm) AdmitsKey(ctx context.Context, owner string) error {
 		return nil
 	}
 	var own int64
+	// The leader allows this read as much time as a write, which is twice the usual timeout.
 	err := t.runOrEnd(ctx, 2*s.cfg.Timeout, func(ctx context.Context) error {
 		return s.readers.Query(ctx, `SELECT coalesce(max(key_bytes), 0) FROM tandem_accounts WHERE account = $1`, account(owner)).Scan(&own)
 	})

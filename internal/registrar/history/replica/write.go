@@ -110,8 +110,7 @@ func (s *Store) leads() bool {
 }
 
 // flush commits those of entries that the file lacks, in chunks, and removes all from the outbox o. It contacts the
-// leader even without entries, so after a success the file has all that was committed before the call (rule L1 of this
-// package).
+// leader even without entries, so after a success the file has all that was committed before the call.
 func (s *Store) flush(o *sender, entries []*store.Entry) error {
 	n := s.runningNode()
 	switch {

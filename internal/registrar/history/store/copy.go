@@ -47,9 +47,9 @@ func (s *Store) versionOnDisk(id identity.UUID) (version uint32) {
 	return version
 }
 
-// Copies returns the entries that another store may take for the first n of ids, and the ids among these whose entries are
-// damaged or were dropped. It stops after about size bytes. A run whose body is damaged is left out, unless it is from the
-// queue: then the other store needs its state, or it could run twice.
+// Copies returns the entries that another store may take for the first n of ids, and the ids among these whose entries
+// are damaged or were dropped. It stops after about size bytes. A run whose body (arguments, result and output) is
+// damaged is left out, unless it is from the queue: then the other store needs its state, or it could run twice.
 func (s *Store) Copies(ids []identity.UUID, size int) (entries []*Entry, damaged []identity.UUID, n int) {
 	for ; n < len(ids) && size > 0; n++ {
 		e := s.Get(ids[n])

@@ -44,8 +44,9 @@ func (f *file) lacksRoom(err error) bool {
 	return isFull(err) || isFull(f.probeGrowth())
 }
 
-// probeGrowth tests whether the file can grow, by writing zeros behind its last page. Only the writer calls it, so
-// bbolt does not use that space meanwhile. It asks for twice the size of the largest transaction.
+// probeGrowth tests whether the file can grow, by writing zeros behind its last page. Only the goroutine that writes
+// transactions calls it, so bbolt does not use that space meanwhile. It asks for twice the size of the largest
+// transaction.
 func (f *file) probeGrowth() error {
 	end := f.space().size
 	// The size is zero if the file cannot be read.
@@ -104,10 +105,11 @@ func (f *file) spendReserve() error {
 }
 
 // shrink calls remove in a transaction, with a budget of entries and bytes. more says that the budget ran out, so there
-// may be more to remove. Even removing needs free pages. So on a full disk, shrink frees the file's reserve and retries
-// with fewer entries.
+// may be more to remove. Even removing needs free pages. So on a full disk, shrink deletes the filler value that holds
+// spare pages in the file, and retries with fewer entries.
 func (f *file) shrink(remove func(*txn, *budget) error) (more bool, err error) {
-	// The number of entries falls to a quarter each time, and from five on by one.
+	// The number of entries falls to a quarter each time, which keeps the tries few. From five down, each number is
+	// tried. The budget keeps a single transaction short.
 	for n := maxWrites; n > 0; n = max(n/4, min(n-1, 5)) {
 		b := budget{n, 4 * maxBytes}
 		if err = f.update(func(t *txn) error { return remove(t, &b) }); !f.lacksRoom(err) {
@@ -143,6 +145,7 @@ func (f *file) noteFailure(err error) {
 // bbolt needs adjacent pages for a leaf of its B-tree, and a leaf may have four large bodies. A body has the arguments,
 // result and output of a run.
 func (f *file) isFragmented(err error) bool {
+	// fullDiskLimit is zero unless the disk has been full for a while.
 	if f.fullDiskLimit.Load() == 0 || !f.lacksRoom(err) {
 		return false
 	}

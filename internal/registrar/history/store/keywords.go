@@ -90,7 +90,7 @@ func (e *Entry) nodeKeyword() keyword {
 }
 
 // keywords returns the index terms under which e is found. e may be nil. Entries that are no longer needed (Released)
-// have none, because they are read only by id.
+// have none, because they are read only by id. The term from endKeyword lets users search by the last digits of an id.
 func (e *Entry) keywords() (all []keyword) {
 	if e == nil {
 		return nil
@@ -119,6 +119,7 @@ func (e *Entry) keywords() (all []keyword) {
 		for _, id := range Subjects(e.Event) {
 			all = append(all, endKeyword(id))
 		}
+	// This is the record of a failed call.
 	case e.IsCall():
 		all = e.callKeywords()
 	case e.Note != nil:
@@ -138,8 +139,8 @@ func (e *Entry) keywords() (all []keyword) {
 }
 
 // Subjects returns the non-zero ids under which `tandem explain` finds the event e: those of its context, its cancel
-// (Wave) and its trace, and for some kinds that of an actor. A context is one call or stream between two actors, and
-// its opener is the one that started it.
+// (Wave) and its trace. The cancel of an actor and the end of a run are also found by e.Actor. A context is one call or
+// stream between two actors, and its opener is the one that started it.
 func Subjects(e *journal.Event) [][16]byte {
 	ids := [][16]byte{e.Context, e.Wave, e.Trace}
 	switch {

@@ -63,6 +63,7 @@ func (s *Status) AddWarning(err error) {
 // of.
 func (s *Store) Status() Status {
 	s.mu.Lock()
+	// Dropped counts all entries that were never written, and Lost those that are still missing or damaged.
 	status := Status{Oldest: s.opened.UTC(), Dropped: s.dropped, Lost: s.missing.count(), Failure: s.failure}
 	status.AddFault(s.failure)
 	status.AddFault(s.newerFormatErr)
@@ -77,6 +78,7 @@ func (s *Store) Status() Status {
 		status.ID = f.id
 		status.Lasts = !f.temporary
 		status.Bytes = f.used(t)
+		// Salvaging means that entries are still being read from a damaged file.
 		status.IsSalvaging = st.IsSalvaging
 		status.Oldest, status.Reach = t.reach(st.Evicted)
 		// Since is when the history began. Expired and Evicted are the times up to which the limits on age and size
@@ -137,8 +139,8 @@ func (s *Store) reportRoom(f *file, st *state, status *Status) {
 		add(fmt.Errorf("the history is full, and reaches back only to %s; %s, or lower --history-age", status.Oldest.Format(time.RFC3339), advice))
 	case f.fullDiskLimit.Load() > 0:
 		add(fmt.Errorf("the disk of the history is full, so old results and records make room for new ones; %s, or lower --history-size", advice))
-	// The difference is the size of what cannot be evicted, such as open runs and entries with idempotency keys. Report
-	// it if it is more than the queue is allowed.
+	// The difference is all stored bytes minus those that the size limit may evict. It consists mainly of open runs and
+	// entries with idempotency keys. Report it if it exceeds the part of the limit that queued runs may use.
 	case status.Bytes > limit && bytesBelowClass(st.Bytes, classes)-bytesBelowClass(st.Bytes, keyed) > QueueShare(limit):
 		add(fmt.Errorf("open runs and keys make the history larger than its limit; %s", advice))
 	}
@@ -149,8 +151,9 @@ func (s *Store) reportRoom(f *file, st *state, status *Status) {
 func (t *txn) reach(evicted moment) (oldest time.Time, ago time.Duration) {
 	st := &t.state
 	oldest, latest := st.Clock.wall(max(st.Since, st.Expired, evicted+1))
-	// The file's own time maps to a range of wall-clock times, because a long downtime looks like a wrong clock. Claim
-	// the latest, unless the creation time of the oldest entry proves an earlier one.
+	// The file has its own clock, which runs only while the file is open. wall converts a reading to the earliest and
+	// latest possible wall-clock times, which differ because a long downtime looks like a wrong clock. Use the latest,
+	// which promises least, unless the creation time of the oldest entry proves an earlier one.
 	if first := t.firstBorn(); first.IsZero() || first.After(latest) {
 		oldest = latest
 	} else if first.After(oldest) {
@@ -207,7 +210,7 @@ func (s *Store) AdmitsKey(owner string) (err error) {
 	return err
 }
 
-// File returns the id of the file, or zero while there is none that can be read.
+// File returns the id of the store's database file, or zero while there is none that can be read.
 func (s *Store) File() identity.UUID {
 	if f := s.file.Load(); f != nil && f.broken.Load() == nil {
 		return f.id

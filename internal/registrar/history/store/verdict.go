@@ -17,8 +17,7 @@ const AfterBackup = "; it is known only from a backup, and may have begun or end
 // is zero if the time of the loss is unknown; commands then do not run the job again by themselves.
 //
 // Of two entries for a run, the higher version wins. This one gets the lowest version that a result from the node could
-// have. So it replaces each unfinished state, and the node's own result replaces it, in whatever order they arrive
-// (S24).
+// have. So it replaces each unfinished state, and the node's own result replaces it, in whatever order they arrive.
 func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	r := e.Record.Run
 	r.Reason = fmt.Sprintf("its node %v %s", r.Node, how)
@@ -60,7 +59,8 @@ func mayStartUnreported(r *journal.Run) bool {
 // LoseByTime returns the entry that marks the run e as lost because its node was silent for too long. The reason warns
 // that the run may have succeeded. A run from a backup has its own warning, and no known time of its end.
 func (e *Entry) LoseByTime(now time.Time, how string) *Entry {
-	// With a zero time, Lose never claims that the run did not begin. how follows the node's name in the reason.
+	// A silent node may have begun the run unnoticed. With a zero time, Lose never claims otherwise, so the time of the
+	// end is set afterwards, in the same form as Lose would. how follows the node's name in the reason.
 	verdict := e.Lose(time.Time{}, how)
 	if !e.Restored {
 		r := &verdict.Record.Run
