@@ -27,7 +27,7 @@ func TestInstall_needsNoValues(t *testing.T) {
 		}
 	})
 	// Work maps more pages of the program, which the kernel can share and drop.
-	t.Run("memory after work", func(t *testing.T) { r.checkMemory(t, "a used", 75) })
+	t.Run("memory after work", func(t *testing.T) { r.checkMemory(t, "a used", 60) })
 }
 
 // checkMemory checks that a registrar and a node each have at most maxResident MB, and that few are their own.
