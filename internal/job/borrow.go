@@ -34,6 +34,8 @@ func (r *runner) waitOrBorrow() error {
 	defer r.wait.Close()
 	err := r.waitForWorker(search)
 	if !r.end.MayHaveBegun && lacksWorker(err) {
+		// The search found no free worker, or was stopped because an extra one is reserved. The work has certainly not
+		// begun, so trying the extra worker cannot run it twice.
 		err = r.useLoan(err)
 	}
 	// A job that was canceled to break a deadlock reports the cycle, not the cancel.

@@ -42,6 +42,8 @@ func UnpackThrough(ctx context.Context, root *os.Root, r io.Reader, maxSize int6
 	if err := Read(ctx, r, maxSize, func(e *Entry) error { return gate(e, write) }); err != nil {
 		return nil, err
 	}
+	// Finish sets the permissions and times of directories. That comes last, because writing into a directory needs
+	// permission and changes its time.
 	return all, t.Finish()
 }
 

@@ -85,11 +85,13 @@ func (c Client) Retry(ctx context.Context, s Selection, me string, r Retry) (Ret
 	if err != nil {
 		return Retried{}, err
 	}
-	// Clients choose batch ids, so another owner could pick one that looks like the caller's label to get the secrets.
+	// s.OnlyBy is the owner that the caller named, if any. Users may select a batch by name or by id, and clients
+	// choose the ids. So another owner could get the secrets with an id that looks like the name of the caller's batch.
 	if len(r.Env)+len(r.EnvBase64) > 0 && s.OnlyBy == "" && slices.ContainsFunc(f.runs, func(old failure) bool { return old.owner != me }) {
 		return Retried{}, errorf(ErrAmbiguous, "%s has runs of another owner; name that owner to give them variables", s.Name())
 	}
-	// The batch's concurrency limit is kept per owner. All runs in f have the same owner.
+	// The batch's concurrency limit is kept per owner. All runs in f have the same owner. f.OnlyBy equals s.OnlyBy,
+	// unless findFailures has narrowed several owners down to me.
 	owner := cmp.Or(f.OnlyBy, me)
 	if len(f.runs) > 0 {
 		owner = f.runs[0].owner
@@ -240,9 +242,8 @@ func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner strin
 	return x, nil
 }
 
-// repeatAll retries the given runs concurrently, and collects the outcome in x.result. It leaves out lost, replaced and
-// canceled runs, for which kind is set, unless the request names that kind in Also. The runs of a group take turns, so
-// they are queued one at a time to keep their order. An error that is not specific to one run stops further retries.
+// repeatAll retries the given runs concurrently, and collects the outcome in x.result. An error that is not specific to
+// one run stops further retries.
 func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 	g, untilFailure := errgroup.WithContext(ctx)
 	g.SetLimit(maxAtOnce)
@@ -251,11 +252,14 @@ func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 		if untilFailure.Err() != nil {
 			break
 		}
+		// kind is set if the run was lost and may have done its work, or was stopped on purpose, by a cancel or by a
+		// newer run. Such a run is retried only if the request names its kind.
 		if f.kind != "" && !slices.Contains(x.Also, f.kind) {
 			x.result.LeftOut[f.kind]++ // No other goroutine uses this map.
 			continue
 		}
 		if f.hasGroup {
+			// The runs of a group take turns, so they are queued one at a time to keep their order.
 			inOrder <- struct{}{}
 		}
 		// Ids sort by time, so creating them outside the goroutines keeps the order of the runs.

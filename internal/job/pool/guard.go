@@ -75,9 +75,9 @@ func (g *Guard) Close() {
 	g.timer.Stop()
 }
 
-// check runs on the timer of g, and rearms it. It cancels the job if a deadline is due. If the kill deadline was
-// extended, it passes the new one to the shim, the process that supervises the worker. Both calls are made without the
-// lock.
+// check runs on the timer of g, and rearms it. It cancels the job if its time is up. In case the job does not stop, the
+// shim, the process that supervises the worker, has a deadline at which it kills the job. If that deadline was
+// extended, check sends the shim the new one.
 func (g *Guard) check() {
 	g.mu.Lock()
 	if g.isClosed {

@@ -28,7 +28,8 @@ func (p *Pool) listTools(ctx context.Context, _ value.JSON) (value.JSON, error) 
 	return p.config().tools.OrNull(), nil
 }
 
-// launchMCP starts an MCP server with the command c, and connects w to it once it has listed its tools.
+// launchMCP starts an MCP server with the command c, and makes it the process of the worker w once it has listed its
+// tools.
 func (p *Pool) launchMCP(ctx context.Context, w *proc, c process.Command) error {
 	var stdin, stdout *os.File
 	var wrong [2]error
@@ -61,7 +62,8 @@ func (p *Pool) launchMCP(ctx context.Context, w *proc, c process.Command) error 
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// The first server under these settings decides which tools the pool lists.
+	// All workers that start with the same configuration share w.cfg. The pool shows its callers one list of tools,
+	// which it takes from the first of them.
 	if w.cfg.tools == nil {
 		w.cfg.tools = server.Tools()
 	}

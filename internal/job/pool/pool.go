@@ -117,10 +117,12 @@ func (p *Pool) endWorkers() {
 	p.mu.Lock()
 	removeFromJournal := p.reporter.removeFromJournal
 	p.mu.Unlock()
+	// It is nil if no actor has served the pool, in which case the reporting never began.
 	if removeFromJournal != nil {
 		removeFromJournal()
 	}
-	// This ends the processes that fork workers, and releases the gateway for jobs.
+	// This ends the processes that fork workers, and gives up the pool's use of the HTTP gateway through which jobs
+	// call the cluster.
 	p.config().release()
 	p.parents.Wait()
 	p.timer.Stop()
@@ -174,8 +176,8 @@ func (p *Pool) execute(o scheduler.Order) {
 		// Measuring processor time takes longer than a short job, so it begins only after a delay.
 		p.countCPUAfter(w, cpuDelay)
 	case scheduler.Ask:
-		// Ask the worker to cancel the job. Ending the job's context first gives its output more room, so that a caller
-		// that reads slowly cannot make the answer late.
+		// Ask the worker to cancel the job. Ending the job's context first lets the pool buffer more of its output, so
+		// that a caller that reads slowly cannot delay the worker's answer to the cancel.
 		j.cancelActive()
 		j.cancelSentAt = time.Now()
 		p.wg.Go(func() { _ = p.sendCancel(w, j) }) // Ends when the worker has read the frame, or is stopped.

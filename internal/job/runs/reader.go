@@ -102,8 +102,8 @@ func (a Attacher) withResult(ctx context.Context, end End) (End, error) {
 const answerGrace = 2 * time.Second
 
 // attachAt streams the output of run from the manager on node to r, and returns the last message. The manager announces
-// large messages, which attachAt accepts when the reader has memory for them. An end that the node could not store is
-// passed to the registrars before the reader sees it.
+// large messages, which attachAt accepts when the reader has memory for them. If the node could not store the end of
+// the run, confirmEnd passes it to the registrars first, so that a crash cannot undo an end that the reader has seen.
 func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (end Update, err error) {
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
@@ -133,6 +133,7 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 		pass := func(ctx context.Context) (Update, error) { return r.pass(ctx, s, a.Room) }
 		for err == nil {
 			// pass returns at the last message, or at an announcement, whose Offer is the size of the next message.
+			// Meanwhile, withIdle calls r.Idle at regular intervals.
 			if end, err = withIdle(ctx, &r, pass); err != nil || end.Offer == 0 {
 				break
 			}

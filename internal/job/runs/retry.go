@@ -94,8 +94,7 @@ func (e *NotKeptError) Error() string { return e.why }
 // set, input that the run had is replaced with none. The error is a [*NotKeptError].
 //
 // The new run never cancels others with the same Group (Replace), because these may be newer than the original. It
-// keeps the original's ancestors, but not its delay or start time. It keeps its After only with AfterAny, because such
-// a job expects to learn of that end.
+// keeps the original's ancestors, but not its delay or start time.
 func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job.Spec, error) {
 	var o options
 	switch {
@@ -116,7 +115,8 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
 	}
-	// After is the work that the run waited for. With AfterAny, the run begins however that work has ended.
+	// After is the work that the original waited for. The new run normally starts without it. But a job with AfterAny
+	// starts whether that work succeeded or failed, and expects to be told which, so it keeps the dependency.
 	if o.AfterAny {
 		spec.After = run.After
 		spec.AfterTree, spec.AfterAny = o.AfterTree, true
@@ -160,6 +160,7 @@ func (o *options) program(args []byte, env map[string]string) (*job.ExecArgs, er
 	if err := json.Unmarshal(args, &stored); err != nil {
 		return nil, &NotKeptError{"its arguments cannot be read: " + err.Error()}
 	}
+	// o.Dir is set only if the directory is not UTF-8, which the JSON string stored.Dir cannot hold.
 	p := &job.ExecArgs{Args: stored.Exact, Merge: o.Merge, Dir: cmp.Or(string(o.Dir), stored.Dir), Env: make(map[string]string)}
 	for i := 0; stored.Exact == nil && i < len(stored.Args); i++ {
 		p.Args = append(p.Args, []byte(stored.Args[i]))

@@ -50,9 +50,10 @@ func (s *splitter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// next consumes the first part of data, and returns its length. That part is text announced by the latest tag, untagged
-// text, or a header line, which begins with the secret. A header is either a mark, which tells the log where a job
-// begins, or a tag, which assigns the following bytes to a job.
+// next consumes the first part of data, a worker's output, and returns the length of that part. The worker inserts
+// header lines, which begin with s.secret to set them apart from what jobs print. A header is either a mark, which
+// tells the log where a job begins, or a tag, which assigns the next s.left bytes to s.job. A part is a header, tagged
+// text or untagged text.
 func (s *splitter) next(data []byte) int {
 	if s.left > 0 {
 		n := min(s.left, len(data))

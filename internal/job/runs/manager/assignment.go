@@ -33,11 +33,12 @@ type assignment struct {
 	confirmed              process.Instant // When the last request was sent that has confirmed the run.
 }
 
-// startAssigned starts a run that req has brought, on a worker that was reserved for it. If that fails for a reason that
-// may pass, it returns the run to the queue. After any other failure, the run ends as failed.
+// startAssigned starts a run that the dispatcher has assigned in answer to req, this node's request for work. If that
+// fails for a reason that may pass, it returns the run to the queue. After any other failure, the run ends as failed.
 func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
-	// a.Want is the index of the demand in req that the run answers. Without a worker reserved there, the run is
-	// ignored. The dispatcher asks about it later, and then gets it back.
+	// req lists the queues from which the node wants runs, with reserved workers for each. a.Want is an index into that
+	// list. Without a worker reserved there, the run is ignored. The dispatcher asks about it later, and then gets it
+	// back.
 	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -99,8 +100,8 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	run.State = journal.RunFailed
 	run.Reason = fmt.Sprintf("never begun: %v", err)
 	run.Ended = time.Now().UTC()
-	// Moves is the version of the record, and must exceed that of the assignment. To, the node to which the run was
-	// offered, is cleared.
+	// Moves is the version of the record, and must exceed that of the assignment. To names a node where the run may
+	// have begun, which is now ruled out.
 	run.Moves, run.To = taken.version+queue.ReportVersionStep, identity.NodeID{}
 	// The record has only the state (Partial), and the failure is final.
 	c.addEnd(taken, journal.RunRecord{Run: run, NoArgs: true, Partial: true, NoRetry: true})

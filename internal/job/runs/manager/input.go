@@ -23,11 +23,13 @@ func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (st
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
+		// With NoInput, the input has ended before the work begins, so there is nothing to send.
 		for isOpen := !s.Spec.NoInput; isOpen; {
 			select {
 			case d := <-r.inbox:
 				// Input is not stored, so taking any forbids a retry. Even its end counts, because the next attempt
-				// would wait for that. A run that refuses input gets only the end, and its retries expect none.
+				// would wait for that. The exception is a run that must be retried if its node is lost (refusesInput).
+				// It accepts only the end of the input, and its retries do not wait for that.
 				if !r.refusesInput {
 					r.hadInput.Store(true)
 				}

@@ -100,8 +100,8 @@ func (f *File) syncAll(ctx context.Context) {
 
 // canPutOffSync sleeps briefly, and reports whether the next sync can wait further. The file has a record (note) of
 // each run's result only until the registrars have stored it. On a busy node, that usually happens so soon that the
-// note needs no sync. The result is false if a caller waits for a sync, a note from before the pause still needs one,
-// or no new notes arrived.
+// note needs no sync. The result is false if a caller waits for a sync, or a note from before the pause still needs
+// one. It is also false if no new notes arrived, so that an idle node stops polling.
 func (f *File) canPutOffSync(ctx context.Context) bool {
 	f.mu.Lock()
 	earlier := f.lastAdded
