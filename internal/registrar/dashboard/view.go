@@ -149,8 +149,9 @@ func urgency(s discovery.State) int {
 }
 
 // groupActors returns the actors by the uuid of their node. Up to maxActors are listed individually. If there are more,
-// actors whose names differ only in numbers form a group, only the given nodes are covered, and each node keeps its
-// maxGroups largest groups.
+// it limits what the browser gets: actors whose names differ only in numbers form a group, and the smallest groups of a
+// node are merged so that maxGroups remain. It then also skips the nodes that the page does not show, which are those
+// missing from nodes.
 func groupActors(actors []discovery.Record, nodes map[identity.UUID]bool) groups {
 	byNode := make(groups)
 	if len(actors) <= maxActors {

@@ -62,9 +62,10 @@ type linkWalk struct {
 	costly int // How many of them have needed a search for further roots, or a read of buckets.
 }
 
-// follow does one step of the search: it adds the unseen runs that the trees of roots share, and returns the roots for
-// the next step. A run that is gone or has another owner sets LacksRun, because its outcome cannot be used. A shared
-// run is an existing one that a job got in place of a new run.
+// follow does one step of the search for shared runs. A run is shared if a job asked to start a run, and got this
+// existing one instead. follow adds to w.result the unseen runs that the jobs in roots or their descendants got in this
+// way. These runs may share others in turn, so it returns them as the roots for the next step. A run that is gone or
+// has another owner sets LacksRun, because its outcome cannot be used.
 func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []identity.UUID, _ error) {
 	ids, err := w.newLinks(ctx, roots)
 	if err != nil || len(ids) == 0 {
@@ -79,7 +80,8 @@ func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []id
 			w.result.LacksRun = true
 			continue
 		}
-		// That is the run's own id, and further ids if its tree is very deep.
+		// Descendants are normally indexed under the run's own id. Long lists of ancestors are stored only in part, so
+		// finding the descendants of a deeply nested run takes further ids.
 		more, err := w.rootsOf(ctx, e.ID(), e.Record.Run.Ancestors)
 		if err != nil {
 			return nil, err
@@ -135,9 +137,9 @@ func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []
 	return runs, nil
 }
 
-// readPages returns the stored pages that list which existing runs were handed, in place of new ones, to the jobs in
-// roots and their descendants. Each root has page 0, and overflows into LinkBuckets further pages once that is full.
-// Empty pages are nil.
+// readPages returns the stored pages of links for the jobs in roots and their descendants. A link records that a job
+// asked to start a run, and got an existing one instead. Each root has page 0, and overflows into LinkBuckets further
+// pages once that is full. Empty pages are nil.
 func (w *linkWalk) readPages(ctx context.Context, roots []identity.UUID) ([]*store.Entry, error) {
 	var firstIDs, bucketIDs []identity.UUID
 	for _, root := range roots {

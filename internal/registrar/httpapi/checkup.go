@@ -57,6 +57,7 @@ func (s *Server) getCheckup(ctx context.Context, in *actorInput) (*answer[Checku
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "no registrar that is alive has uuid %v", id)
 	}
 	switch theirs, err := s.cfg.AskCheckup(ctx, id); {
+	// This error means that nothing listens for the question there. Any other means that the answer failed or was late.
 	case errors.Is(err, fault.ErrUnreachable):
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "registrar %s is of an earlier release, or its NATS is not linked", status.Members[i].Name)
 	case err != nil:

@@ -143,12 +143,15 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		send(metricHistoryShort, oneIf(history.Short))
 		send(metricHistoryEvicted, float64(history.Evicted))
 	}
+	// Registrars vote on which node may run an actor that must exist only once. Check fails if one of them does not
+	// vote, or if more of them run than should vote.
 	if m.server.cfg.Voter != nil {
 		send(metricVoters, oneIf(m.server.cfg.Voter.Check() != nil))
 	}
 	if m.server.cfg.Clocks != nil {
 		send(metricClockOffset, m.server.cfg.Clocks().Offset)
 	}
+	// These are the health checks that can end in a warning. They also fill in a Status, which is not needed here.
 	for _, c := range m.server.gradedChecks(new(Status)) {
 		send(metricWarning, oneIf(c.warns()), c.name)
 	}

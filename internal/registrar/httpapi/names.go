@@ -20,8 +20,9 @@ type PoolName struct {
 	Down    int    `json:"down,omitempty" doc:"How many of the pools have no working worker, or cannot store the files of jobs."`
 }
 
-// totalsByName returns the totals for each pool name that several nodes have, sorted by name. A job may wait at several
-// pools, so it adds up each pool's share of the waiting jobs, which counts each job once.
+// totalsByName returns the totals for each pool name that several nodes have, sorted by name. For a single node, they
+// would only repeat its pool's numbers. A job may wait at several pools, so it adds up each pool's share of the waiting
+// jobs, which counts each job once.
 func totalsByName(pools []journal.Pool) (names []PoolName) {
 	named := make(map[string][]journal.Pool)
 	for _, p := range pools {

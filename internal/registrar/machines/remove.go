@@ -124,7 +124,8 @@ func (t *Tracker) disconnectRemoved() {
 			// Log: The machine can no longer connect to this server. Its runs become lost.
 			t.cfg.Logger.Info("machine removed", slog.String("name", m.Name), slog.String("id", m.ID()), slog.String("by", m.Removal.By), slog.String("reason", m.Removal.Reason))
 			t.isSettled[m.Hash] = false
-			// The first reset is urgent if the machine was running, as it also is below.
+			// A machine that was running may still have connections. With true, the first reset is due at once, without
+			// the usual pause after the previous one.
 			t.resets.plan(m.Removal.WasUp)
 		}
 	}

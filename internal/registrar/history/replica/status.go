@@ -10,7 +10,7 @@ import (
 
 var errCatchingUp = errors.New("it is still catching up with the history of the other registrars")
 
-// unavailable says why this registrar cannot use the log, and what to do.
+// unavailable says why this registrar cannot use the Raft log that replicates the history, and what to do.
 func (s *Store) unavailable() error {
 	v := s.view.Load()
 	// best is the best-informed member of the Raft group that all registrars should join.
@@ -29,9 +29,11 @@ func (s *Store) unavailable() error {
 	// No group can elect a leader, but enough registrars have usable files to start a new group.
 	case isFounding:
 		return errors.New("the history has no majority yet: the registrars are about to go on with the files that they have")
+	// This registrar has no vote in the group yet, or is still copying the leader's file.
 	case !v.self.Log.IsVoter() || v.self.IsCopying:
 		return errCatchingUp
 	}
+	// Enough registrars answer, and this one is ready. The cause is unknown, so the error lists the possible ones.
 	return errors.New("the history has no majority: too few registrars have caught up, can write, and reach each other")
 }
 

@@ -286,8 +286,9 @@ func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) 
 		e.Age = old.ageOf(old.stampOf(e))
 		if e.Record != nil {
 			id := e.ID()
-			// The body of a run, with its arguments and output, is stored apart. An entry without a Stamp is from an
-			// earlier release, and does not say whether it has one. So a failed lookup must count as a lost body.
+			// The body of a run, with its arguments and output, is stored apart. addBody fails if it is damaged, or is
+			// missing although the entry says that it has one. An entry without a Stamp is from an earlier release, and
+			// does not say that. So its body counts as lost whenever the lookup meets a damaged page (!ok).
 			if sealed, ok := w.get(bucketBodies, id[:]); !ok && e.Stamp == 0 || !e.addBody(sealed) {
 				e.Entry = *e.withDamagedBody()
 			}
