@@ -32,8 +32,10 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	if sender, ok := parent.Of(j.ctx); ok {
 		j.parent.Store(j.table.parents.Tie(j.ctx, j.node, sender, j.cancel))
 	}
-	// Within a series of attempts, a refusal counts as an error in metrics only if it is final.
+	// Several actors may refuse the work before one takes it. seriesCtx keeps a refusal from counting as an error in
+	// metrics until endSeries shows that it was final.
 	seriesCtx, endSeries := attempts.Begin(ctx)
+	// known caches what earlier jobs learned about the actors' endpoints, which saves round trips.
 	r := &runner{ctx: seriesCtx, work: w, job: j, known: &j.table.known}
 	// This finds a worker and runs the work. The work may take the place of a job that waits for it, so that nested
 	// calls cannot deadlock a full pool.
@@ -44,7 +46,8 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	if end.Err != nil && !end.MayHaveBegun && ctx.Err() != nil {
 		j.recordCancel(context.Cause(ctx))
 	}
-	// Close stops watching the parent, and accepts nil if there is none.
+	// Close stops watching the parent, and reports who started it and whether it was canceled or failed. It accepts nil
+	// if there is no parent.
 	end.ParentOwner, end.IsParentCanceled = j.parent.Load().Close()
 	return end
 }
@@ -98,6 +101,8 @@ func (r *runner) waitForWorker(ctx context.Context) error {
 		}
 	}
 	s := Search{Node: r.job.node, Name: r.work.Actor, Waits: onWait}
+	// p is the handle for calls to the actor that Spread picked. Spread must know whether the work may have begun, so
+	// that it does not run it twice.
 	return s.Spread(search, func(p *cluster.Portal) (bool, error) {
 		err := r.assignTo(p)
 		return r.end.MayHaveBegun, err

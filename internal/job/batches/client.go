@@ -165,7 +165,8 @@ func cancelEach(ctx context.Context, client runs.Client, s Selection, reason str
 				continue
 			}
 			g.Go(func() error {
-				// The shared Wave makes these cancels appear as one.
+				// Wave is the id of the cancel. All runs get the same one, so that their events show a single
+				// operation.
 				stopped, err := client.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: reason, Wave: client.Wave})
 				if err == nil && !stopped.HadEnded {
 					canceled.Add(1)

@@ -128,13 +128,15 @@ func (g *graph) lender(w *waitView) *jobView {
 	return nil
 }
 
-// blockers returns the waiting jobs of which one must end before w can, or nil if w may end by itself.
+// blockers returns the jobs that hold up w, the wait of a job for work that it asked for. They are all waiting too, and
+// one of them must end before w can. The result is nil if w may end by itself.
 //
 // If the job that does the work is itself waiting, that job is the blocker. Other started work makes progress. Work
 // that needs a worker is blocked only if every pool that could do it is full, and all jobs there wait. A pool that is
 // missing from g has no known waiting job.
 func (g *graph) blockers(w *waitView) (jobs []*jobView) {
-	// A job that only polls may stop at any time, so the search for work to refuse ignores polls.
+	// ignoresPolls is set when only failing some work could break a deadlock. A job that merely polls does not justify
+	// that, because it may stop at any time.
 	if w.Work.IsPolled && g.ignoresPolls {
 		return nil
 	}

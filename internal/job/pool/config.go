@@ -402,6 +402,7 @@ func (c Config) withDefaults() Config {
 		c.Workers, c.Keep = cmp.Or(c.Workers, len(c.Slots), 1), new(true)
 		queue = max(queue, c.Workers*c.Concurrency)
 	}
+	// defaultWorkers lowers the given number if the node has too little memory or too few user ids for it.
 	c.Workers = cmp.Or(c.Workers, len(c.Slots), c.defaultWorkers(runtime.GOMAXPROCS(0)))
 	c.Queue = max(0, cmp.Or(c.Queue, queue))
 	// The protocol Lines starts a plain program for each job, so a process is never drained or pinged.
@@ -413,6 +414,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.StartTimeout = c.StartTime()
 	c.MaxMessage = cmp.Or(c.MaxMessage, defaultMaxMessage)
+	// Ladder has the time for each step that ends a canceled job, from asking the worker to killing it.
 	c.Ladder.Ask = cmp.Or(c.Ladder.Ask, time.Second)
 	for _, n := range []*int{&c.Workers, &c.Queue, &c.PerOwner.Queue} {
 		*n = min(*n, maxCount)

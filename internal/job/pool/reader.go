@@ -97,6 +97,8 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		if err != nil && !isShared {
 			return err
 		}
+		// put waits if the buffer is full. With isShared, it drops the excess of a canceled job instead, so that the
+		// other jobs do not stall.
 		j.stream.put(message{v, err, size}, isShared)
 		return nil
 	case worker.KindResult:
@@ -120,14 +122,14 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	default:
 		return &worker.BadFrame{Why: fmt.Sprintf("a worker may not send %q here", f.Kind)}
 	}
-	// Record which child processes are not the job's, so that they do not count as left behind by it.
+	// f lists the worker's own helper processes and those of other jobs. They must not count as left behind by j.
 	w.noteProcesses(&a, f)
 	if isShared && !a.clean && w.has(worker.FeatureSettle) {
 		a.cleaned = make(chan *answer, 1)
 	}
 	p.mu.Lock()
 	j.answer, j.answeredBeforeStop = new(a), j.cancelSentAt.IsZero() && w.stopCause == 0
-	// The pool is already stopping the worker.
+	// The statistics count an answer as late if the pool is already stopping the worker.
 	if w.stopCause != 0 {
 		p.count.Late++
 	}
@@ -164,7 +166,7 @@ func (p *Pool) recipient(w *proc, f *worker.Frame) *job {
 		return j
 	case j != nil && f.Kind == worker.KindClean:
 		a := &answer{clean: true}
-		// Record which child processes are not the job's, so that they do not count as left behind by it.
+		// f lists the worker's own helper processes and those of other jobs. They must not count as left behind by j.
 		w.noteProcesses(a, f)
 		select {
 		case j.answer.cleaned <- a:

@@ -91,6 +91,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 		if err != nil {
 			return none, err
 		}
+		// a has the runs of list. It is uncertain if there are none and the list may be incomplete.
 		a := answerOf(&list, id)
 		switch {
 		case len(a.Runs) == 1:
@@ -113,7 +114,7 @@ func (c Client) Find(ctx context.Context, id string) (none journal.Run, err erro
 // it updates *run and returns true, and the caller tries again. A busy node or a done ctx is no sign of that.
 //
 // For an ended run, relocate clears Kept, so that readers turn to the history. Otherwise it asks the registrars for a
-// newer state. It polls only for a run that was not known to be running.
+// newer state. For a run that was known to be running, it asks just once, because only a queued attempt can move.
 func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool {
 	if ctx.Err() != nil || errors.Is(err, cluster.ErrBusy) {
 		return false

@@ -194,8 +194,8 @@ func (f *follower) awaitNode(ctx context.Context) (err error) {
 }
 
 // catchUp brings a reader that is behind to the current attempt of the run. For each attempt in between, it replays the
-// output that the reader wants and lacks, and reports the retry. A request for the last lines (Tail) applies only to
-// the first of these attempts.
+// output that the reader wants and lacks, and reports the retry. A request for the last lines (Tail) only chooses where
+// to begin. It is cleared after the first of these attempts, so that no later output is skipped.
 func (f *follower) catchUp(ctx context.Context) error {
 	// The reader must get the run's state before any output. It ignores repeats.
 	if err := f.reader.Attached(f.run); err != nil {

@@ -18,7 +18,7 @@ func (m *Machine) configure(r Rules) {
 	// The jobs that wait now may exceed the queue's limit, because the trial may take a worker that they wait for.
 	m.surplus = m.queue.Waiting()
 	g := &generation{Rules: r}
-	// A target of -1 says that no slot is being vacated for the trial yet.
+	// Old workers may have to stop to make room for the first new one. A target of -1 says that none is chosen yet.
 	m.trial = &trial{generation: g, target: -1}
 	// A slot is the place of one worker, and may have its own environment variables, for example to name a GPU. If
 	// slots have none and each job starts its own process (PerJob), Workers may be huge, so slots are allocated only as
@@ -26,9 +26,9 @@ func (m *Machine) configure(r Rules) {
 	size := r.Workers
 	if r.PerJob && r.Variables == nil {
 		size = 0
-		// An unallocated slot counts as vacant, so allocate every slot that an old worker may block. That is the
-		// worker's own slot, whose number in the pool is firstSlot+slot. It is also each slot that had variables under
-		// the old settings, because the worker's GPU may have moved there.
+		// An unallocated slot counts as vacant, so allocate every slot that an old worker may block. One is its own,
+		// firstSlot+slot, where firstSlot is zero except for extra workers beyond the pool's size. The others are those
+		// that had variables under the old settings, because the worker's GPU may have moved there.
 		for _, w := range m.workers {
 			size = max(size, min(max(w.gen.firstSlot+w.slot+1, len(w.gen.Variables)), r.Workers))
 		}

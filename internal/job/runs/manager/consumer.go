@@ -149,9 +149,9 @@ type request struct {
 }
 
 // exchange sends the dispatcher one request with the ended runs, the runs that the node gives back unstarted, and the
-// free workers, and starts the runs in the answer. If the request fails, the ended runs are also reported straight to
-// the registrars' history, and exchange waits briefly for a dispatcher. It returns false if there was nothing to send,
-// or ctx is done.
+// free workers, and starts the runs in the answer. If the request fails, the dispatcher may be gone, so exchange
+// reports the ended runs straight to the registrars' history, and waits briefly for a dispatcher. It returns false if
+// there was nothing to send, or ctx is done.
 func (c *consumer) exchange(ctx context.Context) bool {
 	q := c.dispatcher
 	// Wait a few milliseconds, so that the ends of short runs can share this request.
@@ -293,8 +293,8 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 	c.reservations = slices.DeleteFunc(c.reservations, func(p *reservation) bool {
 		s := p.reserver
 		i, isWanted := wants[s]
-		// A lent worker belongs to a job that waits for the wanted run. It needs no capacity of its own, and is used
-		// even in a drain, which waits for that job.
+		// A job that waits for a run (s.lentTo) may lend that run its place in the pool. The run then needs no capacity
+		// of its own, and starts even in a drain, which waits for that job.
 		isDraining := c.isClosed.Load() && !s.isLent()
 		switch {
 		case isDraining || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
@@ -360,12 +360,13 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	for i := range a.Assigned {
 		c.leases.add(&a.Assigned[i].Run, req.sent)
 	}
-	// This answer settles which runs an earlier, lost answer assigned.
+	// If an earlier answer was lost, a.Unbegun included the runs that it assigned, so the node need not ask again.
 	c.hasLostAnswer = false
 	c.ended, c.returned = slices.Delete(c.ended, 0, len(req.Ended)), slices.Delete(c.returned, 0, len(req.Returned))
-	// a.Left has the number of runs still waiting for each Want, which is the request for runs of one owner and actor.
-	// The Wants with reservations come first. The dispatcher also sends that number unasked, as an offer. If one
-	// arrived during the request, it is unknown which number is newer, so the larger one counts.
+	// req.reservations groups the free workers by the set of queued runs that they asked for, and a.Left says in the
+	// same order how many of these runs still wait. The workers of a group share a reserver, which keeps that number.
+	// The dispatcher also sends the number unasked, as an offer. If one arrived during the request, it is unknown which
+	// is newer, so the larger one counts.
 	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
 		s := req.reservations[i][0].reserver
 		if s.offerCount != req.offers[i] { // A later offer may have overtaken the answer.

@@ -44,11 +44,11 @@ func (p poolEnforcer) guard(run identity.UUID, d pool.Deadlines) guard { return 
 func WithLostAfter(d time.Duration) Option { return func(m *Manager) { m.actors.lostAfter = d } }
 
 // enforceDeadlines sets the timeout and the lease of the new run r, and gives both deadlines to its pool. A lease is
-// how long the run may work without contact to the registrars. Nothing is set unless the pool can kill the work even
-// while this node is frozen.
+// how long the run may work without contact to the registrars. They declare the run lost after these deadlines, so
+// nothing is set unless r runs in a pool of this node that can kill the work even while the node is frozen.
 //
-// The store declares a queued run lost by the limits in its assignment. So these override the pool's current settings,
-// and a late start does not postpone them. m.mu is held.
+// Only a run from the queue has an assignment, with the limits that the registrars have stored for it. These override
+// the pool's current settings, and a late start does not postpone them. m.mu is held.
 func (m *Manager) enforceDeadlines(r *run, spec *job.Spec) {
 	var policy pool.RunPolicy
 	if r.pool != nil {
