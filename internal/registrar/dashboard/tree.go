@@ -87,7 +87,8 @@ func arrange(all map[identity.UUID]*journal.Run) []branch {
 	parents := make(map[identity.UUID]identity.UUID) // Zero for a root.
 	for id, run := range all {
 		var parent identity.UUID
-		// Ancestors are listed from the root down. The first parent found for an id stays.
+		// Ancestors are listed from the root down. Deeply nested runs omit some, so two lists may disagree about a
+		// parent. Each id needs just one row, so the first parent found stays.
 		for _, next := range append(run.Ancestors.IDs(), id) {
 			parents[next] = cmp.Or(parents[next], parent)
 			parent = next

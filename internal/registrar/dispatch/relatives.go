@@ -30,10 +30,12 @@ type Past interface {
 // pastTimeout is how long one step of a round may wait for the [Past].
 const pastTimeout = 2 * time.Second
 
-// readRelatives reads what calls need to know about other runs: the dependency of each new run, and the unfinished run
-// that has the same deduplication key. Requests about descendants (queue.Tree) and dependencies may also need the
-// history of finished runs. If that lookup fails, only the affected call is refused, with the refusal that clients see
-// as busy.
+// readRelatives reads what calls need to know about other runs: the dependency of each new run (After), and the
+// unfinished run that has the same deduplication key.
+//
+// It may also search the history, to tell whether a dependency is a batch, or to find all runs that a request about
+// descendants (queue.Tree) covers. If that search fails, only the affected call is refused, with queue.Full, which
+// clients see as busy.
 func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 	var ids []identity.UUID
 	mayNeedPast := false

@@ -213,6 +213,8 @@ func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *sto
 	r.Attempts = new(earlier[max(0, len(earlier)-maxAttempts):])
 	r.Attempt++
 	r.Moves += queue.ReturnVersionStep
+	// t lacks the rest of the history's record, such as its copy of the arguments. That comes from end, together with
+	// the summary of those arguments.
 	r.Summary = end.Run.Summary
 	record := &journal.RunRecord{Run: r, Args: end.Args, NoArgs: end.NoArgs, Key: end.Key, Request: end.Request, Options: end.Options}
 	// FromReport marks a complete record, unlike one that was derived from an event or a list.

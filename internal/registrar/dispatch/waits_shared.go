@@ -71,9 +71,9 @@ func (w *sharedWaits) forget(t target) {
 }
 
 // endOfTree returns the outcome of the tree t, which is the finished run root with all its descendants. It returns nil
-// if the tree is unfinished. The tree includes shared runs: existing runs that its jobs got in place of new ones. A
-// failure of the tree's own runs takes precedence over theirs. A tree with more shared runs than can be searched counts
-// as lost, because every later search would fail too.
+// if the tree is unfinished. The tree includes shared runs: those that its jobs tried to start, but that existed
+// already. A failure of the tree's own runs takes precedence over theirs. A tree with more shared runs than can be
+// searched counts as lost, because every later search would fail too.
 //
 // If all open shared runs wait for t in turn, endOfTree breaks the deadlock: the runs in that cycle stop waiting for t,
 // while all others that wait for t keep doing so.
@@ -89,7 +89,7 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 	if err != nil {
 		return nil, err
 	}
-	// LacksRun means that a shared run is missing from the history, which affects the outcome.
+	// LacksRun means that a shared run is missing from the history. It may have failed, so t cannot count as a success.
 	if len(shared.Runs) == 0 && !shared.LacksRun {
 		return end, nil
 	}
@@ -166,10 +166,12 @@ func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bo
 	return inCycle, false
 }
 
-// blockedBy finds the runs that directly or indirectly wait for the tree t, a run with its descendants. blocked counts
-// them by tree: each run counts for itself and for all of its ancestors. t in turn waits for the trees of the existing
-// runs that its jobs got in place of new ones. causes has the runs that wait directly for t and block such a tree,
-// which is a deadlock. The waiting runs are visited in id order, so the result is repeatable.
+// blockedBy finds the runs that directly or indirectly wait for the tree t, a run with its descendants. In blocked,
+// each counts for itself and for all of its ancestors, so the caller can tell whether a whole tree is blocked.
+//
+// If a job of t tried to start a run that existed already, t in turn waits for that run's tree. causes has the runs
+// that wait directly for t and block a run of such a tree, which is a deadlock. They are visited in id order, so the
+// result is repeatable.
 func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[identity.UUID]int) {
 	blocked = make(map[identity.UUID]int)
 	b := wt.newBlockedSearch(t.owner)
@@ -188,6 +190,7 @@ func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[id
 			}
 			for _, root := range slices.Concat(wt.ancestry.Ancestors(next.id, t.owner), []identity.UUID{next.id}) {
 				blocked[root]++
+				// sharers[root] has the trees that tried to start root and now wait for it.
 				isCause = isCause || wt.shared.sharers[root][t]
 			}
 		}

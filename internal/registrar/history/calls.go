@@ -146,7 +146,8 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 }
 
 // addAncestors completes the ancestors of each failed call. The node knows them only up to the nearest run, so the rest
-// is copied from the stored record of that run. Runs of other owners are ignored.
+// is copied from the stored record of that run. Runs of other owners are ignored, because two owners can choose the
+// same id.
 func (h *History) addAncestors(records []*journal.RunRecord) error {
 	var ids []identity.UUID
 	for _, r := range records {

@@ -178,9 +178,11 @@ func (f *filter) addTrees(roots []identity.UUID) {
 	f.add(`(ancestors IS NOT NULL AND string_to_array(rtrim(ancestors), ' ') && ?::text[] OR `+isRoot+`)`, texts)
 }
 
-// candidates returns the query for the newest runs that q may select, within the trees of roots if there are any. The
-// query is shaped to use an index. If q filters by state, or by nothing that has an index, each state gets a subquery,
-// and the results are merged.
+// candidates returns the query for the newest runs that q may select. roots and q.Tree, where set, each limit it to the
+// runs that they name and their descendants.
+//
+// The query is shaped to use an index. If q filters by state (Active selects the unfinished states), or by nothing that
+// has an index, each state gets a subquery, and the results are merged.
 func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql string, args []any) {
 	f := &filter{args: []any{limit}}
 	f.addTrees(roots)
@@ -295,8 +297,9 @@ func (s *Store) Events(ctx context.Context, id string, limit int) ([]*store.Entr
 		ORDER BY id DESC LIMIT $2)) ORDER BY id DESC`, idtext.Digits(id), limit)
 }
 
-// Tallies calls yield for each count of runs that q selects, grouped by batch, label, owner, actor and state. Runs
-// without a batch are found only by their label. yield must not keep its argument.
+// Tallies calls yield for each count of runs that q selects. Runs are grouped by batch, label, owner, actor, state, and
+// the earlier run that they repeat, if any. A label is a text that a client gives its runs to find them by. Runs
+// without a batch are found only that way. yield must not keep its argument.
 func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error {
 	var f filter
 	if q.Label != "" {

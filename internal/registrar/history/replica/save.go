@@ -87,7 +87,8 @@ func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 		n.Vote = m.GetVote()
 		n.Commit = m.GetCommit()
 	}
-	// The leader's file is already copied. The snapshot adds the members and the log position.
+	// A snapshot has only the members and the log position. The data is in the leader's history file, which n has
+	// copied by now. If that file contradicts the log, panicIfUnfit raises a panic that stops n.
 	if snapshot := m.GetSnapshot(); snapshot != nil {
 		n.Roster = store.Roster{}
 		panicIfUnfit(store.Unmarshal(snapshot.GetData(), &n.Roster))

@@ -115,8 +115,8 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*E
 		return err
 	}
 	return s.each(ctx, file, byNote, func(e *Entry) error {
-		// Unwritten entries of any kind get here too. IsPinned rules out the notes that the queue has deleted, and
-		// those that expire by age.
+		// Entries that are not on disk yet have no index, so all of them get here, not only notes. IsPinned rules out
+		// deleted notes, and those that are just kept until they expire, such as the records of earlier attempts.
 		if e.Note == nil || !e.IsPinned() {
 			return nil
 		}

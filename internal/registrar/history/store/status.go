@@ -80,6 +80,7 @@ func (s *Store) Status() Status {
 		status.Bytes = f.used(t)
 		// Salvaging means that entries are still being read from a damaged file.
 		status.IsSalvaging = st.IsSalvaging
+		// The history is complete since Oldest. That was at least Reach ago, even if the wall clock is wrong.
 		status.Oldest, status.Reach = t.reach(st.Evicted)
 		// Since is when the history began. Expired and Evicted are the times up to which the limits on age and size
 		// removed entries.
@@ -93,6 +94,7 @@ func (s *Store) Status() Status {
 			status.AddWarning(fmt.Errorf("the history was damaged and has lost records; check the disk, and then restore a backup, "+
 				"or remove %s to accept the loss", filepath.Join(s.cfg.Dir, damagedName)))
 		}
+		// These are the writes that were recently lost to damage in the Raft log.
 		if n := st.lostCommits(); n > 0 {
 			status.Lost += n
 			status.AddWarning(fmt.Errorf("the log of the history was damaged and has lost %d commits, so runs may be missing or run again; "+

@@ -27,7 +27,8 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	case e.Restored:
 		r.Reason += AfterBackup
 		r.Ended = time.Time{}
-	// Some runs start before their node reports that, so the state queued may be out of date.
+	// The state queued may be out of date. If the time of the loss is unknown, the node may have worked on unnoticed.
+	// Also, runs that were handed over or have time limits may start before their node reports that.
 	case r.State == journal.RunQueued && (ended.IsZero() || mayStartUnreported(&r)):
 		r.Reason += "; the run may have begun"
 	case r.State == journal.RunQueued:
@@ -44,7 +45,8 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	}
 	// To is the node to which the run was being handed over.
 	r.State, r.To = journal.RunLost, identity.NodeID{}
-	// FromEvent is the source with the lowest version. Merging fills in the arguments from the earlier record.
+	// FromEvent is the source with the lowest version. Given says that the registrars declared this end, not the node.
+	// Merging fills in the arguments from the earlier record.
 	return &Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: FromEvent, Verdict: Given}
 }
 
