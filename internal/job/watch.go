@@ -26,8 +26,8 @@ type Watcher = cluster.Child[cluster.None, cluster.None, Output]
 // watchWindow is how many pieces may be on their way to Work.Logs.
 const watchWindow = 4
 
-// watchOutput opens a stream from the node of p, and passes what the next attempt prints to Work.Logs. The caller calls
-// finish after the attempt, which waits for the remaining output.
+// watchOutput opens a stream from the node of the actor that p leads to, and passes what the job's next attempt prints
+// there to Work.Logs. The caller calls finish after the attempt, which waits for the remaining output.
 func (r *runner) watchOutput(ctx context.Context, p *cluster.Portal) (finish func()) {
 	// A cancel of the job aborts the watch only while it opens. Later the watch must go on, because the job may print
 	// while it cleans up.

@@ -64,6 +64,7 @@ func (v *Value) failIfIncomplete(err error) {
 // that, v breaks off, and Fill returns why. It does not interrupt a read. s says how long to wait for a slow receiver
 // before the rest is buffered in memory.
 func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
+	// begin makes v fail if ctx ends early. The deferred call wakes those who wait for the whole value.
 	defer s.begin(ctx, v)()
 	for written := 0; written < v.size; {
 		if err := v.awaitRoom(&s, 1); err != nil {
@@ -93,12 +94,14 @@ func (v *Value) Fill(ctx context.Context, from io.Reader, s Sender) error {
 
 var errOverrun = errors.New("the other node has sent more than it may")
 
-// collect fills v from the messages of the stream in which ctx runs, and returns when v is complete or has failed.
+// collect fills v from the messages of the stream in which ctx runs, and returns when v is complete or has failed. s
+// says how long to wait for a slow receiver before the rest is buffered in memory.
 //
 // The goroutine that reads from the network copies each message into v, and must not block. The peer may send
 // inFlight.Size messages ahead. So collect acknowledges messages only when v has room for that many more, and does so
 // in batches of half that number.
 func (v *Value) collect(ctx context.Context, s Sender) error {
+	// begin makes v fail if ctx ends early. The deferred call wakes those who wait for the whole value.
 	defer s.begin(ctx, v)()
 	var unacked atomic.Int64
 	ackDue := make(chan struct{}, 1)

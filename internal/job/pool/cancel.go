@@ -140,6 +140,7 @@ func (p *Pool) awaitClean(w *proc, j *job) bool {
 			return false
 		}
 	}
+	// If the pool cannot look for this worker's child processes, there is nothing more to check.
 	if !w.checksProcesses {
 		return true
 	}

@@ -21,11 +21,13 @@ const (
 // puts into the queue, and removes it when serve returns. If the pool ended the wait, for example because it is full or
 // closed, that reason is the error.
 func (e *Entrance) keepCaller(ctx context.Context, serve func(j *job, wg *sync.WaitGroup) error) (none cluster.None, err error) {
+	// Count the caller, so that a later drain still accepts its job. This fails if e is already draining.
 	if err := e.enter(&e.callers); err != nil {
 		return none, err
 	}
 	defer e.leave(&e.callers)
 	p := e.pool
+	// Check that the caller has permission to use the pool.
 	if err := p.Admit(ctx); err != nil {
 		return none, err
 	}
@@ -68,6 +70,7 @@ func (e *Entrance) serveBacklog(ctx context.Context, c *cluster.Child[spread.Sta
 		p.revoke(d.Revoke.String(), ownerOf(c.Peer()))
 		return cluster.None{}, c.Started(ctx, spread.Status{})
 	}
+	// j holds the caller's place in the queue. Signaling it makes sendStatuses send a new status.
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
 		p.mu.Lock()
 		j.backlog = c.Peer().UUID

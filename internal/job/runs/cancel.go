@@ -52,7 +52,7 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 
 // cancelOnNode cancels run on the node that has it. Without an error, the returned run is over or has moved elsewhere.
 // If the request may not have arrived, it is left with the registrars, which deliver it when the node is back. queueErr
-// is why the queue lacks the cancel, or nil.
+// is set if the caller failed to store the cancel in the queue, which may therefore still start or retry the run.
 func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cancellation, queueErr error) (journal.Run, error) {
 	now, err := c.cancelAt(ctx, run, request)
 	if err == nil {

@@ -43,7 +43,8 @@ func (a Attacher) accept(ctx context.Context, send func(context.Context, cluster
 
 // makeRoom reserves the reader's memory for the output and the result in record. It first tries without waiting, by
 // means of a canceled ctx. If it must wait, it drops the record, so that a waiting reader holds no memory. It then
-// calls beforeWait, waits, and fetches the record again by id.
+// calls beforeWait, in which the caller can tell the reader the run's state. After the wait, it fetches the record
+// again by id.
 func (a Attacher) makeRoom(ctx context.Context, id identity.UUID, record *journal.RunRecord, beforeWait func() error) (err error) {
 	run, size := record.Run, len(record.Result)
 	for _, f := range record.Output {
@@ -51,6 +52,7 @@ func (a Attacher) makeRoom(ctx context.Context, id identity.UUID, record *journa
 	}
 	done, stop := context.WithCancel(ctx)
 	stop()
+	// reserve always succeeds if the record is small or a.Room is nil, which means that memory is not limited.
 	if a.reserve(done, size) == nil {
 		return nil
 	}

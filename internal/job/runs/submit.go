@@ -152,6 +152,7 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 		}
 		// WithLateMessages delivers the answer even if ctx is canceled just after the run was added.
 		run, err = QueueRun.Call(calling, manager.WithLateMessages(), request)
+		// asRefusal converts the manager's own refusals, and leaves other errors, such as the actor's, unchanged.
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.
 			return false
@@ -181,8 +182,8 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 	if refusal != nil {
 		return run, refusal
 	}
-	// No actor has a manager on its own node, so try all managers. This node is appended, because the registrars omit a
-	// manager that was slow to answer them.
+	// No actor has a manager on its own node, so ask each manager to check the run against the last actor. This node is
+	// appended, because the registrars omit a manager that was slow to answer them.
 	managers, failure := s.client().managerNodes(ctx)
 	if slices.ContainsFunc(append(managers, s.Node.ID().Node), try) {
 		return run, err

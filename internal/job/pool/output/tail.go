@@ -91,6 +91,7 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 	defer t.mu.Unlock()
 	// Old worker libraries write no marks, so their lines count for the latest job.
 	job = cmp.Or(t.marked, t.job)
+	// Without a secret, the process writes no marks.
 	if t.Secret != "" {
 		if before, mark, found := bytes.Cut(line, []byte(t.Secret)); found {
 			// Text before the mark still belongs to the job of the previous mark.
@@ -103,7 +104,8 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 				}
 			}
 			t.awaitsMark = t.awaitsMark && t.marked != t.job
-			// Jobs began to overlap after this mark was written, so later lines belong to no known job.
+			// t.job is empty if jobs began to overlap after this mark was written. Later lines then belong to no known
+			// job.
 			if t.job == "" {
 				t.marked = ""
 			}

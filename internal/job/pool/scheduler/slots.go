@@ -224,6 +224,7 @@ func (m *Machine) startMissingWorkers() {
 	retry := -1
 	for i := range g.slots {
 		s := &g.slots[i]
+		// An empty slot may not start while it backs off, an older worker holds its device, or a reload needs it.
 		if s.occupied || s.asleep || !m.mayStart(i) {
 			continue
 		}
@@ -285,6 +286,7 @@ func (m *Machine) vacancies() (n, best int) {
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
+		// An empty slot may not start while it backs off, an older worker holds its device, or a reload needs it.
 		if s.occupied || !m.mayStart(i) {
 			continue
 		}

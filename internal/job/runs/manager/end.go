@@ -37,7 +37,9 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	if r.transition(e) { // Otherwise the stop of the node has ended the run already.
 		m.enterFinalState(r, end, err)
 	}
+	// A run that left no record or went back to the queue is not over, and has no end to log.
 	isOver := r.state == over
+	// Save the result for the log file, because the end that r keeps lacks it.
 	result := end.Result
 	// While a retry is undecided, r.End still shows the run as open, and r.undecidedEnd has the real end.
 	end = *cmp.Or(r.undecidedEnd, &r.End)
@@ -108,6 +110,7 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	isStopped := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause)
 	// isCanceled says that a user or a program also canceled the run. Canceller is whose cancel really ended the work.
 	end.Run.Drained = isStopped && !r.isCanceled && end.Run.Canceller.Equal(m.node.ID())
+	// The report passes noRetry to the dispatcher. A run with attempts left (mayRetry) awaits its decision even so.
 	r.noRetry = r.forbidsRetry(err)
 	r.End = end
 	m.report(r)

@@ -27,6 +27,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	}
 	a.OnOutput = func(o job.Output) { m.print(r, o) }
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
+	// Only a run from the queue has an assignment, and after is set only if the run waited for other work.
 	if t := r.assignment; t != nil && t.after != nil {
 		a.After = worker.After{ID: r.Run.After.String(), State: t.after.State, Reason: t.after.Reason}
 		if by := t.after.Canceller; !by.IsZero() {

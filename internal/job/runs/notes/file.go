@@ -79,8 +79,9 @@ func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: ru
 // add queues n, a note of a run's state for crash recovery, for writing without waiting. It replaces the run's earlier
 // note; the kind forgotten only removes that. A nil File notes nothing.
 //
-// A note with a record or needsSync must outlast a power cut, and is also scheduled for a sync. Any other note means
-// that the registrars have stored the run or that it never began, so its pending sync is dropped.
+// A note must outlast a power cut if it carries the run's record, which the registrars may lack, or sets needsSync. It
+// is then also scheduled for a sync. Any other note means that the registrars have stored the run or that it never
+// began, so its pending sync is dropped.
 func (f *File) add(n note) {
 	if f == nil {
 		return
@@ -88,6 +89,7 @@ func (f *File) add(n note) {
 	frame := frameOf(&n)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	// frames keeps each run's latest note in case the file must be rewritten. pending is what the next write appends.
 	f.size -= len(f.frames[n.Run])
 	if n.Kind == forgotten {
 		delete(f.frames, n.Run)
