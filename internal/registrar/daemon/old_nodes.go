@@ -114,9 +114,10 @@ type oldNodes struct {
 	byID map[identity.NodeID]*oldNode
 }
 
-// update tracks the registry's nodes of old releases, and returns those that should now be asked whether they are ours
-// or a user's program. A node that is gone is forgotten. One of our own is remembered for namedFor, because a service
-// manager may keep restarting it, unless an upgraded node took its name.
+// update tracks the registry's nodes of unsupported releases, and returns those that should now be asked whether they
+// are Tandem's own, which must be drained, or a user's program, which may stay. A node that is gone is forgotten. One
+// of Tandem's own is still reported for namedFor, because a service manager may keep restarting it, unless an upgraded
+// node took its name.
 func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []identity.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -151,6 +152,8 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 		switch {
 		case !n.isUp && !mayReturn:
 			delete(o.byID, id)
+		// A node is asked until it answers. One that seems to be a user's program is asked again at askAt, because it
+		// may just not have started its pools yet.
 		case n.isUp && n.isDue(now):
 			n.askAt = now.Add(now.Sub(n.firstSeen)) // Each pause is twice as long as the last.
 			ask = append(ask, id)

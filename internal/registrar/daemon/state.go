@@ -58,6 +58,7 @@ func (r *registrar) claimDefaultDir() {
 	var failures error
 	// Use the first root that works.
 	for _, root := range r.cfg.StateRoots {
+		// The label identifies this registrar, so that it finds and locks the same directory after a restart.
 		path, lock, err := defaultdir.Claim(root.Path, r.cfg.label(r.addresses()))
 		if err != nil {
 			failures = errors.Join(failures, err)

@@ -11,8 +11,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// explain returns how the work with the id in the path ended, and who stopped it. If the id is that of a failed call,
-// or of a context which that call opened, the result is a stub that sends the browser to the call's own page.
+// explain returns how the work with the id in the path ended, and who stopped it. A call, which is a job that was not
+// started as a run, is shown on the page for runs if it failed. For the id of such a call or of one of its attempts,
+// the result is a stub that sends the browser there.
 func (d *Dashboard) explain(r *http.Request, u user) (*journal.Explanation, error) {
 	q := cacheKeyOf(r, u, "")
 	if !journal.IsID(q.id) {

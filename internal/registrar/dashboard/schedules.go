@@ -42,6 +42,7 @@ func (d *Dashboard) changeSchedule(r *http.Request, u user) (state queue.Schedul
 	case !u.Allows(key.Owner):
 		return state, &lookup.NotOwnError{Owner: u.Only}
 	}
+	// The change goes on if the browser disconnects. done clears the caches, so that pages show it at once.
 	ctx, done := d.beginAction(maxAction)
 	defer done()
 	action, by := path.Base(r.Pattern), web.Caller(r.Context())

@@ -214,8 +214,8 @@ func (mt *markerTable) forbidding(r *journal.Run, above, callers []identity.UUID
 	if m := mt.findTree(r.By, slices.Concat(above, callers)...); m != nil {
 		return m
 	}
-	// The job to check is the nearest caller that is a run. If all are plain calls, which have no records, the
-	// outermost is checked, with the start time from its id.
+	// The job to check is the nearest caller that is a run of the same owner as r (ownRun). Other jobs have no records.
+	// So without such a run, the outermost caller is checked, with the start time from its id.
 	parent := &journal.Run{ID: callers[0], By: r.By, Since: identity.Born(callers[0])}
 	for _, id := range callers {
 		parent = cmp.Or(mt.round.ownRun(id, r.By), parent)

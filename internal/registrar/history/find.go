@@ -117,7 +117,8 @@ func (s *search) readStore() {
 		named[e.ID()] = e
 	}
 	for _, r := range s.nodeAnswers {
-		// A nil answer means that the node does not have the run.
+		// A nil answer means that the node does not have the run. FromList tells Merge that the entry comes from a
+		// node's list of runs, and so lacks those details.
 		if r != nil && s.q.ID != "" && s.q.Selects(r) {
 			named[r.ID] = store.Merge(named[r.ID], partialEntry(*r, store.FromList))
 		}
@@ -222,13 +223,16 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 		r.Reason = onHold
 	case r.IsOver() || e.IsWaiting() || nodeAnswers:
 		return r
+	// The run is not over, so IsOpen only rules out that it was marked as lost.
 	case c.mayLackEnds && e.IsOpen():
 		r.Unconfirmed, r.Reason = true, fmt.Sprintf("its node %v does not answer, and it may have ended", r.Node)
 	case isAlive || e.Verdict != store.Lost:
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
-	// From here on, the node is gone and release 0.3 marked the run as lost (store.Lost).
+	// From here on, the node is gone and release 0.3 marked the run as lost (store.Lost). A run from a backup may have
+	// begun since, whatever its state says.
 	case e.Restored:
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off%s", r.Node, store.AfterBackup)
+	// The run had been given to the node, and was still waiting there.
 	case r.State == journal.RunQueued:
 		r.State, r.Reason = journal.RunLost, fmt.Sprintf("never begun: its node %v has died or was cut off", r.Node)
 		r.NeverBegun = true
@@ -273,6 +277,7 @@ func (s *search) result() journal.RunList {
 			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
 			// Start the countdown to declaring the run lost, unless it has begun, and tell the client when it ends.
 			r.SettlesAt = s.forgotten.note(r.ID).UTC().Round(time.Second)
+		// Without word from the node, assume that only a queued or running run can be followed.
 		default:
 			r.Kept = r.State == journal.RunQueued || r.State == journal.RunRunning
 		}
@@ -297,7 +302,8 @@ func (s *search) result() journal.RunList {
 	if s.failure == nil && s.q.Waits {
 		s.explainWaits(list.Runs, s.Entries)
 	}
-	// Doubt says why the list may be incomplete.
+	// Doubt says why the list may be incomplete. The last possible reason is an unresponsive node that may have
+	// matching runs.
 	list.Doubt = uncertain.Reason(cmp.Or(s.nodeSnapshot.incomplete, s.Incomplete))
 	if id, ok := s.silent(list.Runs); ok && list.Doubt == "" {
 		list.Doubt, list.Silent = fmt.Sprintf("node %v does not answer", id), id

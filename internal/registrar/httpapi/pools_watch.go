@@ -154,8 +154,8 @@ func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []Name
 // or any pool if name is empty. Nodes that are not up or do not answer are reported as silent.
 //
 // It remembers the pools of each node, so that later polls can skip nodes. That list is trusted only if the poll began
-// at least settleTime after the node's newest actor was seen, because a node may take that long to report a new actor
-// as a pool.
+// at least settleTime after the node's newest actor was seen, because a new pool registers as an actor, and its node
+// may take that long to report it.
 func (w *poolWatch) collect(name string, look func(context.Context) (queue.Status, error)) *poolReport {
 	ctx, stop := context.WithTimeout(w.ctx, pollTimeout)
 	defer stop()
@@ -174,6 +174,7 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 			defer func() { <-slots }()
 			limited, stop := context.WithTimeout(ctx, poolTimeout)
 			defer stop()
+			// The node returns all its pools. The name only selects the one whose jobs are listed.
 			loads, err := w.cfg.Pools(limited, nodes[i].Node.UUID, name)
 			pools[i], hasAnswered[i] = loads, err == nil
 		})
@@ -202,12 +203,13 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 }
 
 // nodesFor returns the nodes that may have a pool of that name, or any pool if name is empty. If the registry changed,
-// it first looks for new actors, which may be pools. It also forgets expired answers, and nodes that left or were
-// evicted.
+// it first looks for new actors, which may be pools. It also forgets the cached descriptions of pools that have
+// expired, and nodes that left or were evicted.
 func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.dropOldAnswers()
+	// Events counts the changes to the registry.
 	if events := w.cfg.Registrar.Status().Events; events != w.events {
 		shot := w.snapshots.get(events)
 		w.events = shot.events
@@ -225,7 +227,8 @@ func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
 	return nodes
 }
 
-// noteActors marks the nodes that have new actors as not settled, so that they are polled for new pools. mu is held.
+// noteActors clears isSettled for each node with a new actor, which may be a pool. The node's remembered list of pools
+// is then not trusted, so no poll skips the node. mu is held.
 func (w *poolWatch) noteActors(actors []discovery.Record) {
 	now := time.Now()
 	for i := range actors {

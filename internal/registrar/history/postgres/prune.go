@@ -124,7 +124,8 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 }
 
 // expire removes the entries that did not change within the age limit, and subtracts them from usages, the byte counts
-// of each account. It records the cutoff first, so that the history never claims to reach back further than it does.
+// of each account, which usually stands for one owner. expire records the cutoff first, so that the history never
+// claims to reach back further than it does.
 func (s *Store) expire(ctx context.Context, usages []*usage) error {
 	var before time.Time
 	const begin = `UPDATE tandem_meta SET expired = greatest(expired, now() - $1::interval) RETURNING now() - $1::interval`
@@ -199,9 +200,11 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 	return s.remove(ctx, usages, store.Excess(s.cfg.Size, total, removable, routine), s.cfg.Size/128)
 }
 
-// remove frees excess bytes, at most step at a time, always from the account that byWeight ranks highest: that of
-// routine events, or else the largest. An account loses the arguments, results and output of runs (Bodies) before whole
-// entries (Plain). If a statement frees nothing, the remaining rows are locked or protected, and are not tried again.
+// remove frees excess bytes from the accounts in usages, most of which stand for one owner. It begins with the account
+// of routine events, such as the stops of idle actors, and then always picks the largest. It frees about step bytes at
+// a time, so that accounts of similar size share the loss. An account loses the arguments, results and output of runs
+// (Bodies) before whole entries (Plain). If a statement frees nothing, the remaining rows are locked or protected, and
+// are not tried again.
 func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64) error {
 	for excess > 0 {
 		u := slices.MaxFunc(usages, byWeight)

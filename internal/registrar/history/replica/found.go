@@ -10,9 +10,10 @@ import (
 )
 
 // foundGroup creates a new Raft group with this file as its only member, after merging the files of all usable
-// registrars. The group serves only when enough others join, so two founders do no harm. The very first group also
-// recovers the last queue changes that registrars of release 0.4 agreed on, from the last round of voting in each file.
-// If commits may be lost, queued runs are held until an operator releases them, so that none runs twice.
+// registrars. The group serves only while its leader hears a majority of the registrars, so of two groups founded at
+// once, at most one serves. The very first group also recovers the last queue changes that registrars of release 0.4
+// agreed on, from the last round of voting in each file. If commits may be lost, queued runs are held until an operator
+// releases them, so that none runs twice.
 func (s *Store) foundGroup(v *view) error {
 	// Leave the old group, if there is one.
 	if err := s.leave(); err != nil {
@@ -59,6 +60,7 @@ func (s *Store) foundGroup(v *view) error {
 func (s *Store) gather(self, other hello) (lastRound, error) {
 	mayHaveRemoved := func(h hello, id identity.UUID) bool { return h.IsTrimmed && time.Since(identity.Born(id)) > h.Reach }
 	err := s.compare(s.life, other, func(page []difference) error {
+		// Copy the entries that this file lacks, or has in an older version.
 		if err := s.fetch(s.life, other, idsWhere(page, difference.isBehind), s.merge); err != nil {
 			return err
 		}
@@ -77,8 +79,8 @@ func (s *Store) gather(self, other hello) (lastRound, error) {
 	if err != nil {
 		return lastRound{}, err
 	}
-	// The file now reaches back as far as the other. false says that the other may be incomplete, so recorded losses
-	// remain.
+	// The file now reaches back as far as the other. false says that the other may be incomplete, so if this file lost
+	// entries through damage, it stays marked as incomplete.
 	return a.Past, s.file.Copied(s.life, other.Reach, false)
 }
 

@@ -94,8 +94,8 @@ func (s *Store) Serve() error {
 // closeTimeout is how long Close waits for the other registrars.
 const closeTimeout = time.Second
 
-// Close writes what waits, lets another member lead, and closes the file. The caller must first close every term that
-// [Store.Lead] returned.
+// Close writes the buffered entries, hands the Raft leadership to another registrar, and closes the file. The caller
+// must first close every term of leadership that [Store.Lead] returned.
 func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
@@ -112,6 +112,7 @@ func (s *Store) Close() error {
 	}
 	s.running.Wait()
 	s.node.Load().close()
+	// Wait for the goroutines that send messages to other registrars.
 	s.link.wait()
 	// If no other registrar shares the history, entries may bypass the Raft log. Those that are still uncommitted then
 	// go straight to the file, so that they are not lost.

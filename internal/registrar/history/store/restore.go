@@ -186,7 +186,8 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 			decisions[i] = e.Held()
 		}
 	}
-	// Staging makes these entries visible to the read below.
+	// Staging makes these entries visible to the read below. unapplied has already marked the queued runs in the
+	// uncommitted part of the Raft log.
 	s.Stage(append(decisions, l.unapplied()...))
 	err := s.each(ctx, l.File, everything, func(e *Entry) error {
 		b.Entries++

@@ -273,9 +273,10 @@ func (s *Store) recordWriteResult(err error) {
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrNotSaved, err)
 		s.queue = slices.DeleteFunc(s.queue, func(w write) bool {
-			// Writes without an entry leave, so that their callers get the error. Entries stay for a retry, but the
-			// oldest are dropped until the rest fits into maxWaiting. isStaged marks entries that must never be
-			// dropped, such as those that the Raft group has already committed.
+			// A write without an entry runs a function in the transaction, or waits for earlier writes. It leaves the
+			// queue, so that its caller gets the error. Entries stay for a retry, but the oldest are dropped until the
+			// rest fits into maxWaiting. isStaged marks entries that must never be dropped, such as those that the Raft
+			// group has already committed.
 			leaves := w.entry == nil || !w.isStaged && s.queuedBytes > maxWaiting
 			if leaves {
 				s.finish(w, err)
