@@ -216,7 +216,8 @@ func (w walk) add(dir *os.Root, source, name string, info fs.FileInfo) error {
 }
 
 // addFile adds the open file f as name, and closes it. It checks the type and the owner on the open file, because the
-// path may have been replaced since it was listed. A Writer that only counts reads the content only for a checksum.
+// path may have been replaced since it was listed. If the Writer merely counts files (w.tar is nil), the content is
+// read only when a checksum is wanted.
 func (w walk) addFile(f *os.File, name string) error {
 	defer f.Close()
 	info, err := f.Stat()
@@ -225,7 +226,8 @@ func (w walk) addFile(f *os.File, name string) error {
 		return Named(name, err)
 	case !info.Mode().IsRegular():
 		return w.skip(name, "it was replaced meanwhile")
-	// selection is set when a job's results are fetched. The job must not leak files by hard-linking them.
+	// selection is set when a job's results are fetched. The job must not leak files by hard-linking them, so a file
+	// with several names must have the same owner as w.top, the directory that is searched.
 	case w.selection != nil && isForeign(info, w.top):
 		return w.skip(name, "it is a hard link to a file of another user")
 	}

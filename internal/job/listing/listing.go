@@ -95,6 +95,7 @@ func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 	case err != nil:
 		return List{}, err
 	}
+	// Nodes may report runs that active lacks. Add those to active, or drop them from found if they have ended.
 	if err := identifyRuns(ctx, list, q, &active, &found); err != nil {
 		return List{}, err
 	}

@@ -137,8 +137,8 @@ type delivery struct {
 
 // divertResult streams a large result from the pipe of w to the caller, so that the node need not hold it whole. It
 // runs on the reader of w, and returns false if f must be read as usual: f is no large result, the node cannot stream
-// values (Values is nil), no plain call awaits it, or w is stopping. A worker with concurrent jobs waits only briefly
-// for a slow caller, because their frames are stuck behind this one.
+// values (Values is nil), the job is no plain call, w has already answered it, or w is stopping. A worker with
+// concurrent jobs waits only briefly for a slow caller, because their frames are stuck behind this one.
 func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) bool {
 	if f.Kind != worker.KindResult || size <= large.Min || w.cfg.Values == nil {
 		return false
@@ -159,6 +159,7 @@ func (p *Pool) divertResult(w *proc, f *worker.Frame, raw io.Reader, size int) b
 	v := large.New(size)
 	p.wg.Go(func() { // Ends when the caller has v, v breaks off, or the job is canceled.
 		defer close(d.done)
+		// If the caller declines the stream, d.whole gets the value, which is then sent as an ordinary result.
 		d.whole, d.err = w.cfg.Values.Deliver(j.ctx, v)
 	})
 	sender := large.Sender{Wait: large.MaxWait}

@@ -90,7 +90,7 @@ func (u *usage) unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize 
 	case u.failed != nil:
 		return nil, u.failed
 	case ctx.Err() == nil && isDiskError(err):
-		// false says that the caller has already begun to send its files.
+		// The job has consumed input, so false keeps the error from telling its caller to just try another pool.
 		return nil, u.failure(err, false)
 	}
 	return all, err
@@ -114,7 +114,7 @@ func (u *usage) store(root *os.Root, e *archive.Entry, write func(*archive.Entry
 		}
 		// Adding nothing updates peak, because other jobs may have written meanwhile.
 		u.add(0)
-		// false says that the job's client has already begun to send its files.
+		// The job has consumed input, so false keeps the error from telling its caller to just try another pool.
 		u.failed = u.failure(err, false)
 		// Tell the other jobs how much the disk held, and how much of that is about to be removed.
 		u.storage.bytesWhenFull.Store(u.peak)

@@ -64,9 +64,9 @@ func (p *Pool) countCPU(w *proc) {
 
 // describeWork returns what waits in the pool, and if withJobs is set, what runs.
 //
-// A backlog, a caller with many jobs that may wait at several pools, is listed under its id. Of the other waits only
-// the longest is reported. A pool that serves one key of a [Keyed] (p.entity is set) leaves out the finished jobs,
-// which are counted for all keys together.
+// A backlog, a caller with many jobs that may wait at several pools, is listed under its id, so that the reports of
+// those pools can be compared. Of the other waits, only the longest is reported. A pool that serves one key of a
+// [Keyed] (p.entity is set) leaves out the finished jobs, which are counted for all keys together.
 func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +74,8 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	var longest time.Duration // Of the jobs without a backlog.
 	for waiter := range p.scheduler.Waiters() {
 		j, age := p.jobs[waiter.ID], now.Sub(waiter.Since)
-		// A reservation waits for a worker for runs in the registrars' queue, which are already counted there.
+		// j is nil if the job has ended. A reservation waits for a worker for runs in the registrars' queue, which are
+		// already counted there.
 		if j == nil || j.isReservation {
 			continue
 		}

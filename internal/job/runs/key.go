@@ -117,7 +117,8 @@ func (w *keyWait) restart() { w.deadline, w.isLastTry = time.Now().Add(keyTimeou
 // yet, and the caller should try again.
 //
 // At the deadline, resolve asks the registrars to store a placeholder for that run if its node is unreachable or has
-// long lacked it, and allows one more try. For an old reservation that names no node, nobody can tell whether its run
+// long lacked it, and allows one more try. The run may have begun, so the key cannot be released, and requests get the
+// placeholder instead of waiting forever. For an old reservation that names no node, nobody can tell whether its run
 // began, and the error is [ErrKeyInDoubt].
 func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none journal.Run, isBusy bool, _ error) {
 	holder := answer.Holder
@@ -134,7 +135,7 @@ func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none
 	list, _ := w.starter.client().List(ctx, journal.RunQuery{ID: holder.Run.String(), Limit: 1}) // After an error, the next try asks again.
 	isListed, isLate := len(list.Runs) > 0, time.Now().After(w.deadline)
 	switch {
-	// The key was claimed for a different request. That is final only once its run exists or the time is up, because
+	// The key was reserved for a different request. That is final only once its run exists or the time is up, because
 	// the holder may still release the key.
 	case holder.Request != w.spec.Request && (isLate || isListed):
 		return none, false, ErrKeyReused

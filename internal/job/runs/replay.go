@@ -42,9 +42,9 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 	return record, &refusalError{err.Error(), cluster.ErrUnreachable}
 }
 
-// replay gives r the output and returns the end of a run that its node no longer has in memory. It reads the record
-// with that id from the history. A record has only the last output, so if the reader wants more, replay looks for a
-// node that has the log file.
+// replay gives r the output and returns the end of a run that its node no longer has in memory. It reads the history's
+// record with that id, which stands for the run or for one of its earlier attempts. A record has only the last output,
+// so if the reader wants more, replay looks for a node that has the log file.
 //
 // In the result, Run.Kept is false if the result of the run, or all of its output, is gone.
 func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run, v View, r Reader) (End, error) {
@@ -59,6 +59,7 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 	}
 	// If the reader wants what a function printed, and the record has that log, it replaces the record's output.
 	inLog := v.Logs && useLog(&record)
+	// hasEnd says that the record is the node's full report of the end, whose state then replaces run.
 	run, hasEnd := recordedRun(run, record)
 	// Output consists of numbered pieces, called frames, and record.Frames is the number of the last. The reader wants
 	// the frames after at.At.
@@ -137,6 +138,7 @@ func (r *Reader) takeRecorded(frames Block, at Cursor, isCut, inLog bool) error 
 func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) (node identity.NodeID, ok bool) {
 	brief, stop := lag.WithTimeout(ctx, 2*logTimeout)
 	defer stop()
+	// The registrars name some of the nodes that keep runs. The search goes on even if they do not answer in time.
 	nodes, listErr := a.Client().managerNodes(brief)
 	// lag.Slack is the extra time that a slow link needs. A failed lookup only leaves fewer nodes to ask.
 	looking, stopLooking := context.WithTimeout(ctx, logTimeout+lag.Slack(brief))

@@ -72,6 +72,7 @@ func (d *Definition) work(name string) (*job.Work, error) {
 		// Instead supplies the argument if the endpoint turns out to be a function.
 		w.Instead = func(context.Context) (value.JSON, error) { return value.JSON(value.Null), nil }
 	}
+	// The arguments and options are stored with the schedule and with each of its runs, so they must be small.
 	if size := len(queue.Marshal(w.Spec)); size > maxRequest {
 		return nil, fmt.Errorf("the arguments and options of a schedule may have %d bytes, and these have %d; let the job load its data", maxRequest, size)
 	}

@@ -101,6 +101,7 @@ func (s *Server) AwaitReady(ctx context.Context) error {
 	// announced a change meanwhile. The -1 forces the first round.
 	for try, changes := 0, int64(-1); try < 3 && changes != s.rpc.changes.Load(); try++ {
 		changes = s.rpc.changes.Load()
+		// If the server does not work without the handshake either, its refusal is the likely cause.
 		if skipped, err = s.listTools(ctx); err != nil && isRefused {
 			return fmt.Errorf("it has refused the request initialize of MCP: %w", refusal)
 		} else if err != nil {
@@ -138,6 +139,7 @@ func (s *Server) listTools(ctx context.Context) (skipped []string, _ error) {
 		if err == nil {
 			err = json.Unmarshal(text, &page)
 		}
+		// All pages together get the limit of one message, so that an endless list cannot fill the memory.
 		if size += len(text); err == nil && size > s.cfg.MaxMessage {
 			err = fmt.Errorf("the list has more than %d bytes", s.cfg.MaxMessage)
 		}
@@ -150,6 +152,7 @@ func (s *Server) listTools(ctx context.Context) (skipped []string, _ error) {
 				Execution struct{ TaskSupport string }
 			}
 			isValid := json.Unmarshal(tool, &t) == nil && identity.CheckName(t.Name) == nil
+			// Each tool becomes an endpoint of the pool, which reserves ToolsEndpoint for listing the tools.
 			isTaken := t.Name == ToolsEndpoint || slices.Contains(s.names, t.Name)
 			switch {
 			case !isValid || isTaken:
@@ -180,6 +183,7 @@ func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, fa
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { // Ends with ctx.
+		// watch returns early only if the server stops answering pings.
 		err := s.watch(ctx)
 		if ctx.Err() == nil {
 			failed(err)
@@ -213,6 +217,7 @@ func (s *Server) Serve(in io.ReadCloser, out io.WriteCloser, concurrency int, fa
 				<-ctx.Done()
 			// MCP does not confirm a cancel, so the tool may still run. If the job answered, the pool would take it for
 			// stopped, and keep a server that several jobs share. So ask for a replacement, and withhold the answer.
+			// The pool replaces an unshared server after every cancel anyway.
 			case jobCtx.Err() != nil && concurrency > 1:
 				worker.Retire(jobCtx, "a call was canceled")
 				<-ctx.Done()

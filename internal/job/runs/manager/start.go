@@ -107,6 +107,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	default:
 		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
 	}
+	// Besides the limits of the whole node, each owner has a quota of runs and of bytes of arguments.
 	if err := m.checkOwner(by, size); err != nil {
 		return nil, err
 	}
@@ -136,6 +137,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 			// Hand over the reserved worker now. Only the cleanup is deferred.
 			defer useWorker(r, by)()
 		}
+		// Portal returns a handle for calling the actor. isRefused says that nothing ran, so a repeat would be safe.
 		end, isRefused, err := m.work(r.ctx, r, m.node.Portal(s.Actor), &s.Spec)
 		if awaitsWork {
 			err = m.awaitGone(r, err)

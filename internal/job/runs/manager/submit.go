@@ -27,6 +27,7 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 			return run, err
 		}
 	}
+	// Refuse an endpoint that the actor lacks now, before the run has waited in the queue.
 	if err := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
 		return run, err
 	}
@@ -38,7 +39,7 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	// IsPrivate keeps the run's arguments out of the history. IsChecked tells the dispatcher that the actor has the
 	// endpoint.
 	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.actors.isPrivate(s.Actor), IsChecked: true}
-	// With the pool's declaration, the dispatcher can check later runs itself.
+	// If the actor is a pool of this node, send its settings along, so that the dispatcher can check later runs itself.
 	next.Pool = m.declarer.find(s.Actor.Name)
 	added, err := runs.Starter{Node: m.node}.Add(ctx, &next)
 	switch {

@@ -69,9 +69,9 @@ type jobClient struct {
 	pool *pool.Pool
 }
 
-// work runs spec on the actor of p, and returns the result when the work has ended. It first waits until the run is
-// recorded on disk, so that a crash cannot make it run twice. A function does not report its begin, so a quick one is
-// marked as begun afterwards. isRefused says that nothing ran.
+// work runs spec on the actor that p calls, and returns the result when the work has ended. It first waits until the
+// run is recorded on disk, so that a crash cannot make it run twice. A function does not report its begin, so a quick
+// one is marked as begun afterwards. isRefused says that nothing ran.
 func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
 	if err := m.outbox.awaitNote(); err != nil {
 		return end, true, err
@@ -83,8 +83,8 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 	// error that these record.
 	trying, endSeries := attempts.Begin(ctx)
 	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.actors.endpoints.expect(f), Window: runs.Window, Prepare: c.prepare, Serve: c.serve})
-	// A refusal is no failure, because the run goes back to its client or to the queue. Only a missing endpoint for a
-	// queued run (r.assignment is set) is still recorded as an error.
+	// A refusal is no failure, because the run goes back to its client or to the queue. A queued run (r.assignment is
+	// set) has no client waiting to be told of a missing endpoint, so that is recorded as an error.
 	if ended.MayHaveBegun || r.assignment != nil && ended.Code == job.CodeEndpointNotFound {
 		endSeries(ended.Err)
 	} else {
