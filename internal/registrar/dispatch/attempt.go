@@ -210,10 +210,11 @@ func (s *queueState) requeue(e *store.Entry) {
 // checkAssigned periodically compares the runs ids, which the dispatcher believes to be on nodes, with their stored
 // entries (nil if missing), because nodes also report directly to the store.
 //
-// A run that bypassed the queue gets joinWithin to appear in the store. Any other run that is missing or over releases
-// what it occupied. An entry without Waiting shows that the run started. Otherwise the node gets a reminder, because
-// the answer with the assignment may have been lost. For each open run, checkAssigned updates the time limits after
-// which it counts as lost, applies any cancel that it inherits from an ancestor, and resends a pending cancel.
+// A run that bypassed the queue (Stored is false) gets joinWithin to appear in the store. Any other run that is missing
+// or over releases what it occupied. An entry without Waiting shows that the run started. If it has not after
+// maintainEvery, the node gets a reminder, because the answer with the assignment may have been lost. For each open
+// run, checkAssigned updates the time limits after which it counts as lost, applies any cancel that it inherits from an
+// ancestor, and resends a pending cancel.
 func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) {
 	for i, e := range entries {
 		a := s.assigned.of(ids[i])

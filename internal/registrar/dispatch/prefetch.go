@@ -38,12 +38,12 @@ func (a *prefetchCache) expire(now time.Time) {
 
 func (a *prefetchCache) has(id identity.UUID) bool { return a.entries[id] != nil }
 
-// readTaken loads the runs that were picked for nodes, and the entries others, into rd.entries. Picked runs come from
-// the prefetch cache if possible.
+// readTaken loads the runs that were picked for nodes into rd.entries. The same read fetches others, the runs that a
+// request is about to change in bulk. Picked runs come from the prefetch cache if possible.
 //
-// On a miss, the same read of the store prefetches the next runs of one subqueue (one owner's runs for one actor name),
-// if the cache has room. It prefetches no more runs than that subqueue recently handed out, so slow subqueues cost
-// nothing extra. A run is cached only if the copy stays valid: no node can change it, and it has no uncommitted write.
+// On a miss, the read also prefetches the next runs of one subqueue (one owner's runs for one actor name), if the cache
+// has room. It prefetches no more runs than that subqueue recently handed out, so slow subqueues cost nothing extra. A
+// run is cached only if the copy stays valid: no node can change it, and it has no uncommitted write.
 func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[identity.UUID]pick, others []identity.UUID) error {
 	cache := &rd.ahead
 	var toPrefetch []identity.UUID

@@ -34,10 +34,10 @@ func (s *queueState) join(r *journal.Run) queue.Answer {
 }
 
 // cancelTree starts the cancel of the tree t, which is t.Root with its descendants, unless the request is only a query
-// or repeats a cancel that is under way. It stores a marker, so that the tree takes no new runs, and stops the root if
-// that is a run of the owner. Descendants on nodes get the cancel at once, and waiting ones are canceled in portions.
-// An empty answer means that the request is accepted. roots has t.Root and, in a very deep tree, further ids through
-// which distant descendants are found.
+// (t.Cancel is nil) or repeats a cancel that is under way. It stores a marker, so that the tree takes no new runs, and
+// stops the root if that is a run of the owner. Descendants on nodes get the cancel at once, and waiting ones are
+// canceled in portions. An empty answer means that the request is accepted. roots has t.Root and, in a very deep tree,
+// further ids through which distant descendants are found.
 func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.Answer) {
 	// The owner is empty if the request names none, and the root is not a stored run.
 	owner := s.trees.ownerOf(t)
@@ -66,6 +66,7 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 			change.count++
 		}
 	}
+	// The waiting runs leave the queue now, so that none goes to a node before its turn to be canceled.
 	s.bulk.extractAndStart(change)
 	return a
 }
@@ -84,12 +85,14 @@ func (s *queueState) resumeTrees() {
 	}})
 }
 
-// describeTree counts the unfinished runs that descend from t.Root (its tree), and those among them whose nodes are
-// silent. A run records only its first and last few ancestors, so in a very deep tree, roots has further ids that lead
-// to the distant runs. Their descendants overlap, so the runs are listed to count each once.
+// describeTree counts the unfinished runs that descend from t.Root (its tree), and those whose nodes are silent. Only
+// the second count includes the root. A run records only its first and last few ancestors, so in a very deep tree,
+// roots has further ids that lead to the distant runs. Their descendants overlap, so the runs are listed to count each
+// once.
 //
-// shared has the existing runs that jobs of the tree got in place of new ones, or is nil if the request does not count
-// these. Through such runs, jobs can wait for each other, so the wait of an asking job is recorded to detect that.
+// shared has the runs that jobs of the tree asked for, but that others had already started. They count as descendants,
+// unless shared is nil. Through such runs, jobs can wait for each other, so the wait of an asking job is recorded to
+// detect that.
 func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
 	owner := s.trees.ownerOf(t)
 	state.IsRootOpen = s.round.ownRun(t.Root, owner) != nil && s.round.runAt(t.Root).IsOpen()

@@ -139,7 +139,8 @@ func (c nodeSnapshot) where(is func(node) bool) []identity.NodeID {
 
 // ask fetches the runs of q, or those with ids, from a node and stores them. It also records the node's abilities, and
 // whether it is silent; a timeout of a node that is known to be slow does not count. It reports false without an
-// answer, and at once if maxWaiting requests already wait for a stalled node.
+// answer, and at once if maxWaiting requests already wait for a stalled node, so that callers do not pile up behind it.
+// wait is the timeout, which grows while the node's heartbeats arrive.
 func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuery, ids []identity.UUID, wait time.Duration) (journal.RunList, bool) {
 	isCrowded := false
 	h.nodes.change(id, func(n *node) {

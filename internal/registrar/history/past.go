@@ -208,7 +208,8 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	case size.Jobs > 0:
 		return &queue.Outcome{State: journal.RunOK}, nil
 	}
-	// Without an announced size, only the reach of the history tells whether runs may be missing.
+	// Without an announced size, missing runs cannot be counted. The batch is lost if the history has removed runs of
+	// owner from the time since it began, because one of those may have failed.
 	return p.successUnlessTrimmed(ctx, owner, jobs.Since)
 }
 

@@ -50,9 +50,9 @@ type point struct {
 
 // add records a sample of each pool, and drops samples older than sampleAge.
 //
-// Two limits bound the memory. Beyond maxCounts counts of endpoints, a sample keeps only its pool's total, and is
-// marked as partial. Beyond maxSeries names, a new name is recorded only if it has jobs, and replaces the name that was
-// idle longest.
+// Two limits bound the memory. A sample counts the finished jobs of each endpoint in ends. Once all samples have
+// maxCounts such counts together, a new one keeps only its pool's total, and is marked as partial. Beyond maxSeries
+// names, a new name is recorded only if it has jobs, and replaces the name that was idle longest.
 func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 	if s.names == nil {
 		s.names = make(map[string]*nameSeries)

@@ -139,7 +139,7 @@ WITH meta AS (
 // the commits it saw, by adding itself to the column witnesses. Then settle records where the tables now are, and the
 // fingerprints of the cluster's keys, which keep other clusters from using the tables. If commits may be lost, queued
 // runs may have run already, so it makes them wait until an operator releases them. seen is the number of the last
-// commit seen before sum was read.
+// commit seen before sum was read, and others lists the other live registrars.
 func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []identity.UUID) (isSettled bool, err error) {
 	since, isNew := s.seen.enter(sum.server)
 	if isNew {
@@ -153,11 +153,13 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	if time.Since(since) < 3*s.cfg.Timeout { // The others may need that long to give up the earlier server.
 		awaited = append(awaited, others...)
 	}
+	// holdReason says why commits may be lost, if so. mustWait says that one of awaited has yet to confirm.
 	holdReason, mustWait := sum.judge(seen, awaited, s.known)
 	cluster := union(sum.cluster, s.member.fingerprints)
 	// These writes need not wait for the disk, because the leader's next commit flushes them.
 	db := s.background.with(asyncCommit)
 	switch {
+	// This registrar has confirmed already, and can only wait for the others.
 	case mustWait && slices.Contains(sum.witnesses, sum.witness(s.cfg.ID)):
 		return false, errComparing
 	case mustWait:

@@ -117,6 +117,7 @@ func (s *Store) act(v *view, mayFound bool) error {
 	// The best group has a leader, and this file is in no group (Member is zero) or in another.
 	case best.leads() && (v.self.Log.Member == 0 || v.self.Log.Group != best.Log.Group):
 		return s.join(v, best)
+	// There is no group to join, and the remaining steps need Raft.
 	case n == nil:
 		return nil
 	case v.isCopy():
@@ -124,8 +125,8 @@ func (s *Store) act(v *view, mayFound bool) error {
 		return nil
 	}
 	n.withRaft(func() {
-		// A leader serves only while it hears this many voters, and no registrar has a file from a later group. Such a
-		// file must be imported first, because that group may have run the queued runs.
+		// A leader serves only while it hears this many voters, and no registrar has a file from a group that was
+		// founded after its own. Such a file must be imported first, because that group may have run the queued runs.
 		n.votersNeeded, n.isOutdated = v.votersNeeded(), v.isOutdated()
 		if best.ID == v.self.ID && v.canHaveLeader(best.Log.Roster) {
 			n.campaign()

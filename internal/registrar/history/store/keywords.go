@@ -105,6 +105,7 @@ func (e *Entry) keywords() (all []keyword) {
 		if r.Batch != (identity.UUID{}) {
 			all = append(all, hashedKeyword(byBatch, string(r.Batch[:])))
 		}
+		// These terms find all runs that a job started, directly or through other jobs.
 		for _, id := range r.Ancestors.IDs() {
 			all = append(all, hashedKeyword(byTree, string(id[:])))
 		}
@@ -112,10 +113,12 @@ func (e *Entry) keywords() (all []keyword) {
 		if on := e.nodeKeyword(); on != "" {
 			all = append(all, on)
 		}
+		// A repeated request finds the run by its idempotency key, if it has one.
 		if key := e.Record.Key; key != (journal.Hash{}) {
 			all = append(all, hashedKeyword(byKey, string(key[:])))
 		}
 	case e.Event != nil:
+		// An event is found by the ids of what it concerns, such as a call, a cancel or a trace.
 		for _, id := range Subjects(e.Event) {
 			all = append(all, endKeyword(id))
 		}

@@ -94,7 +94,8 @@ func (s *Store) Log() (l Log) {
 		l.File = f.id
 		if !unsealWithCRC(t.Bucket(bucketMeta).Get(metaLog), &l.LogState) {
 			l.Member = 0
-			// Without the state, none of the stored log entries can be used.
+			// Without the state, none of the stored log entries can be used. Unreadable entries are recorded as lost
+			// commits when l is saved.
 			l.unreadable = t.countLogged()
 		}
 		// One of bbolt's meta pages was damaged, so the last transaction may be lost.
@@ -113,6 +114,7 @@ func (s *Store) Log() (l Log) {
 				l.Member = 0
 				l.unreadable++
 			}
+			// A damaged entry keeps its place, because l.Entries must have one element for each index up to l.Last.
 			l.Entries = append(l.Entries, e)
 		}
 	})

@@ -14,7 +14,7 @@ import (
 // put merges next into the file, and reports whether anything changed. Pinned entries, such as open runs, do not age,
 // and no update makes an entry older. A run without an idempotency key gets it from its claim, the entry that reserved
 // the key for the run. A copy from another registrar does not bring back what the limits removed here, unless it has an
-// idempotency key that has not expired.
+// unexpired idempotency key, which must still keep a repeated request from starting a second run.
 func (t *txn) put(next *Entry) (changed bool, err error) {
 	old := t.load(next.ID(), withBody)
 	// WithoutSpent drops data that the queue no longer needs. The stamp is the time of the last change, backdated by
