@@ -102,7 +102,8 @@ func (r atActor) firstKind(spec *Spec) Kind {
 	return Function
 }
 
-// attempt sends one request, waits for its end, and records whether the work may have begun.
+// attempt sends one request to the actor that r.portal addresses, waits for its end, and records whether the work may
+// have begun.
 func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 	r.end = End{Spec: spec} // Earlier attempts were refused, so nothing of them counts.
 	ctx := r.ctx

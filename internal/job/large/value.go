@@ -190,7 +190,8 @@ func (v *Value) awaitPart(ctx context.Context) ([]byte, error) {
 		return nil, v.err
 	}
 	part := v.ringSlice(v.read, min(partSize, v.written-v.read))
-	// Once the last part is handed out, the receiver may have the whole value, even if v is closed right away.
+	// Record whether this is the last part. After that, closing v can no longer guarantee that the receiver lacks some
+	// of the value.
 	v.hasGivenAll = v.read+len(part) == v.size
 	return part, nil
 }

@@ -98,9 +98,11 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	}
 	state, _ := cluster.Current(e.ctx)
 	if failure != nil && e.ctx.Err() == nil {
-		// Only the text is passed on. A failure that wraps a cancel or a timeout must not pass for one of the request.
+		// Only the text is passed on. Otherwise a timeout or cancel that failure wraps would look like the request's
+		// own.
 		cause := fmt.Errorf("the calling job has failed: %.*s", maxReason, failure.Error())
-		// Wave is the id of the new cancel, and Hop counts the one step from the job to its requests.
+		// Those who watch the job for its requests get this cancel when the endpoint returns. Wave is the id of the
+		// cancel, and Hop counts the one step from the job to its requests.
 		e.cancel = &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
 	}
 	// Late requests need only the job's ancestors and its caller, so the context can be freed.
@@ -138,9 +140,9 @@ func (j *Jobs) read(e *entry) entry {
 	return *e
 }
 
-// watch lets a gateway watch the job id on behalf of a request that the job sent, so that the request ends if the job
-// fails or is canceled. Its first value is the name of the job's caller, or nil if there is no job to watch. It then
-// waits until the job is canceled or ends, or the watcher closes its stream.
+// watch reports whether the job id fails or is canceled. The watcher is the HTTP gateway that got a request from the
+// job, and must end that request in either case. The first value sent is the name of the job's caller, or nil if there
+// is no job to watch. It then waits until the job is canceled or ends, or the watcher closes its stream.
 //
 // The result is the encoded cancel for the request, or nil if the job was not canceled and did not fail. A cancel from
 // further up keeps its wave, the id that links all effects of one cancel.

@@ -32,6 +32,7 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 	use := p.storage.newUsage()
 	if j.program.scratch, err = p.group.NewScratch(ctx, w.cfg.rights); err != nil {
 		defer use.end()
+		// A directory that cannot be created counts as a fault of the disk, too.
 		if lacksDirectory(err) || isDiskError(err) {
 			return use.failure(err, true)
 		}
@@ -44,6 +45,7 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 		// If jobs run as a separate user, the next job must not find these files. After a cancel, the caller relies on
 		// their absence.
 		mayLinger := len(c.received) > manyFiles && w.cfg.rights.User == nil && endedNormally
+		// removeLater declines if too many removals are already under way.
 		if !mayLinger || !p.removeLater(w, remove) {
 			w.exit.TmpError = remove()
 		}
@@ -52,6 +54,7 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 		return use.failure(err, true)
 	}
 	if c.arg.Files {
+		// For the caller, the job starts with the upload. This sets c.hasStarted.
 		c.started(j.activeCtx)
 		err := scratch.Use(func(root *os.Root) (err error) {
 			c.received, err = use.unpack(j.activeCtx, root, c.input(j.activeCtx), maxSize)

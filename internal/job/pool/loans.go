@@ -110,10 +110,12 @@ func (p *Pool) Room() lend.Room {
 		return r
 	}
 	switch cfg := p.config(); {
+	// startFailure is set only when the failed worker has exited. Until then, the text points to the node's log.
 	case obstacle == scheduler.CannotStart:
 		r.Obstacle = fmt.Sprintf("a further worker of %s could not start: %v", cfg.Name, cmp.Or(cfg.startFailure, errStillFailing))
 	case cfg.PerKey:
 		r.Obstacle = "an entity takes one call at a time; pass what the last call needs as an argument, or make it after the first has returned"
+	// Slots give each worker a resource of its own, such as a GPU, so none is left for an extra worker.
 	case len(cfg.Slots) > 0:
 		r.Obstacle = fmt.Sprintf("all slots of %s are taken by jobs that wait; use a plain call, or move the caller to a pool without slots", cfg.Name)
 	default:

@@ -165,8 +165,8 @@ func (p *Pool) runWorker(ctx context.Context, w *proc) {
 }
 
 // beginStop carries out the scheduler's order to stop w, and records the cause for the log and for the errors of its
-// jobs. culprit is the job whose cancel is the cause, or nil. If the worker still works, its jobs are canceled, so that
-// they can clean up. The pool's mu is held.
+// jobs. culprit is the job whose cancel is the cause, or nil. A worker that is stopped after a cancel or because the
+// pool closes still responds, so its jobs are canceled to let them clean up. The pool's mu is held.
 func (w *proc) beginStop(cause scheduler.Cause, culprit *job) {
 	w.stopCause, w.canceledJob = cause, culprit
 	switch cause {
@@ -178,8 +178,9 @@ func (w *proc) beginStop(cause scheduler.Cause, culprit *job) {
 		// An earlier cancel probably broke the worker. Its remaining jobs fail with this error.
 		w.replacedErr = &ReplacedError{Damaged: true}
 	case scheduler.Cancel:
-		// The other jobs of the worker learn whose cancel ended them. The name of any thread or process that the
-		// culprit left running stays out of that error, because other callers must not see details of its work.
+		// The other jobs of the worker learn whose cancel ended them. Answered says that the culprit returned, but left
+		// a thread or process running. Its name stays out of that error, because other callers must not see details of
+		// the culprit's work.
 		w.replacedErr = &ReplacedError{Answered: culprit.answer != nil}
 		w.leftRunning = culprit.leftRunning
 		w.replacedErr.Canceller, w.replacedErr.Reason = culprit.canceller()

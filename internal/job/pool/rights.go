@@ -53,7 +53,7 @@ func (c Config) user() (*process.User, error) {
 
 // Prepare readies this process to restrict jobs as c says. If it cannot, the error names the setting and
 // says what is missing. [Start] does this, too. A process that starts nodes calls it beforehand, so that
-// they get the control groups that limits need.
+// they inherit a control group that is set up for limits. A node could not set up a group that it shares with others.
 func (c Config) Prepare() (*process.Restrictions, error) {
 	user, err := c.user()
 	if err != nil {
@@ -106,7 +106,8 @@ func (c Config) checkAccess(user *process.User) error {
 		return nil
 	}
 	program, err := exec.LookPath(c.program())
-	// The program will start in a temporary directory, so the user must be able to reach it by its absolute path.
+	// Without c.Dir, a program that gets a temporary directory starts there, so the user must be able to reach it by
+	// its absolute path.
 	if err == nil && c.hasTmp() && c.Dir == "" {
 		program, err = filepath.Abs(program)
 	}

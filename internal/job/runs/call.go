@@ -72,9 +72,9 @@ func stateOfCall(j *job.Job, end *job.End) string {
 	return ""
 }
 
-// record builds the history's record of c, which ended in the given state. The arguments are included only if the work
-// may have begun, and if they are JSON and small. The record shares no memory with the request, because it is sent
-// later.
+// record builds the history's record of the failed call c, which ended in the given state. The arguments are included
+// only if the work may have begun, and if they are JSON and small. The record shares no memory with the request,
+// because it is sent later.
 func (c Call) record(state string, end *job.End) *journal.RunRecord {
 	spec := job.Spec{Endpoint: end.Spec.Endpoint, Arg: end.Spec.Arg, Program: end.Spec.Program, Ancestors: c.Ancestors}
 	// The call reached no actor, so use the endpoint that the client asked for.
@@ -103,6 +103,7 @@ func (c Call) record(state string, end *job.End) *journal.RunRecord {
 	}
 	r.Run.Call, r.Run.State = true, state
 	r.Run.Since, r.Run.Ended = c.Job.Since.UTC(), time.Now().UTC()
+	// Add why the call failed, and its output.
 	c.describe(r, end)
 	c.addOutput(r, end)
 	return r

@@ -137,8 +137,8 @@ func (m *Machine) handle(in Input) {
 	// A job arrives, or a caller lines up to send its job once the pool has a worker for it.
 	case Submitted, Joined:
 		m.submit(in)
-	// A caller that was offered a worker confirms that it sends its job. If the job is already here, the caller's own
-	// entry ends.
+	// A caller that was offered a worker confirms that it sends its job. Here in.Job is the entry that holds the
+	// caller's place in the queue. If the job arrived first, it takes that place, and the entry ends.
 	case Confirmed:
 		if m.queue.ConfirmFor(in.Job, in.Caller.ID) {
 			m.end(in.Job, Done)

@@ -90,10 +90,12 @@ func (l *logFiles) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
 	return end, true
 }
 
-// loadRun rebuilds a run that is no longer in memory from its log, or returns nil if it has none. Each reader gets its
-// own copy. If the log has no final record, the node was killed or its disk was full. The run then counts as lost, and
-// has no owner; the reader gets the true state from the registrars.
+// loadRun rebuilds a run that is no longer in memory from its log, or returns nil if it has none. The log has the run's
+// output in numbered chunks, called frames. Each reader gets its own copy. If the log has no final record, the node was
+// killed or its disk was full. The run then counts as lost, and has no owner; the reader gets the true state from the
+// registrars.
 func (l *logFiles) loadRun(id identity.UUID) *run {
+	// has never returns an error.
 	if ok, _ := l.has(context.Background(), id); !ok {
 		return nil
 	}
@@ -145,8 +147,9 @@ type piece struct {
 	first, last  uint64 // The numbers of its frames.
 }
 
-// findMissing locates in the log file what the message next lacks because it was dropped from memory: the result, or
-// frames. It returns the zero piece if nothing is missing, or the log lacks it, too.
+// findMissing locates in the log file what the message next lacks because it was dropped from memory: the run's result,
+// or frames, the numbered chunks of its output. next.Dropped counts the frames that are missing just before
+// next.Frames. It returns the zero piece if nothing is missing, or the log lacks it, too.
 //
 // Missing frames must be sent first, so next and the cursor are moved back to them. The caller reads the data later,
 // when the reader has room for it.
@@ -203,8 +206,8 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 }
 
 // splitSegment finds the first file of a log that has frames beyond the number after, and divides these frames into
-// pieces of about blockSize. Each piece makes one message, so a reader of the log has no more data in flight than a
-// reader of memory.
+// pieces of about blockSize. Frames are the numbered chunks of a run's output. Each piece makes one message, so
+// messages are no larger than when the output is still in memory. A missing log yields no pieces.
 func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
 	segments, _ := l.dir.Segments(id)
 	// A file is known by the number of its first frame. File i is the first to begin beyond frame after+1, so the file

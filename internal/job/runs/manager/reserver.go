@@ -202,13 +202,14 @@ func (r *reserver) hasRoom() bool {
 	return r.reservations+r.starting == 0
 }
 
-// checkOffer finds out which of the offered endpoints the actor serves, and tells the dispatcher about the others. If
-// the actor serves none, the offer is dropped. *checked is the number of the last checked offer, so that each is
-// checked once.
+// checkOffer examines r.offer, the dispatcher's latest notice of queued runs for the actor. It finds out which of their
+// endpoints the actor serves, and tells the dispatcher about the others. If the actor serves none, the offer is
+// dropped. *checked is the number of the last checked offer, so that each is checked once.
 func (r *reserver) checkOffer(checked *int) (servesAny bool) {
 	r.consumer.mu.Lock()
 	o, offers := r.offer, r.offerCount
 	r.consumer.mu.Unlock()
+	// This offer passed before, because a dropped one has no runs and does not get here again.
 	if offers == *checked {
 		return true
 	}
@@ -284,15 +285,16 @@ func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 	return ctx, func() { cancel(nil); timer.Stop() }
 }
 
-// waitInQueue waits in the queue of an actor that is not a local pool, in the name of the runs' owner, until a worker
-// is free. It cannot hold that worker. An actor without the queue's endpoint always has room, and is not asked again.
+// waitInQueue waits until r.actor has a free worker, so that the node may fetch a queued run for it. The actor is not a
+// local pool, so the worker cannot be reserved. Instead, r lines up in the actor's own queue like any caller. An actor
+// without the queue's endpoint always has room, and is not asked again.
 func (r *reserver) waitInQueue(ctx context.Context) error {
 	if r.isUnlimited { // Only this goroutine sets it.
 		return nil
 	}
 	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
 	isInvited := false
-	// Each use of another's name needs a fresh caller id.
+	// Wait in the name of the owner of the queued runs. As requires a fresh id each time.
 	ctx = r.consumer.node.As(ctx, r.key.Owner, identity.New())
 	// Queues says that this caller waits at only one actor. The actor replies with Invited when a worker is free.
 	_, err := queueTask.Open(ctx, r.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
@@ -307,7 +309,7 @@ func (r *reserver) waitInQueue(ctx context.Context) error {
 		return nil
 	})
 	switch {
-	// If the owner is not allowed, take the run anyway, so that it fails with an error that says so.
+	// If the owner may not use the actor, fetch the run anyway, so that it fails with an error that says so.
 	case isInvited, job.IsNotAllowed(err):
 		return nil
 	case r.actor.Refused(err, cluster.ErrNoEndpoint):

@@ -63,8 +63,9 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 }
 
 // recognize checks whether p, an earlier instance of the node, belonged to this cluster, although its address, keys or
-// realm differed. The proof is a run that p recorded on disk, and that the store has on that very instance. The id
-// alone is not enough, because a client may use one id in two clusters.
+// realm differed. If so, it clears p.MayBeOfOtherCluster. The proof is a run that p recorded on disk as begun or ended,
+// and that the store has on that very instance. The id alone is not enough, because a client may use one id in two
+// clusters.
 func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 	if !p.MayBeOfOtherCluster {
 		return nil
