@@ -166,7 +166,8 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.startDiscovery(ctx); err != nil {
 		return err
 	}
-	// The default state directory is chosen by the bound addresses, so the ports must be open by now.
+	// If no storage is configured, pick a directory for the history. The choice depends on the bound addresses, so the
+	// ports must be open by now.
 	r.claimDefaultDir()
 	// Registrars vote on who holds the name of an actor that must run only once.
 	if err := r.startVoter(); err != nil {
@@ -178,6 +179,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	// Link the embedded NATS server to those of the other registrars.
 	r.startMesh()
+	// Only nodes can call actors and cancel work, so the HTTP API starts one whenever it needs to do that.
 	r.node = &sharedNode{start: r.nodeStarter(url), log: r.cfg.Logger}
 	links := r.cfg.dashboardAddress(r.listener.Addr().String(), r.discovery.GossipAddr(), r.keys.tlsFiles().Server() != nil)
 	r.http = httpapi.NewServer(httpapi.Config{
@@ -197,6 +199,8 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := grant.Serve(r.data, r.cfg.Realm, r.keys.apiTokens()); err != nil {
 		return err
 	}
+	// Explain what became of the work with a given id. The first service is for clients that may see only their own
+	// work, and the second covers all work.
 	if _, err := r.journal.ServeExplanationsFor(r.http.ExplainFor); err != nil { // It serves until its bus closes.
 		return err
 	}
@@ -204,6 +208,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.served = make(chan error, 1)
+	// A registrar that is private to one OS user refuses connections from other users.
 	listener := r.restrictListener(r.listener)
 	// Serve HTTPS if there is a certificate. Brought is an additional one that the operator supplied.
 	if c := r.keys.tlsFiles().Web(r.cfg.Brought); c != nil {
@@ -289,13 +294,15 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 	if r.cfg.Advertise != "" {
 		advertise = net.JoinHostPort(r.cfg.Advertise, "0") // Port 0 stands for the port that is bound.
 	}
-	// The ring is a second gossip group, which includes the nodes. The registry depends on it.
+	// The ring is a second gossip group, in which nodes and registrars watch each other for failures. NewRegistrar
+	// needs it.
 	if err := r.startRing(advertise); err != nil {
 		return err
 	}
 	r.started = time.Now()
 	r.discovery, err = discovery.NewRegistrar(ctx, discovery.RegistrarConfig{
 		Name: r.cfg.Name, Realm: r.cfg.Realm, Bus: r.bus, Ring: r.ring, State: r.state, Logger: r.cfg.Logger,
+		// Route tells the other registrars how to link to the embedded NATS server.
 		Gossip: &discovery.GossipConfig{
 			Bind: r.cfg.Gossip, Advertise: advertise, Seeds: r.cfg.Join, Route: r.route(), Keys: r.gossipKeys(),
 		},

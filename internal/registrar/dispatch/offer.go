@@ -179,8 +179,9 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 }
 
 // checkRefusals fails runs whose endpoint is probably a typo: all live actors of the name refused it for
-// refusalTimeout, and no actor ever had it. The runs end through endAll, except those that are not due yet (Later), or
-// come from a backup and await an operator's approval (Held). Other refused runs wait for a suitable pool.
+// refusalTimeout, and no actor ever had it. The runs end through endAll. Runs that do not need an actor yet are spared:
+// those that are not due (Later), and those from a backup that await an operator's approval (Held). Other refused runs
+// wait for a suitable pool.
 //
 // An actor is not asked again for refusalTimeout after it refused, so its refusal is kept twice as long, which gives it
 // time to repeat it. The timeout restarts while there is no actor, while some actor did not refuse, or while a pool is

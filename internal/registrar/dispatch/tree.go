@@ -39,8 +39,8 @@ func newTreeTable(rd *round, ancestry *tree.Index, markers *markerTable) *treeTa
 // from the nearest one whose own lineage is known. If the named ancestors include r itself, or begin with another
 // owner's run, they are invalid and r becomes a root.
 //
-// setAncestors refuses r if an ancestor was canceled, or if the index of trees is full; its last eighth is reserved for
-// small trees. Otherwise it accepts r by returning the zero Answer.
+// setAncestors refuses r if an ancestor was canceled, or if the index of ancestors is full. Otherwise it accepts r by
+// returning the zero Answer.
 func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 	// Ancestors are listed from the oldest to the parent. They are runs, or calls, which have no records.
 	known := namedAncestors(r)
@@ -67,6 +67,8 @@ func (tt *treeTable) setAncestors(r *journal.Run) (refused queue.Answer) {
 	if m := tt.markers.forbidding(r, above, known); m != nil {
 		return m.refuse()
 	}
+	// A tree is a root with all its descendants, and open counts the unfinished runs in r's tree. The last eighth of
+	// the index is reserved for small trees, so that a huge one cannot block all others.
 	root, open := tt.sizeOf(r)
 	if size := tt.ancestry.Size(); size > maxAncestry || size > maxAncestry-maxAncestry/8 && open >= smallTree {
 		return refusal(queue.Full, "the queue is full: trees have too many open runs, and that of %v has %d; wait, or cancel a tree", root, open)

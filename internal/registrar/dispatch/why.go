@@ -151,7 +151,8 @@ func (s *queueState) explainWaits(runs []queue.Waiter) []*journal.Wait {
 // mayLackActors says that the registrar may not know all actors.
 func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
 	// since is when actors began to leave runs waiting that they were told about, or zero. A free actor asks for a run
-	// within busyAfter. refused is nil unless an actor rejected such runs, and has the time of each rejection.
+	// within busyAfter, so a longer wait means that none is free. refused is nil unless an actor rejected such runs,
+	// and has the time of each rejection.
 	since, refused := ot.backlogSince[n.Subqueue], ot.refused[n]
 	result := supply{mayLackActors: mayLackActors, isBacklogged: !since.IsZero() && ot.round.now.Sub(since) >= busyAfter}
 	// n.endpoint encodes the endpoint's name together with further requirements, such as a node to avoid.

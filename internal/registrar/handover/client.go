@@ -136,10 +136,10 @@ func (c *Client) Fetch(ctx context.Context) error {
 	return err
 }
 
-// Discard asks the servers to delete their copy of the directory, so that no later registrar runs the same queue again.
-// Sending or fetching the directory leaves the id of the copy in a file, so without that file there is no copy. If no
-// server confirms in time, Discard calls disarm, which must make the directory safe to use beside its copy. After an
-// error, the directory must be neither used nor sent.
+// Discard deletes the copy of c.Dir that a handover server keeps for the registrar's successor. The directory has the
+// queue, whose runs a later registrar would otherwise repeat. Sending or fetching the directory leaves the id of the
+// copy in a file, so without that file there is no copy. If no server confirms in time, Discard calls disarm, which
+// must make the directory safe to use beside its copy. After an error, the directory must be neither used nor sent.
 func (c *Client) Discard(ctx context.Context, disarm func(why error) error) error {
 	path := filepath.Join(c.Dir, idFile)
 	id, err := os.ReadFile(path)
@@ -157,6 +157,7 @@ func (c *Client) Discard(ctx context.Context, disarm func(why error) error) erro
 		failures := errors.New("no handover server has confirmed")
 		for _, addr := range addrs {
 			outcome, err := c.clear(ctx, addr, string(id))
+			// Only the server that had the copy gives this answer.
 			if outcome == discarded {
 				return nil
 			}
@@ -172,8 +173,9 @@ func (c *Client) Discard(ctx context.Context, disarm func(why error) error) erro
 	return os.Remove(path)
 }
 
-// Sweep asks all servers to stop offering their archives, so that no successor mistakes an outdated one for the files
-// of this registrar. It repeats that for at least [DNSTimeout], and then until all servers answer or ctx is done.
+// Sweep asks all handover servers to stop offering their archives. An archive has the files that an earlier registrar
+// left for its successor. It is outdated once this registrar runs, so the next one must not get it. Sweep repeats the
+// request for at least [DNSTimeout], and then until all servers answer or ctx is done.
 func (c *Client) Sweep(ctx context.Context) {
 	began := time.Now()
 	hasWarned := false

@@ -47,6 +47,8 @@ func (h *History) vote(c journal.Claim, expires time.Time, send func(journal.Vot
 		v.Why = err.Error()
 	// Only a lone registrar reports an unwritable disk, so its own copy of the keys is current.
 	case errors.Is(err, store.ErrNotSaved):
+		// If no other run holds the key, a yes would promise a reservation that cannot be saved. Refuse with the disk's
+		// error and the name of this registrar.
 		if v.Holder = h.Holder(c.Key); v.Holder == nil || v.Holder.Run == c.Run {
 			v.Holder, v.Why = nil, h.uncertainAfter(store.ErrNotSaved).Error()
 		}

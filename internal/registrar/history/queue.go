@@ -103,8 +103,8 @@ func (h *History) StandIn(id, owner string) error {
 	// A slow store must not hold up the caller's search for running work.
 	reading, stopReading := context.WithTimeout(h.lifetime, standInWait)
 	defer stopReading()
-	// Stored marks the runs of the registrars' queue. One match is enough, because one placeholder covers all runs of
-	// an owner.
+	// IsOpen excludes runs that ended or were declared lost, and Stored marks the runs of the registrars' queue. One
+	// match is enough, because one placeholder covers all runs of an owner.
 	found, _, err := h.entries.Runs(reading, q, func(e *store.Entry) bool { return e.IsOpen() && e.Record.Run.Stored && q.Selects(&e.Record.Run) })
 	if err != nil || len(found) == 0 {
 		return err
@@ -113,9 +113,11 @@ func (h *History) StandIn(id, owner string) error {
 	if id != "" {
 		selection = queue.Selection{Run: found[0].ID(), Owner: found[0].Record.Run.By}
 	}
-	// The placeholder needs a node that answers and takes runs from the queue. All registrars put the same one first.
+	// The placeholder needs a node that answers and takes runs from the queue. All registrars put the same node first,
+	// so that they do not open placeholders on different nodes.
 	managerNodes := slices.DeleteFunc(c.managerNodes(), func(n identity.NodeID) bool { return !c.nodes[n].takesQueued })
-	// Only servers may cancel all runs of an owner. IsServer is nil if every node has that right.
+	// Only the nodes built into the cluster's servers may cancel all runs of an owner; those of worker machines may
+	// not. IsServer is nil if every node has that right.
 	if id == "" && h.cfg.IsServer != nil {
 		managerNodes = h.serversIn(c)
 	}

@@ -107,7 +107,8 @@ func (s *Server) describePools(name string) Pools {
 		list.QueueLasts = new(found.queue.Lasts)
 		list.QueueBytes = found.queue.Bytes
 		list.QueueMaxBytes = found.queue.MaxBytes
-		// These nodes do not answer, so the state of their runs is unknown.
+		// list.Silent has the nodes that missed this poll. These are the ones that the queue has lost contact with, so
+		// the state of their runs is unknown.
 		list.Unknown = found.queue.Silent
 	}
 	if name != "" {

@@ -56,10 +56,10 @@ var (
 )
 
 // collectQueue sends the metrics of the queue. It leaves out those that it does not know, because an autoscaler would
-// believe a zero. Lasts says that the queue survives a restart. Of the waiting runs, Ready ones need only a worker,
-// Later ones are not due, Held ones need an operator's release, and Behind ones wait for runs on nodes that do not
-// answer. SettlesAt is when the last run of such a node counts as lost. Failing lists the nodes on which runs fail
-// unusually often.
+// believe a zero. To bound the number of series, only the actor names with the most runs get their own. Lasts says that
+// the queue survives a restart. Of the waiting runs, Ready ones need only a worker, Later ones are not due, Held ones
+// need an operator's approval, and Behind ones wait for runs on nodes that do not answer. SettlesAt is when the last
+// run of such a node counts as lost. Failing lists the nodes on which runs fail unusually often.
 func (m *metrics) collectQueue(send func(d description, value float64, labels ...string)) {
 	s, err := m.server.queue.status(context.Background(), scrapeWait)
 	if errors.Is(err, queue.ErrNoQueue) {

@@ -153,8 +153,8 @@ func (v *view) size() int {
 
 // founding reports whether a new Raft group is needed and possible: no group can elect a leader, and a majority of the
 // registrars has usable files. wait is how long that must stay true first. It is long while a registrar's history file
-// is missing, because without it queued runs may have to wait for an operator's release. It is short if a registrar was
-// silent, or the answers may be from different moments.
+// is missing, because without it queued runs may have to wait for an operator's approval. It is short if a registrar
+// was silent, or the answers may be from different moments.
 func (v *view) founding() (wait time.Duration, ok bool) {
 	// best is the most current member of the group that all should join. size counts all registrars, even silent ones.
 	best, size := v.best(), v.size()
@@ -173,11 +173,12 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	case !isNew && able < max(size, last) && witnesses < majority(max(size, last)):
 		return foundAfter, true
 	// Even with enough witnesses, a missing file may have the only copy of a queued run. That run would need an
-	// operator's release if the file joined later.
+	// operator's approval if the file joined later.
 	case able < last:
 		return foundAfter, true
 	// allAnswered is false if a registrar that gossip calls alive missed the poll. If a group existed (Generation > 0),
-	// it may only seem dead, because its members answered at different moments.
+	// it may only seem dead, because its members answered at different moments. That cannot happen with a single
+	// registrar.
 	case !v.allAnswered() || best.Log.Generation > 0 && size > 1:
 		return confirmAfter, true
 	}

@@ -116,11 +116,14 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 			}
 			// Each slot is a row of the eviction index, and its stamp is the time from which the item's age counts.
 			for s, ok := t.oldestSlot(u.owner, c); ok && s.stamp < end && !b.isSpent(); s, ok = t.oldestSlot(u.owner, c) {
+				// vacate removes the item. But a run whose key expired only moves to the class plain.
 				if _, err := t.vacate(s, b); err != nil {
 					return err
 				}
 			}
 		}
+		// An owner without data is kept until its evicted items would have expired, too. Until then, its usage keeps
+		// copies from other registrars from bringing them back.
 		if u.isEmpty(t.state.Expired) {
 			// Storing an empty usage deletes it.
 			if err := t.setUsage(u); err != nil {
@@ -136,10 +139,11 @@ func byWeight(a, b usage) int {
 	return cmp.Or(cmp.Compare(a.bytes[routine], b.bytes[routine]), cmp.Compare(bytesBelowClass(a.bytes, classes), bytesBelowClass(b.bytes, classes)))
 }
 
-// evict frees about size bytes, within the budget b: of failed calls if isOfCalls is set, and otherwise of other
-// entries. Routine events, such as the stop of an idle actor, go first, and then the data of whoever uses most, so the
-// owners are reordered after each removal. Unfinished runs stay, and so do entries whose idempotency keys still keep
-// work from running twice.
+// evict frees about size bytes, unless b, the work that the transaction may still do, runs out first. Failed calls have
+// a size limit of their own, so it removes only those if isOfCalls is set, and otherwise only other entries. Routine
+// events, such as the stop of an idle actor, go first, and then the data of whoever uses most, so the owners are
+// reordered after each removal. Unfinished runs stay, and so do entries whose idempotency keys still keep work from
+// running twice.
 func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	// The classes below keyed are the removable ones.
 	hasNothing := func(u usage) bool { return bytesBelowClass(u.bytes, keyed) == 0 }
@@ -194,8 +198,9 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	// is in the far future.
 	stamp := min(s.stamp, t.state.Clock.Now)
 	u = t.usage(u.owner)
-	// output is the class of the bodies of finished runs. isWhole says that an entry was removed, and not just its
-	// body.
+	// stripped and evicted are the times of the owner's newest removed body and entry. The class output has the bodies
+	// of finished runs, and routine has failed calls and the events of normal ends. isWhole says that an entry was
+	// removed, and not just its body. The body of an unfinished run may come back, because its node reports it again.
 	switch {
 	case c == output:
 		u.stripped = max(u.stripped, stamp)
@@ -233,6 +238,7 @@ func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 		switch {
 		case e.stamp < t.state.Expired:
 			err = t.remove(ids[i], e)
+		// The ids are in order of creation, so stop at the first entry that has not expired.
 		case !mayEvict:
 			return nil
 		// A body larger than a page frees room by itself, so the entry can stay.

@@ -149,8 +149,9 @@ func selectsBatch(q *queue.TallyQuery, batch identity.UUID) bool {
 	return cmp.Or(q.Batch, batch) == batch && idtext.EndsWith(batch, q.Digits)
 }
 
-// readTallies calls pass for the stored counts of runs that may match q, and reports false if one is damaged. A key
-// begins with the id of the batch, followed by a hash of the label, so most other counts are skipped without decoding.
+// readTallies calls pass for the stored counts of runs that may match q, and reports false if one is damaged. Runs are
+// counted by batch and by label, a tag that clients give them. A key begins with the id of the batch, followed by a
+// hash of the label, so most other counts are skipped without decoding.
 func (t *txn) readTallies(q *queue.TallyQuery, pass func(queue.Tally)) bool {
 	var prefix []byte
 	if q.Batch != (identity.UUID{}) {
@@ -159,6 +160,8 @@ func (t *txn) readTallies(q *queue.TallyQuery, pass func(queue.Tally)) bool {
 	label := []byte(hashedKeyword(byLabel, q.Label))
 	c := t.Bucket(bucketTallies).Cursor()
 	for k, v := c.Seek(q.Batch[:]); k != nil && bytes.HasPrefix(k, prefix); k, v = c.Next() {
+		// The prefix covers only a full batch id. selectsBatch also handles a query for the last digits of an id, and
+		// leaves out runs without a batch unless q has a label.
 		if q.Label != "" && !bytes.Contains(k, label) || !selectsBatch(q, identity.UUID(k)) {
 			continue
 		}
