@@ -79,6 +79,7 @@ func CodeOf(err error, actor identity.ActorID) Code {
 		return CodeNoStorage
 	case errors.As(err, new(*lend.CycleError)):
 		return CodeCycle
+	// The only actors left are ones that the job was told to avoid.
 	case errors.Is(err, spread.ErrAvoided):
 		return CodeAvoided
 	case errors.Is(err, ErrDisconnected):
@@ -101,6 +102,7 @@ func CodeOf(err error, actor identity.ActorID) Code {
 	case isRemote && remote.Type == TypeNotAllowed:
 		return CodeNotAllowed
 	}
+	// What remains is a refusal by the cluster or the queue, or else an ordinary failure.
 	return codeOfRefusal(err)
 }
 

@@ -198,7 +198,8 @@ func (t *Tree) Claim(dir *os.Root, temporary, base string) bool {
 	return err == nil && f.renameIfFree(temporary, base)
 }
 
-// create creates the file or the link e in dir under the name base, which must not exist.
+// create creates the file or the link e in dir under the name base, which must not exist. Errors show e.Name, the path
+// that users know, because base may be a temporary name.
 func (t *Tree) create(dir *os.Root, base string, e *Entry) error {
 	switch {
 	case e.IsLink():
@@ -214,6 +215,7 @@ func (t *Tree) create(dir *os.Root, base string, e *Entry) error {
 		}
 		return Named(e.Name, t.root.Link(e.SameAs, path.Join(path.Dir(e.Name), base)))
 	}
+	// e is a regular file. f is a cached handle of dir, which makes creating many small files cheaper.
 	f, err := t.folderOf(dir)
 	if err == nil {
 		err = f.create(base, e.Content, t.buffer, e.Mode, e.ModTime)

@@ -127,7 +127,7 @@ func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byt
 	return none, v.collect(ctx, Sender{Wait: MaxWait})
 }
 
-// Fetch gets the large argument that the caller of the endpoint of ctx held back, and passes it to receive while it
+// Fetch gets an argument that was too large to be sent with the call that ctx serves, and passes it to receive while it
 // still arrives. A caller on this node shares its buffer. From another node, the argument is streamed into a new
 // buffer, and may have at most limit bytes.
 func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Context, *Value) error) error {
@@ -146,12 +146,14 @@ func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Con
 			return fmt.Errorf("it has %d bytes, and the limit is %d", size, limit)
 		}
 		v := New(size)
+		// receive may return early. Closing v and canceling ctx then end the transfer, before wg waits for it.
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		defer v.Close()
-		// The zero Sender waits for a slow receiver without limit. An error reaches receive through v.
+		// collect fills v from the stream. With the zero Sender, it waits without limit if receive reads slowly. An
+		// error reaches receive through v.
 		wg.Go(func() { _ = v.collect(ctx, Sender{}) })
 		return receive(ctx, v)
 	})

@@ -109,11 +109,11 @@ func describe(waits []Wait) (all []*poolView) {
 // scan builds the wait-for graph from this node's waits and the nodes that they lead to. It returns the longest time
 // until the next scan.
 //
-// A pool can grant an extra worker (a loan) in place of one of its jobs that is only waiting (the lender). Work that a
-// local job waits for gets a loan if one of its ancestors waits in the pool that it needs. If possible, a deadlock is
-// broken by an urgent loan, which is granted even if the lender's place is already lent. Otherwise one wait in the
-// cycle is ended with an error by its own node, but only after the deadlock has lasted, because the graph is no
-// consistent snapshot.
+// A pool can grant an extra worker (a loan) in place of one of its jobs that is only waiting (the lender). Work gets a
+// loan if a job in the pool that it needs waits for it, directly or through other jobs, because that job frees no
+// worker until the work is done. If possible, a deadlock is broken by an urgent loan, which is granted even if the
+// lender's place is already lent. Otherwise one wait in the cycle is ended with an error by its own node, but only
+// after the deadlock has lasted, because the graph shows the nodes at different moments.
 func (d *detector) scan(waits []Wait) time.Duration {
 	g := newGraph()
 	g.add(describe(waits))
@@ -122,6 +122,7 @@ func (d *detector) scan(waits []Wait) time.Duration {
 	d.explore(g)
 	found := g.findDeadlock()
 	for _, view := range own {
+		// view is the graph's copy of a wait, and w is the original.
 		w, lender := d.find(view), g.lender(view)
 		// This does nothing if the wait has ended and w is nil. Otherwise it also requests the loan that is set here.
 		w.change(func() {
@@ -130,6 +131,7 @@ func (d *detector) scan(waits []Wait) time.Duration {
 			switch {
 			case found != nil && found.wait == view && found.lender != nil:
 				w.loan = &Loan{Lender: found.lender.Job, Work: w.work, IsUrgent: true}
+				// This keeps scans frequent for a while, because each finds only one urgent loan.
 				d.lastUrgentLoan = time.Now()
 			case w.loan == nil && lender != nil:
 				w.loan = &Loan{Lender: lender.Job, Work: w.work}

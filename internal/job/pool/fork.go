@@ -157,7 +157,8 @@ func (f *forker) run(p *parentProc, slot int) {
 	// That cannot fail, because the gateway already runs for a worker or for the pool.
 	_, release, _ := f.cfg.holdGateway()
 	defer release()
-	// w is no worker. It collects the parent's output and exit, for error messages.
+	// w is no worker. It collects the parent's output and exit for error messages, which also depend on whether the
+	// parent was still loading the program (isImporting).
 	w := &proc{slot: slot, cfg: f.cfg, isImporting: true}
 	w.failure = f.start(p, w)
 	isReady := w.failure == nil
@@ -178,6 +179,7 @@ func (f *forker) run(p *parentProc, slot int) {
 	if isReady && errors.Is(w.failure, context.Canceled) {
 		p.process.Retire()
 	}
+	// There is no process if the program could not even be launched.
 	if p.process != nil {
 		w.exit = p.process.Close()
 	}
@@ -192,7 +194,7 @@ func (f *forker) run(p *parentProc, slot int) {
 }
 
 // start starts p, the process that preloads the program, and waits until it can fork workers. It refuses a program that
-// does not support forking, or whose import left files or processes behind. w collects its output.
+// does not support forking, or that left files or processes behind while it loaded. w collects its output.
 func (f *forker) start(p *parentProc, w *proc) error {
 	ctx, cancel := context.WithTimeoutCause(p.life, f.cfg.StartTimeout, fmt.Errorf("%w within %v", errNotReady, f.cfg.StartTimeout))
 	defer cancel()
@@ -205,6 +207,7 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	// Announce the node's protocol version and features, and tell the program to act as a parent.
 	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+string(worker.FeatureBackground), envFork+"=1")
 	c.Stdout, c.Stderr = w.echo(f.log, "stdout"), w.echo(f.log, "stderr")
+	// The program writes its protocol messages to answers, and they are read from out.
 	out, answers, err := os.Pipe()
 	if err != nil {
 		return err
@@ -216,7 +219,8 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	w.link = link{tree: p.process.Tree, out: out, conn: worker.NewConn(out, nil)}
 	hello, err := w.firstFrame(ctx)
 	switch {
-	// The program is about to exit. Give it a moment, because a kill would hide its exit status.
+	// The program is about to exit, and a kill would hide its exit status. Give it as long as a worker gets to obey a
+	// cancel (Ladder.Ask).
 	case errors.Is(err, io.EOF):
 		select {
 		case <-w.tree.Exited():
@@ -232,7 +236,7 @@ func (f *forker) start(p *parentProc, w *proc) error {
 	case p.process.HasFiles():
 		return fmt.Errorf("%w: the program has left files in its temporary directory, which its workers would not have; create them in setup, or leave fork out", ErrFork)
 	}
-	// Release allows the parent to fork, unless the import left another process running.
+	// Release allows the parent to fork, unless loading the program left another process running.
 	if err = p.process.Release(ctx); errors.Is(err, process.ErrNotAlone) {
 		return fmt.Errorf("%w: %w, which its workers would share; start that in setup, or leave fork out", ErrFork, err)
 	}

@@ -56,11 +56,12 @@ func (k *Keyed) runKey(ctx context.Context, own *cluster.Nursery, started func([
 	p.timer = time.AfterFunc(time.Hour, p.tick)
 	defer func() {
 		w.close(ctx, k.life)
+		// A worker may save its state as it exits, so an unclean exit is an error.
 		if err == nil {
 			err = w.endFailure()
 		}
 	}()
-	// Closing the whole pool cancels the entity.
+	// Closing k cancels the entity, whose tasks run in own.
 	defer context.AfterFunc(k.life, func() { own.Cancel(context.Cause(k.life)) })()
 	err = w.start(ctx)
 	if ctx.Err() != nil {

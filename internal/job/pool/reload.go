@@ -147,12 +147,14 @@ func (s *settings) awaitBarrier(ctx context.Context) error {
 // dropped if it fails. If ctx ends first, the trial is aborted, unless it has just succeeded. An actor cannot change
 // its endpoints, so if s changes them, replaced has the previous ones, and the caller must start a new actor.
 func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err error) {
-	// The first worker needs the gateway for its calls and, with Fork, a parent process. s.release frees both.
+	// Workers call other actors through a local HTTP gateway, which must run for as long as s is in use.
 	url, release, err := s.holdGateway()
 	if err != nil {
 		return nil, err
 	}
 	s.gateway, s.release = url, release
+	// If s forks its workers from preloaded processes, this makes s.release end those, too. None starts before the
+	// first worker, so until then release is enough.
 	s.startForker(p.group, p.log, &p.parents)
 	p.mu.Lock()
 	if p.trialSettings != nil {

@@ -94,16 +94,16 @@ func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 }
 
 // watchStorage probes the disk while the pool is failing because of e, so that it recovers even if no job comes. A
-// successful probe ends the failure at once if the disk was full before. Otherwise the small probe proves little, and
-// forgetFailure must have passed since the last failed job.
+// successful probe ends the failure at once if the disk was full before. Otherwise the small probe does not prove that
+// a job's files fit, so the failure lasts until no job has failed to store them for the duration forgetFailure.
 func (p *Pool) watchStorage(e *storageError) {
 	s, program := &p.storage, slog.String("program", p.config().commandLine())
 	// Log: Three jobs in a row could not store their files, or the disk is full. Make room in `dir`, or set `$TMPDIR`
 	// to another disk.
 	p.log.Warn("pool cannot store files", program, slog.String("dir", e.dir), slog.String("error", e.why()))
 	for {
-		// The probe writes a small file, which is counted like a job's files. Its failure shows a full disk only if
-		// running jobs cannot have taken the room; isShared reports that they may have.
+		// The probe writes a small file. Its failure shows a full disk only if running jobs cannot have taken the room.
+		// u tracks the bytes that they have on the disk meanwhile, and isShared reports that these may be the cause.
 		u := s.newUsage()
 		u.add(probeSize)
 		err := s.probe()
@@ -114,6 +114,7 @@ func (p *Pool) watchStorage(e *storageError) {
 			p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Stored})
 		}
 		isFailing := p.scheduler.Stats().NoStorage
+		// Once isWatched is false, the next failure of the pool starts a new watcher.
 		s.isWatched, s.isFull = isFailing, isFailing && isFull
 		p.mu.Unlock()
 		if !isFailing {

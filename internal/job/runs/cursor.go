@@ -39,8 +39,9 @@ func (v View) Cursor(last uint64, newestFirst iter.Seq[Block]) Cursor {
 	return c
 }
 
-// tail returns where the last n lines of the frames up to last begin: skip bytes into the frame that follows after. A
-// value counts as one line, and so does a last line without a newline.
+// tail returns where the last n lines of a run's output begin: skip bytes into the frame with the number after+1.
+// Frames are the numbered pieces of the output, and a block holds consecutive ones. Frames beyond last are ignored. A
+// frame with a JSON value instead of text counts as one line, and so does a last line without a newline.
 func tail(newestFirst iter.Seq[Block], last, n uint64) (after uint64, skip int) {
 	after = last
 	if n == 0 {

@@ -91,15 +91,16 @@ func (c Client) stopOne(ctx context.Context, o *Order) (Stopped, error) {
 		if stopped, err = c.stopTargets(ctx, o, m.targets); m.stored.Uncertainty == certain || !errors.Is(err, cluster.ErrNotFound) {
 			return stopped, err
 		}
-		// The work ended just before the cancel. The registrar's answer was uncertain, so it may have been a run.
+		// The work ended just before the cancel. It may have been a run that the registrar's answer (m.stored) missed,
+		// because a node or the registrar was silent, so ask again.
 		m, err = c.resolveMissing(ctx, o, err, m.stored)
 	}
 	switch {
 	case err != nil:
 		return Stopped{}, err
 	case m.run != nil:
-		// If the run is another owner's and may not be canceled, a call of the canceller with the same id is canceled
-		// instead.
+		// The id may match both another owner's run and a call of the canceller. If canceling the run is not allowed,
+		// the call is canceled instead.
 		return c.stopRunOrOwnCall(ctx, o, *m.run)
 	}
 	return c.stopBatch(ctx, o, m)
@@ -139,9 +140,9 @@ func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, 
 	return Stopped{Work: j.Work, IsEnding: !hasEnded}, nil
 }
 
-// stopTargets cancels the running work that [cluster.Node.Locate] found, if o is allowed to. A waiting request may have
-// started a run just before the cancel arrived, so that run is looked up and canceled, too. If the cancel arrived but
-// the wait for the end failed, the result has IsEnding.
+// stopTargets cancels the running work that [cluster.Node.Locate] found, if o is allowed to. A request, which is work
+// that a node has accepted from a client, may have started a run just before the cancel arrived. That run is looked up
+// and canceled, too. If the cancel arrived but the wait for the end failed, the result has IsEnding.
 func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Target) (Stopped, error) {
 	// All targets matched the same id, so the first tells its kind and its whole form.
 	w := workOf(targets[0], o.ID)
@@ -151,8 +152,8 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.causeOf(ctx, o))
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
-		// The lookup may miss a run on a node that does not answer. That is acceptable, because a canceled request that
-		// waits for such a node has the registrars deliver the cancel later.
+		// The lookup fails if its answer stays uncertain in one of these ways. A silent node is never among them,
+		// because a canceled request that waits for such a node has the registrars deliver the cancel later.
 		var unacceptable []uncertainty
 		// If the request ended while it still waited, a registrar must answer the lookup, or its run could go on
 		// unnoticed. A request with an Endpoint was already doing its work directly, and starts no run.
@@ -191,6 +192,7 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 			continue
 		}
 		// The order names a single call (t.Context), whose caller may be an actor that has the same name as the owner.
+		// Look up the caller's id to find out.
 		openers, err := c.Node.Locate(ctx, id.String())
 		if err != nil {
 			return err
@@ -231,13 +233,15 @@ func (c Client) stopStarted(ctx context.Context, o *Order, run journal.Run) (Sto
 }
 
 // stopRun cancels run, if o is allowed to, and waits for its end. If ctx times out first, the result depends on how far
-// the cancel got. For a run that is still queued, it is an error. Work that is known to be canceled is reported with
-// IsEnding. Otherwise the cancel is left with the registrars, and the error is a [*SilentError].
+// the cancel got. A run that is still queued may yet begin, so that is an error. Work that is known to be canceled is
+// reported with IsEnding. Otherwise the registrars are asked to deliver the cancel when the run's node answers again,
+// and the error is a [*SilentError].
 func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped, error) {
 	s := Stopped{Work: Work{Kind: KindRun}}
 	if err := o.may(run.By); err != nil {
 		return s, err
 	}
+	// Wave is the id of the cancel itself.
 	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
 	now, err := c.CancelAs(ctx, run, request)
 	// After a SilentError, the cancel was already left with the registrars.

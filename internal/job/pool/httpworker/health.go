@@ -141,6 +141,7 @@ func (s *Server) AwaitReady(ctx context.Context, p Process) error {
 func (s *Server) watch(ctx context.Context, conn *worker.Conn) error {
 	for isRetired := false; pause(ctx, s.cfg.HealthInterval); {
 		err := s.check(ctx)
+		// Another program listens on the server's port and would get its requests, so give up at once.
 		if errors.Is(err, ErrPortTaken) {
 			return err
 		}

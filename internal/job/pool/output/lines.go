@@ -21,13 +21,13 @@ type LineReader struct {
 	isPartReturned bool // The start of the current line was returned already.
 }
 
-// Next returns the next line without its newline, or a part of it: what has come of a line
-// with a carriage return, or the start of a line that is longer than MaxLine. ok is false at
-// the end of the output.
+// Next returns the next line without its newline. ok is false at the end of the output. A line comes in parts if it is
+// longer than MaxLine, or if it redraws itself with carriage returns, so that a progress bar shows before it ends.
 func (r *LineReader) Next() (line []byte, ok bool) {
 	returns := 0 // How many carriage returns line has.
 	for len(line) <= MaxLine {
-		// Carriage returns alone draw nothing, so the line must have other bytes, too.
+		// Carriage returns alone draw nothing, so the line must have other bytes, too. A part is due when no more
+		// output is buffered, or when it has grown large and a new drawing begins.
 		if isRedrawn := returns > 0 && returns < len(line); isRedrawn && r.isUpdateDue(line) {
 			r.isPartReturned = true
 			return line, true

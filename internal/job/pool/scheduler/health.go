@@ -61,11 +61,14 @@ type streak struct {
 // have succeeded. When so many probes have failed that the failure rate of the other slots cannot explain it, w is
 // replaced.
 func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
+	// A slot is a numbered place in the pool, which outlasts its workers. g has the slots of one configuration, and
+	// each reload begins a new one.
 	g, s := w.gen, &w.gen.slots[w.slot]
 	// A neutral outcome, such as a caller's mistake, says nothing about the worker.
 	if outcome == Neutral || g != m.current {
 		return
 	}
+	// Older jobs fade out, so that the rate covers about the last rateWindow jobs.
 	const decay = 1 - 1.0/rateWindow
 	s.jobs, s.failures = s.jobs*decay+1, s.failures*decay
 	if outcome == Success {
@@ -109,6 +112,8 @@ func (m *Machine) recordOutcome(w *worker, outcome Outcome, j job) {
 // If no trusted slot would remain, the jobs are probably at fault, so the streaks that cost no worker are reset. No
 // slot is suspect unless another can take its jobs.
 func (m *Machine) updateSuspects(g *generation) {
+	// A slot is a numbered place in the pool, and g has those of one configuration. A slot whose worker failed to start
+	// can take no jobs, so it counts neither as the best nor as trusted.
 	best := 1.0 // The lowest failure rate.
 	for i := range g.slots {
 		if s := &g.slots[i]; !s.startFailed {

@@ -58,7 +58,8 @@ func (m *Manager) report(r *run) {
 	d := runs.DetailsOf(&r.End)
 	d.Log = r.recordedLog()
 	record.NoRetry, record.RetryIn = r.noRetry, r.retryIn
-	// Each attempt has its own range of frame numbers. frames counts only those of this attempt.
+	// Output comes in numbered pieces, called frames. Each attempt has its own range of numbers, and frames counts only
+	// those of this attempt.
 	frames := r.output.last - runs.FramesBefore(&r.Run)
 	if frames > 0 {
 		record.Frames = r.output.last
@@ -85,7 +86,8 @@ func (m *Manager) report(r *run) {
 		return
 	}
 	m.node.Journal().Report(record)
-	// The outbox may have to resend the record to the dispatcher, so it must fit into one message.
+	// The journal may drop the record under load. The outbox then resends it to the dispatcher, so it must fit into one
+	// message.
 	m.dispatcher.Fit(&record)
 	m.outbox.addEnd(record)
 }

@@ -76,7 +76,8 @@ type file struct {
 	size  int64
 }
 
-// Open opens the directory at path, which it creates if need be. The logs take at most size bytes.
+// Open opens the directory at path, which it creates if need be. The directory holds the output of runs, as one log of
+// several files for each run. Together the logs take at most size bytes. Other files are ignored.
 func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 			d.add(d.logs[id], first, info.Size())
 		}
 	}
-	// Ids begin with a timestamp, so this puts the oldest log first.
+	// No log has a writer yet, so all are closed. Ids begin with a timestamp, so this puts the oldest first.
 	d.closed = slices.SortedFunc(maps.Values(d.logs), func(a, b *runLog) int { return bytes.Compare(a.id[:], b.id[:]) })
 	for _, l := range d.closed {
 		// Sort the files in the order of writing, which is also that of removal. first is the number of a file's first
