@@ -85,6 +85,7 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	if err != nil {
 		return err
 	}
+	// The cancel goes on for up to maxAction, even if the browser disconnects.
 	ctx, done := d.beginAction(maxAction)
 	defer done()
 	survivors := 0
@@ -103,7 +104,8 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	case errors.Is(err, lookup.ErrEnding):
 		w.WriteHeader(http.StatusAccepted)
 	case errors.Is(err, fault.ErrNotFound):
-		return lookup.DashboardCancel.Problem(lookup.ErrNotRunning) // The text of err may describe the work.
+		// err is replaced, because its text may describe work that u is not allowed to see.
+		return lookup.DashboardCancel.Problem(lookup.ErrNotRunning)
 	case errors.Is(err, fault.ErrUnreachable):
 		// The cancel may or may not have arrived.
 		return uncertainCancel(err)

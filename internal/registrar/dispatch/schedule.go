@@ -163,6 +163,7 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 	for _, c := range calls {
 		switch r := c.request.(type) {
 		case queue.Declare:
+			// A node may also declare only its pools, which are not handled here.
 			if r.Schedules != nil {
 				st.noteDeclared(r.Schedules)
 			}
@@ -181,8 +182,8 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 	return st.tickAll(ctx)
 }
 
-// tickAll handles the ticks that are due, the oldest first. Once the current transaction (st.round) has written
-// roundBytes, the rest stay due for a later one.
+// tickAll queues a run for each schedule whose time has come, the longest overdue first. Once the current transaction
+// (st.round) has written roundBytes, the rest stay due for a later one.
 func (st *scheduleTable) tickAll(ctx context.Context) error {
 	var due []*schedule
 	for _, c := range st.all {
@@ -194,7 +195,8 @@ func (st *scheduleTable) tickAll(ctx context.Context) error {
 	}
 	slices.SortFunc(due, func(a, b *schedule) int { return a.next.Compare(b.next) })
 	for some := range slices.Chunk(due, schedulePage) {
-		// A tick may be skipped while the previous run is open, so these runs are read, a page at a time.
+		// A schedule may skip its turn while its previous run is unfinished, so these runs are read, a page at a time.
+		// last is in the order of some.
 		last, err := st.lastRuns(ctx, some...)
 		if err != nil {
 			return err

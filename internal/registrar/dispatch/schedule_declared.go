@@ -29,15 +29,16 @@ func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	st.hasNewDeclarations = true
 }
 
-// followDeclarations makes the stored schedules match those that live pools declare in code. It forgets nodes that
-// stopped repeating their declarations, adds pending schedules once their pool is alive on the declaring node, and
-// updates or removes the other declared ones. If the commit grows large, the rest waits for the next call.
+// followDeclarations makes the stored schedules match those that live pools declare in code. It adds the missing ones,
+// and updates or removes those that were declared before. Nodes repeat their declarations, and are forgotten if they
+// stop. Once the current transaction (st.round) has written roundBytes, the rest waits for the next call.
 func (st *scheduleTable) followDeclarations() {
 	st.hasNewDeclarations = false
 	for node, d := range st.declared {
 		if st.round.now.Sub(d.receivedAt) > declareWithin {
 			delete(st.declared, node)
 		}
+		// A declaration may arrive before its pool is known to run on that node. It stays pending until then.
 		for pool, all := range d.pending {
 			if st.round.writtenBytes < roundBytes && slices.ContainsFunc(st.pools.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node }) {
 				st.addDeclared(all)

@@ -95,9 +95,9 @@ func (h *History) answers(node identity.NodeID) bool {
 	return err == nil
 }
 
-// loseRunsOf marks the open runs of a dead node as lost, and returns their number. Runs with retries left go to the
-// dispatcher first, which can queue them again. At the end, the node's pending cancels are dropped. how follows the
-// node's name in the reason of each run.
+// loseRunsOf marks the unfinished runs of a dead node as lost, and returns their number. At the end, it drops the
+// cancels that were kept for the node's return. how follows the node's name in the reason of each run, such as "has
+// died".
 func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err error) {
 	for {
 		// Each pass ends or requeues some runs, so the next read returns the remaining ones.
@@ -109,6 +109,8 @@ func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err erro
 			h.dropCancels(node)
 			return lost, nil
 		}
+		// Runs with retries left go to the dispatcher first, which can queue them again. Once a page has no such run
+		// (errNoRetries), its runs are marked here.
 		n, err := h.loseAttempts(open, how)
 		if errors.Is(err, errNoRetries) {
 			n, err = h.lose(open, time.Now(), how)

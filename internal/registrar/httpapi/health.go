@@ -49,6 +49,7 @@ func (c check) warns() bool { return c.err != nil && c.isWarning }
 // without gossip lists no members, but counts itself as alive.
 func (s *Server) checks() []check {
 	status := s.cfg.Registrar.Status()
+	// Degraded says why the registrar's answers may be stale, and StateError why it cannot save its state.
 	checks := []check{
 		{name: "registry"}, // Status has returned, so the registry works.
 		{name: "ready", err: s.notReady()},
@@ -60,7 +61,8 @@ func (s *Server) checks() []check {
 	if alive := max(len(status.Members), 1); alive < status.Known {
 		checks[len(checks)-1].err = fmt.Errorf("%d of %d registrars are alive", alive, status.Known)
 	}
-	// These check the history, the voters and the clocks. The Status that they fill in is not needed here.
+	// These check the history, the clocks, and the registrars' ability to decide by majority. The Status that they fill
+	// in is not needed here.
 	checks = append(checks, s.gradedChecks(new(Status))...)
 	if s.cfg.Tokens != nil {
 		checks = append(checks, check{name: "tokens", err: s.cfg.Tokens.Err()})

@@ -114,12 +114,14 @@ type Outcome struct {
 // node's failure streak. If the same run failed before on a node that is still failing, the success also counts as
 // proof against that node. A failure extends the streak, unless the same run already failed here.
 func (h *Health) Ended(now time.Time, subqueue Subqueue, node identity.NodeID, o Outcome) {
+	// r covers the runs of one owner for one actor name (subqueue) on this node. r.node covers those of all owners.
 	r := h.useRecord(now, subqueue, node)
 	r.failureRate -= r.failureRate / rateWindow
 	if !o.HasFailed {
 		r.streak = streak{}
 		r.hasSucceeded, r.node.hasSucceeded = true, true
 		r.node.wentWell = now
+		// FailedOn is the node of the run's previous attempt, if that failed.
 		if earlier := h.findRecord(subqueue, o.FailedOn); earlier != nil && earlier.failures > 0 {
 			earlier.successesElsewhere++
 		}
@@ -177,6 +179,7 @@ func (r *record) isTrusted() bool {
 // isProven says that the evidence is strong: the retries succeeded elsewhere, or runs really went well on the better
 // node and earlier successes no longer speak for the suspected one.
 func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
+	// r covers the runs of one owner for one actor name (subqueue) on the suspected node.
 	if r.failures < minFailures {
 		return false, false
 	}
@@ -200,8 +203,8 @@ func (h *Health) assess(subqueue Subqueue, r *record) (isWorse, isProven bool) {
 			}
 		}
 	}
-	// A node that has succeeded before stays trusted for its first few trial runs, unless enough of its failed runs
-	// succeeded elsewhere.
+	// A suspected node gets single runs to test it. If it has succeeded before, it stays trusted for the first few of
+	// these, unless enough of its failed runs succeeded elsewhere.
 	return isWorse, isProven && !r.isTrusted()
 }
 

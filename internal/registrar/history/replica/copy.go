@@ -147,9 +147,11 @@ func idsWhere(page []difference, is func(difference) bool) (ids []identity.UUID)
 	return ids
 }
 
-// compare calls visit with the differences between this file and another, some at a time and in the order of their ids.
+// compare calls visit with the entries whose versions differ between this registrar's history file and that of the
+// registrar other, a page at a time and in the order of their ids.
 func (s *Store) compare(ctx context.Context, other hello, visit func([]difference) error) error {
 	for after, more := (identity.UUID{}), true; more; {
+		// Each side lists up to pageSize ids above after, with their versions.
 		a, err := s.ask(ctx, other, question{After: &after})
 		if err != nil {
 			return err

@@ -109,13 +109,14 @@ func (s *Store) leads() bool {
 	return n != nil && n.state().leads()
 }
 
-// flush commits those of entries that the file lacks, in chunks, and removes all from the outbox o. It contacts the
-// leader even without entries, so after a success the file has all that was committed before the call.
+// flush commits through Raft those of entries that this registrar's history file lacks, in chunks, and removes all from
+// o, where they waited to be sent. It contacts the leader even without entries, so after a success the file has all
+// that was committed before the call.
 func (s *Store) flush(o *sender, entries []*store.Entry) error {
 	n := s.runningNode()
 	switch {
-	// A lone registrar's disk is failing. The file keeps the entries in memory and writes them when it can, so that
-	// work without an idempotency key can go on.
+	// The only registrar's disk is failing. s.file keeps the entries in memory and writes them when it can. Work can go
+	// on meanwhile, unless it has an idempotency key, which must be saved to prevent a second run.
 	case s.file.Failure() != nil && s.isAlone():
 		s.file.Put(entries)
 		o.Remove(entries)

@@ -240,11 +240,12 @@ func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects f
 	return s.find(within)
 }
 
-// runs returns the candidates for q, by all of its filters that have an index, and within the trees of roots if there
-// are any. An open run is shown as unknown while its node is silent. The index cannot tell that, so a query for that
-// state includes all open runs on nodes. Without another filter, the index of states serves to list all runs.
+// runs returns the ids of the runs that may match q, judged only by those of its filters that have an index. If there
+// are roots, only these runs and their descendants count. An unfinished run is shown as unknown while its node is
+// silent. The index cannot tell that, so a query for that state includes all unfinished runs on nodes. Without another
+// filter, the index of states serves to list all runs.
 func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
-	// The end of an id leaves so few candidates that no other index is needed.
+	// q.ID has the last digits of an id. So few runs match these that no other index is needed.
 	if q.ID != "" {
 		return t.ending(q.ID)
 	}
@@ -267,7 +268,7 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 	}
 	var sets []seeker
 	if q.By != "" {
-		// The last keyword is the most specific: that of alice/bob rather than alice.
+		// A run of alice/bob is indexed under both alice and alice/bob. The last keyword is the most specific.
 		owners := ownerKeywords(q.By)
 		sets = append(sets, t.seeker(owners[len(owners)-1]))
 	}

@@ -52,7 +52,8 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 	if !now.Before(c.scrubAt) && failure == nil {
 		isBusy, failure = c.stepScrub(f)
 	}
-	// Runs are counted up to the id Tallied. The signal brings the writer back for the next step.
+	// The counts must be rebuilt after release 0.4 has used the file. Runs with ids below Tallied are counted, so maxID
+	// means done. The signal brings the writer back for the next step.
 	if !isBusy && failure == nil && f.snapshot().Tallied != maxID {
 		failure = f.update((*txn).tallyMore)
 		chans.Signal(s.wake)
@@ -77,6 +78,7 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 			err = s.afterExpiry(f)
 		}
 	}
+	// The first error is the one to report.
 	if !isFailing {
 		failure = err
 	}
@@ -153,12 +155,13 @@ func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	if !isOfCalls {
 		size = Excess(s.limit(f), f.space().used-2*calls, bytesBelowClass(st.Bytes, keyed)-calls, st.Bytes[routine]-calls)
 	}
+	// IsUncounted says that the owners' usage still lacks entries that an earlier release wrote.
 	if size <= 0 || st.IsUncounted {
 		return false, nil
 	}
 	var removed int
 	_, err = f.shrink(func(t *txn, b *budget) error {
-		// Each removal takes one entry from the budget.
+		// b limits the work of one transaction. Each removal lowers b.entries by one.
 		before := b.entries
 		err := t.evict(size, isOfCalls, b)
 		removed = before - b.entries

@@ -200,9 +200,11 @@ func bytesBelowClass(all [classes]int64, end class) (n int64) {
 	return n
 }
 
-// setSlot sets the size in the row s of the eviction index, and adjusts the usage of the owner and the file by the
-// difference. A size of zero removes the row. Usage is summed for each eviction priority (class).
+// setSlot records how many bytes an entry, or its large data, takes up. s is its row in the index that gives the order
+// of eviction, and a size of zero removes that row. The usage of the owner and of the file, which is summed for each
+// eviction priority (class), changes by the difference, but never falls below zero.
 func (t *txn) setSlot(s slot, size int) (err error) {
+	// New keys mostly follow the old ones, so the bucket's pages are packed densely.
 	b, key := t.denseBucket(bucketSlots), s.key()
 	old := b.Get(key)
 	delta := int64(size)
