@@ -34,6 +34,7 @@ type Search struct {
 // stopped, Spread retries for up to maxAbsence, so that jobs survive a restart. It never retries once do may have
 // started the work.
 func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBegun bool, err error)) error {
+	// From beginWait to endWait, the node lists the job as waiting for an absent actor.
 	defer s.endWait()
 	// A job that waits for a worker has found its actor, so the wait for the name is over.
 	ctx = cluster.OnWaiting(ctx, func(position cluster.Waiting) {
@@ -53,8 +54,8 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 		if ctx.Err() != nil || !suggestsAbsence(err) {
 			return err
 		}
-		// unlist is nil until the wait begins. The registrars are asked only then whether the actor went away recently,
-		// because a registrar that restarts forgets that.
+		// Ask the registrars whether the actor went away recently. A registrar that restarts forgets that, so ask only
+		// before the wait begins, while unlist is still nil.
 		if s.unlist == nil {
 			// If no registrar answers, the job fails with the original error.
 			if isExpected, _ := s.Node.Expects(ctx, s.Name); !isExpected {

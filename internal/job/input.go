@@ -69,6 +69,7 @@ func (j *Job) Feed(ctx context.Context, isPartial bool, send func(context.Contex
 	in := &j.input
 	in.mu.Lock()
 	s := in.stream
+	// scope is done once j stops accepting input. j then waits for the calls that in.sending counts.
 	scope := in.scope
 	turn := in.turn
 	if s == nil {

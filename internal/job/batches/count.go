@@ -141,6 +141,7 @@ func (c *counter) correct(silent map[identity.UUID]bool) {
 		c.noteIncomplete(incomplete)
 		for _, r := range found {
 			n := c.Counts.Of(r.State)
+			// Skip runs outside the requested batch, label or owner, which were never counted.
 			if !c.selects(&r) || *n == 0 {
 				continue
 			}
@@ -150,6 +151,7 @@ func (c *counter) correct(silent map[identity.UUID]bool) {
 				c.Repeated++
 				// The retry takes this run's place, so the job counts once against the announced size of the batch.
 				c.owners[job.Owner(r.By)].Runs--
+				// This optional callback learns which failed runs the counts leave out.
 				if c.source.Repeated != nil {
 					c.source.Repeated(r.ID)
 				}
@@ -180,8 +182,9 @@ func (c *counter) compareSizes() {
 // conclude derives the totals and the state of the batch from the counts. list says how far back the history reaches.
 // The batch is over only if all runs ended, nothing casts doubt on the counts, and no client is still submitting.
 func (c *counter) conclude(list *journal.RunList) {
-	// Owners announce how many jobs they will submit in all. That shows missing jobs only if all their runs were
-	// counted: there is no filter by label (IsBatch), or by a name below an owner, like alice/bob.
+	// Owners announce how many jobs they will submit in all. compareSizes sets Missing to the shortfall, which is right
+	// only if all their runs were counted. IsBatch says that the runs were not filtered by label, a name that users
+	// give to runs. OnlyBy filters by submitter, and must be empty or a whole owner: alice, but not alice/bob.
 	if c.IsBatch() && job.Owner(c.OnlyBy) == c.OnlyBy {
 		c.compareSizes()
 	}

@@ -193,7 +193,8 @@ func (w *Wait) borrow(ctx context.Context, l *Loan) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		// With the loan cleared, the deadlock detector's next scan looks for another lender.
+		// l.Lender no longer waits, or its node cannot be asked. With w.loan cleared, the deadlock detector's next scan
+		// looks for another waiting job whose pool can provide a worker.
 		case err != nil:
 			w.change(func() { w.loan = nil })
 			return

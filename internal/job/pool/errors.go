@@ -144,6 +144,7 @@ func (p *Pool) outcome(j *job) error {
 	// The caller did not cancel, so the pool did, because of j.err.
 	case scheduler.JobCanceled:
 		return j.err
+	// Too many jobs wait, either in all (Refused) or of this job's owner (OverShare).
 	case scheduler.Refused, scheduler.OverShare:
 		return p.errFull(j.owner, j.endReason)
 	// The caller took the job back while it waited.
@@ -152,11 +153,13 @@ func (p *Pool) outcome(j *job) error {
 	case scheduler.NoWorker:
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		// The job's own program failed to start, maybe under the settings from before a reload.
+		// j has a worker here only if a process was to start for j alone. The failure is recorded with that worker's
+		// settings, which a reload may have replaced since.
 		if j.worker != nil {
 			cfg = j.worker.cfg
 		}
-		// With ErrBusy, the job may go to another pool.
+		// With ErrBusy, the job may go to another pool. startFailure is nil until the failing worker has exited, and
+		// errStillFailing then points to the node's log.
 		return fmt.Errorf("%w: no worker can start: %w", cluster.ErrBusy, cmp.Or(cfg.startFailure, errStillFailing))
 	case scheduler.PoolClosed:
 		return fmt.Errorf("pool of %s: %w", cfg.commandLine(), cluster.ErrClosed)

@@ -60,6 +60,7 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 	if err != nil {
 		return nil, err
 	}
+	// removeFromJournal stops the reports of the pool's state, so it has nothing to do until these begin.
 	k := &Keyed{cfg: s, log: cmp.Or(log, slog.New(slog.DiscardHandler)), byActor: byActor, keys: map[*keyWorker]bool{}, removeFromJournal: func() {}}
 	if k.meter, err = newMeter(s.MeterProvider, s.Name, k.Stats); err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
@@ -73,7 +74,9 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 		}
 	}
 	k.group = process.NewGroup()
+	// All keys share the processes from which workers are forked. Without s.Fork, this does nothing.
 	s.startForker(k.group, k.log, &k.parents)
+	// The end of life cancels the actors of all keys. The end of killCtx kills their processes at once.
 	k.life, k.end = context.WithCancelCause(context.Background())
 	k.killCtx, k.killAll = context.WithCancel(context.Background())
 	return k, nil
@@ -145,9 +148,11 @@ func (k *Keyed) Stats() Stats {
 		sum.Idle += s.Idle
 		sum.Busy += s.Busy
 		sum.Dying += s.Dying
+		// Jobs first wait in the key's mailbox, which keeps their order. s.Queued does not include those.
 		sum.Running, sum.Queued = sum.Running+s.Running, sum.Queued+s.Queued+w.mailbox.Waiting()
 	}
 	sum.Workers = k.cfg.Workers
+	// Capacity is how many jobs may run at once, and the worker of a key runs one at a time.
 	sum.Capacity = k.cfg.Workers
 	// Share splits a waiting job among the pools that could run it. The job of a key waits only here.
 	sum.Share = float64(sum.Queued)

@@ -45,6 +45,7 @@ type client interface {
 // A job that sends or fetches files runs in a scratch directory. If the program cannot start for a reason of this node,
 // the job is refused, so that another pool can take it.
 func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
+	// in tells the scheduler how w ended, once w is removed.
 	in := scheduler.Input{Event: scheduler.Exited}
 	var err error
 	// An exec job exchanges raw bytes with its client, as in a shell. Only such a job can transfer files.
@@ -78,6 +79,7 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 	case ctx.Err() != nil || isFinalStartError(err):
 		j.fail(err)
 	default:
+		// The scheduler refuses the job, and the error for its caller quotes startFailure.
 		in.Event = scheduler.Unstarted
 		p.mu.Lock()
 		w.failure, w.cfg.startFailure = err, err

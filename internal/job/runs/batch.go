@@ -114,11 +114,11 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 				nodes = append(nodes, run.Node)
 			}
 		}
-		// The list may lack runs, so also ask the nodes that can keep runs.
+		// The list may lack runs, so also ask the nodes that it names as able to have runs.
 		if list.Doubt != "" {
 			nodes = append(nodes, list.Keepers...)
 		}
-		// Remove duplicates, and nodes that already failed to answer.
+		// Ask each node once in this round, unless it has already failed to answer. The order does not matter.
 		nodes = slices.DeleteFunc(oldestFirst(nodes), func(n identity.NodeID) bool { return silent[n] })
 		canceled += c.cancelBatchOn(ctx, nodes, request, silent)
 		if round == 0 {
@@ -140,7 +140,8 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		if queueErr != nil {
 			q.States = journal.RunRunning + "," + journal.RunUnknown
 		}
-		// Runs that are still queued were added since, or are on their way to a node. Cancel in the queue again.
+		// Runs that are still queued were added since, or are on their way to a node. Cancel in the queue again, and
+		// pause, longer in each round, so that those on their way can arrive.
 		if list, err = ListAll(ctx, c.List, q); hasLeftovers(&list, silent) {
 			var stored queue.Answer
 			stored, queueErr = c.sendQueueCancel(ctx, request.forRegistrars())

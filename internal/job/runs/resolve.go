@@ -43,7 +43,8 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 		return m, severalRuns(o.ID, a.Runs)
 	case len(a.Runs) == 1:
 		return c.resolveRun(ctx, o.ID, &a.Runs[0])
-	// A whole id certainly names the batch, so a brief search for the command that adds its runs is enough.
+	// A whole id certainly names the batch, so a brief search is enough. It looks for a command that still adds runs to
+	// the batch, and must be stopped with it.
 	case len(a.Batches) > 0 && isWhole:
 		m.targets, _ = c.locateBriefly(ctx, o.ID) // The batch is canceled even if the search for its command fails.
 	default:
@@ -57,7 +58,8 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 		m.targets = slices.DeleteFunc(m.targets, func(t journal.Target) bool { return !journal.IsOwnedBy(t.Opener.Name, c.Me) })
 	}
 	// The id means the batch if no running work has it, or if that work is the command that adds the batch's runs,
-	// whose request has the id of the batch.
+	// whose request has the id of the batch. a.Batches has the newest run of each matching batch. The targets are calls
+	// of one piece of work, so the first stands for all.
 	for _, newest := range a.Batches {
 		if len(m.targets) == 0 || m.targets[0].IsRequest() && m.targets[0].Opener.UUID == newest.Batch {
 			m.batch = &newest
@@ -67,9 +69,11 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 }
 
 // resolveMissing decides what an id means after the search for running work failed with missing. a is the registrar's
-// answer from before that search. A request may have become a run since then, so the registrar is asked again, unless a
-// is certain of a batch. Errors other than "not found" and "unreachable" are final, and so is "unreachable" if no
-// registrar answered either.
+// answer from before that search. A run with that id may have been recorded since then, so the registrar is asked
+// again, unless a is certain of a batch.
+//
+// Only "not found" and "unreachable" leave open that the id names a run or a batch, so other errors are returned at
+// once. So is "unreachable" if no registrar answered either, because nobody is left to ask.
 func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a idAnswer) (meaning, error) {
 	// A silent node has used up the time. Report that, as an "unreachable" error, instead of the timeout.
 	if errors.Is(missing, context.DeadlineExceeded) && a.Uncertainty == incomplete {
@@ -97,6 +101,7 @@ func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a i
 	// The error names no ids, because the batches may belong to other owners.
 	case len(a.Batches) > 1:
 		return meaning{}, &journal.AmbiguousError{ID: o.ID, Matches: []string{"a batch", "another batch"}}
+	// The registrar may lack the run, so "not found" could be wrong.
 	case isOnNoNode && a.Uncertainty != certain:
 		return meaning{}, &refusalError{a.Why, errors.Join(cluster.ErrUnreachable, ErrMayBeRun)}
 	}
@@ -150,15 +155,16 @@ func severalRuns(id string, runs []journal.Run) error {
 }
 
 // resolveRun decides what an id means that matches run. An open run always wins. An ended run must not hide work that
-// goes on, so the nodes are searched, too. Work that shares only the last digits makes the id ambiguous, and other work
-// with the very same id takes the run's place.
+// goes on, so the nodes are searched, too. id may be just the last digits of an id, and is ambiguous if other work
+// shares only these. Clients choose the ids of runs, so other work may even have the very same id. The id then means
+// that work.
 func (c Client) resolveRun(ctx context.Context, id string, run *journal.Run) (meaning, error) {
 	m := meaning{run: run}
 	if !run.IsOver() {
 		return m, nil
 	}
 	targets, err := c.locateBriefly(ctx, id)
-	// Other errors of the search are ignored, and the id then means the run.
+	// Any other error says that the search found no work, which leaves the run as the only match.
 	if errors.As(err, new(*journal.AmbiguousError)) {
 		return m, err
 	}

@@ -248,13 +248,14 @@ func (s *loanCapacity) use(lender uint64, depth int) {
 // countLoanCapacity counts what loans use now, and the room that is left for others. A loan runs work in place of its
 // lender, the job that waits for that work. It uses a spare ordinary worker or a further (extra) one.
 //
-// A lender normally has one loan at a time, which s.use records. A stream stops counting at turnEnd, so that its lender
-// can make other calls. A loan in an ordinary worker adds no load beyond the pool's size, so it counts (takesSeat) only
-// if the pool limits the workers per owner. With such a limit, ordinary workers are spare only if the pool may have no
-// further ones. A granted loan without a worker (PerJob) counts as the process that it will start.
+// A lender normally has one loan at a time, which s.use records, along with how deeply the call is nested. A stream
+// stops counting at turnEnd, so that its lender can make other calls. A loan in an ordinary worker adds no load beyond
+// the pool's size, so it counts (takesSeat) only if the pool limits the workers per owner. A pool that starts a process
+// for each job (PerJob) has no spare workers, and a granted loan counts as the process that it will start.
 func (m *Machine) countLoanCapacity() loanCapacity {
 	s := loanCapacity{lenders: map[uint64]bool{}}
-	// Policy.Workers is the limit per owner, or 0. Under a limit, free workers are kept for the other owners.
+	// Policy.Workers is the limit per owner, or 0. Under a limit, free workers are kept for the other owners, unless
+	// the pool allows no further workers, so that loans have nowhere else to run.
 	if g := m.current; !g.PerJob && (g.Policy.Workers == 0 || g.Further == 0) {
 		// Workers that are reserved for callers who have yet to send their jobs are not spare.
 		s.spare = m.freePlaces() - m.queue.Held()
@@ -269,6 +270,7 @@ func (m *Machine) countLoanCapacity() loanCapacity {
 			continue
 		}
 		s.workers++
+		// The worker was told to stop, or has exited and left processes behind.
 		if w.state >= stopping {
 			s.stopping++
 		} else if len(w.jobs) == 0 && !w.takesJobs() {
@@ -303,15 +305,15 @@ func (m *Machine) takesSeat(w *worker) bool {
 // them is only for the most deeply nested call. Otherwise all trees of calls could grow to the limit, and none could
 // finish.
 func (m *Machine) provideWorker(l *loan, s *loanCapacity) bool {
-	// s.use records in s.lenders that a job has lent its seat, which is its right to run.
 	g := m.current
-	// If each owner may use only so many workers (Policy.Workers), a job lends its seat only once at a time, unless
-	// that would leave a deadlock.
+	// If each owner may use only so many workers (Policy.Workers), spare workers are also limited to one loan for each
+	// lender. s.lenders has the jobs that already have a loan, and s.use adds to it.
 	mayUseSpare := g.Policy.Workers == 0 || l.IsUrgent || !s.lenders[l.Lender]
 	if s.spare > 0 && mayUseSpare {
 		s.spare--
 		m.grant(l, m.pickWorker())
-		// A spare worker adds no load beyond the pool's size, so it uses the seat only if owners have a limit.
+		// A spare worker adds no load beyond the pool's size, so it counts as the lender's one loan only if owners have
+		// a limit.
 		if m.takesSeat(l.worker) {
 			s.use(l.Lender, l.depth)
 		}
@@ -329,13 +331,13 @@ func (m *Machine) provideWorker(l *loan, s *loanCapacity) bool {
 	// The limit is reached, or starts are paused after a failed one.
 	case s.workers >= g.Further || m.now.Before(m.lending.pausedUntil):
 		return s.stopping > 0
-	case m.isPast(l.startAt): // Until then the loan only takes the seat, because a worker may become free.
+	case m.isPast(l.startAt): // Until then no worker starts, because another node may have a free one.
 		s.workers++
 		if g.PerJob {
 			// The process starts only with its job, so there is no worker to reserve.
 			m.grant(l, nil)
 		} else {
-			// The new worker starts without a job. This loan will take one of its places.
+			// With 0, the new worker is not tied to a job. This loan will take one of its places.
 			s.coming += g.Concurrency - 1
 			m.startFurther(0)
 		}

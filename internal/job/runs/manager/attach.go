@@ -35,11 +35,13 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	// If r is about to get a worker, wait briefly, so that the reader sees it running.
 	m.awaitBegin(ctx, r)
 	var broken error // Why the stream from the reader has ended.
-	// Readers are counted, because a run may be canceled after some time without one.
+	// Readers are counted, because a run may be canceled after some time without one. The error shows whether the link
+	// to the reader's gateway broke, in which case the reader gets extra time to come back.
 	m.countReader(ctx, r, a.View, +1, nil)
 	defer func() { m.countReader(ctx, r, a.View, -1, errors.Join(err, broken)) }()
 	at, state := m.newCursor(r, a.View), m.stateForClient(r)
-	// A reader that saw the run queued is told to attach again when it begins.
+	// The stream opens with the run's state. A reader that saw it queued is told to attach again when the run begins,
+	// and so gets the new state.
 	at.wasQueued = state.State == journal.RunQueued
 	if err := c.Started(ctx, state); err != nil {
 		return none, err
@@ -238,6 +240,7 @@ func (m *Manager) nextUpdate(r *run, c *cursor) (next runs.Update, changed <-cha
 		next.Frames, c.At = o.read(before)
 		// Dropped counts the frames that left memory unread. InLog marks the output that includes printed text.
 		next.Dropped, next.InLog = next.Frames.First-before-1, o != r.output
+	// The reader has the output of this attempt, and must attach again to find the next one.
 	case r.isRetried:
 		next.End, next.Moved = &runs.End{Run: r.Run}, true
 	case c.At >= c.To && !r.Run.IsOver():

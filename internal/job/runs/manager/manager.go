@@ -100,9 +100,11 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.actors.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.dispatcher = queue.ClientOf(n.Journal())
+	// callers checks that the nodes and commands which call m are of a compatible release.
 	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
 	// applied records when each cancel that the registrars kept for this node last arrived.
 	m.applied = make(map[identity.UUID]time.Time)
+	// attempts finds each attempt of a run with retries by the id of its log.
 	m.attempts = make(map[identity.UUID]*run)
 	// These are fields so that tests can replace them.
 	m.actors.enforcer, m.now = m.actors.findEnforcer, process.Now
@@ -128,7 +130,7 @@ func (m *Manager) createParts() {
 	}
 	// The outbox keeps the ends of runs until the registrars have stored them. They may take a quarter of the memory
 	// limit, but at least minNotes bytes. isHeld reports whether the dispatcher has yet to confirm the end of a run
-	// from the queue.
+	// from the queue. argBytes returns the size of the arguments of all unfinished runs.
 	m.outbox = &outbox{
 		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
 		mu: &m.mu, ends: make(map[identity.UUID]*pendingEnd),
@@ -140,9 +142,9 @@ func (m *Manager) createParts() {
 	if m.successor != nil {
 		m.outbox.notes = m.successor.CreateNotes(n.ID().Node)
 	}
-	// standIns receives cancels on behalf of queued runs, and declarer tells the queue which pools this node has.
-	// access finds out whether clients can reach the cluster, so that runs are not canceled for lack of a reader while
-	// no reader can connect.
+	// Go programs send cancels only to nodes, so standIns accepts those for queued runs, and forwards them to the
+	// queue. declarer tells the queue which pools this node has. access finds out whether clients can reach the
+	// cluster, so that runs are not canceled for lack of a reader while no reader can connect.
 	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
 	m.declarer = newDeclarer(n, m.dispatcher)
 	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}

@@ -152,9 +152,11 @@ func (m *Manager) Leave(ctx context.Context) {
 	for _, r := range m.all {
 		why := context.Cause(r.ctx)
 		if r.mustBeAlone() {
+			// This records the run as lost, which says that its work may still be running.
 			why = errAbandoned
 		}
-		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun.
+		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun. The
+		// latter needs no end, because only its client knows of it.
 		if r.transition(nodeStopped) {
 			m.conclude(r, runs.End{}, why)
 		}
