@@ -49,8 +49,9 @@ const kindGap = "gap"
 
 var kindNames = map[runs.Kind]string{runs.Value: "value", runs.Stdout: "stdout", runs.Stderr: "stderr"}
 
-// add appends a frame of output as text. A full excerpt returns errFull, unless it shows the tail of the log. A tail is
-// marked as Skipped if it starts after the attempt's first frame, or reaches its limit of lines.
+// add appends a frame of output as text. A full excerpt returns errFull, unless it shows the tail of the log, which
+// drops its oldest text instead. A tail is marked as Skipped if it starts after the attempt's first frame, or reaches
+// its limit of lines.
 //
 // A UTF-8 character may be split between frames, so its first bytes are held back for the next frame of the same
 // stream. An oversized frame is truncated.
@@ -61,7 +62,8 @@ func (e *excerpt) add(f runs.Frame) error {
 	text := f.Text()
 	if e.isTail {
 		e.lines += bytes.Count(text, []byte("\n"))
-		// e.After is the position after the last frame added, so its number is 0 for the excerpt's first frame.
+		// e.After is the position after the last frame added, so its number is 0 for the excerpt's first frame. Frames
+		// are numbered across all attempts of a run, and this attempt begins after framesBefore.
 		beginsLate := e.After.seq == 0 && f.Seq > e.framesBefore+1
 		e.Skipped = e.Skipped || beginsLate || e.lines >= tailLines
 	}

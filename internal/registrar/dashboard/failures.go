@@ -57,6 +57,7 @@ func (f *failures) add(run *journal.Run, causeOf func(pattern string) cause) {
 		if c.Line != "" {
 			// A program has no error type, so its message, such as the exit status, takes that place.
 			key.kind = message
+			// c.pattern is the line without the names of the program's input files, which differ between runs.
 			key.pattern = generalize(c.pattern)
 			message = c.Line
 		}

@@ -52,12 +52,13 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	subqueue := subqueueOf(r)
 	known := s.pools.lookup(subqueue.Actor)
 	pool, isDeclared := known.poolFor(subqueue.Owner, a.Waiting.Endpoint)
+	// Refuse a run that is malformed, that no actor would accept, or for which the queue has no room.
 	if refused := s.check(a, &pool, isDeclared); refused.Refusal != 0 {
 		return refused
 	}
-	// Record whether the endpoint is known to exist, so that a typo can fail later. Checked says that the client
-	// verified it, but is also set if no node answered. So it counts only for actors whose pools never declared their
-	// endpoints (Variants is nil).
+	// Record whether the endpoint is known to exist, which later tells a mistyped name from a pool that is merely down.
+	// Checked says that the client verified it, but is also set if no node answered. So it counts only for actors whose
+	// pools never declared their endpoints (Variants is nil).
 	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
 	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
 	return s.accept(a)
@@ -78,10 +79,12 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r.Node = identity.NodeID{}
 	r.To = identity.NodeID{}
 	r.LostAfter, r.KilledAfter = 0, 0
-	// The id may still be tracked from an attempt to start the run without the queue.
+	// The client may have tried to start the run directly on a node. Forget that node, so that its silence cannot get
+	// the queued run declared lost.
 	s.untrack(r.ID)
 	// Standard input must not enter the history, but clients of earlier releases leave it in the record.
 	a.Record.HideStdin()
+	// FromReport marks a full record, as opposed to the public part that a list of runs has.
 	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
 	if a.Waiting.Private {
 		a.Record.Args = nil
@@ -119,20 +122,22 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 }
 
 // check returns the reason to refuse the new run, or the zero Answer to accept it. isDeclared says that pool declared
-// the run's endpoint and allows its owner. The actor name is checked only if there is no such declaration, and the
-// client does not say that a node checked it (a.Checked). If the queue is full and the run descends from a job with
-// many open descendants, the refusal names that job as a likely cause.
+// the run's endpoint and allows its owner. a.Checked is the client's word that a node verified the same. If the queue
+// is full and the run descends from a job with many open descendants, the refusal names that job as a likely cause.
 func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (refused queue.Answer) {
 	switch r := &a.Record.Run; {
 	case r.ID == identity.UUID{} || r.Actor.Name == "":
 		return refusal(queue.Invalid, "a queued run needs an id, and the name of an actor")
 	case !s.parts.areLoose(a.Waiting.Parts):
-		// A large request is uploaded in parts before its run is added, and some of these already expired.
+		// A large request is uploaded in parts before its run is added, and some of these no longer wait for it,
+		// because they expired.
 		return refusal(queue.Full, "the request of the run has taken more than %v to arrive; start it again", keepLoose)
 	case !s.keys.hasRoomFor(&a.Record):
 		// The owner has too many idempotency keys.
 		return s.keys.refuseKey()
 	case !a.Checked && !isDeclared:
+		// Nothing vouches for the run. Refuse it if the actor is unknown, or if its last declaration rules the run out.
+		// If the actor is alive, the refusal tells the client to ask its node.
 		refused = s.pools.checkName(subqueueOf(r), a.Waiting.Endpoint)
 	}
 	if refused.Refusal != 0 {

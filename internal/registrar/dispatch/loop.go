@@ -94,6 +94,8 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	if err := s.round.read(ctx, named); err != nil {
 		return err
 	}
+	// Read the other entries that calls refer to, and act on ended dependencies, delays and expiries. With
+	// isMaintenanceDue, also do the periodic checks, such as for lost runs.
 	if err := s.prepare(ctx, calls, isMaintenanceDue); err != nil {
 		return err
 	}
@@ -158,7 +160,8 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 }
 
 // appendIDs appends the ids of the entries that must be read from the store before request is handled. For a new run,
-// these include its ancestors, and the record of a failed call that may occupy its id.
+// these include its ancestors. Clients choose the id of a run, and must not hide another owner's failed call by reusing
+// its id. So the record of such a call, which is stored under [queue.CallID], is read too.
 func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []identity.UUID {
 	switch r := request.(type) {
 	case queue.Fetch:
@@ -174,6 +177,7 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 		// whether the run's id is free.
 		return append(ids, r.Claim.Attempt, r.Claim.Run, queue.CallID(r.Claim.Run))
 	case *queue.Size:
+		// This entry says how many jobs the owner has announced for the batch.
 		return append(ids, queue.SizeID(r.Batch, r.Owner))
 	case *queue.Part:
 		return append(ids, r.ID)
@@ -186,6 +190,7 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 	case *queue.Tree:
 		return append(ids, r.Root)
 	case queue.Join:
+		// A run that bypasses the queue asks to be tracked as a descendant of the jobs that started it.
 		return append(append(ids, r.Run.ID), namedAncestors(r.Run)...)
 	case *queue.Loss:
 		return append(ids, r.Runs...)

@@ -64,7 +64,8 @@ func (s *livenessMonitor) checkNodes() error {
 		}
 	}
 	for id := range busy {
-		// how describes the node's reported end, and is empty without such a report.
+		// how describes the node's reported end, and is empty without such a report. A node that still answers
+		// disproves the report, and keeps its runs.
 		how := s.gone.how(id)
 		if _, answers := answering[id]; how != "" && !answers {
 			_, _ = s.loseRunsOf(id, how) // After an error, the next round tries again.

@@ -49,8 +49,9 @@ type backupInput struct {
 }
 
 // getBackup streams a backup of the history to an admin. If the registrar may lack records, it refuses unless the
-// client allows a stale backup. A failure during the transfer aborts the connection, so that the client cannot mistake
-// a part for the whole.
+// client allows a stale backup, which then notes why it may be incomplete. A refusal for a passing reason advises a
+// retry in 4 seconds. A failure during the transfer aborts the connection, so that the client cannot mistake a part for
+// the whole.
 func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamResponse, error) {
 	if refusal := web.Require(ctx, keys.Admin); refusal != nil {
 		return nil, refusal

@@ -71,7 +71,8 @@ func ask[T any](ctx context.Context, c *Client, r request) (v T, err error) {
 // with the one that answered last, and gives each an equal share of the remaining time.
 //
 // Any status but 503 is final. A request other than GET moves on only if it was never sent, because it must not take
-// effect twice. If all fail, a timeout or a 503 is reported in preference to a connection error.
+// effect twice. If all fail, a timeout or a 503 is reported in preference to a connection error, which would suggest
+// that no registrar is running.
 func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from string, err error) {
 	var slowOrBusy error
 	var tried []string

@@ -159,7 +159,8 @@ type makeTokenInput struct {
 // makeToken validates the request of an admin, and creates a token. The request must carry a bearer token, not a
 // browser's session. An expiry must be in the future, and its year must have four digits, as JSON times require.
 func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[NewToken], error) {
-	// A stolen cookie must not yield rights that outlast its token. Without a server, the request gets a 404 below.
+	// A stolen cookie must not yield rights that outlast its token. cfg.Server keeps the tokens. If it is nil, nobody
+	// can make any here, and withLocalTokens says so with a 404.
 	if scheme, _, _ := strings.Cut(in.Authorization, " "); s.cfg.Server != nil && !strings.EqualFold(scheme, "Bearer") {
 		return nil, web.Problemf(http.StatusForbidden, "scope", "the login of a browser cannot make tokens").WithHint("send the token of an admin")
 	}

@@ -49,9 +49,12 @@ func (b *Box) Put(entries []*store.Entry, isUrgent bool, done func(error)) {
 	}
 }
 
-// add merges entries into the box, and reports whether all fit. Only then is done kept. As the box fills, the least
-// valuable entries go first: events of routine ends that nobody waits for are skipped, then all events are refused, and
-// at the limit everything is.
+// add merges entries into the box, and reports whether all fit. If so, done, which may be nil, later gets the result of
+// their delivery. add also reports false if too many such callbacks are already waiting.
+//
+// As the box fills, the least valuable entries go first. Events of routine ends, such as that of an idle actor, may
+// come by the million, and are skipped unless done waits for them. Then all events are refused, and at the limit the
+// records of runs are, too.
 func (b *Box) add(entries []*store.Entry, done func(error)) (fits bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -114,8 +114,8 @@ func (s *Store) flush() error {
 }
 
 // writeRound writes entries in chunks, and removes them from the outbox. If the previous call failed or this one is
-// slow, it also waits for the synchronous standbys. Entries may then be visible from an interrupted commit, which a
-// failover would still lose.
+// slow, it also waits for the synchronous standbys. In both cases, an interrupted commit may have left entries on the
+// primary alone, where they look stored although a failover would lose them.
 func (s *Store) writeRound(entries []*store.Entry) error {
 	// Collect the runs among entries that the registrars have already given up as lost. PutReport tells its caller if a
 	// node still reports one of them as open.
@@ -128,7 +128,7 @@ func (s *Store) writeRound(entries []*store.Entry) error {
 		for size := 0; n < min(len(entries), maxWrites) && size < maxBytes; n++ {
 			size += entries[n].Size()
 		}
-		// cfg.Timeout is the limit for a read. A write is allowed twice as long.
+		// cfg.Timeout is the limit for a read. A write, which may also wait for locks and standbys, gets twice that.
 		ctx, stop := context.WithTimeout(s.life, 2*s.cfg.Timeout)
 		err := to.save(ctx, entries[:n])
 		stop()

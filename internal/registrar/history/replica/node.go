@@ -212,7 +212,7 @@ func (n *node) send(messages ...*raftpb.Message) {
 
 // receive passes a message of another member to Raft. A snapshot message only tells this member to copy the leader's
 // history file, so it waits in n.snapshot until that is done. Meanwhile, only heartbeats and requests for votes get
-// through.
+// through: they add nothing to the log, and the group may need this member's answers to keep or elect a leader.
 func (n *node) receive(data []byte) {
 	m := new(raftpb.Message)
 	if proto.Unmarshal(data, m) != nil {
@@ -259,14 +259,15 @@ func (n *node) apply(e *raftpb.Entry) {
 	// If no further entry follows, the idle timer saves the applied ones.
 	n.stalled = 0
 	n.idle.Reset(saveAfter)
+	// Wake those who wait for a certain entry to be applied.
 	n.progress.send()
 	if e.GetType() == raftpb.EntryConfChange {
 		change := new(raftpb.ConfChange)
 		panicIfUnfit(proto.Unmarshal(e.GetData(), change))
 		n.raft.ApplyConfChange(change)
 		n.Roster = rosterAfter(n.Roster, change)
-		// The next save must write the applied state and not just the log, because the members are read from the file
-		// while no node runs.
+		// Until logOnlyUntil, saves may write just the log. The next one must also write the applied state, because the
+		// members are read from the file while no node runs.
 		n.logOnlyUntil = time.Time{}
 		// The only member of a group sends no heartbeats and so ticks slowly, but it may no longer be alone.
 		n.ticker.Reset(tickEvery)
@@ -279,6 +280,7 @@ func (n *node) apply(e *raftpb.Entry) {
 	}
 	var c store.Command
 	panicIfUnfit(store.Unmarshal(e.GetData(), &c))
+	// Another process may have encoded the command, so drop nil and malformed entries.
 	entries := store.Valid(c.Entries)
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
 		n.endLeaderTerm(errImported)

@@ -183,8 +183,10 @@ func (p *pages) page(id uint64) page {
 	return g
 }
 
-// descend returns the leaf below root in which key belongs. With around, it also checks the pages beside the path, to
-// which a cursor may move and with which a page may merge. These are each sibling, and the path to its nearest leaf.
+// descend returns the leaf below root in which key belongs. It panics with a [*brokenError] if a page on the way is
+// damaged, such as a child that is empty or has keys outside the range that its parent gives it. With around, it also
+// checks the pages beside the path, to which a cursor may move and with which a page may merge. These are each sibling,
+// and the path to its nearest leaf.
 func (p *pages) descend(root uint64, key []byte, around bool) page {
 	g := p.page(root)
 	for depth := 0; !g.isLeaf(); depth++ {
