@@ -74,7 +74,8 @@ func (e *End) setError(err error) {
 	}
 }
 
-// IsRefusal reports whether err, the error of a request for spec to the actor of p, proves that nothing ran.
+// IsRefusal reports whether err proves that nothing ran. err is the error of a request for the work in spec, and p is
+// the handle of the actor that it was sent to.
 func IsRefusal(p *cluster.Portal, spec *Spec, err error) bool {
 	// A cancel proves nothing, even if its cause looks like a refusal.
 	if err == nil || errors.As(err, new(*cluster.Canceled)) {

@@ -110,11 +110,12 @@ func (f Finder) Find(ctx context.Context, ref Ref) (Selection, error) {
 // Clients choose batch ids, so several owners may use the same one. If the caller, ref.Me, is among them, the id means
 // only the caller's runs, unless ref names an owner or asks for all. Checking that costs a request, which is sent only
 // if the id is ambiguous or the newest run belongs to somebody else. If the check is inconclusive, the other owner's
-// batch is returned only if the user will see a warning with it.
+// batch is returned only if the user will be warned that runs may be missing.
 func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 	newest, err := f.findNewest(ctx, ref)
 	var found Selection
 	if err == nil {
+		// OnlyBy limits the selection to one owner's runs. If it is empty, all owners are included.
 		found = Selection{ID: newest.Batch, OnlyBy: ref.By}
 	}
 	prefersOwn := ref.By == "" && ref.Me != "" && !ref.ReachesAll
@@ -131,6 +132,7 @@ func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 		if err == nil && errors.As(ownErr, new(*uncertain.Error)) && f.warnsAbout(ctx, found) {
 			return found, nil // Operators must be able to watch a batch during an outage.
 		}
+		// If the check failed, it is unknown whose runs are meant. Otherwise the first result stands.
 		return found, cmp.Or(ownErr, err)
 	}
 	// The caller does use this id, so the search is repeated among the caller's runs.

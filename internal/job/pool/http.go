@@ -44,7 +44,8 @@ func (c Config) checkHTTP(wrong func(format string, args ...any)) {
 // launchServer starts an HTTP server with the command c, and connects w to it once it is healthy.
 //
 // Another program may take the chosen port before the server listens. The server is then stopped and started with a new
-// port, up to portTries times in all.
+// port, up to portTries times in all. After the final failure, any process remains in w.tree, and is stopped along with
+// w.
 func (p *Pool) launchServer(ctx context.Context, w *proc, c process.Command) error {
 	for try := 1; ; try++ {
 		server, err := httpworker.New(w.cfg.HTTP)
@@ -67,7 +68,7 @@ func (p *Pool) launchServer(ctx context.Context, w *proc, c process.Command) err
 		if !errors.Is(err, httpworker.ErrPortTaken) || try == portTries {
 			return err
 		}
-		// Do not retry if processes survived the kill, because they may still hold the slot's device, such as a GPU.
+		// Do not retry if processes survived the kill, because they may still hold the worker's device, such as a GPU.
 		if exit := w.tree.Stop(w.killCtx, nil); exit.Survivors > 0 {
 			return err
 		}

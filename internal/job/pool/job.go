@@ -116,8 +116,8 @@ func badArgument(endpoint string, why error) error {
 	return &cluster.BadMessage{What: "argument", Endpoint: endpoint, Want: "JSON", Why: why.Error()}
 }
 
-// runJob checks that the caller may use the pool, runs one job, and returns its result. For a plain program (Lines),
-// arg holds the arguments and the input. opener is the caller's stream, or nil for a call.
+// runJob checks that the caller may use the pool, runs one job, and returns its result. With the protocol Lines, the
+// job is a plain program, and arg holds its arguments and input. opener is the caller's stream, or nil for a call.
 func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, opener *child) (payload, error) {
 	if err := p.Admit(ctx); err != nil {
 		return null, err
@@ -134,8 +134,10 @@ func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, opener 
 		}
 		j.program = &program{args: run.Args, client: &lineClient{opener: opener, input: run.Stdin, result: &j.result.JSON}}
 	} else if opener != nil {
+		// This carries messages to and from the worker. A plain program uses its lineClient instead.
 		j.stream = newDuplex()
 	}
+	// schedule returns only when the job has ended.
 	if err := p.schedule(j); err != nil {
 		return null, err
 	}
@@ -198,6 +200,7 @@ func (p *Pool) schedule(j *job) error {
 	case <-j.assigned:
 	case <-j.ended:
 	}
+	// j.worker is nil if the job ended while it waited.
 	if j.program == nil && j.worker != nil {
 		p.callWorker(j.worker, j)
 	}
@@ -210,6 +213,8 @@ func (p *Pool) schedule(j *job) error {
 		// true forbids a retry, so no delay is given.
 		j.tracker.setRetryHint(true, 0)
 	}
+	// A failure is counted, and cancels the job's unfinished calls. Unlike err, it includes a program's nonzero exit
+	// status, and is nil if the job never had a worker.
 	failure = j.failure(err)
 	p.meter.tally.add(j, failure)
 	// If the worker keeps the state of one key (an entity), the error must also say when that state is lost.
@@ -256,6 +261,8 @@ func (j *job) failure(err error) error {
 // Every path closes j.callSent, for which a cancel waits. j.ended is closed when the scheduler ends the job.
 func (p *Pool) callWorker(w *proc, j *job) {
 	call, err := j.callFrame(w)
+	// The frame above shows that w can run the job, but lacks a held-back argument, so fetchArgument returns a new one.
+	// If the transfer fails, endUnsent fails the job and frees the worker.
 	if err == nil && j.arg.IsKept {
 		if call, err = p.fetchArgument(w, j); err != nil {
 			p.endUnsent(w, j, err)
@@ -286,6 +293,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	call.Token = w.cfg.issueToken(j)
 	w.beginJob(j)
 	w.beginOutput(j)
+	// A large frame passes faster through larger pipes.
 	w.widenPipesFor(len(call.Arg) + len(call.Bytes))
 	err = w.conn.Write(call)
 	close(j.callSent)
@@ -316,6 +324,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	if j.answer != nil {
 		j.result = j.answer.result
 		j.fail(j.answer.err)
+		// The worker may notice the deadline first. Its error must then count as a timeout, not as a failure.
 		j.noteTimeout()
 	}
 	j.awaitDelivery(w)
@@ -336,7 +345,8 @@ func (j *job) fail(err error) {
 
 // callFrame returns the frame that starts j on w, or an error if w cannot run j.
 func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
-	// A reload may have removed the endpoint while j waited. j.opener is set only for a stream.
+	// A reload may have removed the endpoint while j waited. Only a streaming job has j.opener, its caller's stream,
+	// and j.stream, which carries its messages to and from the worker.
 	if d := (worker.Declared{Name: j.endpoint, Streams: j.opener != nil}); !slices.Contains(w.endpoints, d) {
 		return nil, fmt.Errorf("%w %q: the pool was reloaded", cluster.ErrNoEndpoint, j.endpoint)
 	}
@@ -347,6 +357,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	f.CallerID = j.info.CallerID
 	// Plain keeps the worker from unpacking a value that only looks like packed Python arguments.
 	f.Plain = j.arg.IsPlain
+	// If the job belongs to a run, tell it which attempt it is, and how many retries are allowed.
 	j.tracker.addAttempt(f)
 	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
 		return nil, badArgument(j.endpoint, err)
@@ -448,12 +459,15 @@ func (p *Pool) conclude(w *proc, j *job) {
 	}
 	p.mu.Lock()
 	isLeaving, isCanceled := w.stopCause != 0, !j.cancelSentAt.IsZero()
+	// That check is now decided, so a later cancel must be ignored.
 	j.isTooLateToCancel = !isLeaving && !isCanceled
 	p.mu.Unlock()
+	// awaitClean reports false if something of the job is left running, which only the stop of w can end.
 	if isLeaving || isCanceled && !p.awaitClean(w, j) {
 		return
 	}
-	// The kill deadline must not hit the worker's next job while the caller of this one still reads.
+	// Remove the deadline at which w is killed if j takes too long. Otherwise it could hit the worker's next job while
+	// the caller of this one still reads.
 	j.guard.removeDeadline()
 	in := scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: j.answer.outcome(), Endpoint: j.endpoint}
 	// These tell the scheduler whether a cancel may have damaged the worker.

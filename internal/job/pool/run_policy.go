@@ -42,7 +42,8 @@ func (p *Pool) RunPolicy(endpoint string) RunPolicy {
 func (p *Pool) Schedules() []worker.Schedule { return p.config().schedules }
 
 // declaredPolicies parses what a worker's first frame declares for the runs of each endpoint: the defaults for retries
-// and timeout, and the length of the lease (lost_after). An unknown endpoint or an invalid value is an error.
+// and timeout, and how long a run's node may be out of contact before the run counts as lost (lost_after). An unknown
+// endpoint or an invalid value is an error.
 func declaredPolicies(hello *worker.Frame) (all map[string]RunPolicy, err error) {
 	all = make(map[string]RunPolicy)
 	for name, defaults := range hello.Defaults {

@@ -119,6 +119,7 @@ type Client struct {
 // Each try first looks for a dispatcher, so that the lack of one gives a definite error unless r was already sent. If a
 // request to start a run is resent and gets a refusal that may be temporary, its outcome is uncertain, too.
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
+	// This timeout is extended while the connection lags or a large message makes progress.
 	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
 	_, isStart := r.(*Add)

@@ -87,6 +87,7 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	}
 	err = cmp.Or(err, queueErr)
 	silentErr := c.cancelSilent(ctx, owner, reason)
+	// This error takes precedence, because it tells the caller whether the cancel will still reach the silent nodes.
 	if errors.As(silentErr, new(*SilentError)) {
 		return stopped, silentErr
 	}

@@ -104,8 +104,9 @@ func (c Client) countSurvivors(ctx context.Context, s *Stopped) int {
 	return a.Tree.Descendants
 }
 
-// stopTree cancels the run or job that o names with all its descendants, and waits for their ends. The dispatcher gets
-// the cancel first, so that no job of the tree can queue a successor as it ends.
+// stopTree cancels the run or job that o names with all its descendants, and waits for their ends. A job ends with its
+// client, while a run can outlive it. The dispatcher, which runs the queue, gets the cancel first, so that no job of
+// the tree can queue a successor as it ends.
 func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	root, err := c.findRoot(ctx, o)
 	if err != nil {
@@ -178,7 +179,8 @@ func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) 
 	if w.Kind == KindActor || w.ID != job.ID(w.Opener, m.targets[0].Context) {
 		return none, errNoRoot
 	}
-	// mayStop checks that the canceller has the right to cancel this work.
+	// The caller checks the right to cancel any root by the name of its owner. Work found on a node needs a further
+	// check, because it may be a call from an actor that merely has the owner's name.
 	return Stopped{Work: w}, c.mayStop(ctx, o, m.targets)
 }
 

@@ -32,18 +32,18 @@ func policyOf(local enforcer, endpoint string) queue.Policy {
 }
 
 // prepareAttempt completes the new run r and its spec with its state from the queue and the defaults of its endpoint.
-// Each attempt gets its own range of frame numbers and its own log.
+// Each attempt gets its own log, and numbers its pieces of output (frames) above those of all earlier attempts.
 //
 // Input is not stored, so it cannot be given to a second attempt. A run that is retried after the loss of its node
 // therefore refuses input, and uploaded files count as input that forbids a retry. m.mu is held.
 func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	policy := policyOf(r.pool, spec.Wanted())
-	// Only a run from the queue has an assignment.
+	// The assignment holds what the queue sent with the run. It is nil if the run is not from the queue.
 	if t := r.assignment; t != nil {
 		r.state = assigned
 		r.client = t.client
-		// Stored marks a run from the queue. Moves is the version of its record, and must exceed that of the
-		// assignment.
+		// Stored marks a run from the queue. Moves is the version of its record, which must rise so that this node's
+		// reports replace the record in the queue.
 		r.Run.State, r.Run.Stored = journal.RunQueued, true
 		r.Run.Since = t.run.Since
 		r.Run.Moves = t.version + queue.ReportVersionStep

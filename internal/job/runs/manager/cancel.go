@@ -71,9 +71,10 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 			answer.Runs++
 		}
 		causes[r] = c.Cause(ctx)
+		// This also forbids a retry.
 		m.cancelForGood(r, causes[r])
 	}
-	// Runs of the batch may be on their way from the dispatcher, and must be canceled, too.
+	// If this node is asking the queue for work, wait for the answer. It may bring more runs of the batch to cancel.
 	m.consumer.awaitRequest(ctx)
 	m.mu.Lock()
 	for _, r := range m.all {
@@ -89,7 +90,8 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 			return answer, err
 		}
 	}
-	// The client gets the ends that could not be stored, and passes them on.
+	// Store the final states with the registrars, so that a crash of this node cannot undo the cancels. If that fails,
+	// the client gets them, and sends them there itself.
 	answer.Unstored = m.storeEnds(slices.Collect(maps.Keys(causes))...)
 	return answer, nil
 }
