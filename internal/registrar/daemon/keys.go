@@ -25,7 +25,8 @@ type credentials struct {
 	server *enroll.Service // nil unless the registrar is that of a server
 }
 
-// openKeys reads the keys of a registrar. It returns nil if dir is empty.
+// openKeys reads the keys of a registrar. It returns nil if dir is "", which means that the cluster runs without
+// authentication.
 func openKeys(dir, realm string) (*credentials, error) {
 	if dir == "" {
 		return nil, nil
@@ -159,10 +160,11 @@ func nodeAccess(realm string, node identity.UUID) *broker.Access {
 			all + "n.*.dat." + id,  // Data for other nodes.
 			all + "n.*.probe",      // Liveness probes of other nodes.
 			all + "reg.log." + id,  // The node's own registrations.
-			all + "reg.in.*." + id, // A copy of them for a registrar that asks, and claims of names.
+			all + "reg.in.*." + id, // A copy of them for a registrar that asks, and requests to reserve names.
 			// Lookups of actors and of gossip addresses, and reports that a node or an actor seems to be gone.
 			all + "reg.query", all + "reg.ring", all + "reg.evidence",
 			all + "events." + id, // The node's journal events.
+			// Requests to the registrars' services, such as the queue and the history.
 			all + "api.*",
 			transport.InboxPrefix + ">", // Replies.
 		},

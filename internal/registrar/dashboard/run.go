@@ -154,7 +154,9 @@ func (d *Dashboard) contentsOf(ctx context.Context, run journal.Run, wantsResult
 		c.noArgs = record.NoArgs || record.Partial
 	}
 	c.end.Result = record.Result
+	// A run that is over but has no end time is known only from a backup, so its true outcome is not recorded.
 	hasEnd := !record.Partial && record.Run.IsOver() && !record.Run.Ended.IsZero()
+	// NoResult says that the run had a result which is missing here. Only a successful run has one.
 	c.end.NoResult = record.NoResult || !hasEnd && run.State == journal.RunOK
 	// The record may have only the start of a long reason. It is still cut if the recorded end has no longer version.
 	isCut := len(run.Reason) > runs.MaxReason && c.end.Run.Reason == run.Reason

@@ -51,8 +51,9 @@ type queueState struct {
 	bulk      *bulkTable       // Changes that take several rounds.
 }
 
-// newQueueState returns the empty state for a new leader term, with all tables connected. The caller must load it from
-// the store.
+// newQueueState returns the empty state for a new term, the period in which this registrar leads the queue. The caller
+// must load it from the store. Each table owns one subject, and sees only what is passed to it here. All share s.round,
+// which collects their writes for one commit.
 func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	now := time.Now()
 	s := &queueState{
@@ -123,11 +124,8 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 	return err
 }
 
-// adopt adds a stored entry that the dispatcher does not know yet. A note, which is queue state other than a run, goes
-// to the table for its kind, and a finished run only frees what waited for it. A run that bypassed the queue (Stored is
-// false) is merely watched until it ends. A run that the queue gave to a node also counts against the limits of its
-// group and batch. A waiting run is queued, provided that it still has its request (e.Waiting), which is dropped once a
-// node reports the run. Entries that are neither notes nor runs are ignored.
+// adopt adds a stored entry that the dispatcher does not know yet. It takes runs (Record) and the queue's other state
+// (Note), such as schedules, and ignores all other entries.
 func (s *queueState) adopt(e *store.Entry) {
 	if e.Note != nil {
 		s.adoptNote(e)
@@ -137,13 +135,18 @@ func (s *queueState) adopt(e *store.Entry) {
 		return
 	}
 	switch {
+	// A finished run only frees what waited for it.
 	case !e.IsOpen():
 		s.unindexEndedRun(&e.Record.Run)
+	// The run started without the queue, so it is merely watched until it ends.
 	case !e.Record.Run.Stored:
 		s.track(e)
+	// The queue gave the run to a node. It counts against the limit of its batch, and blocks its group, whose runs go
+	// one at a time.
 	case !e.IsWaiting():
 		s.order.Work(orderOf(e))
 		s.track(e)
+	// Waiting holds the request, without which no node could start the run.
 	case e.Waiting != nil:
 		s.enqueue(e)
 	}

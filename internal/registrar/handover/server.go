@@ -44,7 +44,8 @@ type Server struct {
 }
 
 // Serve answers clients on l, and closes l when it returns. After ctx is done, it keeps serving while it holds an
-// archive that somebody may still fetch. Closing abort stops it at once.
+// archive: the history files of a stopped registrar, which its successor may still fetch. Closing abort stops it at
+// once.
 func (s *Server) Serve(ctx context.Context, l net.Listener, abort <-chan struct{}) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+route, s.get)
@@ -149,8 +150,10 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request) {
 	reply(w, err)
 }
 
-// discard deletes the archive if the body of r is its id. Any other archive may be the only copy of a history, so it is
-// only renamed (set aside). The answer is "discarded" or the new path, and is empty if there is no archive.
+// discard gets rid of the archive, which holds the history files that a stopped registrar left for its successor. It
+// deletes the archive only if the body of r is its id, which shows that the client has the same files. Otherwise the
+// archive may be the only copy, and is just renamed. The answer is "discarded" or the new path, and is empty if there
+// is no archive.
 func (s *Server) discard(w http.ResponseWriter, r *http.Request) {
 	id, err := readShort(r.Body)
 	s.mu.Lock()

@@ -31,10 +31,11 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 	if h.checkSameStore() != nil {
 		return
 	}
-	// All registrars share the store, so this one receipt is a majority.
+	// All registrars share the store, so the node needs no receipt from the others.
 	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1}
 	entries := entriesOf(r)
-	// The dispatcher must learn of runs that bypassed the queue, but only once they are stored.
+	// The dispatcher must also track runs that started without the queue. This marks their node, so that a later check
+	// passes them on. It is deferred so that the store gets them first.
 	defer h.flagForDispatcher(from, r)
 	if !r.Quick {
 		h.entries.Put(entries, func(err error) {

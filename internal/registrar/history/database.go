@@ -41,7 +41,8 @@ func (h *History) subject(registrar identity.UUID) string {
 
 // serveOrigin subscribes to the requests in which other registrars ask which store this one uses. The answer is the
 // identity (origin) of its database as a text, or an empty map for a file. A request is an empty map, too, and also
-// serves as a ping. Messages without a reply subject are ignored, and Close ends the subscription.
+// serves as a ping. Only a registrar with a file checks that, because only its answer could be mistaken for a list of
+// runs. Messages without a reply subject are ignored, and Close ends the subscription.
 func (h *History) serveOrigin() error {
 	empty := store.Marshal(struct{}{})
 	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", func(_, reply string, question []byte) {
@@ -79,10 +80,9 @@ func (h *History) checkSameStore() error {
 	return errors.New("it has not yet found that the other registrars have the same database")
 }
 
-// compareStores compares this registrar's store with that of the oldest one, until the history closes. If they differ,
-// it calls Config.Fail and returns. A registrar with a database decides nothing before the first comparison. Two
-// databases must differ maxMismatches times in a row, because registrars do not all notice at once that theirs was
-// replaced by a copy.
+// compareStores checks, until the history closes, that this registrar uses the same store as the oldest one, because
+// two stores would mean two queues. If not, it calls Config.Fail and returns. A registrar with a database neither runs
+// the queue nor acknowledges reports until isCompared is set.
 func (h *History) compareStores() {
 	// The registrar that last had the same store is not asked again.
 	var lastMatch Registrar
@@ -97,6 +97,8 @@ func (h *History) compareStores() {
 				h.isCompared.Store(true)
 				pause = watchEvery
 			}
+		// Registrars do not all notice at once that their database was replaced by a copy, so two databases may differ
+		// briefly. That cannot explain the other mismatch, between a database and a file.
 		case errors.Is(err, errOtherDatabase) && mismatches+1 < maxMismatches:
 			mismatches, pause = mismatches+1, watchEvery
 		default:

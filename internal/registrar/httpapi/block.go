@@ -42,9 +42,9 @@ func (b Blocking) timeout() (time.Duration, error) {
 	return min(d, maxWait), nil
 }
 
-// wait blocks until the actors that q selects may have changed since b's index, the wait times out, the client leaves,
-// or the server stops. Without an index, it returns at once. So it does, with reset set, if the index is from another
-// registrar process.
+// wait blocks until the actors that q selects may have changed since b.Index, the wait times out, the client leaves, or
+// the server stops. The index is the position in the feed of registry events that the client saw last. Without one,
+// wait returns at once. It also does, and reports reset, if the index is from another registrar process.
 func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err error) {
 	timeout, err := b.timeout()
 	if b.Index == "" || err != nil {
@@ -60,6 +60,7 @@ func (s *Server) wait(ctx context.Context, q Query, b Blocking) (reset bool, err
 	default:
 		return false, tooMany("queries that wait", cap(s.waitSlots))
 	}
+	// The jitter keeps clients that asked together from asking again together.
 	timer := time.NewTimer(timeout + jitter(timeout))
 	defer timer.Stop()
 	// Some events do not show whether the result changed. A hash of the result decides those cases.
@@ -100,11 +101,11 @@ func jitter(d time.Duration) time.Duration {
 	return rand.N(d / 16)
 }
 
-// hasResultChanged reports whether events changed the result of the blocking query q.
+// hasResultChanged reports whether events changed the result of q, a query that waits for a change.
 //
 // If q is simple, which means that it selects live actors by name and node alone, a relevant event is proof enough.
-// Otherwise the result is hashed again and compared with before, which is updated. An event that preceded the earlier
-// hash cannot show up in that comparison, so it counts as a change.
+// Otherwise the result is hashed again and compared with before, which is updated. The events begin at the client's
+// last answer, so some may be older than before. The comparison cannot show their effect, so they count as a change.
 func (s *Server) hasResultChanged(q Query, events []journal.Entry[discovery.Event], before *fingerprint) bool {
 	unclear := false
 	for i := range events {

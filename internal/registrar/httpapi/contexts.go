@@ -173,11 +173,13 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 			}
 		}
 	}
+	// Add up the workers and waiting jobs of pools that have the same name on several nodes.
 	list.Names = totalsByName(list.Pools)
 	slices.SortFunc(list.Contexts, func(a, b Running) int { return a.Since.Compare(b.Since) })
 	if in.Limit > 0 && len(list.Contexts) > in.Limit {
 		list.Contexts = list.Contexts[:in.Limit]
 	}
+	// Give each context the id by which users can cancel it.
 	s.setJobIDs(list.Contexts)
 	return answerWith(v, list.Head, list), nil
 }

@@ -179,8 +179,10 @@ func (t *Tracker) scanClients(now time.Time) {
 	var logins []Login
 	var live map[identity.UUID]discovery.NodeRecord
 	if len(roster.Machines) > 0 {
+		// live has the registry's records of the nodes that are not evicted.
 		logins, live = loginsAt(t.cfg.Broker), t.liveNodes()
 	}
+	// The broker identifies the connections to close by a label, which names their node and machine.
 	var outdated []string
 	defer func() { t.cfg.Broker.Disconnect(outdated...) }()
 	t.mu.Lock()

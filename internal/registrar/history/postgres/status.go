@@ -222,9 +222,10 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 			bytes, key_bytes, evictions, ` + leaderIsAlive + `, coalesce(registrar, $2), coalesce(name, '')
 		FROM tandem_meta m, tandem_term`
 	var realm string
-	// accepted is where the registrars last used the tables, and witnesses are the registrars that found no commit
-	// missing after a failover. lacksFiles says that a queue was imported from no majority of the registrars' files.
-	// isShort says that the size limit removed entries within the age limit.
+	// accepted is the database in which the registrars last used the tables, and witnesses are the registrars that
+	// found no commit missing after a failover. stamp is the number of the last commit. lacksFiles says that the queue
+	// was imported from the local files of at most half of the registrars, and so may be outdated. isTrimmed says that
+	// entries were removed, and isShort that the size limit removed some before they reached the age limit.
 	err = db.Query(ctx, sql, s.cfg.Age, uuid(identity.UUID{})).Scan(
 		&sum.server, &sum.accepted.origin, &sum.accepted.server, &sum.accepted.timeline, &sum.revision,
 		&realm, &sum.cluster, &sum.witnesses, &sum.stamp, &sum.lacksFiles,

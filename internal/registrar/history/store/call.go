@@ -80,8 +80,9 @@ type CallSearch struct {
 	From, To identity.UUID // The range of the ids of their entries, without To.
 }
 
-// SearchCalls translates q into index terms and a range of ids for failed calls. The result yields candidates, which
-// the caller must still check against q. It reports false if no failed call can match.
+// SearchCalls translates q into index terms and a range of ids for failed calls. These are requests that a client
+// waited for, which the history lists like runs. The result yields candidates, which the caller must still check
+// against q. It reports false if no failed call can match.
 //
 // A candidate has at least one term of each list in s.Words.
 func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
@@ -100,6 +101,7 @@ func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 	if q.ID != "" {
 		s.Words = append(s.Words, []string{tailWord(q.ID)})
 	}
+	// Tree selects the work with that id and all work that descends from it.
 	if q.Tree != (identity.UUID{}) {
 		s.Words = append(s.Words, []string{treeWord(q.Tree)})
 	}
@@ -109,7 +111,8 @@ func SearchCalls(q *journal.RunQuery) (s CallSearch, ok bool) {
 	if q.States != "" {
 		s.Words = append(s.Words, states)
 	}
-	// Ids begin with their time in milliseconds. The range ends after the millisecond of the earlier bound that is set.
+	// Ids begin with their time in milliseconds. The range ends after the millisecond of Until, or of Before, the id at
+	// which the previous page ended. If both are set, the earlier one applies.
 	s.From, s.To = FirstID(q.Since), maxID
 	for _, end := range []time.Time{q.Until, bornOrZero(q.Before)} {
 		if to := FirstID(end.Add(time.Millisecond)); !end.IsZero() && isOlder(to, s.To) {

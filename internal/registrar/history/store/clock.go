@@ -52,8 +52,8 @@ func (j *jump) isCorrectedBy(by int64) bool {
 
 // advance returns c after elapsed monotonic time, when the wall clock says wall. A difference of a second or more
 // between the two is a jump. It first cancels earlier jumps in the other direction, because the clock was probably
-// corrected, and the rest is recorded. Only a jump of at most trusted ages the entries, so that a wrong clock cannot
-// expire the history.
+// corrected, and the rest is recorded. A forward jump of at most trusted counts toward the age of the history's
+// entries. A larger one does not, so that a wrong clock cannot expire them.
 func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) clock {
 	c.Now += elapsed
 	// Offset is the wall clock minus Now as of the last jump, in milliseconds.
@@ -63,8 +63,10 @@ func (c clock) advance(elapsed moment, wall time.Time, trusted time.Duration) cl
 	}
 	// Other copies of the clock share the slice.
 	c.Offset, c.Jumps = c.Offset+by, slices.Clone(c.Jumps)
+	// Backward jumps pass this test too, but never age an entry.
 	isTrusted := by <= trusted.Milliseconds()
 	for i := len(c.Jumps) - 1; i >= 0; i-- {
+		// Downtime also causes forward jumps, so one corrects a backward jump only if it is at least half as large.
 		if j := &c.Jumps[i]; j.isCorrectedBy(by) {
 			// The smaller of the two magnitudes cancels out.
 			undone := min(max(by, -by), max(j.By, -j.By))

@@ -86,7 +86,8 @@ func (s *Store) Replace(ctx context.Context, ids []identity.UUID, entries []*Ent
 		for _, e := range entries {
 			id := e.ID()
 			copied[id] = true
-			// The merge kept the local version, so that must be removed before the leader's can be written.
+			// The merge kept the local version, so that must be removed before the leader's can be written. A removal
+			// does not need the arguments, result and output, which headOnly skips.
 			if t.header(id).version != e.Version() {
 				removal := t.remove(id, t.load(id, headOnly))
 				_, write := t.put(e)

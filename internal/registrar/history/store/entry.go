@@ -110,6 +110,7 @@ func isOlder(a, b identity.UUID) bool { return bytes.Compare(a[:], b[:]) < 0 }
 // (Released) beats its unmarked copy. Runs are ordered by how often they changed hands (Moves), then by stage (queued,
 // running, over), and then by how detailed their source is: an event, a node's list of runs, or its full report.
 func (e *Entry) Version() uint32 {
+	// Only runs have a Record.
 	if e.Record == nil {
 		// Zero stands for an absent entry. Revisions count double, to leave room for the release of each.
 		version := uint32(1)
@@ -122,8 +123,8 @@ func (e *Entry) Version() uint32 {
 		return version
 	}
 	r := &e.Record.Run
-	// Release 0.4 declared the run lost, which is final, so the top bit beats all other versions. If two registrars did
-	// so at once, the checksum picks one of their entries.
+	// Declared means that a registrar of release 0.4 gave the run up as lost. That is final, so the top bit beats all
+	// other versions. If two registrars did so at once, the checksum picks one of their entries.
 	if e.Source == Declared {
 		return 1<<31 | crc32.ChecksumIEEE(fmt.Append(nil, r.Ended.Round(time.Millisecond).UnixMilli(), r.Reason))
 	}
@@ -255,8 +256,9 @@ func mergeRuns(old, next *Entry) *Entry {
 }
 
 // complete returns the newer record e, with the fields that it lacks filled in from earlier. A node's report is
-// complete, except perhaps for the idempotency key. Records that a registrar built from a node's list of runs, or from
-// an event about the run, lack the arguments and several options.
+// complete, except perhaps for the idempotency key and the hash of the request that used it (Request), which the store
+// may have added. Records that a registrar built from a node's list of runs, or from an event about the run, lack the
+// arguments and several options.
 func complete(e, earlier *Entry) *Entry {
 	if e.Source == FromReport && earlier.HasKey() && !e.HasKey() {
 		return e.withKey(earlier.Record.Key, earlier.Record.Request)

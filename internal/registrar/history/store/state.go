@@ -73,8 +73,9 @@ func (s *state) dateOldEntries(n latest, isKnown bool, wall time.Time) (last int
 	return last
 }
 
-// loadState returns the state of a newly opened file. The saved state is valid only if the last transaction wrote it.
-// Otherwise its times are estimated from the entries, and usage and batch counts are marked for recounting.
+// loadState returns the bookkeeping of a newly opened history file: its clock, how far back it reaches, and the bytes
+// in use. The saved state is valid only if the last transaction wrote it. Otherwise the times are estimated from the
+// entries, and the bytes and batches are marked for recounting.
 func (t *txn) loadState(wall time.Time) (s state) {
 	isKnown := unsealWithCRC(t.Bucket(bucketMeta).Get(metaState), &s)
 	if isKnown && s.Tx == t.ID() { // Otherwise release 0.3 has written, or the state is damaged.
@@ -94,8 +95,8 @@ func (t *txn) loadState(wall time.Time) (s state) {
 	}
 	// Zero makes the batches be counted again.
 	s.Tallied = identity.UUID{}
-	// The stored usage of each owner lacks what an earlier release wrote. Start from their sum; a background pass over
-	// the entries adds the rest.
+	// The stored usage of each owner lacks what an earlier release wrote. Start from the sum for each class of entry; a
+	// background pass over the entries adds the rest.
 	s.IsUncounted, s.Bytes = true, [classes]int64{}
 	for _, u := range t.usages() {
 		for c, n := range u.bytes {
