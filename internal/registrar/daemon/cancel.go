@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// cancelTimeout bounds a cancel by the dashboard. It is shorter than the deadline of the
+// cancelTimeout bounds a cancel through the dashboard or the API. It is shorter than the deadline of the
 // HTTP connection, so that the user gets an answer.
 const cancelTimeout = 8 * time.Second
 

@@ -61,8 +61,8 @@ type Config struct {
 	Voters int
 	// MoreVoters raises Voters while the registrar runs, if it returns more. It may be nil, and must not block.
 	MoreVoters func() int
-	// Server has the tokens and machines of the server to which the registrar belongs. It may be nil. It needs Keys, and
-	// the NATS that is started here.
+	// Server has the tokens and machines of the server to which the registrar belongs. It may be nil. It needs Keys,
+	// and the NATS that is started here.
 	Server *enroll.Service
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount
@@ -91,7 +91,8 @@ type Config struct {
 	Database *postgres.Address
 	// QueueFor are names for which queued runs are accepted before any pool has had them.
 	QueueFor []string
-	// IsStateTemporary says that StateDir ends with the machine. The registrar then warns of queued runs as if it had none.
+	// IsStateTemporary says that StateDir ends with the machine. The registrar then warns of queued runs as if it had
+	// none.
 	IsStateTemporary bool
 	// StopGrace is how long an orderly stop may take. Parts that have not ended a quarter of a
 	// second later are abandoned. If zero, 5 seconds.
@@ -103,8 +104,8 @@ type Config struct {
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, there are no
 	// links to traces.
 	TraceURL string
-	// DashboardURL is where users reach the dashboard, or [NoLinks]. If empty, it follows from HTTP, and from Advertise if
-	// HTTP stands for all interfaces.
+	// DashboardURL is where users reach the dashboard, or [NoLinks]. If empty, it follows from HTTP, and from Advertise
+	// if HTTP stands for all interfaces.
 	DashboardURL string
 	// Actions lets users of the dashboard cancel actors. Without keys, they must be on this host.
 	Actions bool

@@ -15,7 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// sendTimeout is how long a registrar tries to hand over a history without runs. The cluster has no registrar meanwhile.
+// sendTimeout is how long a registrar tries to hand over a history without runs. The cluster has no registrar
+// meanwhile.
 const sendTimeout = time.Second
 
 // ServeHandover runs a handover server in place of a registrar. Such a server holds the history of a lone registrar

@@ -21,7 +21,8 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A serverPair is the registrars of two servers with one directory of keys and no certificate, and the keys of a machine.
+// A serverPair is the registrars of two servers with one directory of keys and no certificate, and the keys of a
+// machine.
 type serverPair struct {
 	services    [2]*enroll.Service
 	urls        [2]string

@@ -63,7 +63,8 @@ func judgeCluster(s discovery.Status, hasSeeds bool, waited time.Duration) (isDe
 	return true, refusalOf(others[firstOld])
 }
 
-// isOld reports whether m is known to be too old. A registrar whose state has not arrived yet is neither old nor recent.
+// isOld reports whether m is known to be too old. A registrar whose state has not arrived yet is neither old nor
+// recent.
 func isOld(m discovery.Member) bool {
 	hasReported := m.IsUnversioned || m.Version != ""
 	return hasReported && release.IsTooOld(m.Version)

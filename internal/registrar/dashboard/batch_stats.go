@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxCauses is how many records are read for the causes of the failures of a batch. An older run is taken to have the
-	// type of the last one with the same message. Older programs get a group for each exit status.
+	// maxCauses is how many records are read for the causes of the failures of a batch. An older run is taken to have
+	// the type of the last one with the same message. Older programs get a group for each exit status.
 	maxCauses = 1000
 	// The time that is left follows from this many of the latest ends, and needs at least minEnds.
 	recentEnds = 200
@@ -91,8 +91,8 @@ func (s *batchStats) causeOf(run *journal.Run, pattern string) cause {
 // A span is when a run has begun and ended, in milliseconds.
 type span struct{ begun, ended int64 }
 
-// timeLeft estimates how long open runs will take, from the rate at which the latest of done have ended. It returns zero if
-// that is unknown. It reorders done.
+// timeLeft estimates how long open runs will take, from the rate at which the latest of done have ended. It returns
+// zero if that is unknown. It reorders done.
 func timeLeft(done []span, open int, now time.Time) time.Duration {
 	if len(done) < minEnds || open <= 0 {
 		return 0

@@ -54,8 +54,8 @@ type batchDetails struct {
 	Ungrouped    int             `json:"ungrouped,omitempty"` // Older failed runs, which were not read.
 }
 
-// showBatch returns the counts of a batch. It reads the newest ended runs to group the failures, and to estimate the time
-// that is left.
+// showBatch returns the counts of a batch. It reads the newest ended runs to group the failures, and to estimate the
+// time that is left.
 func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 	q := cacheKeyOf(r, u, "")
 	return loadCached(r.Context(), d.listCache, q, func(ctx context.Context) (details batchDetails, err error) {

@@ -11,7 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A cause has what the reason of a failed run lacks. Only its record has that, and only those who may read the run get it.
+// A cause has what the reason of a failed run lacks. Only its record has that, and only those who may read the run get
+// it.
 type cause struct {
 	Type string `json:"error_type,omitempty"` // Of the error of a function.
 	Line string `json:"error_line,omitempty"` // What a program has printed about its failure.
@@ -53,8 +54,8 @@ var (
 	summaries = lazy.Regexp(`(?i)^(conversion failed!|execution halted|exit status \d+|make(\[\d+\])?: \*\*\*.*error \d+)$`)
 )
 
-// errorLine returns the line that most likely says why a program has failed: the last one that speaks of an error, and is
-// not indented like a line of a stack trace. Without one, it returns the last line of the standard error.
+// errorLine returns the line that most likely says why a program has failed: the last one that speaks of an error, and
+// is not indented like a line of a stack trace. Without one, it returns the last line of the standard error.
 func errorLine(output []journal.RunFrame) string {
 	var stdout, stderr strings.Builder
 	for _, f := range output {

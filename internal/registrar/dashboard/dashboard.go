@@ -2,8 +2,8 @@
 // nodes and actors, and who canceled what. They are part of the binary and load nothing from other sites.
 //
 // routes.go lists the routes and who may use them, and user.go says whose work a user may see and change. Pages ask
-// again each second, so memo.go lets them share answers. Each answer has a bound, so that browsers can show a cluster of
-// any size.
+// again each second, so memo.go lets them share answers. Each answer has a bound, so that browsers can show a cluster
+// of any size.
 package dashboard
 
 import (

@@ -150,7 +150,8 @@ func asJSON[T any](f func(*Dashboard, *http.Request, user) (T, error)) handler {
 	}
 }
 
-// problemOf returns err as pages get it. It is a copy, because several requests may share err, and writing changes a problem.
+// problemOf returns err as pages get it. It is a copy, because several requests may share err, and writing changes a
+// problem.
 func problemOf(err error) *web.Problem { return new(*lookup.Dashboard.Problem(err)) }
 
 func notFound(format string, args ...any) *web.Problem {

@@ -107,8 +107,8 @@ func clipValue(value []byte) (_ string, isCut bool) {
 	return strings.ToValidUTF8(string(value[:cutValue]), ""), true
 }
 
-// ErrorOf returns the error of run, or nil if it has none. incomplete says why a part may be missing. The caller decides who
-// may read it.
+// ErrorOf returns the error of run, or nil if it has none. incomplete says why a part may be missing. The caller
+// decides who may read it.
 func (d *Dashboard) ErrorOf(run journal.Run) (_ *runs.Failure, incomplete error) {
 	if !run.IsOver() || run.State == journal.RunOK {
 		return nil, nil

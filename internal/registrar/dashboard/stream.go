@@ -13,7 +13,7 @@ import (
 const (
 	// minPause is the shortest pause between two updates of a page.
 	minPause = 100 * time.Millisecond
-	// pauseFactor makes the pause longer if an update took long: however much happens, a stream
+	// pauseFactor makes the pause longer if an update took long. Until the pause reaches maxPause, a stream
 	// uses no more than a tenth of a core.
 	pauseFactor = 10
 	// maxPause is the longest pause. Even without events, a page learns when nodes were last heard.

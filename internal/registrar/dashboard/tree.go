@@ -43,9 +43,9 @@ func (d *Dashboard) showTree(r *http.Request, u user) (tree, error) {
 	return loadCached(r.Context(), d.listCache, q, func(context.Context) (tree, error) { return d.findTree(id, u), nil })
 }
 
-// findTree returns the relatives of id that u may see. It searches separately for failed and for open descendants, so that
-// newer ones do not crowd them out. Open in the result says that a descendant is unfinished, More that some are left
-// out, and Doubt why the history may be incomplete.
+// findTree returns the relatives of id that u may see. It searches separately for failed and for open descendants, so
+// that newer ones do not crowd them out. Open in the result says that a descendant is unfinished, More that some are
+// left out, and Doubt why the history may be incomplete.
 func (d *Dashboard) findTree(id identity.UUID, u user) (t tree) {
 	found := make(map[identity.UUID]*journal.Run)
 	// Private includes the summaries of arguments, and Calls includes failed calls.

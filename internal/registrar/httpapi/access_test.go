@@ -41,8 +41,8 @@ var routeScopes = map[string]keys.Scope{
 	"GET /v1/tokens": keys.Admin, "POST /v1/tokens": keys.Admin, "POST /v1/tokens/revoke": keys.Admin,
 }
 
-// pageScopes has the scopes that open each route of the dashboard, beside admin. With call, the route applies only to the
-// owner's work, which TestOwners_getNothingOfEachOther in package dashboard checks.
+// pageScopes has the scopes that open each route of the dashboard, beside admin. With call, the route applies only to
+// the owner's work, which TestOwners_getNothingOfEachOther in package dashboard checks.
 var pageScopes = map[string][]keys.Scope{
 	"GET /{$}": {open}, "GET /runs": {open}, "GET /runs/{id}": {open}, "GET /batches": {open}, "GET /batches/{id}": {open},
 	"GET /pools": {open}, "GET /nodes": {open}, "GET /schedules": {open}, "GET /machines": {open}, "GET /explain/{id}": {open},

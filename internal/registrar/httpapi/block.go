@@ -103,9 +103,10 @@ func jitter(d time.Duration) time.Duration {
 
 // hasResultChanged reports whether events changed the result of q, a query that waits for a change.
 //
-// If q is simple, which means that it selects live actors by name and node alone, a relevant event is proof enough.
-// Otherwise the result is hashed again and compared with before, which is updated. The events begin at the client's
-// last answer, so some may be older than before. The comparison cannot show their effect, so they count as a change.
+// If q is simple, which means that it filters only by name and node, with the state up or all, a relevant event is
+// proof enough. Otherwise the result is hashed again and compared with before, which is updated. The events begin at
+// the client's last answer, so some may be older than before. The comparison cannot show their effect, so they count as
+// a change.
 func (s *Server) hasResultChanged(q Query, events []journal.Entry[discovery.Event], before *fingerprint) bool {
 	unclear := false
 	for i := range events {
@@ -166,7 +167,7 @@ type fingerprint struct {
 var seed = maphash.MakeSeed()
 
 // fingerprint hashes the actors that q selects now, so that a waiting query can tell whether an event of the registry
-// changed its result. It returns zero if q asks for live actors and filters at most by node, because every relevant
+// changed its result. It returns zero if q has the state up or all and filters at most by node, because every relevant
 // event is then a change.
 func (s *Server) fingerprint(q Query) (f fingerprint) {
 	if q.isSimple() && q.Name == "" {

@@ -34,8 +34,8 @@ type explainInput struct {
 	ID string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least six hex digits from its beginning or end."`
 }
 
-// detailsDeadline is how long after the start of a request its details may still be read. A read of the history cannot be
-// interrupted, so an explanation that was slow already is sent without them.
+// detailsDeadline is how long after the start of a request its details may still be read. A read of the history cannot
+// be interrupted, so an explanation that was slow already is sent without them.
 const detailsDeadline = 1500 * time.Millisecond
 
 // explain says who stopped the work with an id, and adds details from the history, such as earlier attempts. If the

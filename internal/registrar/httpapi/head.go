@@ -21,7 +21,7 @@ const (
 	headerDegraded  = "X-Tandem-Degraded"
 )
 
-// A Head begins every answer. It says which registrar answers, and whether that may be out of date.
+// A Head begins most answers. It says which registrar answers, and whether that may be out of date.
 type Head struct {
 	API         string `json:"api" enum:"v1" doc:"Version of the document."`
 	Registrar   string `json:"registrar" doc:"Name of the registrar that answers."`
@@ -58,7 +58,7 @@ func (v view) alive() int { return max(len(v.Members), 1) }
 // known returns how many registrars there should be.
 func (v view) known() int { return max(v.Known, v.alive()) }
 
-// headWithStaleness returns the fields with which every answer begins. staleness is the longest time since a node in
+// headWithStaleness returns the fields with which most answers begin. staleness is the longest time since a node in
 // the answer was heard from.
 func (v view) headWithStaleness(staleness time.Duration) Head {
 	return Head{

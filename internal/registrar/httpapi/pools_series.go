@@ -170,7 +170,7 @@ func sumOf(ends []work.Ends, endpoint string) (sum work.Counts) {
 func (n *nameSeries) add(now time.Time, pool *NamedPool) {
 	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial, ends: pool.ends}
 	if pool.WaitSeconds != nil {
-		// An int32 holds 24 days in milliseconds, and nothing waits for more than 7.
+		// An int32 holds 24 days in milliseconds, and toInt32 caps a longer wait.
 		p.waitMS = toInt32(*pool.WaitSeconds * 1000)
 	}
 	// If there are too many names, the one with the oldest usedAt is dropped.

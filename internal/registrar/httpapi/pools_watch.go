@@ -23,8 +23,8 @@ const (
 
 // A poolWatch asks nodes for their pools, and keeps the samples of the last hour.
 //
-// The registry does not say which actors are pools. So the watch asks each node that has a new actor, and after that only
-// those that have pools.
+// The registry does not say which actors are pools. So the watch asks each node that has a new actor, and after that
+// only those that have pools.
 type poolWatch struct {
 	cfg       *Config
 	snapshots *snapshotter

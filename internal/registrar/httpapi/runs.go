@@ -214,8 +214,8 @@ func (c *Client) Runs(ctx context.Context, q journal.RunQuery) (Runs, error) {
 	return get[Runs](ctx, c, "v1/runs", query)
 }
 
-// Call returns the failed call with a whole id, and its error if the client may read that. The call is nil if the history
-// has none, or cannot be asked.
+// Call returns the failed call with a whole id, and its error if the client may read that. The call is nil if the
+// history has none, or cannot be asked.
 func (c *Client) Call(ctx context.Context, id string) (*journal.Run, *runs.Failure) {
 	details, err := get[RunDetails](ctx, c, "v1/runs/"+id, map[string][]string{"calls": {"true"}})
 	if err != nil || !details.Run.Call {

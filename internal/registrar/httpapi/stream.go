@@ -139,7 +139,8 @@ func (s *Server) sendChanges(events []journal.Entry[discovery.Event], q Query, o
 }
 
 // sendSnapshot writes the current nodes and actors, as of event n or later. It leaves out those that were evicted from
-// the cluster. It includes those that merely do not answer, since no event follows when they recover.
+// the cluster. It includes those that merely do not answer, since actors are not announced again when their node
+// recovers.
 func (s *Server) sendSnapshot(q Query, n uint64, out *stream) error {
 	now := time.Now().UTC()
 	// A cached snapshot is reused only if the registrar's count of events has not changed.
