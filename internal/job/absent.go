@@ -19,7 +19,8 @@ const (
 	maxAbsentPause = 2 * time.Second
 )
 
-// A Search finds an actor for one job. It waits for a name that has just gone with its node; see [cluster.Node.Expects].
+// A Search finds an actor for one job. It waits for a name that has just gone with its node; see
+// [cluster.Node.Expects].
 type Search struct {
 	Node *cluster.Node
 	Name string

@@ -52,8 +52,9 @@ func lacksWorker(err error) bool {
 }
 
 // useLoan runs the work on an extra worker that a pool reserves because one of its jobs, the lender, waits for this
-// work. refusal is the error of the ordinary search for a free worker, and is returned if no pool reserves an extra
-// one. If the lender's pool refuses the work after all, useLoan goes back to the ordinary search.
+// work or is deadlocked with it. refusal is the error of the ordinary search for a free worker, and is returned if no
+// pool reserves an extra one. If the lender's pool refuses the work after all, useLoan goes back to the ordinary
+// search.
 func (r *runner) useLoan(refusal error) error {
 	// If the pools were merely busy, Await also waits for a search for lenders on other nodes.
 	actor := r.wait.Await(r.ctx, errors.Is(refusal, cluster.ErrBusy))

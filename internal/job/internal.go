@@ -10,16 +10,16 @@ import (
 )
 
 // Nodes trust each other, so what they serve for each other must be out of a client's reach. Services are, because they
-// have no name in the registry. The rest is named here. The node that takes the job checks it, so the rule also protects
-// nodes of earlier releases.
+// have no name in the registry. The rest is named here. The node that takes the job checks it, so the rule also
+// protects nodes of earlier releases.
 const (
 	hostPrefix   = "kind:"        // Begins the name of each actor that starts others.
 	announcer    = "mcp:tools"    // The actors that tell gateways of the tools of apps.
 	announcement = "announcement" // Their only endpoint.
 )
 
-// internalEndpoints are those that nodes and pools add to the actors of users. They are listed one by one, because users
-// may have others with the same prefixes.
+// internalEndpoints are those that nodes and pools add to the actors of users. They are listed one by one, because
+// users may have others with the same prefixes.
 var internalEndpoints = []string{"actor:wait", "actor:holder", spread.Endpoint, spread.BacklogEndpoint, spread.WatchEndpoint}
 
 // hostEndpoints are all endpoints of an actor that starts others. The actors of users may have its prefix, too.

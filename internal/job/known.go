@@ -7,8 +7,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// maxKnown limits how many endpoints a table remembers. At the limit it forgets all, which costs one more round trip for
-// each.
+// maxKnown limits how many endpoints a table remembers. At the limit it forgets all, which costs one more round trip
+// for each.
 const maxKnown = 4096
 
 // knownEndpoints remembers what refusals have shown, which saves a round trip the next time. The endpoints of an actor
@@ -38,7 +38,7 @@ func (k *knownEndpoints) get(p *cluster.Portal, name string) endpointKind {
 	return k.kinds[endpoint{p.ID().UUID, name}]
 }
 
-// set remembers why the actor of p refused a plain call of the endpoint name: it is missing, or must be opened as a
+// set remembers why the actor of p refused a request for the endpoint name: it is missing, or must be opened as a
 // stream. A full cache is emptied, which costs only one more round trip per endpoint.
 func (k *knownEndpoints) set(p *cluster.Portal, name string, kind endpointKind) {
 	k.mu.Lock()

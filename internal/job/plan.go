@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file reads and checks the options that say when a run begins, and when it is tried again. The errors of parsers say
-// what is wanted, and their callers name the option.
+// This file reads and checks the options that say when a run begins, and when it is tried again. The errors of parsers
+// say what is wanted, and their callers name the option.
 
 const (
 	// MaxRetries is the highest [Spec.Retries].

@@ -34,14 +34,14 @@ type Spec struct {
 	// Key and Request are set by [Spec.SetKey].
 	Key     journal.Hash `cbor:",omitzero"`
 	Request journal.Hash `cbor:",omitzero"`
-	// Repeats is the earlier run of the batch whose job this one does again. A manager that does not know the field gets
-	// the run without it.
+	// Repeats is the earlier run of the batch whose job this one does again. A manager that does not know the field
+	// gets the run without it.
 	Repeats identity.UUID `cbor:",omitzero"`
 	// LostAfter is the lease of the run: its job is killed when no registrar has confirmed its node for this long. Zero
 	// leaves that to others, and a negative value asks for none; see [Spec.Lease].
 	LostAfter time.Duration `cbor:",omitempty"`
-	// Parent is the run or job that starts this one. If that is no run, Ancestors has the jobs above it, up to the nearest
-	// run. The dispatcher knows the rest.
+	// Parent is the run or job that starts this one. If that is no run, Ancestors has the jobs above it, up to the
+	// nearest run. The dispatcher knows the rest.
 	Parent    identity.UUID   `cbor:",omitzero"`
 	Ancestors journal.Lineage `cbor:",omitempty"`
 

@@ -59,8 +59,8 @@ func (t *tail) extend(data []byte, of func(*Output) *[]byte) {
 	*last, t.size = append(*last, data...), t.size+len(data)
 }
 
-// LastOutput returns the end of what the program of j has printed, and whether it has printed more. It is empty unless j
-// runs a program.
+// LastOutput returns the end of what the program of j has printed, and whether it has printed more. It is empty unless
+// j runs a program.
 func (j *Job) LastOutput() (pieces []Output, isCut bool) {
 	j.mu.Lock()
 	s := j.started

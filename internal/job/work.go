@@ -44,12 +44,12 @@ type Work struct {
 	// Serve connects the client with a task or a program that has started. It sends with ctx and reads with reading,
 	// which outlasts a cancel, so that the last output arrives. An error cancels the work.
 	Serve func(ctx, reading context.Context, s *Stream) error
-	// Logs gets what a function or a task of a pool prints, if it is not nil. Unlike the others, it runs on a goroutine of
-	// its own, which ends before Job.Run returns.
+	// Logs gets what a function or a task of a pool prints, if it is not nil. Unlike the others, it runs on a goroutine
+	// of its own, which ends before Job.Run returns.
 	Logs func(Output)
-	// Download gets the result of a function while it arrives, if that is many bytes and comes from a pool. The End then
-	// has no Result, and says whether these bytes count. Download may be nil. It runs on another goroutine, once at most
-	// and before Job.Run returns, and must not block.
+	// Download gets the result of a function while it arrives, if that is many bytes and comes from a pool. The End
+	// then has no Result, and says whether these bytes count. Download may be nil. It runs on another goroutine, once
+	// at most and before Job.Run returns, and must not block.
 	Download func(*large.Value)
 	// Start, unless it is nil, takes the place of Serve. It has a manager do the work on the actor of p, as a run.
 	Start func(ctx context.Context, p *cluster.Portal, spec Spec) error
@@ -66,8 +66,8 @@ func (w *Work) SetID(id identity.UUID, request journal.Hash, isQueued bool) {
 	}
 }
 
-// An Expect says what kind of endpoint an entrance takes. The name of an endpoint does not say whether it is a function,
-// which is called, or a task, which is opened. An actor refuses the wrong way before anything runs.
+// An Expect says what kind of endpoint an entrance takes. The name of an endpoint does not say whether it is a
+// function, which is called, or a task, which is opened. An actor refuses the wrong way before anything runs.
 type Expect int
 
 const (
@@ -137,9 +137,9 @@ func (w *Work) specFor(ctx context.Context, c candidate) (spec Spec, err error) 
 	return spec, err
 }
 
-// Try calls ask for each endpoint that may do w, until the actor has one. isMissing reports whether an error of ask says
-// that the actor lacks the endpoint, so that nothing has run. [Job.Run] uses Try, and so do those who pass work on to a
-// queue or a gateway.
+// Try calls ask for each endpoint that may do w, until the actor has one. isMissing reports whether an error of ask
+// says that the actor lacks the endpoint, so that nothing has run. Try is for those who pass work on to a queue or a
+// gateway, and uses the same order as [Job.Run].
 func (w *Work) Try(ctx context.Context, ask func(Spec) error, isMissing func(error) bool) error {
 	return w.try(ctx, w.candidates(), ask, isMissing)
 }

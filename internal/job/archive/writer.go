@@ -14,7 +14,8 @@ import (
 	"strings"
 )
 
-// A Writer writes an archive. It reads each file in pieces, and follows no link below the paths that it is given.
+// A Writer writes an archive. It reads each file in pieces, and only [Writer.AddMatches] follows links below the paths
+// that it is given.
 type Writer struct {
 	// MaxSize limits the bytes of all files together, unless it is 0. See [ErrTooLarge].
 	MaxSize int64
@@ -22,8 +23,8 @@ type Writer struct {
 	Exclude []Pattern
 	// Skipped is told of each entry that an archive cannot have. It may be nil.
 	Skipped func(name, why string)
-	// Added is told of each entry when it is complete. It may be nil. A link has a sum, and so has a file if WantsSum is
-	// not nil and reports true. WantsSum is called when the file is open, but has not been read.
+	// Added is told of each entry when it is complete. It may be nil. A link has a sum, and so has a file if WantsSum
+	// is not nil and reports true. WantsSum is called when the file is open, but has not been read.
 	Added    func(name string, info fs.FileInfo, sum Sum)
 	WantsSum func(name string) bool
 

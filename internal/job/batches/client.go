@@ -124,8 +124,8 @@ func (c Client) Cancel(ctx context.Context, s Selection, reason string, kill boo
 // locateTimeout keeps a silent node from delaying the cancel of a batch.
 const locateTimeout = 1500 * time.Millisecond
 
-// stopAdding cancels the command that still adds runs to s, and reports whether there was one. Its request has the id of
-// the batch. Clients choose that id, so other work that has it is left alone.
+// stopAdding cancels the command that still adds runs to s, and reports whether there was one. Its request has the id
+// of the batch. Clients choose that id, so other work that has it is left alone.
 func (c Client) stopAdding(ctx context.Context, s Selection, reason string) bool {
 	limited, stop := context.WithTimeout(ctx, locateTimeout)
 	defer stop()

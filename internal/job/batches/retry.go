@@ -85,8 +85,9 @@ func (c Client) Retry(ctx context.Context, s Selection, me string, r Retry) (Ret
 	if err != nil {
 		return Retried{}, err
 	}
-	// s.OnlyBy is the owner that the caller named, if any. Users may select a batch by name or by id, and clients
-	// choose the ids. So another owner could get the secrets with an id that looks like the name of the caller's batch.
+	// s.OnlyBy is the owner that the caller named, if any. Users may select a batch by label or by id, and clients
+	// choose the ids. So another owner could get the secrets with an id that looks like the label of the caller's
+	// batch.
 	if len(r.Env)+len(r.EnvBase64) > 0 && s.OnlyBy == "" && slices.ContainsFunc(f.runs, func(old failure) bool { return old.owner != me }) {
 		return Retried{}, errorf(ErrAmbiguous, "%s has runs of another owner; name that owner to give them variables", s.Name())
 	}
@@ -107,8 +108,8 @@ func (c Client) Retry(ctx context.Context, s Selection, me string, r Retry) (Ret
 	return x.result, nil
 }
 
-// RetryRun queues the job of an ended run again, as a new run of the same owner. isNew is false if an earlier request has
-// done that. The error is a [*runs.NotKeptError] if the history lacks a part of the request.
+// RetryRun queues the job of an ended run again, as a new run of the same owner. isNew is false if an earlier request
+// has done that. The error is a [*runs.NotKeptError] if the history lacks a part of the request.
 func (c Client) RetryRun(ctx context.Context, run journal.Run, r Retry) (again journal.Run, isNew bool, err error) {
 	short := journal.Short(run.ID)
 	switch {
@@ -247,7 +248,7 @@ func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner strin
 func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 	g, untilFailure := errgroup.WithContext(ctx)
 	g.SetLimit(maxAtOnce)
-	inOrder := make(chan struct{}, 1) // A group takes its order from the arrival of its runs.
+	inOrder := make(chan struct{}, 1)
 	for _, f := range all {
 		if untilFailure.Err() != nil {
 			break
@@ -259,7 +260,7 @@ func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
 			continue
 		}
 		if f.hasGroup {
-			// The runs of a group take turns, so they are queued one at a time to keep their order.
+			// The runs of a group take turns in the order of their arrival, so they are queued one at a time.
 			inOrder <- struct{}{}
 		}
 		// Ids sort by time, so creating them outside the goroutines keeps the order of the runs.

@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Store has the counts and the sizes of batches. Package history implements it. After an [*uncertain.Error], the results
-// of a method are valid, but may lack something.
+// A Store has the counts and the sizes of batches. Package history implements it. After an [*uncertain.Error], the
+// results of a method are valid, but may lack something.
 type Store interface {
 	Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (incomplete error)
 	Counted(ids []identity.UUID) (found []journal.Run, incomplete error)

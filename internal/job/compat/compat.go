@@ -54,7 +54,8 @@ func (r registrars) ask(ctx context.Context, topic string, data []byte) ([]byte,
 }
 
 // lookOld pings the queue, and reports whether the result is that of an old release. Release 0.4 answers with a low
-// level of the protocol. Earlier ones do not listen at all, but unlike a registrar in a user's program, they list actors.
+// level of the protocol. Earlier ones do not listen at all, but unlike a registrar in a user's program, they list
+// actors.
 func (r registrars) lookOld(ctx context.Context) bool {
 	data, err := r.ask(ctx, "queue", queue.EncodeRequest(queue.Ping{}, time.Time{}))
 	// ErrUnreachable means that nobody listens.

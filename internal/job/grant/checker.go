@@ -28,8 +28,8 @@ var (
 	errExpired = errors.New("the token that has started this job has expired")
 )
 
-// A Checker knows which origins are still valid. It asks only about those that are in use, with one question at a time for
-// each. While nobody answers, the last answer stands until the token's expiry. It is safe for concurrent use.
+// A Checker knows which origins are still valid. It asks only about those that are in use, with one question at a time
+// for each. While nobody answers, the last answer stands until the token's expiry. It is safe for concurrent use.
 type Checker struct {
 	life   context.Context
 	stop   context.CancelFunc

@@ -1,8 +1,8 @@
 // Package grant lets the job of a pool call other actors in the name of its caller, for as long as it runs.
 //
-// A pool with the setting calls gives each job a random token, and tells its processes the address of the node's gateway
-// for jobs. That gateway finds the [Grant] of a token in the node's [Table]. A token never leaves its node, and means
-// nothing to any other gateway.
+// A pool with the setting calls gives each job a random token, and tells its processes the address of the node's
+// gateway for jobs. That gateway finds the [Grant] of a token in the node's [Table]. A token never leaves its node, and
+// means nothing to any other gateway.
 //
 // It also ends with its [Origin], the token of the client that has started the job. A [Checker] finds that out.
 package grant
@@ -26,8 +26,8 @@ const (
 	EnvGateway = "TANDEM_JOB_GATEWAY" // The URL of the gateway for jobs.
 	EnvToken   = "TANDEM_JOB_TOKEN"   // The token, if the process runs only one job.
 
-	// EnvNoLogin says that the process has a login only if its own code names one. $TANDEM_USE then counts as unset if it
-	// is "local", which the pool sets for clients of earlier releases.
+	// EnvNoLogin says that the process has a login only if its own code names one. $TANDEM_USE then counts as unset if
+	// it is "local", which the pool sets for clients of earlier releases.
 	EnvNoLogin = "TANDEM_JOB_NO_LOGIN"
 	// EnvNoUse says that the flag --use may come from the job's caller.
 	EnvNoUse = "TANDEM_JOB_NO_USE"

@@ -35,8 +35,8 @@ const pieceSize = 32<<10 - 256
 // inFlight limits the pieces on their way, because other messages to the same node may wait behind them.
 var inFlight = cluster.Buffer{Size: 16, Overrun: cluster.OverrunBlocks}
 
-// Callers are the jobs of a gateway. Each method takes the id of a job, and that of the actor which asks. It fails unless
-// that job waits for that actor.
+// Callers are the jobs of a gateway. Each method takes the id of a job, and that of the actor which asks. It fails
+// unless that job waits for that actor.
 type Callers interface {
 	// Argument returns the argument of the job, or nil.
 	Argument(job, actor identity.UUID) *Value
@@ -44,8 +44,8 @@ type Callers interface {
 	TakeResult(job, actor identity.UUID, v *Value) bool
 }
 
-// A Carrier connects the callers and the pools of a node with each other, and with those of other nodes. The zero Carrier
-// is ready for Add. It is safe for concurrent use.
+// A Carrier connects the callers and the pools of a node with each other, and with those of other nodes. The zero
+// Carrier is ready for Add. It is safe for concurrent use.
 type Carrier struct {
 	node *cluster.Node // nil before Provide.
 

@@ -99,7 +99,7 @@ var errOverrun = errors.New("the other node has sent more than it may")
 //
 // The goroutine that reads from the network copies each message into v, and must not block. The peer may send
 // inFlight.Size messages ahead. So collect acknowledges messages only when v has room for that many more, and does so
-// in batches of half that number.
+// in batches of at least half that number.
 func (v *Value) collect(ctx context.Context, s Sender) error {
 	// begin makes v fail if ctx ends early. The deferred call wakes those who wait for the whole value.
 	defer s.begin(ctx, v)()

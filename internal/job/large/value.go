@@ -16,7 +16,8 @@ const (
 	Window = 4 * partSize
 	// partSize is how many bytes a receiver gets at once: about 256 KiB. They fit into the processor's cache.
 	partSize = 8 * pieceSize
-	// partDelay is how long a receiver waits for a full part. It then gets less, so that it sees progress on a slow link.
+	// partDelay is how long a receiver waits for a full part. It then gets less, so that it sees progress on a slow
+	// link.
 	partDelay = time.Second
 	// spare is the unused capacity of a whole value. A pool puts a header before it, and then needs no copy.
 	spare = 16
@@ -29,8 +30,8 @@ var (
 	errClosed = errors.New("the receiver of the value has left")
 )
 
-// A Value is a number of bytes on their way from one sender, who calls Fill or collect, to one receiver, who calls Copy or Whole.
-// It is safe for concurrent use.
+// A Value is a number of bytes on their way from one sender, who calls Fill or collect, to one receiver, who calls Copy
+// or Whole. It is safe for concurrent use.
 type Value struct {
 	size    int
 	hasData chan struct{} // A token wakes the receiver.
@@ -38,8 +39,8 @@ type Value struct {
 	filled  chan struct{} // Closed when the sender is done.
 
 	mu sync.Mutex // Guards what follows.
-	// buf is a ring with the bytes from read to written. The byte number base is at its start. It grows once at most, and
-	// then has room for the rest.
+	// buf is a ring with the bytes from read to written. The byte number base is at its start. It grows once at most,
+	// and then has room for the rest.
 	buf                 []byte
 	base, read, written int
 	window              *[Window]byte // The first buf, until it is reused.

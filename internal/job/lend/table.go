@@ -5,13 +5,14 @@
 // way, and takes whichever worker it gets first. Package scheduler decides when a pool grants a [Loan].
 //
 // The gateway for jobs enters each [Wait] in the [Table] of its node. A lender on the same node is found there at once.
-// While waits last, the table also asks the nodes of the pools that they lead to. That finds lenders on other nodes, and
-// deadlocks, in which all workers that could do some work are waiting themselves. One wait of a deadlock then gets an
-// urgent loan. If no pool can grant that, the wait is refused with a [CycleError].
+// While waits last, the table also asks the nodes of the pools that they lead to. That finds lenders on other nodes,
+// and deadlocks, in which all workers that could do some work are waiting themselves. One wait of a deadlock then gets
+// an urgent loan. If no pool can grant that, the wait is refused with a [CycleError].
 //
 // A node that does not answer, like one of an earlier release, counts as making progress.
 //
-// wait.go follows one wait, poll.go turns polls into waits, detector.go asks other nodes, and graph.go draws the conclusions.
+// wait.go follows one wait, poll.go turns polls into waits, detector.go asks other nodes, and graph.go draws the
+// conclusions.
 package lend
 
 import (
@@ -72,8 +73,8 @@ type Room struct {
 // A Pool runs jobs.
 type Pool interface {
 	Room() Room
-	// Lend calls held when it holds a worker for the work of l. It returns when the work has begun in this pool, the hold
-	// has ended, or ctx is done.
+	// Lend calls held when it holds a worker for the work of l. It returns when the work has begun in this pool, the
+	// hold has ended, or ctx is done.
 	Lend(ctx context.Context, l Loan, held func(Hold)) (hasBegun bool)
 }
 

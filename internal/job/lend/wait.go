@@ -165,9 +165,9 @@ func (w *Wait) change(edit func()) {
 	}
 }
 
-// needsLoan reports whether to ask for an extra worker for the awaited work. That takes a job that waits for the work
-// and whose pool can run it (w.loan.Lender). The work must not have started, or have been sent to another pool, where
-// the worker would not help. The table's mu is held.
+// needsLoan reports whether to ask for an extra worker for the awaited work. That takes a waiting job whose pool can
+// run the work (w.loan.Lender). The work must not have started, or have been sent to another pool, where the worker
+// would not help. The table's mu is held.
 func (w *Wait) needsLoan() bool {
 	// An entity is an actor that keeps the state of one key in one process, so it cannot have an extra worker.
 	if w.loan == nil || w.hasBegun || lease.IsEntity(w.work.Actor) {
@@ -177,11 +177,11 @@ func (w *Wait) needsLoan() bool {
 	return w.at == site{} || w.at == siteOf(w.loan.Lender.Actor)
 }
 
-// borrow asks for an extra worker in the pool of l.Lender, a job that waits for the work of w. It goes on until the
-// work starts, that job is gone, or ctx is done. A worker is reserved only briefly, so the request is repeated with
-// backoff.
+// borrow asks for an extra worker in the pool of l.Lender, a job that waits for the work of w or is deadlocked with it.
+// It goes on until the work starts, that job is gone, or ctx is done. A worker is reserved only briefly, so the request
+// is repeated with backoff.
 func (w *Wait) borrow(ctx context.Context, l *Loan) {
-	// held is called each time the pool has reserved a worker. It records where, and tells the waiting job.
+	// held is called each time the pool has reserved a worker. It records where, and calls the optional Held hook.
 	held := func() {
 		w.change(func() { w.holder = l.Lender.Actor })
 		if w.client.Held != nil {

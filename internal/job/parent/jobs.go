@@ -34,7 +34,8 @@ const service = "jobs"
 const watch = cluster.Task[identity.UUID, *string, cluster.None, cluster.None, []byte](spread.WatchEndpoint)
 
 const (
-	// failureLife is how long a failed or canceled job is remembered, for its requests that are on their way or are retried.
+	// failureLife is how long a failed or canceled job is remembered, for its requests that are on their way or are
+	// retried.
 	failureLife = time.Minute
 	// maxFailures limits the failed jobs that are remembered. The oldest is forgotten first.
 	maxFailures = 4096
@@ -114,8 +115,8 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 	j.dropOldFailures()
 }
 
-// dropOldFailures drops the oldest failed jobs while they are expired or too many. If the id was reused meanwhile, the
-// newer entry stays. The caller holds the mutex.
+// dropOldFailures drops the oldest failed or canceled jobs while they are expired or too many. If the id was reused
+// meanwhile, the newer entry stays. The caller holds the mutex.
 func (j *Jobs) dropOldFailures() {
 	for len(j.failures) > maxFailures || len(j.failures) > 0 && time.Now().After(j.failures[0].expiry) {
 		if e := j.failures[0]; j.byID[e.id] == e {
@@ -140,9 +141,9 @@ func (j *Jobs) read(e *entry) entry {
 	return *e
 }
 
-// watch reports whether the job id fails or is canceled. The watcher is the HTTP gateway that got a request from the
-// job, and must end that request in either case. The first value sent is the name of the job's caller, or nil if there
-// is no job to watch. It then waits until the job is canceled or ends, or the watcher closes its stream.
+// watch reports whether the job id fails or is canceled. The watcher, usually a gateway, handles a request of the job,
+// and must end that request in either case. The first value sent is the name of the job's caller, or nil if there is no
+// job to watch. It then waits until the job is canceled or ends, or the watcher closes its stream.
 //
 // The result is the encoded cancel for the request, or nil if the job was not canceled and did not fail. A cancel from
 // further up keeps its wave, the id that links all effects of one cancel.

@@ -75,7 +75,8 @@ type Tie struct {
 }
 
 // Tie watches job for the request that runs in ctx, and calls cancel if the job is canceled or fails. The caller must
-// close the result. If the job cannot be found, the request just has no parent: it still ends when its client disconnects.
+// close the result. If the job cannot be found, the request just has no parent: it still ends when its client
+// disconnects.
 func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func(cause error)) *Tie {
 	// The node watches in its own name, so that the watch does not count as work of the request's owner.
 	watching, stop := context.WithCancel(context.Background())

@@ -40,7 +40,7 @@ type Tally struct {
 }
 
 // TallyOf returns a tally that counts only r. Stores add up the tallies that agree in batch, repeated run, label,
-// owner, actor and state.
+// starter, actor and state.
 func TallyOf(r *journal.Run) Tally {
 	return Tally{
 		Batch: r.Batch, Repeats: r.Repeats, Label: r.Label, By: r.By, Actor: r.Actor.Name, State: r.State,

@@ -241,8 +241,8 @@ func (c *Client) Fit(r *journal.RunRecord) {
 	r.Fit(c.Bus.MaxPayload() - 2*MaxInline)
 }
 
-// Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise the
-// claim that is in its way. The caller sets claim.Attempt, and may repeat the call with it.
+// Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise
+// the claim that is in its way. The caller sets claim.Attempt, and may repeat the call with it.
 func (c *Client) Claim(ctx context.Context, claim journal.Claim) (holder *journal.Claim, err error) {
 	a, err := c.Ask(ctx, ClaimKey{Claim: &claim})
 	return a.Holder, err
@@ -282,8 +282,8 @@ func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 	return status, nil
 }
 
-// ChangeBatch applies change, and returns the state of the batch. The error matches [fault.ErrNotFound] if the queue has
-// no open run of it.
+// ChangeBatch applies change, and returns the state of the batch. The error matches [fault.ErrNotFound] if the queue
+// has no open run of it.
 func (c *Client) ChangeBatch(ctx context.Context, change BatchChange) (Batch, error) {
 	a, err := c.Ask(ctx, &change)
 	return *cmp.Or(a.Batch, new(Batch)), err

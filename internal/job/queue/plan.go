@@ -27,7 +27,8 @@ type Plan struct {
 	AfterAny  bool `cbor:"9,keyasint,omitempty"` // It begins however After has ended.
 }
 
-// An Outcome says how a run, a batch or a tree has ended. Unless all runs have succeeded, it describes one that has not.
+// An Outcome says how a run, a batch or a tree has ended. Unless all runs have succeeded, it describes one that has
+// not.
 type Outcome struct {
 	State     string           `cbor:"1,keyasint"`
 	Canceller identity.ActorID `cbor:"2,keyasint,omitzero"`

@@ -96,8 +96,8 @@ const (
 // isPermanent reports whether every other copy of the same start will be refused, too.
 func (r Refusal) isPermanent() bool { return r == KeyReused || r == IDReused || r == Stopped }
 
-// An Add stores a run and its key in one commit. It may be repeated: if the id or the key has a run, the answer has that
-// one. The parts of a request that is not stored are removed.
+// An Add stores a run and its key in one commit. It may be repeated: if the id or the key has a run, the answer has
+// that one. The parts of a request that is not stored are removed.
 type Add struct {
 	Record  journal.RunRecord `cbor:"1,keyasint"`
 	Waiting Waiting           `cbor:"2,keyasint"`
@@ -106,7 +106,8 @@ type Add struct {
 	Pool    *Pool `cbor:"4,keyasint,omitempty"`
 	// Key 5 is retired.
 
-	// Abandoned is the attempt of a claim whose node may have begun the run. The run is only listed, as one of that node.
+	// Abandoned is the attempt of a claim whose node may have begun the run. The run is only listed, as one of that
+	// node.
 	Abandoned identity.UUID `cbor:"6,keyasint,omitzero"`
 }
 

@@ -5,8 +5,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// CallID returns the id for which [journal.Node.FindRecord] finds the record of a failed call. It differs from that of the
-// call, because a client may give a run that id, too. It keeps the time and the end of the id.
+// CallID returns the id for which [journal.Node.FindRecord] finds the record of a failed call. It differs from that of
+// the call, because a client may give a run that id, too. It keeps the time and the end of the id.
 func CallID(call identity.UUID) identity.UUID {
 	call[6] ^= 0xf0 // The version of the UUID.
 	return call

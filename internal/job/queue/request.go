@@ -54,8 +54,8 @@ type Forecast []identity.UUID
 // Waiters asks why these runs wait.
 type Waiters []Waiter
 
-// IsSample reports whether a slightly outdated answer to r does no harm. The dispatcher then saves the round trip by which
-// it proves that it is still the leader.
+// IsSample reports whether a slightly outdated answer to r does no harm. The dispatcher then saves the round trip by
+// which it proves that it is still the leader.
 func IsSample(r Request) bool {
 	switch r := r.(type) {
 	// These only inform users: when runs of silent nodes become lost, and why runs wait.

@@ -51,8 +51,8 @@ const (
 	RemoveSchedule ScheduleAction = "remove"
 )
 
-// A ScheduleRequest lists schedules, or changes one. It may be repeated. The answer has their states, and More if a list
-// has further pages.
+// A ScheduleRequest lists schedules, or changes one. It may be repeated. The answer has their states, and More if a
+// list has further pages.
 type ScheduleRequest struct {
 	Action ScheduleAction `cbor:"1,keyasint"`
 	Key    ScheduleKey    `cbor:"2,keyasint"`

@@ -11,12 +11,13 @@ import (
 type Tree struct {
 	Root identity.UUID `cbor:"1,keyasint"`
 	By   string        `cbor:"2,keyasint,omitempty"` // Who has started Root. It is needed only if that is no run.
-	// Cancel, unless it is nil, cancels the runs of the tree, which then takes no new ones. Its Run, Batch and Owner are
-	// not used. The dispatcher passes it on to the nodes until their runs have ended.
+	// Cancel, unless it is nil, cancels the runs of the tree, which then takes no new ones. Its Run, Batch and Owner
+	// are not used. The dispatcher passes it on to the nodes until their runs have ended.
 	Cancel *Cancel `cbor:"3,keyasint,omitempty"`
 	// WithShared counts the runs that the tree shares with others as descendants. Release 0.5 ignores it.
 	WithShared bool `cbor:"4,keyasint,omitempty"`
-	// Waiter is the lineage of the job that asks, if a job does. Shared runs that wait for that job in turn do not count.
+	// Waiter is the lineage of the job that asks, if a job does. Shared runs that wait for that job in turn do not
+	// count.
 	Waiter journal.Lineage `cbor:"5,keyasint,omitempty"`
 }
 

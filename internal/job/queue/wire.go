@@ -8,8 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A wireRequest is a [Request] as it is sent: each kind has an optional field. Release 0.5.0 reads and writes these keys,
-// so they must not change. Key 12 is retired.
+// A wireRequest is a [Request] as it is sent: each kind has an optional field. Release 0.5.0 reads and writes these
+// keys, so they must not change. Key 12 is retired.
 type wireRequest struct {
 	Sent     time.Time        `cbor:"1,keyasint"`
 	Add      *Add             `cbor:"2,keyasint,omitempty"`
@@ -124,8 +124,8 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	return all
 }
 
-// EncodeRequest returns the message for r. sent is the time by the clock of the sender, against which the dispatcher checks
-// its own before it lets runs expire.
+// EncodeRequest returns the message for r. sent is the time by the clock of the sender, against which the dispatcher
+// checks its own before it lets runs expire.
 func EncodeRequest(r Request, sent time.Time) []byte {
 	w := &wireRequest{Sent: sent, IsSample: IsSample(r)}
 	r.putInto(w)
@@ -135,7 +135,8 @@ func EncodeRequest(r Request, sent time.Time) []byte {
 // ErrSeveralRequests is the error for a message that has more than one request. No release sends such a message.
 var ErrSeveralRequests = errors.New("a message to the queue may have only one request")
 
-// DecodeRequest returns the request in a message, and when it was sent. A kind that this release does not know is a [Ping].
+// DecodeRequest returns the request in a message, and when it was sent. A kind that this release does not know is a
+// [Ping].
 func DecodeRequest(data []byte) (_ Request, sent time.Time, _ error) {
 	var w wireRequest
 	if err := Unmarshal(data, &w); err != nil {
@@ -152,8 +153,8 @@ func DecodeRequest(data []byte) (_ Request, sent time.Time, _ error) {
 	}
 }
 
-// RequestsIn returns all requests in a message, and none for a ping. A check of rights must look at each of them, because a
-// dispatcher of release 0.5.0 carries out several requests of one message.
+// RequestsIn returns all requests in a message, and none for a ping. A check of rights must look at each of them,
+// because a dispatcher of release 0.5.0 carries out several requests of one message.
 func RequestsIn(data []byte) ([]Request, error) {
 	var w wireRequest
 	if err := Unmarshal(data, &w); err != nil {

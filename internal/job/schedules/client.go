@@ -17,14 +17,15 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
-// A Client uses schedules through a node. It checks no rights. Its errors include those of [queue.Client.Ask], where the
-// refusal [queue.Unknown] is about the schedule.
+// A Client uses schedules through a node. It checks no rights. Its errors include those of [queue.Client.Ask], where
+// the refusal [queue.Unknown] is about the schedule.
 type Client struct {
 	Node *cluster.Node
 	By   string // The name of the caller.
 }
 
-// Key returns the key of a schedule. If owner is empty, it is the pool for a name like POOL/FUNCTION, and else the caller.
+// Key returns the key of a schedule. If owner is empty, it is the pool for a name like POOL/FUNCTION, and else the
+// caller.
 func (c Client) Key(name, owner string) queue.ScheduleKey {
 	if pool, _, isDeclared := strings.Cut(name, "/"); isDeclared {
 		owner = cmp.Or(owner, queue.AppOwner(pool))
@@ -47,8 +48,8 @@ func (c Client) List(ctx context.Context, owner string) ([]queue.ScheduleState, 
 	}
 }
 
-// Change pauses, resumes, runs or removes a schedule. An empty owner is the pool for a name like POOL/FUNCTION, and else
-// the caller.
+// Change pauses, resumes, runs or removes a schedule. An empty owner is the pool for a name like POOL/FUNCTION, and
+// else the caller.
 func (c Client) Change(ctx context.Context, name, owner string, action queue.ScheduleAction) (queue.ScheduleState, error) {
 	return c.askOne(ctx, queue.ScheduleRequest{Action: action, Key: c.Key(name, owner)})
 }

@@ -1,7 +1,8 @@
 // Package tied ends a queued run with the job that follows it as a call.
 //
-// The follower is a process of that job, and is killed with it. So another node watches the job: the follower's gateway,
-// or the job's own node if the follower has joined the cluster. If that fails, the run ends later, because nobody reads it.
+// The follower is a process of that job, and is killed with it. So another node watches the job: the follower's
+// gateway, or the job's own node if the follower has joined the cluster. If that fails, the run ends later, because
+// nobody reads it.
 package tied
 
 import (
@@ -117,8 +118,8 @@ func Provide(n *cluster.Node) error {
 	}))
 }
 
-// Cancellation returns the request that cancels a run because of cause. It names the original canceller, unless cause is
-// that of a foreign job, which has another owner than the run.
+// Cancellation returns the request that cancels a run because of cause. It names the original canceller, unless cause
+// is that of a foreign job, which has another owner than the run.
 func Cancellation(run identity.UUID, cause error, isForeign bool) runs.Cancellation {
 	request := runs.Cancellation{ID: run, Reason: cause.Error()}
 	if c, ok := errors.AsType[*cluster.Canceled](cause); ok {
