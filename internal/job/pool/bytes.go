@@ -137,8 +137,7 @@ func (c *byteClient) pass(ctx context.Context, from io.Reader, as func(data []by
 }
 
 // ended records the program's exit for the caller. It returns nil, because any exit status is a regular result of an
-// exec.
-// A nonzero status is also kept as a failure, for telemetry only.
+// exec. A nonzero status is also kept as a failure, for telemetry only.
 func (c *byteClient) ended(exit process.Exit, _ string) error {
 	c.exit = exitOf(exit)
 	c.exit.Leftovers = exit.Leftovers

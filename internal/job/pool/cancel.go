@@ -59,7 +59,7 @@ func (p *Pool) cancelJob(j *job) { p.abandon(j, scheduler.Canceled) }
 func (p *Pool) sendCancel(w *proc, j *job) error {
 	// The wait is short: the job's goroutine is writing the call frame, or is giving up on fetching the argument.
 	<-j.callSent
-	// GraceMS tells the worker how long it may take to answer before it gets SIGINT.
+	// GraceMS tells the worker how long it may take to answer before the pool goes on to stop it.
 	f := &worker.Frame{Kind: worker.KindCancel, ID: j.id, GraceMS: w.cfg.Ladder.Ask.Milliseconds()}
 	f.Canceller, f.Reason = j.canceller()
 	// A worker that is slow to read frames while it computes can ask for SIGURG before each cancel. The signal comes

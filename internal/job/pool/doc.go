@@ -67,12 +67,13 @@
 // # Inside
 //
 // Package scheduler makes all decisions and does no I/O. Pool carries them out. entrance.go has the endpoints, and
-// queue.go lets callers wait. launch.go starts a worker, reader.go reads its frames, and proc.go follows it to its
-// end. job.go runs a job, stream.go passes on its messages, and cancel.go ends it. reload.go changes the settings.
-// program.go runs programs without a protocol, whose callers get text (lines.go) or bytes (bytes.go). These may
-// also pass variables and files (accept.go, files.go), for which the disk may have no room (storage.go). Package output
-// reads what programs print, and printed.go gives that to jobs. Package process ends the processes. meter.go reports metrics, and usage.go what
-// waits and runs. http.go and mcp.go start servers, for which packages httpworker and mcpworker speak the protocol.
+// queue.go lets callers wait. launch.go starts a worker, reader.go reads its frames, and proc.go follows it to its end.
+// job.go runs a job, stream.go passes on its messages, and cancel.go ends it. reload.go changes the settings.
+// program.go runs programs without a protocol, whose callers get text (lines.go) or bytes (bytes.go). These may also
+// pass variables and files (accept.go, files.go), for which the disk may have no room (storage.go). Package output
+// reads what programs print, and printed.go gives that to jobs. Package process ends the processes. meter.go reports
+// metrics, and usage.go what waits and runs. http.go and mcp.go start servers, for which packages httpworker and
+// mcpworker speak the protocol.
 //
 // A worker may be forked from a parent (fork.go). Tags in its pipes say to which job its output belongs.
 //

@@ -49,7 +49,8 @@ func newEntrance(p *Pool, s *settings) *Entrance {
 }
 
 // fits reports whether the actor of e can stay after a reload to the settings s. An actor cannot change its endpoints,
-// so they must be the same, including the list of tools for MCP, and their grace period for cancels must still suffice.
+// so they must be the same, including the one that lists the tools of an MCP server, and their grace period for cancels
+// must still suffice.
 func (e *Entrance) fits(s *settings) bool {
 	isNew := func(d worker.Declared) bool { return !slices.Contains(e.serves, d) }
 	hasSameEndpoints := len(s.serves) == len(e.serves) && !slices.ContainsFunc(s.serves, isNew)

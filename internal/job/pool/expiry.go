@@ -86,8 +86,9 @@ func (e *expiry) extend(now, lease process.Instant) {
 	}
 }
 
-// begin records that the job starts. If its timeout or the end of its lease is already due, begin returns that error
-// instead. The lease is how long the job may run without contact to a registrar. A job with neither always starts.
+// begin records that the job starts. If its cancel is already due, for its timeout or because its lease is about to
+// end, begin returns that error instead. The lease is how long the job may run without contact to a registrar. A job
+// with neither always starts.
 func (e *expiry) begin(now process.Instant) error {
 	if at, why := e.cancelAt(); why != nil && at <= now {
 		return why

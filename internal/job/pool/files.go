@@ -86,8 +86,8 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 }
 
 const (
-	// manyFiles is the number of sent files above which a caller does not wait for their removal. A disk may take longer
-	// for that than for both transfers.
+	// manyFiles is the number of sent files above which a caller does not wait for their removal. A disk may take
+	// longer for that than for both transfers.
 	manyFiles = 10_000
 	// maxRemovals is how many such directories of a pool are being removed. Further jobs wait for their own.
 	maxRemovals = 2

@@ -213,8 +213,8 @@ func (p *Pool) schedule(j *job) error {
 		// true forbids a retry, so no delay is given.
 		j.tracker.setRetryHint(true, 0)
 	}
-	// A failure is counted, and cancels the job's unfinished calls. Unlike err, it includes a program's nonzero exit
-	// status, and is nil if the job never had a worker.
+	// A failure is counted, and cancels the job's unfinished calls. Unlike err, it includes the nonzero exit status of
+	// an exec, and is nil if the job never had a worker.
 	failure = j.failure(err)
 	p.meter.tally.add(j, failure)
 	// If the worker keeps the state of one key (an entity), the error must also say when that state is lost.
@@ -238,7 +238,7 @@ func (p *Pool) findRun(j *job, caller identity.UUID) {
 
 // failure returns why j failed, or nil, given the error err that its caller gets. A failure is counted in the
 // statistics, and cancels the unfinished calls that j made. A job that never had a worker did not fail. A nonzero exit
-// status is a failure, although the caller of a program gets it as a result.
+// status is a failure, although the caller of an exec gets it as a result.
 func (j *job) failure(err error) error {
 	switch {
 	case j.worker == nil:
@@ -413,7 +413,7 @@ func (w *proc) assign(j *job) {
 // beginJob counts j as running in w, just before w gets its call frame.
 //
 // It notes the moment if the pool will later look for processes that j left behind: after a cancel if checksProcesses
-// is set, or after a job that one of the pool's own schedules started (isApp). The processes of a scheduled job may
+// is set, or after a job that stems from a schedule in any pool's code (isApp). The processes of a scheduled job may
 // print any user's data, which must not appear in the output of later jobs.
 func (w *proc) beginJob(j *job) {
 	w.jobsMu.Lock()

@@ -99,8 +99,8 @@ func (p *Pool) Room() lend.Room {
 	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Tick})
 	isFull, obstacle := p.scheduler.Room()
 	r := lend.Room{Running: p.scheduler.Stats().Running, IsFull: isFull}
-	// An entity is a pool that is started on demand for one key. Also report the actor that starts such pools, if known
-	// yet, and how many of them it may run.
+	// This pool may serve an entity, an actor that is started on demand for one key. Then also report the actor that
+	// starts such entities, if known yet, and how many of them it may run.
 	if p.entity != nil {
 		if host := p.entity.kind.host.Load(); host != nil {
 			r.Host, r.Keys = *host, p.entity.kind.cfg.Workers

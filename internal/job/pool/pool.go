@@ -117,7 +117,7 @@ func (p *Pool) endWorkers() {
 	p.mu.Lock()
 	removeFromJournal := p.reporter.removeFromJournal
 	p.mu.Unlock()
-	// It is nil if no actor has served the pool, in which case the reporting never began.
+	// It is nil if the reporting never began: the pool had no actor, or a Keyed reports for it.
 	if removeFromJournal != nil {
 		removeFromJournal()
 	}

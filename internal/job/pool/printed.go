@@ -16,7 +16,7 @@ import (
 // This file gives each job what its worker prints for it; see [output.Router].
 
 // beginOutput registers j with the router that passes the output of w to its jobs, just before w gets the call. IsApp
-// marks a job that stems from a schedule in the pool's code. Its output may contain any user's data, so users must not
+// marks a job that stems from a schedule in a pool's code. Its output may contain any user's data, so users must not
 // see it.
 func (w *proc) beginOutput(j *job) {
 	j.printed = output.Job{ID: j.id, Owner: j.owner, IsApp: isApp(j.owner)}
@@ -35,7 +35,7 @@ func (w *proc) beginOutput(j *job) {
 func (w *proc) endOutput(j *job) {
 	if j.getsOutput {
 		j.getsOutput = false
-		// The job stems from a schedule in the pool's code, so it may handle any user's data. If it left processes
+		// The job stems from a schedule in a pool's code, so it may handle any user's data. If it left processes
 		// running, their output must not reach the callers of later jobs. So look for processes that started after j
 		// did (startMark), and withhold unattributed output while any remain.
 		if j.printed.IsApp {
@@ -47,7 +47,7 @@ func (w *proc) endOutput(j *job) {
 	}
 }
 
-// checkAppLeftovers tells the output router whether processes still run that were left by jobs of the schedules in the
+// checkAppLeftovers tells the output router whether processes still run that were left by jobs of the schedules in a
 // pool's code. Their output does not say which job wrote it, and may contain any user's data. So all text that names no
 // job is withheld from users until they are gone. began is the start of such a job that just ended, or nil.
 func (w *proc) checkAppLeftovers(began *process.Mark) {

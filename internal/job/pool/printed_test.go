@@ -153,7 +153,8 @@ func eachPrintingWorker(t *testing.T, concurrency int, test func(*testing.T, Con
 	}
 }
 
-// printedBy calls an endpoint for owner, and returns the job's standard output and error. seen is called for each piece.
+// printedBy calls an endpoint for owner, and returns the job's standard output and error. seen is called for each
+// piece.
 func (s *fixture) printedBy(ctx context.Context, owner, endpoint, arg string, seen func()) (streams [2]string, err error) {
 	id := identity.New()
 	var stdout, stderr strings.Builder

@@ -63,7 +63,8 @@ type proc struct {
 	retireReason string          // Why it has retired, or "".
 	stopCause    scheduler.Cause // Why it was ordered to stop, or 0.
 	canceledJob  *job            // The job whose cancel is that cause, or nil.
-	// cancelWaited is how long that job had had to answer before the order. It is 0 if the worker could not have stayed.
+	// cancelWaited is how long that job had had to answer before the order. It is 0 if the worker could not have
+	// stayed.
 	cancelWaited time.Duration
 	// replacedErr says what that job has done, and who canceled it.
 	replacedErr *ReplacedError

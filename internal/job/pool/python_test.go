@@ -149,7 +149,8 @@ var interpreter = sync.OnceValues(func() (string, error) {
 	return strings.TrimSpace(string(path)), err
 })
 
-// python returns a pool's Config of the script above. Workers need no installed packages, and -S saves looking for them.
+// python returns a pool's Config of the script above. Workers need no installed packages, and -S saves looking for
+// them.
 func python(t *testing.T) Config {
 	t.Helper()
 	if _, err := exec.LookPath("python3"); err != nil {

@@ -64,10 +64,10 @@ func (p *Pool) read(w *proc) {
 
 // route handles one frame of w, which is size bytes long. An error means that w has violated the protocol.
 //
-// Progress, messages and credit, which permits the caller to send more input, are passed on. A result, an error or a
-// confirmed cancel becomes the job's answer, which counts as complete only if it came before the pool canceled the job
-// or stopped the worker. A worker that runs several jobs at once, and has FeatureSettle, may report later that the
-// job's cleanup has finished.
+// Progress, messages and credit, which permits the pool to send more input, are passed on. A result, an error or a
+// confirmed cancel becomes the job's answer, and answeredBeforeStop records whether it came before the pool canceled
+// the job or stopped the worker. A worker that runs several jobs at once, and has FeatureSettle, may report later that
+// the job's cleanup has finished.
 func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	j := p.recipient(w, f)
 	// The frame is not about an unanswered job, and was handled already.

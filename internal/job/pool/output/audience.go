@@ -10,9 +10,9 @@ const maxAppJobs = 1024
 // Text is stray if it lacks the tag of a running job. It may come from a process, a thread or a buffer that any earlier
 // job has left, so no job reads it once the worker has had two users.
 //
-// An app, as the owner of its schedules, is no user: otherwise the first tick would hide such text for good. Its jobs may
-// read a user's text, because only admins read their logs. But they may print the data of any user, so a user reads no
-// stray text while they work.
+// An app, as the owner of its schedules, is no user: otherwise the first tick would hide such text for good. Its jobs
+// may read a user's text, because only admins read their logs. But they may print the data of any user, so a user reads
+// no stray text while they work.
 type audience struct {
 	users           []string // The first two.
 	appJobs         []uint64 // The ids of the latest jobs of apps.
@@ -66,7 +66,7 @@ func (a *audience) mayBeApps(id uint64, running []*Job) bool {
 
 // mayReadStray reports whether j may read output that belongs to no running job. Any earlier job may have caused it, so
 // nobody may once the worker has served two users. mayBeApps says that the text may come from a job that a schedule in
-// the pool's code started (IsApp), which may print any user's data. It then goes only to such jobs, whose logs only
+// a pool's code started (IsApp), which may print any user's data. It then goes only to such jobs, whose logs only
 // admins read.
 func (a *audience) mayReadStray(j *Job, mayBeApps bool) bool {
 	if a.hasSeveralUsers() {

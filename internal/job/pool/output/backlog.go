@@ -16,8 +16,8 @@ const (
 	maxBacklog = 1 << 20
 	// maxPiece is the size up to which a Backlog joins pieces.
 	maxPiece = 16 << 10
-	// maxStall is how long a full Backlog holds up the worker before it drops output. A reader that keeps up with a burst
-	// then loses nothing, and one that has stopped does not stop the other jobs of the worker.
+	// maxStall is how long a full Backlog holds up the worker before it drops output. A reader that keeps up with a
+	// burst then loses nothing, and one that has stopped does not stop the other jobs of the worker.
 	maxStall = 300 * time.Millisecond
 )
 

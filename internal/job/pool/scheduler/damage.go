@@ -78,9 +78,10 @@ func (h *history) addCancel(isInterrupt bool) {
 }
 
 // assessCancelDamage uses the answer to a job to judge whether an earlier cancel broke w. A cancel can do that by
-// interrupting code halfway, for example while it holds a lock. After an endpoint fails damageStreak times in a row, w
-// is replaced once it is idle; after more, it gets no new jobs. A worker that holds the state of one key (Once) is
-// exempt, because a mere suspicion must not cost that state.
+// interrupting code halfway, for example while it holds a lock. When an endpoint's streak of failures reaches
+// damageStreak, which one failure after such an interrupt does, w is replaced once it is idle; after more failures, it
+// gets no new jobs. A worker that holds the state of one key (Once) is exempt, because a mere suspicion must not cost
+// that state.
 func (m *Machine) assessCancelDamage(w *worker, in Input, isCanceled bool) {
 	if w.gen.Once {
 		return

@@ -83,7 +83,7 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 func (m *Machine) markReady(w *worker, in Input) {
 	g := w.gen
 	w.state = ready
-	// The worker says whether it can be kept after a cancel, and whether it answers pings.
+	// The event says whether w can be kept after a cancel, and whether it answers pings.
 	w.keepable = in.Keepable
 	w.pingable = in.Pingable
 	w.lastUsedAt = m.now
@@ -111,7 +111,7 @@ func (g *generation) resetStartBackoff(slot int) {
 
 // recordFailure records that w has died, is broken or is unresponsive.
 //
-// A failure without a job delays the next start in the slot; the backoff begins anew if the worker had lived for
+// Repeated failures without a job delay the next start in the slot; the backoff begins anew if the worker had lived for
 // stableAge. If starts fail in every slot, the whole pool backs off, and after maxFailures such rounds it is down and
 // refuses its waiting jobs.
 func (m *Machine) recordFailure(w *worker) {
