@@ -13,8 +13,8 @@ import (
 
 // This file finds the output of each attempt of a run.
 
-// framesPerAttempt is how many numbers each attempt has for its frames. Nobody knows how many a lost attempt has used, so
-// the next one cannot simply count on. The numbers of all attempts fit into a number of JavaScript.
+// framesPerAttempt is how many numbers each attempt has for its frames. Nobody knows how many a lost attempt has used,
+// so the next one cannot simply count on. The numbers of all attempts fit into a number of JavaScript.
 const framesPerAttempt = 100_000_000_000
 
 // attemptOf returns the number of the attempt at which run is, from 1.

@@ -22,8 +22,8 @@ import (
 // maxRounds ends the cancel of a batch to which a client keeps adding runs.
 const maxRounds = 8
 
-// incompleteTimeout is how long a list is asked for again while runs may be missing, as they may just after a registrar has
-// started.
+// incompleteTimeout is how long a list is asked for again while runs may be missing, as they may just after a registrar
+// has started.
 const incompleteTimeout = 5 * time.Second
 
 // A Lister is [Client.List], or the same through a gateway.

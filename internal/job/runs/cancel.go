@@ -26,8 +26,8 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 // A run that a node has is canceled on that node. If it could get back to the queue, because it has not begun or has a
 // retry left, the cancel is first stored in the queue, too. If the run moves meanwhile, the cancel follows it.
 //
-// If the node does not answer, the cancel is left with the registrars, which deliver it when the node is back. The error
-// is then a [*SilentError].
+// If the node does not answer, the cancel is left with the registrars, which deliver it when the node is back. The
+// error is then a [*SilentError].
 //
 // A run that is over stays as it is. But if it only counts as lost, as after a restore from a backup, its work may go
 // on, and the error matches [cluster.ErrUnreachable].

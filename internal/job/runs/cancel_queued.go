@@ -79,6 +79,7 @@ func (c Client) beginQueueCancel(ctx context.Context, cancel journal.KeptCancel)
 func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids []identity.UUID, err error) {
 	list, err := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunQueued + "," + journal.RunRunning, Limit: math.MaxInt32})
 	// A failed list is ignored unless ctx is done. StopOwner lists the runs again later, and reports it then.
+	// CancelQueued does not.
 	if err != nil {
 		return nil, context.Cause(ctx)
 	}

@@ -33,7 +33,8 @@ func (e *UnknownError) Error() string {
 type Client struct {
 	Node *cluster.Node
 	Kill bool // Its cancels leave no time to clean up, even after another cancel.
-	// If Owner is not empty, the last digits of an id stand only for the work of this owner, and only that is explained.
+	// If Owner is not empty, the last digits of an id stand only for the work of this owner, and only that is
+	// explained.
 	Owner string
 	// If Me is not empty, the id of work of this owner stands only for that work, even if others use the id, too.
 	Me string

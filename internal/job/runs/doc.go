@@ -16,7 +16,8 @@
 // A queued run waits in the store of the registrars, and a manager takes it from there when it has a worker. Package
 // dispatch has the rules of that queue.
 //
-// A run that is not queued needs the dispatcher to claim its key or its chosen id, to join a tree, and to renew its lease.
+// A run that is not queued needs the dispatcher to claim its key or its chosen id, to join a tree, and to renew its
+// lease.
 //
 // [Client.Stop] finds out once what an id names. It tries a job of this gateway, a run, other running work and a batch,
 // in this order.

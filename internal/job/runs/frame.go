@@ -22,7 +22,8 @@ type Frame struct {
 	Seq  uint64 // The first one is 1.
 	Kind Kind
 	Data []byte
-	// InLog says that the run is of a function that has printed, and that the reader has [View].Logs. Only a [Reader] gets it.
+	// InLog says that the run is of a function that has printed, and that the reader has [View].Logs. Only a [Reader]
+	// gets it.
 	InLog bool
 }
 

@@ -52,7 +52,8 @@ const (
 // err returns the uncertainty of a as an error.
 func (a *idAnswer) err() error { return uncertain.Errorf("%s", a.Why) }
 
-// A BatchFinder returns up to two batches of owner, or of anybody, whose ids end with digits, and why there may be others.
+// A BatchFinder returns up to two batches of owner, or of anybody, whose ids end with digits, and why there may be
+// others.
 type BatchFinder func(digits, owner string) ([]identity.UUID, error)
 
 // ServeIDs runs on a registrar, and tells nodes which runs or batches have an id, until stop is called. A question with

@@ -23,8 +23,8 @@ var (
 )
 
 const (
-	// keyTimeout is how long a repeated request waits for the run of the first one to appear. That takes several seconds
-	// if the run's node has to change its broker first.
+	// keyTimeout is how long a repeated request waits for the run of the first one to appear. That takes several
+	// seconds if the run's node has to change its broker first.
 	keyTimeout     = 10 * time.Second
 	abandonedAfter = 30 * time.Second // After this long without a run, the first request counts as failed.
 )
@@ -95,8 +95,8 @@ func (s Starter) startOrFind(ctx context.Context, name string, spec *job.Spec, t
 	return run, err
 }
 
-// A keyWait waits for the run of another request that has claimed the same idempotency key. A claim is stored before its
-// run, so the run may appear later, or never if that request fails.
+// A keyWait waits for the run of another request that has claimed the same idempotency key. A claim is stored before
+// its run, so the run may appear later, or never if that request fails.
 type keyWait struct {
 	starter   Starter
 	actor     string

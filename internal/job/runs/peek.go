@@ -11,7 +11,8 @@ import (
 // PeekLog returns the output that a run has so far, including what a function has printed.
 const PeekLog = cluster.Func[Attachment, Excerpt]("peek-log")
 
-// An Excerpt is the first frames of a view. It is empty if the manager does not have the run, or the next frame is too large.
+// An Excerpt is the first frames of a view. It is empty if the manager does not have the run, or the next frame is too
+// large.
 type Excerpt struct {
 	Updates []Update    `cbor:",omitempty"`
 	At      uint64      `cbor:",omitempty"` // The number of the last frame in Updates.
@@ -19,7 +20,8 @@ type Excerpt struct {
 	Run     journal.Run `cbor:",omitzero"`  // Its state before the frames were read.
 }
 
-// isOf reports whether the manager has answered about run, and about its current attempt. An empty excerpt is of no run.
+// isOf reports whether the manager has answered about run, and about its current attempt. An empty excerpt is of no
+// run.
 func (e *Excerpt) isOf(run *journal.Run) bool {
 	return e.Run.State != "" && checkSame(run, &e.Run) == nil && attemptOf(&e.Run) == attemptOf(run)
 }

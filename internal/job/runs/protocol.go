@@ -145,8 +145,8 @@ type View struct {
 	Tail     *uint64 `cbor:",omitempty"` // If not nil, limits how many existing values or lines are sent.
 	NoFollow bool    `cbor:",omitempty"` // Only the frames that exist already.
 	OnlyEnd  bool    `cbor:",omitempty"` // No frames. Such a reader does not keep the run going.
-	// Attempt asks only for the output and the end of that attempt. Zero follows the run, from the last attempt that has
-	// begun, or from that of After. Managers do not get it.
+	// Attempt asks only for the output and the end of that attempt. Zero follows the run, from the last attempt that
+	// has begun, or from that of After. Managers do not get it.
 	Attempt int `cbor:"-"`
 	// Logs adds what a function has printed, as frames of the kinds Stdout and Stderr. Its messages then have other
 	// numbers. Managers learn of it by the endpoint.

@@ -68,7 +68,7 @@ func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader)
 	f := a.newFollower(run, v, r)
 	end, err := f.follow(ctx)
 	switch {
-	// v asks for another attempt than the current one, which only the history can have.
+	// v asks for another attempt than the current one. Its output comes from the history, or from the node that ran it.
 	case errors.Is(err, errOtherAttempt):
 		return a.replayAttempt(ctx, f.run, v.Attempt, f.view, r)
 	case errors.Is(err, errGone):

@@ -30,8 +30,8 @@ const (
 	TryKeyBusy
 )
 
-// RepeatStart calls try, with a pause between calls, until it is known whether a run has started or ctx is done. All tries
-// must use the same id or key, so that they start at most one run.
+// RepeatStart calls try, with a pause between calls, until it is known whether a run has started or ctx is done. All
+// tries must use the same id or key, so that they start at most one run.
 //
 // A refusal normally ends the start. After an unconfirmed try it does not, because that try may still arrive and start
 // the run. RepeatStart then goes on for [RepeatFor]. If no try is final by then, it returns the error of the first
@@ -56,8 +56,8 @@ func RepeatStart(ctx context.Context, pause time.Duration, try func() (TryResult
 	}
 }
 
-// An UnconfirmedError says that a run was sent to the registrars or a manager whose answer has not arrived, or that too few
-// registrars list it. The run may exist.
+// An UnconfirmedError says that a run was sent to the registrars or a manager whose answer has not arrived, or that too
+// few registrars list it. The run may exist.
 type UnconfirmedError struct {
 	ID  identity.UUID
 	Err error

@@ -46,7 +46,7 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 // record with that id, which stands for the run or for one of its earlier attempts. A record has only the last output,
 // so if the reader wants more, replay looks for a node that has the log file.
 //
-// In the result, Run.Kept is false if the result of the run, or all of its output, is gone.
+// In the returned end, Run.Kept is false if the run's result is gone, or if it had only output and all of that is gone.
 func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run, v View, r Reader) (End, error) {
 	record, err := a.Client().recordAt(ctx, id, run)
 	if err == nil {

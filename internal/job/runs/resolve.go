@@ -43,8 +43,8 @@ func (c Client) resolve(ctx context.Context, o *Order) (meaning, error) {
 		return m, severalRuns(o.ID, a.Runs)
 	case len(a.Runs) == 1:
 		return c.resolveRun(ctx, o.ID, &a.Runs[0])
-	// A whole id certainly names the batch, so a brief search is enough. It looks for a command that still adds runs to
-	// the batch, and must be stopped with it.
+	// A batch has exactly this id, so a brief search for running work is enough. It mainly looks for a command that
+	// still adds runs to the batch, and must be stopped with it.
 	case len(a.Batches) > 0 && isWhole:
 		m.targets, _ = c.locateBriefly(ctx, o.ID) // The batch is canceled even if the search for its command fails.
 	default:
@@ -108,8 +108,8 @@ func (c Client) resolveMissing(ctx context.Context, o *Order, missing error, a i
 	return meaning{}, missing
 }
 
-// awaitComplete repeats the lookup for a moment while its answer a may be incomplete, as it is just after the start of a
-// registrar. It returns the last answer.
+// awaitComplete repeats the lookup for a moment while its answer a may be incomplete, as it is just after the start of
+// a registrar. It returns the last answer.
 func (c Client) awaitComplete(ctx context.Context, o *Order, a idAnswer) idAnswer {
 	for begun := time.Now(); a.Uncertainty == incomplete; a = c.lookUp(ctx, o) {
 		if time.Since(begun) >= findTimeout || sleep.For(ctx, findPause) != nil {

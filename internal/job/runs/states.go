@@ -35,8 +35,8 @@ func ParseStates(text string) (string, error) {
 	return strings.Join(slices.Compact(states), ","), nil
 }
 
-// IsInDoubt reports whether nobody knows if run goes on, or how it has ended. That includes a run that is lost without a
-// time of its end, as after a restore.
+// IsInDoubt reports whether nobody knows if run goes on, or how it has ended. That includes a run that is lost without
+// a time of its end, as after a restore.
 func IsInDoubt(run *journal.Run) bool {
 	return run.State == journal.RunUnknown || run.State == journal.RunLost && run.Ended.IsZero()
 }

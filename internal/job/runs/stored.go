@@ -20,8 +20,8 @@ import (
 
 // This file stores the request of a run in the queue, and reads it back.
 
-// A StoredRequest is what a node needs to begin a queued run. Stores keep it, so its fields and those of [job.Spec] must
-// stay.
+// A StoredRequest is what a node needs to begin a queued run. Stores keep it, so its fields and those of [job.Spec]
+// must stay.
 type StoredRequest struct {
 	Spec   job.Spec
 	Trace  traceContext `cbor:",omitzero"`

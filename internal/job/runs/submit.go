@@ -18,9 +18,9 @@ import (
 // [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
 // priorities, and then of their ids.
 //
-// After an [*UnconfirmedError], the run may exist, and the same id repeats the start. After any other error it does not. It matches
-// [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run has the
-// [job.Spec.Key], Queue returns that one.
+// After an [*UnconfirmedError], the run may exist, and the same id repeats the start. After any other error it does
+// not. The error matches [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run
+// has the [job.Spec.Key], Queue returns that one.
 //
 // The runs of an entity, an actor that exists once for each key, bypass the queue. Queue starts them as [Starter.Start]
 // does.

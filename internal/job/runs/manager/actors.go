@@ -9,8 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
-// An actorCatalog knows the endpoints of the actors that do runs, and the settings of those that are pools of this node.
-// It is safe for concurrent use.
+// An actorCatalog knows the endpoints of the actors that do runs, and the settings of those that are pools of this
+// node. It is safe for concurrent use.
 type actorCatalog struct {
 	pool       func(actor identity.UUID) *pool.Pool // Returns nil unless the actor is a pool of this node.
 	enforcer   func(actor identity.UUID) enforcer   // The same as an interface, which tests replace.

@@ -42,7 +42,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		// Stop telling the registrars that this node has the run.
+		// Stop renewing the run's lease, which tells the registrars that this node has the run.
 		c.leases.remove(a.Run.ID)
 		return
 	}

@@ -39,7 +39,8 @@ func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Cancel
 	if why.Kill && !errors.Is(context.Cause(r.ctx), why) {
 		m.kill(ctx, r, why)
 	}
-	// Work that ignores the cancel cannot block this forever: after a grace period, the node ends the run anyway.
+	// After a grace period, the node gives up on work that ignores the cancel. But a run whose end may let other work
+	// begin ends only when its work is really gone.
 	select {
 	case <-r.done:
 		return r.awaitDecision(ctx)

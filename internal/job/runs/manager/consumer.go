@@ -21,8 +21,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A manager takes runs from the queue of the registrars in exchanges, one at a time. Each exchange also carries the ends
-// of earlier runs, and a worker counts as free only with that. So a crash loses no more runs than there are workers.
+// A manager takes runs from the queue of the registrars in exchanges, one at a time. Each exchange also carries the
+// ends of earlier runs, and a worker counts as free only with that. So a crash loses no more runs than there are
+// workers.
 
 const (
 	// holdLasts is how long a pool holds a worker. An older reservation is of no use.
@@ -44,8 +45,8 @@ type runHost interface {
 	decide(id identity.UUID, isRetried bool)
 }
 
-// A consumer is a node's end of the queue. It reserves workers for the runs that the dispatcher offers, asks for these runs,
-// and hands them to its host. It is responsible for each run until the dispatcher confirms its end or its return.
+// A consumer is a node's end of the queue. It reserves workers for the runs that the dispatcher offers, asks for these
+// runs, and hands them to its host. It is responsible for each run until the dispatcher confirms its end or its return.
 type consumer struct {
 	host       runHost
 	node       *cluster.Node
@@ -369,7 +370,7 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	// is newer, so the larger one counts.
 	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
 		s := req.reservations[i][0].reserver
-		if s.offerCount != req.offers[i] { // A later offer may have overtaken the answer.
+		if s.offerCount != req.offers[i] {
 			left = max(left, s.offer.Runs)
 		}
 		s.offer.Runs, s.offeredAt = left, time.Now()

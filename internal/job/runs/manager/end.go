@@ -141,7 +141,8 @@ func (m *Manager) publishEnd(r *run) {
 	m.keepIn(&m.ended, r)
 }
 
-// keepIn adds r to m.ended or m.retried, and forgets it after keepEnded. A full list loses its oldest run. m.mu is held.
+// keepIn adds r to m.ended or m.retried, and forgets it after keepEnded. A full list loses its oldest run. m.mu is
+// held.
 func (m *Manager) keepIn(list *[]*run, r *run) {
 	r.timer = time.AfterFunc(keepEnded, func() {
 		m.mu.Lock()

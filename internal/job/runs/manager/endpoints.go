@@ -10,11 +10,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
-// maxCached is how many actors an endpointCache remembers, and how many functions. At the limit, it forgets all of them.
+// maxCached is how many actors an endpointCache remembers, and how many functions. At the limit, it forgets all of
+// them.
 const maxCached = 1024
 
-// An endpointCache knows the endpoints of actors, so that a queued run for a wrong one is refused at once, and not when its
-// turn comes. The zero value is ready for use.
+// An endpointCache knows the endpoints of actors, so that a queued run for a wrong one is refused at once, and not when
+// its turn comes. The zero value is ready for use.
 type endpointCache struct {
 	mu        sync.Mutex // Guards what follows.
 	byActor   map[identity.UUID]runs.Endpoints

@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// The store ends a silent run by its lease or its timeout only if the run says that these are enforced. A manager says so
-// only for work that a shim kills. Other work could go on beside a frozen node, so it has no lease, and a run that
+// The store ends a silent run by its lease or its timeout only if the run says that these are enforced. A manager says
+// so only for work that a shim kills. Other work could go on beside a frozen node, so it has no lease, and a run that
 // asks for one is refused.
 
 // An enforcer ends the work of an actor at its deadlines.

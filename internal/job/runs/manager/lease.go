@@ -62,7 +62,8 @@ func (l *lease) revoke() {
 	}
 }
 
-// A leaseTable holds the leases of a node's runs, and renews them all in one request. It sends nothing while it is empty.
+// A leaseTable holds the leases of a node's runs, and renews them all in one request. It sends nothing while it is
+// empty.
 type leaseTable struct {
 	node       identity.NodeID
 	dispatcher *queue.Client
@@ -79,8 +80,8 @@ func (t *leaseTable) has(id identity.UUID) bool { return t.byRun[id] != nil }
 // remove stops renewing the lease of a run. t.mu is held.
 func (t *leaseTable) remove(id identity.UUID) { delete(t.byRun, id) }
 
-// endWork records that the lease of a run has no more work to kill. The lease is still renewed, so that the run does not
-// count as lost before its end is stored. t.mu is held.
+// endWork records that the lease of a run has no more work to kill. The lease is still renewed, so that the run does
+// not count as lost before its end is stored. t.mu is held.
 func (t *leaseTable) endWork(id identity.UUID) {
 	if l := t.byRun[id]; l != nil {
 		l.guard = nil

@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A shim stands for a pool, whose clock and processes cannot be in a bubble. It holds the deadlines of one run, and passes
-// one only when it is told to.
+// A shim stands for a pool, whose clock and processes cannot be in a bubble. It holds the deadlines of one run, and
+// passes one only when it is told to.
 type shim struct {
 	lostAfter time.Duration // Of the function.
 	slept     atomic.Int64  // For how long the machine has been suspended.

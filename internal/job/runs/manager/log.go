@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file defines the content of the files of package runlog, in version 1. A segment is the data of a [runs.Block]. The
-// end is a loggedEnd as JSON.
+// This file defines the content of the files of package runlog, in version 1. A segment is the data of a [runs.Block].
+// The end is a loggedEnd as JSON.
 
 // logFiles writes the output of runs to the node's disk, and reads it back when it is no longer in memory. It is safe
 // for concurrent use.
@@ -23,7 +23,7 @@ type logFiles struct {
 	loading sync.Mutex
 }
 
-// A loggedEnd is an [runs.End] in a log.
+// A loggedEnd is a [runs.End] in a log.
 type loggedEnd struct {
 	Run     journal.Run `json:"run"`
 	Frames  uint64      `json:"frames"` // How many there were, including those that the log has lost.

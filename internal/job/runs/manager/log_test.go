@@ -123,7 +123,8 @@ func openLogs(t *testing.T) *runlog.Dir {
 	return logs
 }
 
-// startPages starts a run that sends n numbered values of that size, and waits for its end. It returns the whole output.
+// startPages starts a run that sends n numbered values of that size, and waits for its end. It returns the whole
+// output.
 func (w *world) startPages(n, size int) (run journal.Run, text string) {
 	pages := make([]string, n)
 	for i := range pages {

@@ -76,8 +76,8 @@ type Option func(*Manager)
 // WithLogs makes a Manager write all output to dir, too. dir may be nil.
 func WithLogs(dir *runlog.Dir) Option { return func(m *Manager) { m.logs.dir = dir } }
 
-// WithNotes makes a Manager note its runs in the directory of s, and settle those of its predecessors. s may be nil. The
-// caller calls [Manager.CloseNotes] last.
+// WithNotes makes a Manager note its runs in the directory of s, and settle those of its predecessors. s may be nil.
+// The caller calls [Manager.CloseNotes] last.
 func WithNotes(s *succession.Successor) Option { return func(m *Manager) { m.successor = s } }
 
 // WithPools makes a Manager follow the settings of the pools on its node. find returns nil for other actors.

@@ -33,8 +33,8 @@ func (p *pace) allows(size int) bool {
 // grant records that the reader has handled all messages, and asks for one of that size.
 func (p *pace) grant(size int) { *p = pace{granted: size} }
 
-// reserveCopy waits until the manager has room for its copy of a message of that size. The caller calls release when the
-// message is sent.
+// reserveCopy waits until the manager has room for its copy of a message of that size. The caller calls release when
+// the message is sent.
 func (m *Manager) reserveCopy(ctx context.Context, size int) (release func(), err error) {
 	// Small messages are not counted, because each reader has only a bounded amount of them in flight.
 	if size <= runs.Large {

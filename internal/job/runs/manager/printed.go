@@ -16,8 +16,9 @@ import (
 
 // A printed is the output of a function for readers with [runs.View].Logs: its messages, and what it has printed.
 //
-// Other readers must not notice that text, by the numbers of frames or by messages that it has pushed out. So a run gets
-// this second output when it first prints. It begins as a copy of the first, and the cursors of readers stay valid.
+// Other readers must not notice that text, by the numbers of frames or by messages that it has pushed out. So a run
+// gets this second output when it first prints. It begins as a copy of the first, and the cursors of readers stay
+// valid.
 type printed struct {
 	output  *output
 	log     *runlog.Writer // The run's lock writing guards it, and written.

@@ -18,8 +18,8 @@ import (
 )
 
 // A manager asks for a queued run only when it has a worker for it. For each subqueue that the dispatcher offers to an
-// actor, a reserver waits in that actor's queue like any other caller. So owners take turns there, and so do queued runs and
-// other jobs.
+// actor, a reserver waits in that actor's queue like any other caller. So owners take turns there, and so do queued
+// runs and other jobs.
 
 const (
 	offerLasts   = 3 * time.Second        // How long an offer holds unless it is repeated.

@@ -17,8 +17,8 @@ import (
 
 const (
 	stopTimeout = 500 * time.Millisecond // How long CancelAll waits for readers to learn why their runs ended.
-	// groupTimeout is how long Leave waits for the end of runs that others wait for, beyond the ladders of its pools. A run
-	// of a group that takes longer is lost.
+	// groupTimeout is how long Leave waits for the end of runs that others wait for, beyond the ladders of its pools. A
+	// run of a group that takes longer is lost.
 	groupTimeout = 5 * time.Second
 	keepUnread   = time.Minute           // How long after its end an unread run holds up a drain.
 	drainPoll    = 20 * time.Millisecond // How often a drain checks whether it is done.
@@ -92,7 +92,8 @@ func (m *Manager) Stop(why error) {
 func (m *Manager) CancelAll(why error) {
 	why = m.canceledByNode(why)
 	m.mu.Lock()
-	// This refuses new runs, and ends the manager's background work.
+	// This refuses new runs, and ends the background work that a stopping node does not need. Ends are still delivered,
+	// and leases renewed.
 	m.stop()
 	// The first cause is kept, to recognize later which runs were ended only by the stop.
 	m.stopCause = cmp.Or(m.stopCause, why)

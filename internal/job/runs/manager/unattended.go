@@ -31,7 +31,8 @@ func gatewayOf(reader identity.ActorID) string {
 	return reader.Node.Name
 }
 
-// resetUnattended ends the countdown that cancels an unattended run, and starts it anew if r has no reader. m.mu is held.
+// resetUnattended ends the countdown that cancels an unattended run, and starts it anew if r has no reader. m.mu is
+// held.
 func (m *Manager) resetUnattended(r *run) {
 	if r.client.stop != nil {
 		r.client.stop()

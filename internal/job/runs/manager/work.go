@@ -24,8 +24,8 @@ import (
 // does not say when it has begun. A later refusal ends a run that has started.
 const refusalTimeout = 100 * time.Millisecond
 
-// detached returns a ctx that has nothing of ctx but its trace, its baggage and its origin. A run uses it to outlive the
-// request that has started it.
+// detached returns a ctx that has nothing of ctx but its trace, its baggage and its origin. A run uses it to outlive
+// the request that has started it.
 func detached(ctx context.Context) context.Context {
 	traced := trace.ContextWithSpanContext(context.Background(), trace.SpanContextFromContext(ctx))
 	return work.WithOrigin(baggage.ContextWithBaggage(traced, baggage.FromContext(ctx)), work.OriginOf(ctx))

@@ -30,9 +30,11 @@ const (
 type Config struct {
 	Path  string
 	Realm string
-	// Cluster is what the node knows of its cluster, such as the address. It may change while the cluster stays the same.
+	// Cluster is what the node knows of its cluster, such as the address. It may change while the cluster stays the
+	// same.
 	Cluster string
-	// IsDefault says that Path is from [DefaultPath]. No room is reserved there, and the last node removes the directory.
+	// IsDefault says that Path is from [DefaultPath]. No room is reserved there, and the last node removes the
+	// directory.
 	IsDefault bool
 	// IsTemporary says that the cluster ends with this machine's power. Then nothing waits for a sync.
 	IsTemporary bool
@@ -71,7 +73,8 @@ type Left struct {
 	Fate Fate
 	// MayBeOfOtherCluster says that the instance had another Realm or Cluster in its [Config].
 	MayBeOfOtherCluster bool
-	// IsComplete says that the instance has begun no run whose end the store lacks, except those of Ends and Begun (N4).
+	// IsComplete says that the instance has begun no run whose end the store lacks, except those of Ends and Begun
+	// (N4).
 	IsComplete bool
 	Ends       []journal.RunRecord
 	Begun      map[identity.UUID]*journal.RunRecord // The runs without an end, as [File.Begin] has got them.

@@ -5,8 +5,8 @@
 //
 // The output of a run is cut into segments. The file ID.FIRST.log holds one segment: ID is the id of the run, and FIRST
 // is the number of the segment's first frame. The file ID.0.log says how the run has ended. Each file begins with the
-// line "tandem run log 1", in which 1 is the version. Package runs defines what follows. A crash or a full disk may cut
-// a file short, and the bound removes whole files, so readers must expect both.
+// line "tandem run log 1", in which 1 is the version. Package manager defines what follows. A crash or a full disk may
+// cut a file short, and the bound removes whole files, so readers must expect both.
 //
 // Files with other names are left alone.
 package runlog

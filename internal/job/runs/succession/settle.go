@@ -159,8 +159,8 @@ func (p *predecessor) unqueued() (ends []journal.RunRecord) {
 	return ends
 }
 
-// discard removes the file in which p, an earlier instance of the node, recorded its runs. The file stays if it may
-// belong to another machine or cluster, which may still need it. A failure is only logged.
+// discard removes the file in which p, an earlier instance of the node, recorded its runs. The file stays for 30 days
+// if it may belong to another machine or cluster, which may still need it. A failure is only logged.
 func (s *Successor) discard(p *predecessor) {
 	if err := p.Discard(); err != nil {
 		// Log: The store has all that is in them, so they only take room. Check the permissions of the state directory.
