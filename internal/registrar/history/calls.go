@@ -19,8 +19,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Failed calls wait in a box of their own, and one goroutine writes them at a steady pace. So a flood of them takes only a
-// small part of what the store can write (C2).
+// Failed calls wait in a box of their own, and one goroutine writes them at a steady pace. So a flood of them takes
+// only a small part of what the store can write (C2).
 
 // Limits and intervals of failed calls.
 const (
@@ -190,7 +190,7 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 		h.awaitCalls()
 	}
 	calls, more, err := h.entries.Calls(h.lifetime, q)
-	// If the id matches a call, or q asks for exactly the states of failed calls, the caller means a call. Scan reads
+	// An id means a call if it matches one, or if q asks for exactly the states of failed calls. Scan reads
 	// only the store, which saves asking all nodes for a run with that id.
 	if q.ID != "" && (len(calls) > 0 || q.States == runs.CallStates) {
 		find = h.Scan

@@ -45,7 +45,8 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 		})
 		return
 	}
-	// A quick report does not wait for the disk. Reading the entries back shows whether the store took them.
+	// Reading the entries back flushes them, and shows whether the store took them. Unlike a write, that also succeeds
+	// for a lone registrar whose disk fails.
 	h.entries.Put(entries, nil)
 	stored, err := h.readBack(entries)
 	if err != nil {

@@ -1,10 +1,10 @@
 // Package history is what a registrar knows about runs and cancels, also after their nodes are gone.
 //
-// All registrars share one [Store]: their files with a Raft log (package replica), or a database (package postgres). Nodes
-// send their reports and events to all registrars, and each one puts them there. Entries merge in any order.
+// All registrars share one [Store]: their files with a Raft log (package replica), or a database (package postgres).
+// Nodes send their reports and events to all registrars, and each one puts them there. Entries merge in any order.
 //
-// A batch has a stored size, and tallies that count its runs by state. Each store changes a tally together with the run.
-// Tallies are derived, so backups and copies do not carry them.
+// A batch has a stored size, and tallies that count its runs by state. Each store changes a tally together with the
+// run. Tallies are derived, so backups and copies do not carry them.
 //
 // # Rules
 //
@@ -34,12 +34,12 @@
 //
 // # Inside
 //
-// find.go answers questions from the store's indexes. A node is asked only about its own runs in the answer, or if an id
-// is in no index (nodes.go). liveness.go tells the dispatcher of silent nodes. gone.go, declare.go and forgotten.go call
-// runs lost on somebody's word. cancels.go gives receipts and delivers cancels, and keys.go passes claims of keys to the
-// dispatcher. calls.go has failed calls. entries.go has the interface of both stores, and database.go compares those of
-// the registrars.
+// find.go answers questions from the store's indexes. A node is asked only about its own runs in the answer, or if an
+// id is in no index (nodes.go). liveness.go tells the dispatcher of silent nodes. gone.go, declare.go and forgotten.go
+// call runs lost on somebody's word. cancels.go gives receipts and delivers cancels, and keys.go passes claims of keys
+// to the dispatcher. calls.go has failed calls. entries.go has the interface of both stores, and database.go compares
+// those of the registrars.
 //
-// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, claims, calls and that comparison.
-// [History.Close] waits for them.
+// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, claims, calls and that
+// comparison. [History.Close] waits for them.
 package history

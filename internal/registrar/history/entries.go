@@ -15,8 +15,8 @@ import (
 )
 
 // A Store keeps the entries of all registrars: in their files (package replica), or in a [Database]. A method without a
-// comment is that of [store.Store]. A read sees what was put before it. If it fails, its result may be incomplete or out of
-// date, and the error is for clients.
+// comment is that of [store.Store]. A read sees what was put before it. If it fails, its result may be incomplete or
+// out of date, and the error is for clients.
 type Store interface {
 	dispatch.Store
 

@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A node may answer, and yet lack a run that is open in the store. The report of its end was dropped, or is missing from a
-// backup.
+// A node may answer, and yet lack a run that is open in the store. The report of its end was dropped, or is missing
+// from a backup.
 
 const (
 	forgottenAfter = time.Minute // How long such a run stays unknown.

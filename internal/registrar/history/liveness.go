@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// The dispatcher decides when the runs of a silent node are lost. This file tells it which nodes are silent, and asks it
-// for those times.
+// The dispatcher decides when the runs of a silent node are lost. This file tells it which nodes are silent, and asks
+// it for those times.
 
 const (
 	// rereadAfter is when the runs of a silent node are read again. A late report may have reached another registrar.

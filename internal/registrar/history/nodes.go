@@ -32,7 +32,7 @@ const (
 type node struct {
 	since             time.Time // When the history learned of it.
 	reported          time.Time // When its last report arrived.
-	answered          bool      // managesRuns and reports are known.
+	answered          bool      // managesRuns and reportsRuns are known.
 	managesRuns       bool
 	reportsRuns       bool
 	confirmsBatchRuns bool      // See [journal.NodeRuns].

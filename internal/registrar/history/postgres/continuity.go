@@ -12,9 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A database that has lost commits shows runs as queued that have run (P8). So each commit of a leader term leaves a stamp,
-// and each registrar remembers the highest one that it has seen. A leader term lasts only on the server where it has begun.
-// The next server gets a leader term once the registrars have compared their stamps with it.
+// A database that has lost commits shows runs as queued that have run (P8). So each commit of a leader term leaves a
+// stamp, and each registrar remembers the highest one that it has seen. A leader term lasts only on the server where it
+// has begun. The next server gets a leader term once the registrars have compared their stamps with it.
 
 // Parts of statements.
 const (

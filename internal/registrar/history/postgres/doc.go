@@ -23,8 +23,8 @@
 //
 // address.go, follow.go and executor.go connect, schema.go migrates, and status.go watches the database. cluster.go
 // checks whose it is, and continuity.go whether it has gone back in time. row.go encodes entries, save.go merges them,
-// and write.go empties the outbox. find.go reads, leader_term.go serves the queue and keys.go its keys, prune.go applies the
-// limits, and transfer.go has backups and imports.
+// and write.go empties the outbox. find.go reads, leader_term.go serves the queue and keys.go its keys, prune.go
+// applies the limits, and transfer.go has backups and imports.
 //
 // [Open] starts a goroutine for each of: watching, following the URL, writing and pruning. [Store.Close] waits for
 // them. A leader term has one more, which renews it.

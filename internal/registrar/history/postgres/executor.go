@@ -40,7 +40,8 @@ const (
 // setting returns a further setting.
 func setting(name, value string) string { return `, set_config('` + name + `', '` + value + `', true)` }
 
-// directSettings apply, and give a row, only on a direct connection: a pooler tells its clients a process id of its own.
+// directSettings apply, and give a row, only on a direct connection: a pooler tells its clients a process id of its
+// own.
 const directSettings = `
 SELECT set_config('tcp_keepalives_idle', '30', false), set_config('tcp_keepalives_interval', '10', false),
 	set_config('tcp_keepalives_count', '3', false), set_config('application_name', '%s', false) WHERE pg_backend_pid() = %d`

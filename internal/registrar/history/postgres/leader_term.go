@@ -19,15 +19,15 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Intervals of leader terms. A leader term that is not renewed for two seconds may be taken; see leaderIsAlive. No time matters for
-// safety, because each write checks the leader term.
+// Intervals of leader terms. A leader term that is not renewed for two seconds may be taken; see leaderIsAlive. No time
+// matters for safety, because each write checks the leader term.
 const (
 	renewEvery = 400 * time.Millisecond
 	seekEvery  = 200 * time.Millisecond
 )
 
-// takeLeaderTerm begins the leader term $1 if the last one is over. It also takes the leader term from a registrar that is cut off
-// from this one and sees fewer registrars, because most nodes then cannot reach it either.
+// takeLeaderTerm begins the leader term $1 if the last one is over. It also takes the leader term from a registrar that
+// is cut off from this one and sees fewer registrars, because most nodes then cannot reach it either.
 const takeLeaderTerm = `
 WITH taken AS (
 	UPDATE tandem_term SET id = $1, registrar = $2, name = $3, sees = cardinality($4::uuid[]), renewed = clock_timestamp(),
@@ -36,7 +36,8 @@ WITH taken AS (
 	RETURNING id
 ) SELECT EXISTS (TABLE taken) WHERE ` + thisServer + ` = $6`
 
-// whileLeader ends a query that gives a row only if the database has the stamp $1, the leader term $2 and the server $3.
+// whileLeader ends a query that gives a row only if the database has the stamp $1, the leader term $2 and the server
+// $3.
 const whileLeader = ` FROM tandem_term WHERE ` + lastStamp + ` >= $1 AND id = $2 AND ` + thisServer + ` = $3`
 
 // A leaderTerm implements [dispatch.LeaderTerm]. The table tandem_term has the current one.

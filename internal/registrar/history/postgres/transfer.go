@@ -16,7 +16,7 @@ import (
 )
 
 // Backup writes all entries to w, up to the newest one at the time of the call. It reads them in pages, so no
-// connection is in use while w blocks. Writes that are still buffered in memory are not awaited. b describes the
+// connection is in use while w blocks. Buffered writes are flushed once, at the start. b describes the
 // backup.
 func (s *Store) Backup(ctx context.Context, w io.Writer, b store.Backup) error {
 	return store.WriteBackup(w, b, func(_ *store.Backup, yield func(*store.Entry) error) error {
@@ -90,7 +90,8 @@ func Restore(ctx context.Context, a *Address, from Source, replace bool) (b stor
 	return b, kept, err
 }
 
-// Move merges the file of a stopped registrar into a database that no registrar uses. After an error nothing has changed.
+// Move merges the file of a stopped registrar into a database that no registrar uses. After an error nothing has
+// changed.
 //
 // One registrar of several may have missed that a run has begun. So missing is how many more of their files the
 // database needs before a registrar starts. Otherwise the queued runs wait for an operator to release them, so that

@@ -23,8 +23,9 @@ const (
 	gatherTime = 40 * time.Millisecond
 )
 
-// Put adds entries without waiting. Unless done is nil, it is called with nil once they are committed, or with an error.
-// It must not block, and may never be called if the store closes. After an error, the entries may still be written.
+// Put adds entries without waiting. Unless done is nil, it is called with nil once they are committed, or with an
+// error. It must not block, and may never be called if the store closes. After an error, the entries may still be
+// written.
 func (s *Store) Put(entries []*store.Entry, done func(error)) {
 	s.outbox.Put(entries, done != nil, done)
 }

@@ -266,8 +266,8 @@ func (s *Store) catchUp(v *view, n *node, state nodeState) (err error) {
 	return s.file.Copied(s.life, leader.Reach, true)
 }
 
-// repair fetches damaged or dropped entries from the voters that are not behind this member. If it gets any, it ends the
-// leader term: the dispatcher may have read the queue without them, and the next leader term reads it again.
+// repair fetches damaged or dropped entries from the voters that are not behind this member. If it gets any, it ends
+// the leader term: the dispatcher may have read the queue without them, and the next leader term reads it again.
 func (s *Store) repair(v *view, n *node) (err error) {
 	ids := s.file.Missing(pageSize)
 	for _, h := range v.others {

@@ -1,8 +1,8 @@
 // Package replica makes one store of the files of all registrars, by a Raft log (go.etcd.io/raft).
 //
 // The files form a group, and a lone registrar is a group of one. An entry of the log has entries of the history, which
-// each member merges into its file. Expiry and eviction stay local, because they never touch what is open. The leader of
-// Raft is the dispatcher of the queue.
+// each member merges into its file. Expiry and eviction stay local, because they never touch what is open. The leader
+// of Raft is the dispatcher of the queue.
 //
 // # Rules
 //
@@ -25,9 +25,9 @@
 // # Inside
 //
 // node.go drives Raft, save.go writes its log, and link.go carries messages. write.go takes entries to the leader,
-// read.go reads, and leader_term.go serves the queue. plan.go decides about groups and members without I/O; group.go and
-// found.go carry that out, and status.go describes it. copy.go compares and copies files. format1.go
-// recovers the queue from files that have no log yet.
+// read.go reads, and leader_term.go serves the queue. plan.go decides about groups and members without I/O; group.go
+// and found.go carry that out, and status.go describes it. copy.go compares and copies files. format1.go recovers the
+// queue from files that have no log yet.
 //
 // [Store.Serve] starts a goroutine for the group, two that write, and some that answer other registrars. A node has
 // two more. [Store.Close] waits for them.

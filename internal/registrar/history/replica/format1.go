@@ -7,8 +7,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Files of format 1 have no Raft log. Release 0.4 agreed on the queue in rounds, and kept the decisions of its last round
-// only in a register. The registrar that founds the first group recovers them from the registers of all files.
+// Files of format 1 have no Raft log. Release 0.4 agreed on the queue in rounds, and kept the decisions of its last
+// round only in a register. The registrar that founds the first group recovers them from the registers of all files.
 
 // A lastRound is what one file of format 1 knows about those rounds.
 type lastRound struct {

@@ -13,7 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Limits of the log. The file has only those entries whose changes it may lack. Memory has more, for members that are behind.
+// Limits of the log. The file has only those entries whose changes it may lack. Memory has more, for members that are
+// behind.
 const (
 	minLog      = 1 << 20                // Bytes in memory.
 	maxLog      = 16 << 20               // The same, while a member needs them. Beyond that, it copies the file.

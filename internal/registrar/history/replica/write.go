@@ -184,8 +184,9 @@ func (s *Store) senderFor(entries []*store.Entry) *sender {
 	return s.records
 }
 
-// Put adds entries without waiting. Unless done is nil, it is called with nil once they are committed, or with an error.
-// It must not block, and may never be called if the store closes. After an error, the entries may still be written.
+// Put adds entries without waiting. Unless done is nil, it is called with nil once they are committed, or with an
+// error. It must not block, and may never be called if the store closes. After an error, the entries may still be
+// written.
 func (s *Store) Put(entries []*store.Entry, done func(error)) {
 	s.senderFor(entries).Put(entries, done != nil, done)
 }

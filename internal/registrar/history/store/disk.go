@@ -9,8 +9,8 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// bbolt needs free pages to remove something, because it never changes a page in place. So a file keeps a reserve, which
-// it gives up when the disk is full. If the disk stays full, the size that the file has becomes its limit (S13).
+// bbolt needs free pages to remove something, because it never changes a page in place. So a file keeps a reserve,
+// which it gives up when the disk is full. If the disk stays full, the size that the file has becomes its limit (S13).
 
 const (
 	fullGrace  = 10 * time.Second // How long the disk must be full before entries are removed for that reason.

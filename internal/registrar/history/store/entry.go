@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// An Entry is a run, an event, a claim, a cancel or a note: exactly one of these fields is set. An entry does not change
-// once the store has it, and callers must not change those that they get.
+// An Entry is a run, an event, a claim, a cancel or a note: exactly one of these fields is set. An entry does not
+// change once the store has it, and callers must not change those that they get.
 type Entry struct {
 	Record  *journal.RunRecord `cbor:"1,keyasint,omitempty"`
 	Source  Source             `cbor:"2,keyasint,omitempty"` // Of Record.

@@ -102,8 +102,8 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 	// Expired is the cutoff, which never moves back.
 	t.state.Expired = max(t.state.Expired, t.state.Clock.ago(age))
 	for _, u := range t.usages() {
-		// These are the classes that age: holders of keys, ordinary entries, routine events, and the arguments, results
-		// and output of finished runs.
+		// These are the classes that age: holders of keys, ordinary entries, routine events and failed calls, and the
+		// arguments, results and output of finished runs.
 		for _, c := range [...]class{keyed, plain, routine, output} {
 			// Skip empty classes. But u does not show the entries that just moved from keyed to plain.
 			if u.bytes[c] == 0 && (c != plain || u.bytes[keyed] == 0) {

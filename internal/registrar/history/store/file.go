@@ -331,7 +331,8 @@ func (f *file) release() {
 	})
 }
 
-// used returns how many bytes of the file are in use. FreeAlloc of bbolt would not do: it is zero until the first write.
+// used returns how many bytes of the file are in use. FreeAlloc of bbolt would not do: it is zero until the first
+// write.
 func (f *file) used(t *txn) int64 {
 	stats := f.db.Stats()
 	return t.Size() - int64(stats.FreePageN+stats.PendingPageN)*t.pages.size - t.reserve()

@@ -232,7 +232,7 @@ func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects f
 		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || idtext.EndsWith(e.ID(), q.ID)) },
 		is:    func(e *Entry) bool { return e.Record != nil && selects(e) },
 	}
-	// Ids begin with their time, so q.Until is another upper bound, rounded up to a millisecond. The lower bound of the
+	// Ids begin with their time, so q.Until is another upper bound, rounded up to a millisecond. The lower of the
 	// two applies.
 	if until := FirstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, within.to) {
 		within.to = successor(until)

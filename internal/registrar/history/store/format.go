@@ -151,8 +151,8 @@ type stored struct {
 	HasBody bool   `cbor:"10,keyasint,omitempty"`
 }
 
-// decode returns the entry in a value of the bucket entries, or nil if that is damaged. Unless key is nil, it must be the
-// id of the entry.
+// decode returns the entry in a value of the bucket entries, or nil if that is damaged. Unless key is nil, it must be
+// the id of the entry.
 func decode(key, value []byte) *stored {
 	e := new(stored)
 	if len(value) < headerSize || !unsealWithCRC(value[headerSize:], e) || !e.IsValid() {

@@ -168,8 +168,8 @@ func (s *Store) Stage(entries []*Entry) {
 	}
 }
 
-// SaveLog writes l and further entries in one transaction, after the staged ones. The entries of l replace the end of the log.
-// From then on, the file has the present [Format].
+// SaveLog writes l and further entries in one transaction, after the staged ones. The entries of l replace the end of
+// the log. From then on, the file has the present [Format].
 func (s *Store) SaveLog(ctx context.Context, l Log, further ...*Entry) error {
 	return s.writeLog(ctx, l, further, false)
 }
@@ -209,7 +209,8 @@ func (s *Store) writeLog(ctx context.Context, l Log, further []*Entry, overtakes
 	return refusal
 }
 
-// saveLog writes the state and the entries of l. It first deletes the entries that are applied, and those that l replaces.
+// saveLog writes the state and the entries of l. It first deletes the entries that are applied, and those that l
+// replaces.
 func (t *txn) saveLog(l Log) (err error) {
 	b := t.denseBucket(bucketLog)
 	// Stored entries in [first, end) stay. l.Entries begin at end, and reach to l.Last.

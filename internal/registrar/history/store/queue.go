@@ -11,7 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file reads for the queue and for backups. These reads fail if the file does, because a missing run could run twice.
+// This file reads for the queue and for backups. These reads fail if the file does, because a missing run could run
+// twice.
 
 // Limit returns how many bytes the file may use. While no file is open, it returns the limit that one would have:
 // without a directory, that of a temporary file.

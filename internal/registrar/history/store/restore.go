@@ -20,8 +20,8 @@ func configWithoutEviction(dir string) Config {
 	return Config{Dir: dir, Age: 100 * 365 * 24 * time.Hour, Size: 1 << 50}
 }
 
-// Restore makes a new file in the empty directory dir. r is a backup, or a copy of the file of a stopped store. If it is
-// neither, or is not whole, the error is a [*BadBackupError]. After any error, dir holds nothing of use.
+// Restore makes a new file in the empty directory dir. r is a backup, or a copy of the file of a stopped store. If it
+// is neither, or is not whole, the error is a [*BadBackupError]. After any error, dir holds nothing of use.
 //
 // The new file belongs to no Raft group. When it joins one, the group copies the entries that it lacks. It claims to
 // reach back only to its own start, because it lacks what happened after the backup. Its open runs are marked as
@@ -30,8 +30,8 @@ func Restore(ctx context.Context, r io.Reader, dir string) (b Backup, err error)
 	s := Open(configWithoutEviction(dir))
 	defer func() { err = cmp.Or(err, s.Close()) }()
 	b, err = read(ctx, r, dir, func(e *Entry) error {
-		// An unfinished run may have begun or ended since the backup. So that it cannot run twice, it does not start
-		// until an operator releases it.
+		// An unfinished run may have begun or ended since the backup. So that it cannot run twice, a queued one does
+		// not start until an operator releases it.
 		if e.Record != nil && !e.Record.Run.IsOver() {
 			e = e.Held()
 		}

@@ -204,7 +204,8 @@ func (s *Store) salvage(ctx context.Context, f *file) {
 	}
 }
 
-// retryWrite waits for the staged entries and for apply, which may be nil. It repeats that until it succeeds or ctx is done.
+// retryWrite waits for the staged entries and for apply, which may be nil. It repeats that until it succeeds or ctx is
+// done.
 func (s *Store) retryWrite(ctx context.Context, apply func(*txn) error) {
 	for ctx.Err() == nil && s.writeAndApply(ctx, nil, apply) != nil {
 		_ = sleep.For(ctx, retryPause)

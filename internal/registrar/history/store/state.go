@@ -88,7 +88,7 @@ func (t *txn) loadState(wall time.Time) (s state) {
 		// A start in the future means that the wall clock was ahead then. The oldest entry, if any, is a better
 		// estimate, unless floor is in the future too, because the history cannot reach back before floor.
 		if first := t.firstBorn().UnixMilli(); since > nowMillis && t.meta(metaFloor) <= nowMillis && first > 0 {
-			since = first // The file was made while the clock was ahead.
+			since = first
 		}
 		// Convert from Unix milliseconds to the file's own clock.
 		s.Since = min(moment(since-s.Clock.Offset), s.Clock.Now)

@@ -66,7 +66,7 @@ type Store struct {
 	dropped        uint64 // How many entries were never written.
 }
 
-// A unwrittenEntry is what the queue has of one id.
+// An unwrittenEntry is what the queue has of one id.
 type unwrittenEntry struct {
 	merged *Entry
 	writes int // How many writes have that id.

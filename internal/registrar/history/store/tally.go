@@ -52,8 +52,9 @@ func (t *txn) voidTallies() error {
 	return nil
 }
 
-// addTally adds change, which may be negative, to the stored count of runs with the same batch, label, owner and state.
-// A count that reaches zero is deleted. If the stored count is damaged, all runs are counted again.
+// addTally adds change, which may be negative, to the stored count of runs with the same batch, label, owner, actor,
+// state and repeated run. A count that reaches zero is deleted. If the stored count is damaged, all runs are counted
+// again.
 func (t *txn) addTally(change queue.Tally) error {
 	if change.Runs == 0 {
 		return nil

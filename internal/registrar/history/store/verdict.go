@@ -75,7 +75,8 @@ func (e *Entry) LoseByTime(now time.Time, how string) *Entry {
 // IsVerdict reports whether e is a run that the registrars have called lost, and not its node.
 func (e *Entry) IsVerdict() bool { return e.Verdict == Given || e.Source == Declared }
 
-// VerdictCancel is the reason of the cancel that a node gets for a run with a verdict. The run stays lost if it ends by that.
+// VerdictCancel is the reason of the cancel that a node gets for a run with a verdict. The run stays lost if it ends by
+// that.
 const VerdictCancel = "the registrars have declared it lost"
 
 // lostUnder returns a copy of the canceled run e that keeps its output, but is lost for the reason in verdict, the
