@@ -158,9 +158,9 @@ func lockDir(path string, timeout time.Duration) (io.Closer, error) {
 	return d.File(StateFile).AwaitLock(timeout)
 }
 
-// prune removes the unlocked directories that are old or have no waiting runs, except for the keepRecent latest. Those of
-// other hosts must be old, because a shared file system may lack locks. all must be sorted with the most recently used
-// first.
+// prune removes the unlocked directories that are old or have no waiting runs, except for the keepRecent latest. Those
+// of other hosts must be old, because a shared file system may lack locks. all must be sorted with the most recently
+// used first.
 func prune(all []dir, host string) {
 	for _, d := range all[min(len(all), keepRecent):] {
 		// DefaultAge is how long a history keeps its runs by default.
@@ -180,8 +180,8 @@ func prune(all []dir, host string) {
 	}
 }
 
-// hasWaitingRuns reports whether the history in d may have a run that has not begun. It restores the time of the file, so
-// that this look does not count as a use.
+// hasWaitingRuns reports whether the history in d may have a run that has not begun. It restores the time of the file,
+// so that this look does not count as a use.
 func (d dir) hasWaitingRuns() bool {
 	has := store.DirHasUnbegun(d.path)
 	_ = os.Chtimes(filepath.Join(d.path, store.FileName), d.lastUsed, d.lastUsed) // If this fails, d only stays longer.

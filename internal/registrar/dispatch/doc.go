@@ -1,8 +1,9 @@
 // Package dispatch serves the queue of runs that registrars keep. Package queue has its protocol.
 //
-// A queued run is an entry of the history that no node has yet. One registrar at a time holds a [LeaderTerm] of the [Store], and
-// is the dispatcher. It works in rounds: it takes the requests that have arrived, changes entries, commits them all at
-// once, and only then answers. If anything fails, it drops all that it knows, and the next term reads the store again.
+// A queued run is an entry of the history that no node has yet. One registrar at a time holds a [LeaderTerm] of the
+// [Store], and is the dispatcher. It works in rounds: it takes the requests that have arrived, changes entries, commits
+// them all at once, and only then answers. If anything fails, it drops all that it knows, and the next term reads the
+// store again.
 //
 // Each step of a run raises its version, the field Moves, so the later step wins in every store:
 //
@@ -97,9 +98,9 @@
 // dispatcher.go receives requests and seeks leadership. loop.go has the steps of a round, round.go its transaction, and
 // maintenance.go the periodic work.
 //
-// queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go gives
-// them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them, and hold.go releases
-// them. status.go and why.go describe the queue. Each other subject has a type that owns its state:
+// queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go
+// gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them, and hold.go
+// releases them. status.go and why.go describe the queue. Each other subject has a type that owns its state:
 //
 //	keyTable         keys.go        idempotency keys, and repeats of a start
 //	uniques          unique.go      the open run of each unique text

@@ -60,8 +60,9 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 // addNeeds extends w, an actor's request for runs, to the runs with special requirements. A retry may have to avoid a
 // node, and a run with the option lost-after needs a node that kills it after losing the registrars for that long (a
 // lease). Such runs are queued under the endpoint's name plus a suffix, which nodes do not know. A name goes into
-// w.Endpoints if the actor can do these runs, and into w.Lacks if it cannot. Runs that all actors lack may be failed. A
-// retry avoids a node only for a while, so for that node it goes into neither list, unless a job there waits for it.
+// w.Endpoints if the actor can do these runs, and into w.Lacks if it cannot. The actor is then not offered them for a
+// while. A retry avoids a node only for a while, so for that node it goes into neither list, unless a job there waits
+// for it.
 func (s *queueState) addNeeds(w *queue.Want) {
 	for name := range s.order.Ready(order.Subqueue(w.Subqueue)) {
 		endpoint, needs := order.Split(name)

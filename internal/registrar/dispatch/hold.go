@@ -33,7 +33,8 @@ func (s *queueState) release(of queue.Selection) queue.Answer {
 	return queue.Answer{}
 }
 
-// matches reports whether the runs of k have the batch, the actor and the owner of a selection, as far as these are set.
+// matches reports whether the runs of k have the batch, the actor and the owner of a selection, as far as these are
+// set.
 func matches(of queue.Selection, k *order.Kind) bool {
 	if of.Batch != (identity.UUID{}) && k.Batch != of.Batch {
 		return false

@@ -13,7 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A keyTable makes sure that an idempotency key or an id starts only one run. It has only the keys of the current round.
+// A keyTable makes sure that an idempotency key or an id starts only one run. It has only the keys of the current
+// round.
 type keyTable struct {
 	cfg      *Config
 	round    *round
@@ -138,8 +139,8 @@ func isReservedFor(c *journal.Claim, run identity.UUID) bool {
 	return c.Run == run && !c.Started && !c.Keeps
 }
 
-// excludes reports whether the claim holder rules out the new claim c of the same key. A run may have several claims, but
-// only the one that holds the key may let a node begin it.
+// excludes reports whether the claim holder rules out the new claim c of the same key. A run may have several claims,
+// but only the one that holds the key may let a node begin it.
 func excludes(holder, c *journal.Claim) bool {
 	return holder.Run != c.Run || c.Keeps && holder.Attempt != c.Attempt
 }

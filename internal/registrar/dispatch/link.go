@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A link says that a job in the tree of root has asked for a run outside of that tree, and has got it by its unique text,
-// its idempotency key or its id (Q22).
+// A link says that a job in the tree of root has asked for a run outside of that tree, and has got it by its unique
+// text, its idempotency key or its id (Q22).
 type link struct {
 	root, run identity.UUID
 	owner     string
@@ -32,8 +32,8 @@ func (tt *treeTable) share(asked *journal.Run, found identity.UUID) {
 	}
 }
 
-// shareEarlier records that the start asked has got the run of an earlier start. A repeat is never refused, so this also
-// holds in a tree that takes no new runs.
+// shareEarlier records that the start asked has got the run of an earlier start. A repeat is never refused, so this
+// also holds in a tree that takes no new runs.
 func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
 	tt.setAncestors(asked)
 	tt.share(asked, found)

@@ -75,8 +75,8 @@ func (s *queueState) needsRound() <-chan struct{} {
 // step does one round: it reads what calls need, handles them, assigns runs, commits, and only then answers. An error
 // ends the leader term, because the state in memory is then ahead of the store.
 //
-// Even a round without writes commits, to prove that this registrar still leads. Only samples, which are queries that
-// tolerate a stale answer, need no such proof.
+// A round with calls commits even without writes, to prove that this registrar still leads. Only samples, which are
+// queries that tolerate a stale answer, need no such proof.
 func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	s.round.begin(time.Now())
 	// The detector decides when the runs of silent nodes count as lost.

@@ -20,7 +20,8 @@ const (
 	maxMarkers = 16 << 10
 )
 
-// A cancelMarker is the stored cancel of a tree, a batch or an owner. It keeps the canceled jobs from starting new runs.
+// A cancelMarker is the stored cancel of a tree, a batch or an owner. It keeps the canceled jobs from starting new
+// runs.
 type cancelMarker struct {
 	Cancel journal.KeptCancel `cbor:"1,keyasint"`
 	IsTree bool               `cbor:"2,keyasint,omitempty"`

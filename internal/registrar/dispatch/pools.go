@@ -128,7 +128,8 @@ func (pt *poolTable) adopt(n *store.Note) {
 
 // save stores d, the endpoints and owners that the pools with one actor name accept. It does nothing if d is nameless
 // or unchanged, or if a new name would exceed maxNames. Runs for a name that is not stored are accepted only while it
-// has a live actor. A new name invalidates the cache of live actors, which was filtered by the names known before.
+// has a live actor, unless Config.QueueFor lists it. A new name invalidates the cache of live actors, which was
+// filtered by the names known before.
 func (pt *poolTable) save(d nameData) {
 	old, isKnown := pt.names[d.Name]
 	hasRoom := isKnown || len(pt.names) < maxNames

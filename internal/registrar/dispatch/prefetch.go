@@ -11,7 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Workers are idle while their node waits for a round. So one read also gets the next runs of the subqueues that move fast.
+// Workers are idle while their node waits for a round. So one read also gets the next runs of the subqueues that move
+// fast.
 
 // Limits of reading ahead.
 const (
@@ -20,8 +21,8 @@ const (
 	prefetchLifetime = 250 * time.Millisecond // After this, the next round drops the entries.
 )
 
-// A prefetchCache has the entries of waiting runs that were read before their turn. No node has ever had these runs, so only this
-// term changes them.
+// A prefetchCache has the entries of waiting runs that were read before their turn. No node has ever had these runs, so
+// only this term changes them.
 type prefetchCache struct {
 	since   time.Time
 	entries map[identity.UUID]*store.Entry
@@ -76,8 +77,9 @@ func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[iden
 	return nil
 }
 
-// isCacheable reports whether only the dispatcher can change the run e, so that a copy stays valid. A node that has had the
-// run may report to the store directly. That is ruled out only for the first version of a run that no backup has restored.
+// isCacheable reports whether only the dispatcher can change the run e, so that a copy stays valid. A node that has had
+// the run may report to the store directly. That is ruled out only for the first version of a run that no backup has
+// restored.
 func isCacheable(e *store.Entry) bool {
 	return e.IsWaiting() && e.Record.Run.Moves == 0 && !e.Restored
 }

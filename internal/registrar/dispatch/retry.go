@@ -113,8 +113,8 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 }
 
 // prepareAttempt sets the retries, the timeout and the lease of the run e, which goes to the actor that asked for work
-// with want. The lease is how long the run may go on without contact to a registrar. They are decided only now, because
-// the function on that node provides the defaults. given is the copy of the request that the node gets.
+// with want. The lease is how long the run may go on without contact to a registrar. All three are decided only now,
+// because the function on that node provides the defaults. given is the copy of the request that the node gets.
 //
 // The function's timeout applies unless the client set one. A run that is to be retried after the loss of its node
 // needs a lease, because a lost attempt is retried only if its work is known to be dead. If a retry is left,

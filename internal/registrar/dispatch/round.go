@@ -24,8 +24,8 @@ const (
 )
 
 // A round is the transaction in which the dispatcher handles a batch of requests. It reads entries once, collects all
-// writes for one commit, and holds back the notices for nodes until that has succeeded. Reads see the round's own writes.
-// A leader term reuses one value for all of its rounds.
+// writes for one commit, and holds back the notices for nodes until that has succeeded. Reads see the round's own
+// writes. A leader term reuses one value for all of its rounds.
 type round struct {
 	term       LeaderTerm
 	ahead      prefetchCache // It outlasts the round.

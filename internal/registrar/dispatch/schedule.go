@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// trustClockAfter is how long the clock must be before the start of a schedule until that follows it. So a clock that is
-// briefly far behind queues no runs.
+// trustClockAfter is how long the clock must be before the start of a schedule until that follows it. So a clock that
+// is briefly far behind queues no runs.
 const trustClockAfter = time.Minute
 
 // A scheduleTable has the stored schedules, and what nodes have declared in this term. At each tick, it queues a run
@@ -61,7 +61,8 @@ type scheduleData struct {
 	LastRun  identity.UUID `cbor:"35,keyasint,omitzero"`
 	LastAt   time.Time     `cbor:"36,keyasint,omitzero"`
 	Skipped  int           `cbor:"37,keyasint,omitempty"`
-	// DaysAccepted is false for an expression that release 0.5.0 has stored, until somebody changes it or resumes the schedule.
+	// DaysAccepted is false for an expression that release 0.5.0 has stored, until somebody changes it or resumes the
+	// schedule.
 	DaysAccepted bool `cbor:"38,keyasint,omitempty"`
 }
 
@@ -117,7 +118,7 @@ func (c *schedule) readExpression(d *scheduleData, logger *slog.Logger) {
 }
 
 // reason returns the status text of c: why it is paused, or else why it cannot queue runs, followed by any warning
-// about its cron expression. A pause must not hide the warning, because resuming clears both.
+// about its cron expression. A pause must not hide the warning, because resuming may clear both.
 func (c *schedule) reason() string {
 	obstacle := cmp.Or(c.Paused, c.problem)
 	if obstacle != "" && c.warning != "" {

@@ -283,8 +283,8 @@ func orderOf(e *store.Entry) *order.Run {
 		o.AtOnce = w.AtOnce
 		// A run that an operator released is exempt from the limit on waiting time.
 		o.Lasts = w.Released
-		// The run may need a node that stops work when cut off from the registrars (Lease), or that supports options
-		// such as retries (Plan). Avoid names a node that must not get it.
+		// The run may need a node that stops work when cut off from the registrars (Lease). Plan says that it has
+		// options such as retries. Avoid names a node that must not get it.
 		o.Needs = order.Needs{Lease: w.Limits.NeedsLease(), Plan: w.Plan != nil, Avoid: w.Avoid}
 		// Later means not due, as during a delay or an unfinished dependency.
 		o.Later = isLater(e)

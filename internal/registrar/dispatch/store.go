@@ -15,13 +15,15 @@ type Store interface {
 	Lead(ctx context.Context) (LeaderTerm, error)
 }
 
-// A LeaderTerm is the time for which one registrar changes the queue. Its reads have all that earlier terms have committed,
-// and nothing of an earlier term is decided later. One goroutine calls its methods. After any error, the term is over.
+// A LeaderTerm is the time for which one registrar changes the queue. Its reads have all that earlier terms have
+// committed, and nothing of an earlier term is decided later. One goroutine calls its methods. After any error, the
+// term is over.
 type LeaderTerm interface {
 	// Open calls yield for each run that is not over, without its body, and for each note that is not released. A
 	// note of the kind [store.NotePart] comes without its data.
 	Open(ctx context.Context, yield func(*store.Entry)) error
-	// Get returns the entry for each id, or nil if there is none. The record of a run has its body only if whole is set.
+	// Get returns the entry for each id, or nil if there is none. The record of a run has its body only if whole is
+	// set.
 	Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error)
 	// Holders returns a claim for each key, or nil if the key is free. It prefers one whose run has started. The record
 	// of a run with that key counts as such a claim.

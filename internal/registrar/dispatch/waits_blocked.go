@@ -2,7 +2,8 @@ package dispatch
 
 import "github.com/tandem-actors/tandem/identity"
 
-// A blockedSearch is a breadth-first search for the runs, batches and trees of an owner that cannot end before certain runs.
+// A blockedSearch is a breadth-first search for the runs, batches and trees of an owner that cannot end before certain
+// runs.
 type blockedSearch struct {
 	waits   *waitTable
 	owner   string

@@ -9,11 +9,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// jobWaitsFor is how long a job counts as waiting after it has asked for an open tree. Clients ask at least once a second.
+// jobWaitsFor is how long a job counts as waiting after it has asked for an open tree. Clients ask at least once a
+// second.
 const jobWaitsFor = 5 * time.Second
 
-// jobWaits has the running jobs that wait for each tree, and when they last asked. Shared runs can close a cycle through
-// these jobs (Q22). It is not stored, because the jobs also ask the next dispatcher.
+// jobWaits has the running jobs that wait for each tree, and when they last asked. Shared runs can close a cycle
+// through these jobs (Q22). It is not stored, because the jobs also ask the next dispatcher.
 type jobWaits map[target]map[journal.Lineage]time.Time
 
 // expire forgets the jobs that did not poll a tree for jobWaitsFor, and so no longer wait for it. Trees without waiting

@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file says why a run waits (Q21). Its entry shows some causes, so any registrar knows these. The dispatcher has the
-// others in its memory.
+// This file says why a run waits (Q21). Its entry shows some causes, so any registrar knows these. The dispatcher has
+// the others in its memory.
 
 // busyAfter is how long actors must have left offered runs waiting before they count as busy. A free one asks sooner.
 const busyAfter = offerEvery

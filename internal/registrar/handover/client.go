@@ -103,8 +103,9 @@ func (c *Client) Send(ctx context.Context) error {
 }
 
 // Fetch downloads the files of the previous registrar from whichever server holds them. A directory that already has
-// files is left alone. The error matches [ErrNoAnswer] if the server cannot be reached or vanishes during the transfer,
-// and the caller may then start without the files. After any other error, a server still has them.
+// files is left alone. The error matches [ErrNoAnswer] if a server cannot be reached and no transfer began, or if a
+// transfer broke off and the remaining servers all answer that they have no files. The caller may then start without
+// the files. After any other error, a server may still have them.
 func (c *Client) Fetch(ctx context.Context) error {
 	// The directory counts as empty until its last file is complete.
 	if !c.isEmpty() {

@@ -16,6 +16,7 @@
 //
 // # Inside
 //
-// login.go labels the clients of the broker. rights.go says what a machine may ask, and guard.go enforces that. record.go
-// merges what is known about a machine, without I/O, and tracker.go stores it. list.go and remove.go answer operators.
+// login.go labels the clients of the broker. rights.go says what a machine may ask, and guard.go enforces that.
+// record.go merges what is known about a machine, without I/O, and tracker.go stores it. list.go and remove.go answer
+// operators.
 package machines

@@ -33,9 +33,9 @@ type Handler = func(subject, reply string, data []byte)
 
 // A Guard keeps machines from asking what they may not (M1).
 //
-// NATS does not say who has sent a message. But an answer goes to an inbox, and the broker lets only the node whose uuid
-// is in that inbox read it. So the guard asks whose inbox that is. A machine that names the inbox of another node learns
-// nothing, but its request is carried out.
+// NATS does not say who has sent a message. But an answer goes to an inbox, and the broker lets only the node whose
+// uuid is in that inbox read it. So the guard asks whose inbox that is. A machine that names the inbox of another node
+// learns nothing, but its request is carried out.
 type Guard struct {
 	bus      journal.Bus
 	broker   Broker

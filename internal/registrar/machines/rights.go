@@ -13,11 +13,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file says what a machine may ask registrars (M1). It gets the ids of its own work with that work, and cannot guess
-// others.
+// This file says what a machine may ask registrars (M1). It gets the ids of its own work with that work, and cannot
+// guess others.
 //
-// Each rule copies the fields that a machine may set, and refuses a question that differs from the copy. So a new field is
-// refused until it is listed here. Keys that this release does not know are harmless, because its handlers drop them, too.
+// Each rule copies the fields that a machine may set, and refuses a question that differs from the copy. So a new field
+// is refused until it is listed here. Keys that this release does not know are harmless, because its handlers drop
+// them, too.
 
 // whyRefused is what a program hears that uses the key of its machine for more.
 const whyRefused = "the key of a machine does not allow this, but only questions about work by its whole id; use a token from: tandem token login"

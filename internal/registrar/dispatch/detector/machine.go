@@ -2,8 +2,8 @@
 // pure: it has no goroutine, clock, lock or I/O.
 //
 // A [Machine] belongs to one term of a dispatcher. It only measures durations, and compares no clocks. Its driver calls
-// [Machine.Advance] after it has learned a fact, and before it passes that on. It confirms a renewal and declares a loss
-// only by a commit of that term.
+// [Machine.Advance] after it has learned a fact, and before it passes that on. It confirms a renewal and declares a
+// loss only by a commit of that term.
 //
 // # Rules
 //

@@ -27,7 +27,7 @@ type batch struct {
 	lanes   map[*lane]bool
 	working int
 	exempt  int  // How many of these do not count for the limit.
-	hadRoom bool // It had room when its lanes were last reviewed.
+	hadRoom bool // It had room when its lanes were last reindexed.
 }
 
 // limit returns how many runs of b may run at once, or zero for no limit. An explicit setting overrides the limit that

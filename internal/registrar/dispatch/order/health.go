@@ -10,8 +10,8 @@ import (
 )
 
 // A row of failures may come from the node or from the inputs. A node is suspected if that row would hardly happen at
-// the rate of failures of another node. It then gets only trials of that owner's runs. Trials come from other positions in
-// the subqueue, so a healthy node soon gets a good input, which ends the suspicion.
+// the rate of failures of another node. It then gets only trials of that owner's runs. Trials come from other positions
+// in the subqueue, so a healthy node soon gets a good input, which ends the suspicion.
 const (
 	minFailures = 3
 	unlikely    = 0.002
@@ -50,7 +50,7 @@ type nodeHealth struct {
 type record struct {
 	streak
 	node         *nodeHealth
-	failureRate  float64 // Of failures.
+	failureRate  float64 // A moving average.
 	hasSucceeded bool
 	longestRun   time.Duration // The longest that a run was seen to work since the last failure.
 	used         time.Time

@@ -1,8 +1,8 @@
 // Package order decides which queued run begins next. It is pure: it has no goroutine, clock, lock or I/O.
 //
 // A [Machine] knows all runs that wait or work. Runs that differ only in their ids share a lane, so a waiting run costs
-// little more than its id. Each endpoint of a subqueue has a heap of the lanes whose first run could begin now. So no step
-// depends on how many runs wait.
+// little more than its id. Each endpoint of a subqueue has a heap of the lanes whose first run could begin now. So no
+// step depends on how many runs wait.
 //
 // A [Health] decides how many runs a node gets whose runs keep failing. [Alarms] has the times for which runs wait.
 //

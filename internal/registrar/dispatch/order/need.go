@@ -20,8 +20,8 @@ const (
 // a node can be given only the runs whose requirements it meets. Registrars send these keys to each other, so the
 // format must not change.
 //
-// A node may have to stop runs when it loses contact (Lease), support scheduling options such as retries (Plan), or not
-// have a certain name (Avoid).
+// A node may have to stop runs when it loses contact (Lease), or not have a certain name (Avoid). Plan marks runs with
+// scheduling options such as retries, and rules out no node.
 func (k *Kind) Wanted() string {
 	name := k.Endpoint
 	if k.Needs.Lease {
@@ -37,8 +37,8 @@ func (k *Kind) Wanted() string {
 }
 
 // Split parses a key made by [Kind.Wanted]. The key is an endpoint with up to three suffixes, in this order: the node
-// must stop runs when it loses contact (Lease), must support scheduling options such as retries (Plan), and must not
-// have a certain name (Avoid).
+// must stop runs when it loses contact (Lease), the runs have scheduling options such as retries (Plan), and the node
+// must not have a certain name (Avoid).
 func Split(name string) (endpoint string, n Needs) {
 	name, n.Avoid, _ = strings.Cut(name, avoidPart)
 	name, n.Plan = strings.CutSuffix(name, planPart)

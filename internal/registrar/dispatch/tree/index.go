@@ -12,7 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Root is a run or a job, as the ancestor of the runs of one owner. Clients name it, so it gives no power over others.
+// A Root is a run or a job, as the ancestor of the runs of one owner. Clients name it, so it gives no power over
+// others.
 type Root struct {
 	ID    identity.UUID
 	Owner string
