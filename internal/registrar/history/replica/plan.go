@@ -136,7 +136,8 @@ func (v *view) isCopy() bool {
 	// id.
 	return own.Member != 0 && slices.ContainsFunc(v.others, func(h hello) bool {
 		isTwin := h.Log.Member == own.Member && bytes.Compare(h.ID[:], v.self.ID[:]) < 0
-		return isTwin || own.IsAlone() && h.Log.Group == own.Group && h.leads() && h.Leader != own.Member
+		leadsOwnGroup := h.Log.Group == own.Group && h.leads() && h.Leader != own.Member
+		return isTwin || own.IsAlone() && leadsOwnGroup
 	})
 }
 
