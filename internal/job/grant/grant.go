@@ -59,10 +59,10 @@ type Grant struct {
 	token string
 
 	// The table's mu guards what follows. Most jobs call nothing, so these are made on first use.
-	life   context.Context // Done when the job has ended.
-	end    context.CancelCauseFunc
-	runs   map[identity.UUID]bool // True for those that it has polled.
-	shared map[identity.UUID]bool // Those of runs that others have started.
+	life            context.Context // Done when the job has ended.
+	end             context.CancelCauseFunc
+	runs            map[identity.UUID]bool // True for those that it has polled.
+	startedByOthers map[identity.UUID]bool // Those of runs that others have started.
 }
 
 // Life returns a context that is done when the job has ended. Its cause is then a [*cluster.Canceled] that says so.
@@ -104,7 +104,7 @@ func (g *Grant) AddShared(id identity.UUID) {
 	defer g.table.mu.Unlock()
 	if _, ok := g.runs[id]; !ok {
 		g.add(id)
-		g.shared[id] = true
+		g.startedByOthers[id] = true
 	}
 }
 
@@ -113,7 +113,7 @@ func (g *Grant) AddShared(id identity.UUID) {
 func (g *Grant) add(id identity.UUID) {
 	if g.runs == nil {
 		g.runs = make(map[identity.UUID]bool)
-		g.shared = make(map[identity.UUID]bool)
+		g.startedByOthers = make(map[identity.UUID]bool)
 	}
 	g.runs[id] = false
 }
@@ -122,7 +122,7 @@ func (g *Grant) add(id identity.UUID) {
 func (g *Grant) IsShared(id identity.UUID) bool {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
-	return g.shared[id]
+	return g.startedByOthers[id]
 }
 
 // NotePoll records that the job asked for the state of the run id, and reports whether it did so before. Repeated polls

@@ -50,9 +50,9 @@ func (t *Table) watch() {
 		// sleeps until a wait changes.
 		var again <-chan time.Time
 		switch {
-		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun && began.Sub(w.since) >= minPause }):
+		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.workHasBegun && began.Sub(w.since) >= minPause }):
 			again = time.After(d.scan(waits))
-		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.hasBegun }):
+		case slices.ContainsFunc(waits, func(w Wait) bool { return !w.workHasBegun }):
 			chans.Signal(t.changed)
 		}
 		// A slow scan is followed by a longer pause, to limit the cost of scanning.
@@ -101,7 +101,7 @@ func describe(waits []Wait) (all []*poolView) {
 			jobs[j] = &jobView{Job: j.Job}
 			pools[j.Pool].Jobs = append(pools[j.Pool].Jobs, jobs[j])
 		}
-		jobs[j].Waits = append(jobs[j].Waits, &waitView{Work: w.work, At: w.at, HasBegun: w.hasBegun})
+		jobs[j].Waits = append(jobs[j].Waits, &waitView{Work: w.work, At: w.at, HasBegun: w.workHasBegun})
 	}
 	return all
 }

@@ -39,12 +39,12 @@ type Wait struct {
 	changed chan struct{} // Signals that what Await looks at has changed.
 
 	// The table's mu guards what follows.
-	at         site
-	hasBegun   bool
-	isScanned  bool               // Other nodes were searched for a lender.
-	loan       *Loan              // nil while no lender is known.
-	cancelLoan context.CancelFunc // Gives up that loan; nil unless it is being asked for.
-	holder     identity.ActorID   // The actor that has held a worker for the work, or zero.
+	at           site
+	workHasBegun bool
+	isScanned    bool               // Other nodes were searched for a lender.
+	loan         *Loan              // nil while no lender is known.
+	cancelLoan   context.CancelFunc // Gives up that loan; nil unless it is being asked for.
+	holder       identity.ActorID   // The actor that has held a worker for the work, or zero.
 }
 
 // Wait records that the job waits for work, until the result is closed. Meanwhile the work may get a loan: an extra
@@ -57,7 +57,7 @@ func (j *Waiter) Wait(work Work, c Client) *Wait {
 	w := &Wait{waiter: j, work: work, client: c, since: time.Now(), changed: make(chan struct{}, 1)}
 	// The work is a direct call if IsQueued is nil, and otherwise a run, which may go through the queue. QueuedBy names
 	// the owner of a run that is still queued. A run without it has left the queue, and so needs no extra worker.
-	w.hasBegun = c.IsQueued != nil && work.QueuedBy == ""
+	w.workHasBegun = c.IsQueued != nil && work.QueuedBy == ""
 	w.change(func() {
 		t.byWork[work.ID] = append(t.byWork[work.ID], w)
 		// If a waiting job on this node runs in the pool that the work needs, that pool is asked at once. The deadlock
@@ -91,14 +91,14 @@ func (t *Table) nearbyLoan(w *Wait) *Loan {
 func (w *Wait) SentTo(actor identity.ActorID) { w.change(func() { w.at = siteOf(actor) }) }
 
 // Begun records that the work has a worker.
-func (w *Wait) Begun() { w.change(func() { w.hasBegun = true }) }
+func (w *Wait) Begun() { w.change(func() { w.workHasBegun = true }) }
 
 // HasBegun reports whether the work is known to have got a worker.
 func (w *Wait) HasBegun() bool {
 	t := w.waiter.Table
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return w.hasBegun
+	return w.workHasBegun
 }
 
 // Close removes w from its table, and wakes the deadlock detector. It may be called twice.
@@ -106,7 +106,7 @@ func (w *Wait) Close() {
 	w.change(func() {
 		t, id := w.waiter.Table, w.work.ID
 		// Work that counts as begun needs no worker, so this cancels a pending request to borrow one.
-		w.hasBegun = true
+		w.workHasBegun = true
 		t.byWork[id] = slices.DeleteFunc(t.byWork[id], func(other *Wait) bool { return other == w })
 		if len(t.byWork[id]) == 0 {
 			delete(t.byWork, id)
@@ -123,7 +123,7 @@ func (w *Wait) Await(ctx context.Context, anywhere bool) identity.ActorID {
 		t.mu.Lock()
 		holder := w.holder
 		isAskingLender := w.cancelLoan != nil
-		awaitsSearch := anywhere && !w.isScanned && !w.hasBegun
+		awaitsSearch := anywhere && !w.isScanned && !w.workHasBegun
 		t.mu.Unlock()
 		mayGetLoan := isAskingLender || awaitsSearch
 		if !holder.IsZero() || !mayGetLoan {
@@ -170,7 +170,7 @@ func (w *Wait) change(edit func()) {
 // would not help. The table's mu is held.
 func (w *Wait) needsLoan() bool {
 	// An entity is an actor that keeps the state of one key in one process, so it cannot have an extra worker.
-	if w.loan == nil || w.hasBegun || lease.IsEntity(w.work.Actor) {
+	if w.loan == nil || w.workHasBegun || lease.IsEntity(w.work.Actor) {
 		return false
 	}
 	// w.at is zero while the work is not at any pool.

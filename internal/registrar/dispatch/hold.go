@@ -50,7 +50,7 @@ func matches(of queue.Selection, k *order.Kind) bool {
 // approval, or was taken out of the dispatch order by a cancel.
 func (s *queueState) releaseOne(e *store.Entry) bool {
 	// If a node reported the run since the backup, it must be tracked rather than queued again.
-	s.dropHeld(e)
+	s.endHoldIfStarted(e)
 	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) {
 		return false
 	}
@@ -65,9 +65,9 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 	return true
 }
 
-// checkHeld rereads the next page of the queued runs from a backup, and starts over after the last page. These wait for
-// an operator's approval, because they may have run already. A node may have reported to the store that such a run
-// started or finished after the backup, which ends the wait.
+// checkHeld rereads the next page of the runs on hold, and starts over after the last page. These runs were restored
+// from a backup, and wait for an operator's approval because they may have run already. A node may have reported to the
+// store that such a run started or finished after the backup, which ends the wait.
 func (s *queueState) checkHeld(ctx context.Context) error {
 	if len(s.maintenance.held) == 0 {
 		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.Held })
@@ -78,17 +78,17 @@ func (s *queueState) checkHeld(ctx context.Context) error {
 		return nil
 	}
 	// Only the states matter, so the argument false omits the bodies of the records.
-	entries, err := s.round.term.Get(ctx, ids, false)
+	entries, err := s.round.store.Get(ctx, ids, false)
 	for _, e := range entries {
-		s.dropHeld(e)
+		s.endHoldIfStarted(e)
 	}
 	return err
 }
 
-// dropHeld stops treating e as a run that waits for an operator's approval, if the store shows that it no longer waits.
-// Queued runs from a backup need that approval because they may have run already, but a later report from a node
-// removes the doubt. e may be nil.
-func (s *queueState) dropHeld(e *store.Entry) {
+// endHoldIfStarted ends the hold of e if the store shows that the run no longer waits. Queued runs from a backup wait
+// for an operator's approval because they may have run already, but a later report from a node settles that. e may be
+// nil.
+func (s *queueState) endHoldIfStarted(e *store.Entry) {
 	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
 		// Track the run in its reported state.
 		s.adopt(e)

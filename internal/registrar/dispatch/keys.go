@@ -62,7 +62,7 @@ func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 		if _, isRead := kt.admitsKey[owner]; isRead {
 			continue
 		}
-		err := kt.round.term.AdmitsKey(ctx, owner)
+		err := kt.round.store.AdmitsKey(ctx, owner)
 		if err != nil && !errors.Is(err, store.ErrNoRoomForKey) {
 			return err
 		}
@@ -71,7 +71,7 @@ func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	holders, err := kt.round.term.Holders(ctx, keys)
+	holders, err := kt.round.store.Holders(ctx, keys)
 	if err != nil {
 		return err
 	}

@@ -77,7 +77,7 @@ func TestLink_Q22ThatCannotBeStoredLeavesTheStartUnanswered(t *testing.T) {
 	inWorld(t, func(w *world) {
 		root := w.add()
 		w.add(withText("u"))
-		w.queueState.round.term = termWithoutPage{w.queueState.round.term, store.LinksID(root, "alice", 0)}
+		w.queueState.round.store = termWithoutPage{w.queueState.round.store, store.LinksID(root, "alice", 0)}
 		if got := w.ask(start(under(root), withText("u"))); got != nil {
 			w.Errorf("the start gets %+v", got)
 		}

@@ -38,7 +38,7 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 			if len(in.calls) > 0 {
 				calls = in.gather(<-in.calls)
 			}
-		case <-s.round.term.Done():
+		case <-s.round.store.Done():
 			return errTermOver
 		case <-ctx.Done():
 			return context.Cause(ctx)

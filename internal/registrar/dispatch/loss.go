@@ -68,7 +68,7 @@ func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
 	// Read for all nodes together, because one query per node would be too slow in a database. The argument false omits
 	// the bodies of the records.
 	for ids := range slices.Chunk(named, queue.MaxRenewed) {
-		stored, err := lm.round.term.Get(ctx, ids, false)
+		stored, err := lm.round.store.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}

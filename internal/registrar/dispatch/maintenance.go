@@ -56,7 +56,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 	// size of each read.
 	for ids := range slices.Chunk(s.assigned.ids(), 4*roundRuns) {
 		// Only the states matter, so the argument false omits the bodies of the records.
-		entries, err := s.round.term.Get(ctx, ids, false)
+		entries, err := s.round.store.Get(ctx, ids, false)
 		if err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ const (
 // writes for one commit, and holds back the notices for nodes until that has succeeded. Reads see the round's own
 // writes. A leader term reuses one value for all of its rounds.
 type round struct {
-	term       LeaderTerm
+	store      LeaderTerm
 	ahead      prefetchCache // It outlasts the round.
 	senderTime time.Time     // When the latest request was sent, by the clock of its sender.
 
@@ -67,7 +67,7 @@ func (rd *round) read(ctx context.Context, ids []identity.UUID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	found, err := rd.term.Get(ctx, ids, true /* with bodies */)
+	found, err := rd.store.Get(ctx, ids, true /* with bodies */)
 	for i, e := range found {
 		rd.entries[ids[i]] = e
 	}
@@ -98,7 +98,7 @@ func (rd *round) commit(ctx context.Context, hasAnswers bool) error {
 	if !hasAnswers && len(rd.writes) == 0 {
 		return nil
 	}
-	return rd.term.Commit(ctx, slices.Collect(maps.Values(rd.writes)))
+	return rd.store.Commit(ctx, slices.Collect(maps.Values(rd.writes)))
 }
 
 // noticeFor returns the message that is sent to node after this round commits, for the caller to add to. It creates the

@@ -240,7 +240,7 @@ func (st *scheduleTable) lastRuns(ctx context.Context, of ...*schedule) ([]*stor
 	for i, c := range of {
 		ids[i] = c.LastRun
 	}
-	entries, err := st.round.term.Get(ctx, ids, false /* no bodies */)
+	entries, err := st.round.store.Get(ctx, ids, false /* no bodies */)
 	for i, e := range entries {
 		entries[i] = cmp.Or(st.round.runAt(ids[i]), e, new(store.Entry))
 	}

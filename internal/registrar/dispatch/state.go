@@ -57,7 +57,7 @@ type queueState struct {
 func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	now := time.Now()
 	s := &queueState{
-		cfg: cfg, round: &round{term: term, now: now},
+		cfg: cfg, round: &round{store: term, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
@@ -110,7 +110,7 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 			used = append(used, w.Parts...)
 		}
 	}
-	err := s.round.term.Open(ctx, func(e *store.Entry) {
+	err := s.round.store.Open(ctx, func(e *store.Entry) {
 		yield(e)
 		use(e.Waiting)
 	})

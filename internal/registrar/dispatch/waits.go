@@ -256,7 +256,7 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 	if len(targets) == 0 {
 		return nil
 	}
-	entries, err := wt.round.term.Get(ctx, ids, false /* no bodies */)
+	entries, err := wt.round.store.Get(ctx, ids, false /* no bodies */)
 	if err != nil {
 		return err
 	}
