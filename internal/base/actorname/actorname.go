@@ -65,7 +65,7 @@ var inText = lazy.Regexp(`\bentity:[\w.~%-]+:[\w.~%-]*|\bkind:[^\s@]+@`)
 // InText applies [Shown] to the names in a message. It is not for commands in hints, whose names need quotes afterwards.
 func InText(text string) string { return ReplaceAll(text, Shown) }
 
-// ReplaceAll is [InText] with another function than Shown.
+// ReplaceAll applies show to the names in a message.
 func ReplaceAll(text string, show func(name string) string) string {
 	if !strings.Contains(text, entityPrefix) && !strings.Contains(text, hostPrefix) {
 		return text

@@ -15,7 +15,7 @@ const Day = 24 * time.Hour
 // withDays matches a sign, a number of days, and the smaller units.
 var withDays = lazy.Regexp(`^([-+]?)([0-9.]+)d([0-9.].*[a-z])?$`)
 
-// Parse is [time.ParseDuration] with the unit d, which must come first: 2d, 1.5d or 1d12h.
+// Parse parses a duration with the units of [time.ParseDuration] and d, which must come first: 2d, 1.5d or 1d12h.
 func Parse(text string) (time.Duration, error) {
 	parts := withDays().FindStringSubmatch(text)
 	if parts == nil {

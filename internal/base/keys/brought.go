@@ -42,7 +42,7 @@ func OpenBrought(certPath, keyPath string) (*Brought, error) {
 	return &Brought{f}, nil
 }
 
-// readCertificate is readText for a file that all may read, whatever its name.
+// readCertificate returns the normalized text of a file that all may read, whatever its name.
 func readCertificate(path string, limit int64) (string, error) {
 	data, err := os.ReadFile(path)
 	switch {
@@ -77,8 +77,8 @@ func checkDates(path string, cert *x509.Certificate) error {
 	return nil
 }
 
-// Web is [TLS.Server] for HTTP. A client gets the certificate of b if that has the host which it has dialed, unless it asks
-// for the other one with [Pin.Protocols].
+// Web returns the TLS configuration for HTTP servers, or nil if this process has no certificate. A client gets the
+// certificate of b if that has the host which it has dialed, unless it asks for the other one with [Pin.Protocols].
 func (t *TLS) Web(b *Brought) *tls.Config {
 	c := t.Server()
 	if c == nil || b == nil {

@@ -101,8 +101,8 @@ func (f *file[T]) refresh() error {
 	return nil
 }
 
-// stat is like os.Stat, but fails if the file is larger than limit or accessible to all users of this host.
-// Certificates are not secret, so they only must not be writable by all users.
+// stat describes a file, and fails if it is larger than limit or accessible to all users of this host. Certificates are
+// not secret, so they only must not be writable by all users.
 func stat(path string, limit int64) (fs.FileInfo, error) {
 	strangers, do := fs.FileMode(0o007), "read"
 	if filepath.Ext(path) == ".crt" {
@@ -154,7 +154,7 @@ func read(path string, limit int64) ([]byte, error) {
 	return data.Bytes(), nil
 }
 
-// readText is like read, but normalizes the encoding and line breaks with decodeText.
+// readText reads a file that passes stat, and normalizes its encoding and line breaks with decodeText.
 func readText(path string, limit int64) (string, error) {
 	data, err := read(path, limit)
 	return decodeText(data), err

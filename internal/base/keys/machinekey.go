@@ -26,7 +26,7 @@ func ParseMachineKey(text string) (MachineKey, error) {
 // Text returns a keyring that has only k. It is a secret.
 func (k MachineKey) Text() string { return string(formatKeyring([][]byte{k.key})) }
 
-// Derive is [Keyring.Derive] for k.
+// Derive derives a key of 32 bytes for purpose p from k.
 func (k MachineKey) Derive(p Purpose) []byte { return derive(k.key, p) }
 
 // HasMade reports whether p was made with k, which shows that its client has that key.

@@ -42,7 +42,8 @@ type AddedToken struct {
 	NeedsUpgrade string
 }
 
-// Add is [AddToken] for t. It leaves the file as it is if servers would not accept the result.
+// Add makes the token that t describes, and adds its hash to the tokens in dir. It leaves the file as it is if servers
+// would not accept the result.
 func (t NewToken) Add(dir string) (added AddedToken, err error) {
 	token, err := NewSecret(t.Owner)
 	if err != nil {

@@ -54,10 +54,11 @@ func (p Pin) protocol() string { return "tandem-ca/" + string(p) }
 // and not for a [Brought] one.
 func (p Pin) Protocols() []string { return []string{"http/1.1", p.protocol()} }
 
-// ProtocolsFor is [Pin.Protocols] for the first authority in a PEM text. Without one, it returns nil.
+// ProtocolsFor returns the protocols (ALPN) that ask for a certificate from the first authority in a PEM text. Without
+// one, it returns nil.
 func ProtocolsFor(text string) []string { return protocolsOf(parseAuthorities([]byte(text))) }
 
-// Protocols is [ProtocolsFor] for ca.crt.
+// Protocols returns the protocols (ALPN) that ask for a certificate from the first authority in ca.crt.
 func (t *TLS) Protocols() []string {
 	if t.roots == nil {
 		return nil

@@ -85,8 +85,8 @@ func (s *Sessions) isClosed(mark []byte) bool {
 	return ok
 }
 
-// Check is like [TokenSet.Check] for the token that a session was opened with. An expired or closed session is
-// treated as unknown.
+// Check returns the owner of the token that a session was opened with, and whether it has the scope need. An expired or
+// closed session is treated as unknown.
 func (s *Sessions) Check(text string, need Scope) (owner string, allowed bool) {
 	found, ok := s.find(text)
 	if !ok {

@@ -182,7 +182,7 @@ func (t tokenTable) grantsOf(c credential) []grant {
 	return t.grants[c.hash]
 }
 
-// check is Check for the token of c.
+// check returns the owner of the token of c, and whether it has the scope need.
 func (t tokenTable) check(c credential, need Scope) (owner string, allowed bool) {
 	for _, g := range t.grantsOf(c) {
 		if g.hasExpired(time.Now()) {

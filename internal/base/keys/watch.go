@@ -41,7 +41,7 @@ func (t *TokenSet) Watch(token string) *Watch {
 	return t.watch(openSession{credential: credentialOf(token)})
 }
 
-// Watch is like [TokenSet.Watch] for a session, which also ends with its time and when it is closed.
+// Watch begins to watch a session, which ends with its token, when it expires, or when it is closed.
 func (s *Sessions) Watch(text string) *Watch {
 	found, _ := s.find(text) // The watch of an unknown session has ended.
 	w := s.tokens.watch(found)

@@ -63,19 +63,19 @@ func Slack(ctx context.Context) time.Duration {
 	return slack()
 }
 
-// WithTimeout is [context.WithTimeout] for requests on a bus. The timeout stands still while a large request
-// or answer makes progress, and is longer while the connection lags. So the context has no deadline of its own.
+// WithTimeout returns a context for requests on a bus that times out after d. The timeout stands still while a large
+// request or answer makes progress, and is longer while the connection lags. So the context has no deadline of its own.
 func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return WithTimeoutCause(ctx, d, context.DeadlineExceeded)
 }
 
-// WithTimeoutCause is [WithTimeout] with the cause for a timeout.
+// WithTimeoutCause returns a context that times out with cause after d, counted as by [WithTimeout].
 func WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	return start(ctx, &timeout{length: d, cause: cause})
 }
 
-// WithSlack is [WithTimeout] for a caller that has its own signs of a slow link. The longer of slack and that of [Allow]
-// applies.
+// WithSlack returns a context that times out after d (see [WithTimeout]), for a caller with its own signs of a slow
+// link. The longer of slack and that of [Allow] applies.
 func WithSlack(ctx context.Context, d time.Duration, slack func() time.Duration) (context.Context, context.CancelFunc) {
 	return start(ctx, &timeout{length: d, cause: context.DeadlineExceeded, slack: slack})
 }

@@ -110,7 +110,7 @@ func (c *Client) Try(ctx context.Context, name string, lost func(error)) (*Hold,
 	return c.try(ctx, name, false, lost)
 }
 
-// Take is like [Client.Try], but waits until the name is granted or ctx is done. It passes each refusal to refused,
+// Take claims name (see [Client.Try]), and waits until it is granted or ctx is done. It passes each refusal to refused,
 // and gives up if that returns an error.
 func (c *Client) Take(ctx context.Context, name string, lost func(error), refused func(*RefusalError) error) (*Hold, error) {
 	free := make(chan struct{}, 1)

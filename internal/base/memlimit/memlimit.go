@@ -26,7 +26,8 @@ func Apply() {
 // none stands for "no limit". Version 1 of control groups reports an even larger number in that case.
 const none = 1 << 62
 
-// read is Get for the file system root. It returns the lowest limit of the process's group and those above it.
+// read reads the memory limits of control groups from the file system root. It returns the lowest limit of the
+// process's group and those above it.
 func read(root fs.FS) int64 {
 	least := int64(none)
 	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // Other systems than Linux have none.

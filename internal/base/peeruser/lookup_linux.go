@@ -75,7 +75,8 @@ type diagAnswer struct {
 	UID, Inode uint32
 }
 
-// askKernel is lookup by sock_diag(7), whose time does not grow with the number of sockets.
+// askKernel finds the user of the socket between from and to by sock_diag(7), whose time does not grow with the number
+// of sockets.
 func askKernel(from, to netip.AddrPort) (uid uint32, err error) {
 	const all = ^uint32(0)
 	request := diagRequest{Family: syscall.AF_INET6, Protocol: syscall.IPPROTO_TCP, States: all, ID: socketID{Cookie: [2]uint32{all, all}}}
@@ -129,7 +130,7 @@ func exchange(request diagRequest) (answer diagAnswer, err error) {
 	return answer, err
 }
 
-// searchFile is lookup in one table of /proc.
+// searchFile finds the user of the socket between from and to in one table of /proc.
 func searchFile(path string, from, to netip.AddrPort) (uid uint32, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {

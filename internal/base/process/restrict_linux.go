@@ -86,7 +86,8 @@ func (t *Tree) hasLostGroups() bool {
 	})
 }
 
-// knownExceeded is Exceeded by the control groups, and by the records that have been read.
+// knownExceeded returns the resource whose limit is exceeded according to the control groups and the records read so
+// far, or 0.
 func (t *Tree) knownExceeded() Resource {
 	if r := t.reservation.Limits.Exceeded(); r != 0 {
 		return r

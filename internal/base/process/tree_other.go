@@ -148,7 +148,7 @@ func (t *Tree) ExtendDeadline(uint64, Instant) {}
 // HasExpired reports whether the tree was killed at a deadline, which it never is here.
 func (t *Tree) HasExpired(uint64) bool { return false }
 
-// AddLoneDeadline is [Tree.AddDeadline] here, except that zero is no deadline.
+// AddLoneDeadline only returns [ErrExpired] here, if the moment has passed. Zero is no deadline.
 func (t *Tree) AddLoneDeadline(id uint64, at Instant) error {
 	if at == 0 {
 		return nil

@@ -11,8 +11,8 @@ func (q *Queue) HasOthers(owner string) bool {
 	return items > 0
 }
 
-// NextOfOthers is like [Queue.Next] for free workers that must get no job of owner. Call it when Next has nothing
-// more to do. If others wait, it looks at every item.
+// NextOfOthers returns what the pool does next with free workers that must get no job of owner; see [Queue.Next]. Call
+// it when Next has nothing more to do. If others wait, it looks at every item.
 func (q *Queue) NextOfOthers(now time.Time, owner string, free int) (id uint64, invite, ok bool) {
 	if free <= 0 || !q.HasOthers(owner) {
 		return 0, false, false

@@ -109,7 +109,7 @@ func (all *owners) first(policy Policy) *owner {
 	return all.oldest.first()
 }
 
-// last is like first, but returns the owner that loses a job if too many wait.
+// last returns the owner that loses a job if too many wait, or nil.
 func (all *owners) last(policy Policy) *owner {
 	if policy.Fair {
 		return all.largest.first()
@@ -213,7 +213,8 @@ func (q *Queue) aheadInTurns(it *item) int64 {
 	return ahead
 }
 
-// RefuseOwner is like [Queue.Refuse], with the limit of the Policy for the waiting jobs of one owner.
+// RefuseOwner refuses what was just added to the item id if its owner has more waiting jobs than the Policy allows, and
+// reports whether it has; see [Queue.Refuse].
 func (q *Queue) RefuseOwner(id uint64) bool {
 	it := q.items[id]
 	return it != nil && q.Policy.Queue != 0 && q.refuseNew(it, it.owner.total.weight-int64(max(0, q.Policy.Queue))*fullWeight)

@@ -102,7 +102,8 @@ func (it *item) mayBeFor(job *item) bool {
 // already and has now replaced the item.
 func (q *Queue) Confirm(id uint64) (taken bool) { return q.ConfirmFor(id, identity.UUID{}) }
 
-// ConfirmFor is Confirm for the job of another sender than the one who has waited, unless sender is zero.
+// ConfirmFor records that sender, or the waiting caller if sender is zero, is sending the job of the item id. taken
+// reports whether the job had already arrived.
 func (q *Queue) ConfirmFor(id uint64, sender identity.UUID) (taken bool) {
 	it := q.items[id]
 	return it != nil && it.kind == oneCaller && q.confirm(it, cmp.Or(sender, it.caller.ID)) != 0
@@ -155,8 +156,8 @@ func (q *Queue) Remove(id uint64) bool {
 	return true
 }
 
-// Withdraw is Remove for a job that gets a worker in another way. It leaves a job that waits for the confirmation of an
-// invitation, because a worker would stay held for it.
+// Withdraw removes a job that gets a worker in another way, and reports whether it did. It leaves a job that waits for
+// the confirmation of an invitation, because a worker would stay held for it.
 func (q *Queue) Withdraw(id uint64) bool {
 	it := q.items[id]
 	return it != nil && !it.early && q.Remove(id)
@@ -340,7 +341,7 @@ func jobsOf(weight int64) int { return int(min((weight+fullWeight-1)/fullWeight,
 // Waiting returns how many jobs wait and count here, rounded up. A caller in n queues counts as 1/n of a job.
 func (q *Queue) Waiting() int { return jobsOf(q.total.weight) }
 
-// Share is Waiting without rounding, so that the sum over all pools of a name counts each job once.
+// Share returns how many jobs wait here, unrounded, so that the sum over all pools of a name counts each job once.
 func (q *Queue) Share() float64 { return float64(q.total.weight) / fullWeight }
 
 // A Waiter is a job, a caller or a backlog in a [Queue].

@@ -12,7 +12,8 @@ import (
 // other error says that the file system has no locks.
 func LockFile(f *os.File) error { return flock(f, syscall.LOCK_EX) }
 
-// ShareFile is [LockFile] for a reader. Several readers can hold the lock at once.
+// ShareFile locks f for reading until it is closed, without waiting; see [LockFile] for the errors. Several readers can
+// hold the lock at once.
 func ShareFile(f *os.File) error { return flock(f, syscall.LOCK_SH) }
 
 func flock(f *os.File, how int) error {

@@ -93,7 +93,7 @@ func (f *File) Lock() (io.Closer, error) {
 	return lock, nil
 }
 
-// AwaitLock is [File.Lock], but waits up to timeout for another process.
+// AwaitLock claims the file (see [File.Lock]), waiting up to timeout for another process to release it.
 func (f *File) AwaitLock(timeout time.Duration) (io.Closer, error) {
 	const pause = 10 * time.Millisecond
 	for deadline := time.Now().Add(timeout); ; time.Sleep(pause) {
@@ -153,7 +153,8 @@ func Replace(path string, data []byte, mode fs.FileMode) error {
 	return ReplaceWith(path, mode, func(f *os.File) error { _, err := f.Write(data); return err })
 }
 
-// ReplacePrivate is [Replace] for a file that only the owner of its directory may read, even if root writes it.
+// ReplacePrivate atomically replaces the file at path with data that only the owner of its directory may read, even if
+// root writes it.
 func ReplacePrivate(path string, data []byte) error {
 	return ReplaceWith(path, 0o600, func(f *os.File) error {
 		_, err := f.Write(data)
@@ -161,7 +162,8 @@ func ReplacePrivate(path string, data []byte) error {
 	})
 }
 
-// ReplaceWith is [Replace] with what write puts into a new file. If write fails, the file at path stays as it is.
+// ReplaceWith atomically and durably replaces the file at path with what write puts into a new file. If write fails,
+// the file at path stays as it is.
 func ReplaceWith(path string, mode fs.FileMode, write func(*os.File) error) (err error) {
 	defer func() {
 		if err != nil {

@@ -28,7 +28,8 @@ func Show(text []byte) []byte {
 	return p.out
 }
 
-// ShowArguments is [Show] for the arguments of any run. It returns those of another format as they are.
+// ShowArguments returns the arguments of any run as plain JSON, for people; see [Show]. It returns those of another
+// format as they are.
 func ShowArguments(text []byte) []byte {
 	if !IsArguments(text) {
 		return text
@@ -36,8 +37,8 @@ func ShowArguments(text []byte) []byte {
 	return withoutMark(Show(text))
 }
 
-// Summary is like [ShowArguments], but may return only the start, and leaves out bytes. It also takes the summary that
-// an earlier release has cut from the arguments.
+// Summary renders a run's arguments for people. It may return only the start, and leaves out bytes. It also takes the
+// summary that an earlier release has cut from the arguments.
 func Summary(text []byte) []byte {
 	switch {
 	case HasMagicText(text):

@@ -149,7 +149,7 @@ func firstPair(v reflect.Value, p *plan, set methodSet) (m *marshaler, data []by
 	return nil, nil, arrived, failure
 }
 
-// firstWriter is firstPair for output that is not read back.
+// firstWriter returns the first marshaler in set whose output for v is complete, or nil. The output is not read back.
 func firstWriter(v reflect.Value, p *plan, set methodSet) (m *marshaler, data []byte, err error) {
 	for ; set != 0; set &^= m.bit {
 		m = set.first()

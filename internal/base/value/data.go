@@ -155,8 +155,8 @@ func (j JSON) FromBase64() (data []byte, ok bool) {
 	return data[:n], true
 }
 
-// TakeBase64 is [JSON.FromBase64] for a caller that does not use j after a success. It decodes j in place, which
-// saves a large allocation. After a failure, j is unchanged.
+// TakeBase64 returns the bytes that [Base64] encoded in j. The caller must not use j after a success. It decodes j in
+// place, which saves a large allocation. After a failure, j is unchanged.
 func (j JSON) TakeBase64() (data []byte, ok bool) {
 	rest, ok := unquote(j)
 	if !ok || len(rest)%4 != 0 {

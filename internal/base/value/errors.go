@@ -59,7 +59,7 @@ func within(err error, v reflect.Value, name string) error {
 	return r
 }
 
-// withinEntry is within for the element or entry of v with that index or key.
+// withinEntry adds a step to the path of err for the element or entry of v with that index or key.
 func withinEntry(err error, v reflect.Value, key any) error {
 	if k, ok := key.(reflect.Value); ok {
 		if k.Kind() == reflect.Interface {

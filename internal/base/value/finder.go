@@ -29,7 +29,7 @@ func (f *Finder[T]) has(t reflect.Type) bool {
 	return has
 }
 
-// search is has without a cache. Types in seen have been searched.
+// search reports whether a value of type t can contain a T, without a cache. Types in seen have been searched.
 func (f *Finder[T]) search(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if t == reflect.TypeFor[T]() {
 		return true
@@ -51,7 +51,7 @@ func (f *Finder[T]) search(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return false
 }
 
-// walk is Each for a v that can be set, or is a struct.
+// walk calls do for each T in v, which must be settable or a struct.
 func (f *Finder[T]) walk(v reflect.Value, do func(*T)) {
 	if !f.has(v.Type()) {
 		return

@@ -256,7 +256,7 @@ func cborMayNotFit(data []byte, p *plan) bool {
 	return slices.ContainsFunc(heads, func(head byte) bool { return bytes.IndexByte(data, head) >= 0 })
 }
 
-// jsonMayNotFit is cborMayNotFit for JSON that has been decoded.
+// jsonMayNotFit reports whether JSON that has been decoded needs a check that it fits the type of p.
 func jsonMayNotFit(j JSON, p *plan) bool {
 	if p.has(holdsArray) && !(&listCounter{j}).fits(p) {
 		return true

@@ -38,7 +38,7 @@ func (c *listCounter) fits(p *plan) bool {
 // endsLiteral reports whether c ends a number, true, false or null within a list or an object.
 func endsLiteral(c byte) bool { return c == ',' || c == ']' || c == '}' }
 
-// parts is fits for a list or an object.
+// parts reads a list or an object, and reports whether each list that an array gets is known to have its length.
 func (c *listCounter) parts(p *plan, isObject bool) bool {
 	count := 0
 	for c.rest = c.rest[1:]; c.peek() != ']' && c.rest[0] != '}'; count++ {

@@ -46,7 +46,8 @@ func ParseJSON(data []byte) (JSON, error) {
 	return b.Bytes(), nil
 }
 
-// TakeJSON is [ParseJSON] for a caller that does not use data any more. It does not copy a long or compact text.
+// TakeJSON returns the JSON value in data, which the caller must not use any more. It does not copy a long or compact
+// text.
 func TakeJSON(data []byte) (JSON, error) {
 	if isPlainString(data) || jsonscan.IsCompact(data) && utf8.Valid(data) {
 		return data, nil

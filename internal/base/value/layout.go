@@ -253,7 +253,7 @@ func lookUp(v reflect.Value, index []int) (f reflect.Value, ok bool) {
 	return v, true
 }
 
-// read is lookUp for a field whose methods may be called.
+// read returns the field of v at index such that its methods may be called. ok is false if a pointer on the way is nil.
 func read(v reflect.Value, index []int) (f reflect.Value, ok bool) {
 	if f, ok = lookUp(v, index); ok && !f.CanInterface() {
 		f, _ = lookUp(addressable(v), index)

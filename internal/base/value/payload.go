@@ -60,7 +60,7 @@ const (
 // Encode returns the payload of v as a [Message]. The error names the part of v that cannot be sent.
 func Encode(v any) ([]byte, error) { return marshal(v, nil, mark, Message) }
 
-// EncodeAs is like [Encode] for a value of the declared type, which may be an interface.
+// EncodeAs returns the payload of v as a value of the declared type, which may be an interface.
 func EncodeAs(v any, declared reflect.Type, role Role) ([]byte, error) {
 	return marshal(v, declared, mark, role)
 }
@@ -77,8 +77,8 @@ func EncodeJSON(v any) ([]byte, error) {
 	return text.Encode(false)
 }
 
-// encodeLongText is EncodeJSON for valid UTF-8. It encodes the text in pieces, because package json would make
-// four copies of a whole text, and keep one in its pool.
+// encodeLongText returns the JSON payload of text, which must be valid UTF-8. It encodes the text in pieces, because
+// package json would make four copies of a whole text, and keep one in its pool.
 func encodeLongText(text string) []byte {
 	b := appendBytes(append(make([]byte, 0, len(text)+len(text)/16), mark+tagEmbedded...), nil)
 	start := len(b)
@@ -161,7 +161,7 @@ func DecodeRaw(data []byte) ([]byte, error) {
 	return decodeMarked(data)
 }
 
-// decodeMarked is DecodeRaw for a payload in CBOR or JSON.
+// decodeMarked returns the []byte in a CBOR or JSON payload.
 func decodeMarked(data []byte) (raw []byte, err error) {
 	if IsNothing(data) {
 		return nil, nil

@@ -14,7 +14,7 @@ func IsPacked(payload []byte) bool {
 	return tagged.HasMagic(payload)
 }
 
-// IsPacked is [IsPacked] for the payload of u.
+// IsPacked reports whether a pool takes the payload of u for the packed arguments of a Python function.
 func (u Undecoded) IsPacked() bool { return IsPacked(u.payload) }
 
 // AsPlain returns a payload with the same value, for which [IsPacked] is false. isOld is as in [Decode]. A reader of

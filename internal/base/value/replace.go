@@ -45,7 +45,8 @@ func eachEntry(v reflect.Value, f func(part reflect.Value)) {
 	}
 }
 
-// replaced is replace for the content of an interface, and returns the new content. It may modify v.
+// replaced applies change to v and the content of each interface in it, innermost first, and returns the result. It may
+// modify v.
 func replaced(v any, change func(any) any) any {
 	switch v := v.(type) {
 	case []any:

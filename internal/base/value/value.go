@@ -83,7 +83,7 @@ func newDecodeModes(extra cbor.ExtraDecErrorCond) *decodeModes {
 // Marshal returns v in CBOR. The error names the part of v that cannot be sent.
 func Marshal(v any) ([]byte, error) { return marshal(v, nil, "", Message) }
 
-// MarshalError is [Marshal] for the fields of a registered error. An error that has only unexported fields is sent
+// MarshalError returns the fields of a registered error in CBOR. An error that has only unexported fields is sent
 // without them, because its type and its text are still useful to the receiver.
 func MarshalError(err error) ([]byte, error) {
 	data, refused := marshal(err, nil, "", Result)
@@ -144,10 +144,11 @@ func (e *encoder) root(v any, declared reflect.Type) error {
 // Unmarshal decodes data into the value that into points to. It ignores unknown struct fields.
 func Unmarshal(data []byte, into any) error { return lenient.decode(data, into, false) }
 
-// UnmarshalStrict is like [Unmarshal], but unknown struct fields are an error.
+// UnmarshalStrict decodes data into the value that into points to. Unknown struct fields are an error.
 func UnmarshalStrict(data []byte, into any) error { return strict.decode(data, into, false) }
 
-// decode is unmarshal, but refuses a value that does not fit. roundsFloats is that of a [fitChecker].
+// decode decodes data into the value that into points to, and refuses a value that does not fit. roundsFloats is that
+// of a [fitChecker].
 func (m *decodeModes) decode(data []byte, into any, roundsFloats bool) error {
 	v := reflect.ValueOf(into).Elem()
 	p := planOf(v.Type())

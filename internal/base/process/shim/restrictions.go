@@ -129,7 +129,7 @@ func parseLimit(text string) (_ Limit, ok bool) {
 	return l, isKnownResource && most > 0 && path.IsAbs(l.Group)
 }
 
-// RemoveAll is [os.RemoveAll], but also removes directories whose owner has made them read-only.
+// RemoveAll removes file and all it contains, including directories whose owner has made them read-only.
 func RemoveAll(file string) error {
 	if os.RemoveAll(file) == nil {
 		return nil

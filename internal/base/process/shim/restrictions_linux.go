@@ -20,7 +20,7 @@ var UserCapabilities = [...]struct {
 	Name   string
 }{{7, "CAP_SETUID"}, {6, "CAP_SETGID"}, {5, "CAP_KILL"}}
 
-// forkRestricted is fork for a Job with Restrictions.
+// forkRestricted starts the program of a Job with Restrictions.
 func (s *shim) forkRestricted(t *tree, job Job, attr syscall.ProcAttr) (int, error) {
 	r := job.Restrictions
 	if err := setUser(r.User, attr); err != nil {
