@@ -134,8 +134,8 @@ func (b *Batch) DryRun(ctx context.Context, c remote.Cluster) error {
 	return nil
 }
 
-// DryRunOffline is [Batch.DryRun] for a cluster that cannot be asked. It also prints the jobs that an earlier command
-// has queued, unless they are known to have succeeded.
+// DryRunOffline prints the command of each job that would run, when the cluster cannot be asked. It also prints the
+// jobs that an earlier command has queued, unless they are known to have succeeded.
 func (b *Batch) DryRunOffline(ctx context.Context) error {
 	offline := *b
 	offline.isOffline = true

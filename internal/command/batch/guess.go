@@ -20,7 +20,8 @@ func (t *table) sample() []Item { return t.rows[:min(len(t.rows), sampleRows)] }
 // otherSeparator returns a usual separator that t does not use, and that splits the first rows evenly, or "".
 func (t *table) otherSeparator() string { return t.separatorOf(len(t.sample())) }
 
-// likelySeparator is otherSeparator, but allows for a title or a bad row if the first row has not been split.
+// likelySeparator returns a usual separator that t does not use and that splits the first rows evenly, or "". It allows
+// for a title or a bad row if the first row has not been split.
 func (t *table) likelySeparator() string {
 	if len(t.first) > 1 {
 		return t.otherSeparator()

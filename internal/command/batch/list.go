@@ -57,8 +57,9 @@ func ParseList(data []byte, nul bool) ([]Item, error) {
 	return items, nil
 }
 
-// parseRows is [ParseList] for a list with columns. There, a carriage return always ends a line. If hasQuotes is set,
-// a line break between quotes does not end the row. A stray quote makes a long row, which fails when it is split.
+// parseRows splits a list with columns into its non-blank rows. There, a carriage return always ends a line. If
+// hasQuotes is set, a line break between quotes does not end the row. A stray quote makes a long row, which fails when
+// it is split.
 func parseRows(data []byte, nul, hasQuotes bool) ([]Item, error) {
 	if nul {
 		return ParseList(data, nul)

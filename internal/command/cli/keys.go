@@ -136,7 +136,7 @@ func AddToken(cmd *cobra.Command) *Bearer {
 	return AddTokenFile(cmd, dir)
 }
 
-// AddTokenFile is [AddToken] for a command that has the flag of [AddKeys] already.
+// AddTokenFile adds --token-file to a command that already has the flag of [AddKeys].
 func AddTokenFile(cmd *cobra.Command, dir *string) *Bearer {
 	b := &Bearer{keys: dir, flags: cmd.Flags(), file: os.Getenv(envToken)}
 	cmd.Flags().Var(tokenFile{b}, "token-file", "file with a token for HTTP; also $"+envToken+", or the token itself in $"+envTokenText+" (default: the file tokens of --keys)")

@@ -19,8 +19,9 @@ func (c *connection) links() weblink.Base {
 	return c.findLinks()
 }
 
-// execLinked is [remote.Exec], but also returns the link to work that has failed. It is empty if a run has printed its link at its
-// start, which it does unless the standard error of its program goes to a file or a pipe.
+// execLinked runs job with [remote.Exec], and returns its result and the link to work that has failed. It is empty if a
+// run has printed its link at its start, which it does unless the standard error of its program goes to a file or a
+// pipe.
 func (c *connection) execLinked(ctx context.Context, to remote.Cluster, job remote.Job) (result remote.Result, link string, err error) {
 	if job.Detach || terminalOrNil(job.Stderr) != nil {
 		job.Links = c.links

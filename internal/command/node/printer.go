@@ -54,10 +54,10 @@ func squeeze(text string) string {
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(actorname.Blanks, r) }), " ")
 }
 
-// shownName is squeeze for the name of an actor.
+// shownName returns an actor's name for display, with each run of spaces reduced to one.
 func shownName(name string) string { return squeeze(actorname.Shown(name)) }
 
-// shownText is squeeze for a message that may name actors.
+// shownText returns a message that may name actors for display, with each run of spaces reduced to one.
 func shownText(text string) string { return squeeze(actorname.InText(text)) }
 
 // write prints text as it is.

@@ -54,9 +54,9 @@ func Start(ctx context.Context, service string, log *slog.Logger, attrs ...attri
 	return shutdown, err
 }
 
-// StartPaged is like Start, for a program that serves HTTP. If paged is set, page serves the program's metrics to
-// Prometheus, even if the environment asks for no exporter. page is nil if OTEL_SDK_DISABLED=true or
-// OTEL_METRICS_EXPORTER=none.
+// StartPaged installs the providers that the environment asks for (see [Start]) in a program that serves HTTP. If paged
+// is set, page serves the program's metrics to Prometheus, even if the environment asks for no exporter. page is nil if
+// OTEL_SDK_DISABLED=true or OTEL_METRICS_EXPORTER=none.
 func StartPaged(ctx context.Context, service string, log *slog.Logger, paged bool, attrs ...attribute.KeyValue) (page http.Handler, shutdown func(context.Context), err error) {
 	nothing := func(context.Context) {}
 	// Log: The process cannot apply an `OTEL_` variable. The error names it.

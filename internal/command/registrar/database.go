@@ -43,7 +43,7 @@ connect to it themselves, and need no registrar.`,
 	return cmd
 }
 
-// required is [DatabaseFlags.Address] for a command that needs a database.
+// required returns the database that the flags or variables name, or a usage error if there is none.
 func (f *DatabaseFlags) required() (*postgres.Address, error) {
 	address, err := f.Address()
 	if err == nil && address == nil {

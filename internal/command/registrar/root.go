@@ -62,7 +62,7 @@ func TopCommands() cli.Commands {
 	}
 }
 
-// commandInTandem is [Command] with the help and the names of tandem.
+// commandInTandem returns the command registrar with the help and the names of tandem.
 func commandInTandem() *cobra.Command {
 	cmd := &cobra.Command{
 		Version: cli.ReadVersion().Line(),

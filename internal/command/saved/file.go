@@ -178,7 +178,8 @@ func Save(name string, c Cluster) error {
 	})
 }
 
-// SaveAside is [Save], but leaves a current cluster as it is. It reports whether c is now the current one.
+// SaveAside saves c under name, and makes it the current cluster only if there is none. It reports whether c is now the
+// current one.
 func SaveAside(name string, c Cluster) (isCurrent bool, err error) {
 	err = update(func(all *clusters) error {
 		all.Clusters[name] = c

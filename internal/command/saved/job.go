@@ -72,7 +72,8 @@ func chooseJob() (choice, error) {
 	return c, nil
 }
 
-// applyJob is apply for the gateway for jobs. The command then acts under the name of the job's caller.
+// applyJob makes the gateway for jobs the default of the flags of cmd. The command then acts under the name of the
+// job's caller.
 func (c *choice) applyJob(cmd *cobra.Command) (err error) {
 	if cmd.Flags().Lookup("gateway") == nil {
 		return cli.Errorf(cli.Usage, "name a cluster with --registrar", "a job has no registrar, which this command needs")

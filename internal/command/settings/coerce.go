@@ -83,8 +83,8 @@ type selfDecoder interface {
 	UnmarshalYAML(decode func(any) error) error
 }
 
-// coerceStruct is coerce for a struct. It refuses keys for which t has no field. A field's tag yaml names its key, and
-// its tag sep is the sep for coerce.
+// coerceStruct rewrites n so that it decodes into the struct type t. It refuses keys for which t has no field. A
+// field's tag yaml names its key, and its tag sep is the sep for coerce.
 func (p *parser) coerceStruct(name string, n *yaml.Node, t reflect.Type) error {
 	fields := make(map[string]reflect.StructField)
 	for f := range t.Fields() {
@@ -114,7 +114,7 @@ func (p *parser) coerceStruct(name string, n *yaml.Node, t reflect.Type) error {
 	return nil
 }
 
-// coerceMerged is coerce for the value of a merge key (<<): a mapping, or a list of mappings.
+// coerceMerged rewrites the value of a merge key (<<), a mapping or a list of mappings, so that each decodes into a t.
 func (p *parser) coerceMerged(name string, n *yaml.Node, t reflect.Type) error {
 	all := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
@@ -128,7 +128,7 @@ func (p *parser) coerceMerged(name string, n *yaml.Node, t reflect.Type) error {
 	return nil
 }
 
-// coerceMaps is coerce for a list whose items are maps of type t.
+// coerceMaps rewrites the list n so that its items decode into maps of type t.
 func (p *parser) coerceMaps(name string, n *yaml.Node, t reflect.Type) error {
 	if n.Kind != yaml.SequenceNode {
 		return p.valueError(name, n, &formatError{"it is not a list", "write it like [{name: a}, {name: b}]"})
@@ -141,7 +141,8 @@ func (p *parser) coerceMaps(name string, n *yaml.Node, t reflect.Type) error {
 	return nil
 }
 
-// coerceList is coerce for a slice. It splits a single string into a list: at sep or, if sep is empty, as a command.
+// coerceList rewrites n so that it decodes into a slice. It splits a single string into a list: at sep or, if sep is
+// empty, as a command.
 func (p *parser) coerceList(name string, n *yaml.Node, sep string) error {
 	if n.Kind == yaml.ScalarNode {
 		text, err := normalize(n.Value, "string")
@@ -175,7 +176,7 @@ func (p *parser) coerceList(name string, n *yaml.Node, sep string) error {
 	return nil
 }
 
-// coerceScalar is coerce for a single value.
+// coerceScalar rewrites the single value n so that it decodes into a t.
 func (p *parser) coerceScalar(name string, n *yaml.Node, t reflect.Type) error {
 	if n.Kind != yaml.ScalarNode {
 		return p.valueError(name, n, &formatError{"it is not a single value", "give one value"})

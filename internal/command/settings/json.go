@@ -16,8 +16,9 @@ import (
 // MaxJSON is how many bytes the text for [DecodeJSON] may have.
 const MaxJSON = maxSize
 
-// DecodeJSON is [Read] for settings that a program has written as a JSON object. Its strings are data, so they are
-// neither trimmed nor checked for typing mistakes. source says where the text is from, for errors.
+// DecodeJSON decodes settings that a program has written as a JSON object; see [Read] for keys and sections. Its
+// strings are data, so they are neither trimmed nor checked for typing mistakes. source says where the text is from,
+// for errors.
 func DecodeJSON(source string, text []byte, keys []Key, sections map[string]any) (*File, error) {
 	root, err := parseJSON(text)
 	if err != nil {

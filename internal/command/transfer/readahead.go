@@ -17,8 +17,8 @@ const (
 	maxGroup = 64
 )
 
-// readAhead is [archive.Read], but decodes small entries while each stores the earlier ones in another goroutine. The
-// calls of each are in order, and never overlap.
+// readAhead passes the entries of the archive in r to each. It decodes small entries while each stores the earlier ones
+// in another goroutine. The calls of each are in order, and never overlap.
 func readAhead(ctx context.Context, r io.Reader, each func(*archive.Entry) error) error {
 	var group []*archive.Entry
 	var storing sync.WaitGroup

@@ -30,7 +30,7 @@ func AddFlags(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, stand
 	return cli.AddToken(cmd)
 }
 
-// AddAddress is [AddFlags] for a command that has the flags for tokens already.
+// AddAddress adds --registrar and --timeout to a command that already has the flags for tokens.
 func AddAddress(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, standard time.Duration) {
 	cmd.Flags().StringSliceVar(addrs, "registrar", strings.Split(cmp.Or(os.Getenv(AddrVar), defaultAddr), ","),
 		"URLs of registrars, tried in turn; also $REGISTRAR_ADDR")
@@ -74,7 +74,7 @@ func Explain(err error) error {
 	return err
 }
 
-// ExplainServer is [Explain] for a request that only the registrar of a server answers.
+// ExplainServer adds an exit code and a hint to the error of a request that only the registrar of a server answers.
 func ExplainServer(err error) error {
 	e, ok := errors.AsType[*httpapi.StatusError](err)
 	if !ok {
