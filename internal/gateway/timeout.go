@@ -69,7 +69,7 @@ func (e defaultTimeoutError) Error() string {
 // Unwrap returns [context.DeadlineExceeded].
 func (defaultTimeoutError) Unwrap() error { return context.DeadlineExceeded }
 
-// withTimeout is [context.WithTimeout], but sets no timeout if d is zero.
+// withTimeout returns a context that times out after d, or never if d is zero.
 func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d == 0 {
 		return context.WithCancel(ctx)

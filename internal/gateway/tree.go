@@ -47,8 +47,8 @@ func (g *Gateway) awaitTree(ctx context.Context, n *cluster.Node, root *journal.
 	return &tree, err
 }
 
-// awaitTreeOnce is [runs.Client.AwaitTree]. A job waits only for one round, in which it lends its worker to open runs of
-// the tree. Otherwise jobs that wait for their trees could fill a pool for ever.
+// awaitTreeOnce waits up to timeout for the tree of runs of root. A job waits only for one round, in which it lends its
+// worker to open runs of the tree. Otherwise jobs that wait for their trees could fill a pool for ever.
 func awaitTreeOnce(ctx context.Context, client runs.Client, root *journal.Run, timeout time.Duration) (runs.Tree, error) {
 	if grant.Of(ctx) != nil && timeout > 0 {
 		defer lendToTree(ctx, client.Node, root.ID)()

@@ -165,7 +165,7 @@ func Find(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (j
 	return find(ctx, ClientFor(ctx, n).Find, id, others)
 }
 
-// FindWithCalls is [Find] that also finds a failed call.
+// FindWithCalls returns the run or failed call with that id, if the client owns it or has the scope others.
 func FindWithCalls(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (journal.Run, error) {
 	return find(ctx, ClientFor(ctx, n).FindWithCalls, id, others)
 }

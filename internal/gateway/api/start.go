@@ -202,7 +202,8 @@ func parseID(name, text string) (id identity.UUID, err error) {
 	return id, nil
 }
 
-// CancelStarted is [runs.Client.CancelStarted] for a request whose client cannot be told of a failure. It logs that.
+// CancelStarted cancels a run that a request has just started. It logs a failure, because the client cannot be told. It
+// logs that.
 func CancelStarted(ctx context.Context, n *cluster.Node, run journal.Run, cause error, log *slog.Logger) journal.Run {
 	run, err := runs.Client{Node: n}.CancelStarted(ctx, run, cause)
 	if err != nil {

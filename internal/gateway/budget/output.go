@@ -101,7 +101,7 @@ func (o *Output) Reserve(ctx context.Context, cost int64) error {
 	}
 }
 
-// raise is Reserve without a wait.
+// raise tries to raise the share of o to cost bytes, without waiting.
 func (o *Output) raise(cost int64) excess {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -124,7 +124,7 @@ func (o *Output) Free() {
 	o.setWanted(false)
 }
 
-// Close is Free for good: later calls of Reserve take nothing.
+// Close releases the share of o for good: later calls of Reserve take nothing.
 func (o *Output) Close() {
 	o.mu.Lock()
 	o.isClosed = true

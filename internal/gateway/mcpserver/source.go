@@ -58,7 +58,7 @@ func (s *Server) refresh(x *exchange, since time.Time) {
 	wg.Wait()
 }
 
-// ask is refresh for one pool.
+// ask asks one pool for its tools, unless it was asked after since.
 func (s *Server) ask(ctx context.Context, n *cluster.Node, from *source, since time.Time) {
 	select {
 	case from.turn <- struct{}{}:

@@ -166,7 +166,7 @@ func (t Tool) check(name string) error {
 	return err
 }
 
-// checkFrom is check for a Tool with From.
+// checkFrom returns the first mistake in the settings of a Tool with From.
 func (t Tool) checkFrom() error {
 	allowed := Tool{
 		From: t.From, Only: t.Only, Prefix: t.Prefix, Timeout: t.Timeout, Allow: t.Allow, ActorAllows: t.ActorAllows,

@@ -130,7 +130,7 @@ func (h *Held) Release() error {
 	return h.failure
 }
 
-// release is Release with h.mu held.
+// release sends what was written so far, and lets later writes through. h.mu must be held.
 func (h *Held) release() {
 	if h.released {
 		return
