@@ -87,7 +87,8 @@ func (p *Portal) follow(ctx context.Context, do func(p *Portal) error) (err erro
 	})
 }
 
-// followFor is [Portal.follow] for a function with a result.
+// followFor calls do with a portal to the current actor of p, and again with its successor if the actor has run
+// nothing. It returns the last result.
 func followFor[Ret any](ctx context.Context, p *Portal, do func(p *Portal) (Ret, error)) (ret Ret, err error) {
 	err = p.follow(ctx, func(p *Portal) (err error) { ret, err = do(p); return err })
 	return ret, err
@@ -104,9 +105,9 @@ func (p *Portal) current(ctx context.Context) (identity.ActorID, error) {
 	return p.node.engine.Registry.Find(ctx, p.node.router.Own(ctx, p.route).Name)
 }
 
-// FindHolder is [Node.Find] for a cancel. If no actor has the name, it returns what holds it, such as an entity that
-// still starts, or a singleton without an actor. That portal takes no calls. The name of an entity stands for that of
-// the caller's owner, if each owner has its own keys.
+// FindHolder returns a live actor of that name, for a cancel. If no actor has the name, it returns what holds it, such
+// as an entity that still starts, or a singleton without an actor. That portal takes no calls. The name of an entity
+// stands for that of the caller's owner, if each owner has its own keys.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) FindHolder(ctx context.Context, name string) (*Portal, error) {
@@ -117,7 +118,7 @@ func (n *Node) FindHolder(ctx context.Context, name string) (*Portal, error) {
 	return p, err
 }
 
-// unlisted is FindHolder after Find has failed with missing.
+// unlisted returns what holds a name for which Find has failed with missing.
 func (n *Node) unlisted(ctx context.Context, name string, missing error) (*Portal, error) {
 	names := []string{name}
 	if r := entity.Parse(name); r != nil {
@@ -146,7 +147,8 @@ func (n *Node) AddKind(ctx context.Context, kind Kind) (remove func(ctx context.
 	return n.addKind(ctx, kind, nil)
 }
 
-// addKind is AddKind with further endpoints for the host.
+// addKind lets the node run entities of a kind until remove is called, and gives their host the further endpoints in
+// more.
 func (n *Node) addKind(ctx context.Context, kind Kind, more []Endpoint) (remove func(ctx context.Context) error, err error) {
 	remove, err = n.router.Host.Add(ctx, entity.Kind{
 		Name: kind.Name, Idle: kind.Idle, Max: kind.Max, PerOwner: kind.PerOwner, Allow: kind.Allow, Admit: kind.Admit,

@@ -29,8 +29,8 @@ func (n *Node) CancelID(ctx context.Context, id string, cause error) (canceled [
 	return n.locator().CancelID(ctx, id, cause)
 }
 
-// StopID is [Node.CancelID], but also waits until contexts and requests have ended, with all processes of
-// their jobs. If they were already canceled, it only waits. Nodes of earlier releases cannot be waited
+// StopID cancels what has that id (see [Node.CancelID]), and waits until contexts and requests have ended, with all
+// processes of their jobs. If they were already canceled, it only waits. Nodes of earlier releases cannot be waited
 // for.
 //
 // If ctx is done during that wait, StopID returns what is still ending, and the cause of ctx.
@@ -73,9 +73,9 @@ func (n *Node) locator() locate.Client {
 	return locate.Client{Engine: n.engine, Bus: n.control, Realm: n.cfg.Realm}
 }
 
-// BeginRequest is [Node.As] for work that [Node.CancelID] can cancel by uuid from any node, also while
-// the work has no context, as when it waits for a worker. The ctx that it returns is then done, with
-// the [*Canceled] as its cause. The caller calls end when the work has ended, which ends that ctx, too.
+// BeginRequest returns a ctx in which this node acts under that name (see [Node.As]). [Node.CancelID] can cancel the
+// work by uuid from any node, even while it has no context, as when it waits for a worker. The ctx that it returns is
+// then done, with the [*Canceled] as its cause. The caller calls end when the work has ended, which ends that ctx, too.
 // The error is [ErrMisuse] if uuid is in use on this node.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.

@@ -169,7 +169,8 @@ func (s *search) use(o spread.Order, do func(p *Portal) error) (refused bool, er
 	return s.try(d.node.Portal(o.Actor), a, do)
 }
 
-// useUnasked is use for an actor that the dispatcher has not chosen.
+// useUnasked gives the job to an actor that the dispatcher has not chosen, and reports whether that has refused it or
+// has ended.
 func (s *search) useUnasked(p *Portal, do func(p *Portal) error) (refused bool, err error) {
 	a := new(attempt)
 	s.attempt.Store(a)

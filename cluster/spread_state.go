@@ -182,7 +182,7 @@ func (d *dispatch) watch(ctx context.Context) {
 	}
 }
 
-// look is update for a job, whose lookup is measured.
+// look tells the machine which actors have the name, and measures this as a job's lookup.
 func (d *dispatch) look(ctx context.Context) error {
 	meter := d.node.engine.Observer.Meter
 	begun := meter.Now()

@@ -120,8 +120,8 @@ func ParseMessage(frame []byte) (msg Message, err error) {
 	return msg, err
 }
 
-// Parse is like [ParseMessage], but stores the result in msg, which must be zero or the result of an earlier
-// Parse. After an error, the contents of msg are undefined.
+// Parse parses a frame into msg, which must be zero or the result of an earlier Parse. The payload is a slice of frame.
+// After an error, the contents of msg are undefined.
 func (msg *Message) Parse(frame []byte) error {
 	if len(frame) == 0 {
 		return errShort

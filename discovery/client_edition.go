@@ -13,7 +13,7 @@ type edition struct {
 	until      time.Time // When the first avoidance expires, or zero.
 }
 
-// QueryChanged is like [Client.QueryAll], but returns no actors if they are still those of the edition known. It then
+// QueryChanged returns all live actors with that name, or none if they are still those of the edition known. It then
 // takes as little time as [Client.Query]. Later editions have higher numbers, and none has 0.
 func (c *Client) QueryChanged(ctx context.Context, name string, known uint64) (all []Entry, edition uint64, err error) {
 	if _, err := c.Query(ctx, name); err != nil {

@@ -143,7 +143,7 @@ func (v *view) best(now time.Time, name string) (id identity.ActorID, ok bool) {
 	return v.cached(now, name)
 }
 
-// cached is like best, but also uses a stale entry.
+// cached returns the newest live actor with that name, even from a stale entry.
 func (v *view) cached(now time.Time, name string) (id identity.ActorID, ok bool) {
 	own, hasOwn := v.newestOwn(name)
 	if k := v.names[name]; k != nil {

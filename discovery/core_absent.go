@@ -44,7 +44,7 @@ func (r *registry) noteEnd(now time.Time, s *slot, withNode bool) {
 	}
 }
 
-// noteLoss is noteEnd for all actors of an instance that has left or was evicted.
+// noteLoss records which names are expected back after their instance has left or was evicted.
 func (r *registry) noteLoss(now time.Time, inst *instance) {
 	var lost []*slot
 	for _, s := range inst.log.slots {

@@ -147,7 +147,7 @@ func (r *registry) listSome(q Query, instances []identity.UUID) (records []Recor
 	return records, instances[n:]
 }
 
-// matchSome is like listSome, but returns the live actors for which match returns true.
+// matchSome returns one batch of the live actors for which match returns true, and the instances that remain.
 func (r *registry) matchSome(match func(identity.ActorID) bool, instances []identity.UUID) (actors []identity.ActorID, rest []identity.UUID) {
 	for seen := 0; len(instances) > 0 && seen < listBatch; instances = instances[1:] {
 		inst := r.instances[instances[0]]

@@ -152,8 +152,8 @@ func (r *group) ping(name string) bool {
 	return ok && p.alive && r.pingAt(name, p.addr)
 }
 
-// pingAt is like ping, but takes an address, so the process need not be a member. addr must be an IP address and a
-// port. A process answers only a ping with its own name, so a successor at the same address does not count.
+// pingAt reports whether the process at addr answers. It need not be a member. addr must be an IP address and a port. A
+// process answers only a ping with its own name, so a successor at the same address does not count.
 func (r *group) pingAt(name, addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	if err == nil {

@@ -163,7 +163,7 @@ func (p peer) member() (m RingMember, knowsGuests, ok bool) {
 // milliseconds at most. If the process is no member, it returns false at once.
 func (r *Ring) Ping(id identity.UUID) bool { return r.group.ping(id.String()) }
 
-// PingAt is [Ring.Ping] for a process at that IP address and port, which need not be a member.
+// PingAt reports whether the process at that IP address and port answers over the ring. It need not be a member.
 func (r *Ring) PingAt(id identity.UUID, addr string) bool { return r.group.pingAt(id.String(), addr) }
 
 // Close leaves the ring and waits for its goroutines, for a few seconds at most. If ctx is done earlier, Close

@@ -67,7 +67,7 @@ func isNodeSubject(subject, prefix string, node identity.UUID) bool {
 // Query is where nodes ask one of the registrars for the actors with a name.
 func (s subjects) Query() string { return s.prefix + "reg.query" }
 
-// Diff is like Query, but only registrars that understand a [diff] listen. It is part of the API, where the brokers of
+// Diff is where nodes query the registrars that understand a [diff]. It is part of the API, where the brokers of
 // earlier releases let nodes publish too.
 func (s subjects) Diff() string { return s.prefix + "api.diff" }
 

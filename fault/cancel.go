@@ -20,9 +20,9 @@ func Cancellation(err error) (c *Canceled, ok bool) {
 	return c, true
 }
 
-// Told is like [Cancellation], for an error that is sent to other actors. It treats a plain
-// [context.Canceled] with added text, such as "page 3: context canceled", as a failure. In that case only a
-// part of the work was canceled, no actor asked to end all of it, and the text explains what happened.
+// Told reports whether err, which is sent to other actors, only means a cancel, and returns its first [*Canceled], if
+// any. It treats a plain [context.Canceled] with added text, such as "page 3: context canceled", as a failure. In that
+// case only a part of the work was canceled, no actor asked to end all of it, and the text explains what happened.
 func Told(err error) (c *Canceled, ok bool) {
 	c, ok = Cancellation(err)
 	return c, ok && (c != nil || !hasAddedText(err, 0))

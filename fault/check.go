@@ -21,7 +21,7 @@ func Check(err error, peer identity.ActorID) {
 	}
 }
 
-// check is Check for the fields that Canceled and RemoteError have in common.
+// check corrects what the fields common to Canceled and RemoteError claim about peer.
 func check(source *identity.ActorID, path *[]identity.ActorID, elided *int, flaw *string, peer identity.ActorID) {
 	if n := len(*path); n == 0 || !isAt((*path)[n-1], peer) {
 		b := box{Path: *path, Elided: *elided}

@@ -16,8 +16,8 @@ func (t *Types) Unmarshal(data []byte) (error, error) {
 	return t.unmarshal(data, identity.ActorID{})
 }
 
-// UnmarshalFrom is like Unmarshal, for an error that came directly from peer. It does not trust what peer
-// claims about itself: it applies [Check], and makes peer the canceller of a cancel that has none.
+// UnmarshalFrom decodes an error that came directly from peer; see [Types.Unmarshal] for the results. It does not trust
+// what peer claims about itself: it applies [Check], and makes peer the canceller of a cancel that has none.
 func (t *Types) UnmarshalFrom(data []byte, peer identity.ActorID) (error, error) {
 	err, e := t.unmarshal(data, peer)
 	if e != nil {

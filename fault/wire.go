@@ -61,8 +61,8 @@ var decoder = must.Get(cbor.DecOptions{
 	UTF8:             cbor.UTF8DecodeInvalid, // Errors may contain file names, which need not be UTF-8.
 }.DecMode())
 
-// Marshal is [Types.Marshal] without registered types.
+// Marshal encodes err for self without registered types; see [Types.Marshal].
 func Marshal(err error, self identity.ActorID) []byte { return own.Marshal(err, self) }
 
-// Unmarshal is [Types.Unmarshal] without registered types.
+// Unmarshal decodes an error without registered types; see [Types.Unmarshal] for the results.
 func Unmarshal(data []byte) (error, error) { return own.Unmarshal(data) }

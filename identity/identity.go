@@ -142,8 +142,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckNewName is like [CheckName], for a name that is being assigned. Such a name also needs a visible
-// character. CheckName does not require one, so that actors with such names on older nodes can still be found
+// CheckNewName returns a [*NameError] unless a name that is being assigned passes [CheckName]. Such a name also needs a
+// visible character. CheckName does not require one, so that actors with such names on older nodes can still be found
 // and canceled.
 func CheckNewName(name string) error {
 	if err := CheckName(name); err != nil {

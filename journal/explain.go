@@ -110,7 +110,8 @@ func Explain(events []Event, id string) (*Explanation, error) {
 	return x, nil
 }
 
-// explain is Explain for a resolved ID. hasEnded is false if no event shows how the subject ended.
+// explain builds the explanation for a resolved ID from events. hasEnded is false if no event shows how the subject
+// ended.
 func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 	x = &Explanation{ID: of.id, Of: of.of, Outcome: OutcomeRunning}
 	x.findProcess(events)
@@ -137,7 +138,7 @@ func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 	return x, true
 }
 
-// explainRun is Explain for the run with that full ID. It returns nil if there is none.
+// explainRun explains the run with that full ID. It returns nil if there is none.
 func explainRun(events []Event, id string) *Explanation {
 	for i, e := range slices.Backward(events) {
 		if !e.isOfRun() || e.Actor.UUID.String() != id {

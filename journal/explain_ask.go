@@ -57,7 +57,8 @@ type ownerQuestion struct {
 	Owner string `cbor:"2,keyasint"`
 }
 
-// ServeExplanationsFor is [Collector.ServeExplanations] for the questions of [Node.ExplainFor].
+// ServeExplanationsFor answers the questions of [Node.ExplainFor] with explain until stop is called; see
+// [Collector.ServeExplanations] for its errors.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) ServeExplanationsFor(explain func(id, owner string) (*Explanation, error)) (stop func(), err error) {
@@ -95,8 +96,9 @@ func (n *Node) Explain(ctx context.Context, id string) (*Explanation, error) {
 	return n.explain(ctx, id, n.subjects.explain(), id)
 }
 
-// ExplainFor is [Node.Explain] for an owner who may see only their own work. The ids of other work are unknown. The
-// error matches [errors.ErrUnsupported] if all registrars are of earlier releases.
+// ExplainFor asks a registrar who stopped what has that id (see [Node.Explain]), for an owner who may see only their
+// own work. The ids of other work are unknown. The error matches [errors.ErrUnsupported] if all registrars are of
+// earlier releases.
 func (n *Node) ExplainFor(ctx context.Context, id, owner string) (*Explanation, error) {
 	return n.explain(ctx, id, n.subjects.explainFor(), ownerQuestion{id, owner})
 }

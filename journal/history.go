@@ -207,7 +207,8 @@ const (
 // isUnserved reports whether a request has failed because nobody subscribes to its subject.
 func isUnserved(err error) bool { return errors.Is(err, fault.ErrUnreachable) }
 
-// askAndRetry is hedge.Ask with a deadline. It also waits a moment for a node that is changing its broker.
+// askAndRetry sends a hedged request with a deadline, and decodes the answer. It also waits a moment for a node that is
+// changing its broker.
 func (n *Node) askAndRetry(ctx context.Context, subject string, question, answer any) error {
 	ctx, stop := lag.WithTimeout(ctx, historyTimeout)
 	defer stop()

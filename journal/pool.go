@@ -41,7 +41,8 @@ func (n *Node) AddPool(actor identity.UUID, look func() Pool) (remove func()) {
 	return n.AddPoolWork(actor, look, nil)
 }
 
-// AddPoolWork is [Node.AddPool] for a pool that can also describe its work. describe must not block.
+// AddPoolWork includes a pool and a description of its work in the node's reports, until remove is called; see
+// [Node.AddPool]. describe must not block.
 //
 // AddPoolWork exists for Tandem's own pools. The result of describe is internal.
 func (n *Node) AddPoolWork(actor identity.UUID, look func() Pool, describe func(withJobs bool) work.Pool) (remove func()) {

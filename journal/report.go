@@ -40,9 +40,9 @@ func (n *Node) report(r RunRecord) *letter {
 	return l
 }
 
-// Announce is [Node.Report] for a new run. It also waits until a registrar lists the run, which takes one round trip. A
-// client that has learned the id after that finds the run, even if this node dies. Announce gives up after a quarter of
-// a second, and does not wait at all while registrars do not answer.
+// Announce gives the registrars the record of a new run; see [Node.Report]. It also waits until a registrar lists the
+// run, which takes one round trip. A client that has learned the id after that finds the run, even if this node dies.
+// Announce gives up after a quarter of a second, and does not wait at all while registrars do not answer.
 func (n *Node) Announce(ctx context.Context, r RunRecord) {
 	l := n.report(r)
 	if n.unheard.Load() {

@@ -24,7 +24,7 @@ func (x *Explanation) Lines() []string {
 	return lines
 }
 
-// lines is Lines with the names of the registry.
+// lines returns the explanation as text, with the names of the registry.
 func (x *Explanation) lines() []string {
 	lines := []string{x.title()}
 	if x.Outcome == OutcomeRunning {

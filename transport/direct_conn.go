@@ -73,8 +73,8 @@ func (c *directConn) send(kind byte, data []byte) error {
 	return cmp.Or(c.write(kind, data), c.tcp.release(0))
 }
 
-// sendLater is send for a message that another one follows at once. They may then share a system call. The caller must
-// call send or sendHeld next.
+// sendLater writes a message that another one follows at once. They may then share a system call. The caller must call
+// send or sendHeld next.
 func (c *directConn) sendLater(kind byte, data []byte) error {
 	c.tcp.hold()
 	return cmp.Or(c.write(kind, data), c.tcp.release(maxHeld))

@@ -340,7 +340,7 @@ func (b *MemoryBus) Err() error {
 	return b.err()
 }
 
-// err is like Err, for callers that hold memory.mu.
+// err returns an error if the bus is closed or disconnected. memory.mu must be held.
 func (b *MemoryBus) err() error {
 	switch {
 	case b.isClosed():

@@ -77,7 +77,7 @@ func (m *Memory) SetFault(from, to *MemoryBus, f Fault) {
 	m.setFault(from, to, f)
 }
 
-// setFault is SetFault while m.mu is held.
+// setFault applies f to messages from one bus to another from now on. m.mu must be held.
 func (m *Memory) setFault(from, to *MemoryBus, f Fault) {
 	m.changePath(from, to, f != Fault{}, func(p *memoryPath) { p.set(f) })
 }

@@ -223,7 +223,7 @@ func (p *memoryPath) dropAll() {
 	p.dropAllLocked()
 }
 
-// dropAllLocked is like dropAll, for callers that hold p.mu.
+// dropAllLocked discards the messages in flight and counts them as lost. p.mu must be held.
 func (p *memoryPath) dropAllLocked() {
 	p.counts.lost.Add(uint64(len(p.inOrder) + len(p.reordered)))
 	p.reset()

@@ -102,8 +102,8 @@ func (b *brokers) all() (urls []string) {
 	return urls
 }
 
-// reachable is like all, but leaves out the learned addresses for which probe fails. It probes them concurrently. The
-// given addresses always stay, so the result is never empty.
+// reachable returns the URLs to try, without the learned addresses for which probe fails. It probes them concurrently.
+// The given addresses always stay, so the result is never empty.
 func (b *brokers) reachable(probe func(addr string) error) []string {
 	urls := b.all()
 	var wg sync.WaitGroup

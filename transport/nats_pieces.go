@@ -112,8 +112,8 @@ func (n *NATS) noteOld(m *nats.Msg) {
 	n.oldAt = time.Now()
 }
 
-// requestInPieces is Request for a ctx that package lag watches. It follows the rules above, and prolongs the timeouts
-// of ctx while the link is slow.
+// requestInPieces sends a request whose ctx package lag watches, and returns the answer. It follows the rules above,
+// and prolongs the timeouts of ctx while the link is slow.
 func (n *NATS) requestInPieces(ctx context.Context, subject string, data []byte) ([]byte, error) {
 	p := n.pathTo(subject)
 	lag.Allow(ctx, func() time.Duration { return max(n.socket.Load().slack(), p.out.Slack(), p.in.Slack()) })

@@ -103,8 +103,8 @@ func (c *watchedConn) slack() time.Duration {
 	return c.slackLocked()
 }
 
-// slackLocked is slack while c.mu is held. It counts an open ping only up to the last byte that has arrived, so a
-// silent broker gains nothing.
+// slackLocked returns how much longer than usual an answer may take, with c.mu held. It counts an open ping only up to
+// the last byte that has arrived, so a silent broker gains nothing.
 func (c *watchedConn) slackLocked() time.Duration {
 	now, open := time.Now(), c.gauge
 	if !c.pingedAt.IsZero() && c.bytes >= lag.Small {

@@ -53,20 +53,20 @@ func (p *Port) Offer(node identity.UUID, class Class, head, body []byte) (room <
 	return p.trySend(node, class, head, body, purposePlain, nil, false)
 }
 
-// OfferThen is like Offer. If the frame is accepted, it calls accepted before the frame can leave.
-// That function may be nil. It must not block or use the port.
+// OfferThen accepts a frame for node without waiting or publishing; see [Port.Offer]. If the frame is accepted, it
+// calls accepted before the frame can leave. That function may be nil. It must not block or use the port.
 func (p *Port) OfferThen(node identity.UUID, class Class, head, body []byte, accepted func()) (room <-chan struct{}, err error) {
 	return p.trySend(node, class, head, body, purposePlain, accepted, false)
 }
 
-// Ask is Offer for a control frame that requests something. However small, it gets none of the
+// Ask offers a control frame that requests something of node; see [Port.Offer]. However small, it gets none of the
 // space that is reserved for answers and cancels.
 func (p *Port) Ask(node identity.UUID, head, body []byte) (room <-chan struct{}, err error) {
 	return p.trySend(node, Control, head, body, purposeRequest, nil, false)
 }
 
-// Beat is Offer for a control frame that is only a heartbeat or the answer to one. [Port.Heard]
-// ignores whether it arrives. Two such frames are reason enough for a direct connection.
+// Beat offers a control frame that is only a heartbeat or the answer to one; see [Port.Offer]. [Port.Heard] ignores
+// whether it arrives. Two such frames are reason enough for a direct connection.
 func (p *Port) Beat(node identity.UUID, frame []byte) (room <-chan struct{}, err error) {
 	return p.trySend(node, Control, frame, nil, purposeHeartbeat, nil, false)
 }

@@ -65,8 +65,8 @@ func (c *Conn) Read() (*Frame, error) {
 	return f, err
 }
 
-// ReadSized is like Read, and also returns the size of the frame: the length of its JSON
-// plus its raw bytes. That is what a message costs in flow control.
+// ReadSized returns the next frame (see [Conn.Read]) and its size: the length of its JSON plus its raw bytes. That is
+// what a message costs in flow control.
 func (c *Conn) ReadSized() (f *Frame, size int, err error) {
 	f = new(Frame)
 	if size, err = c.ReadInto(f); err != nil {
@@ -75,13 +75,13 @@ func (c *Conn) ReadSized() (f *Frame, size int, err error) {
 	return f, size, nil
 }
 
-// ReadInto is like ReadSized, but overwrites f, which saves an allocation. The values of
-// an earlier frame stay valid.
+// ReadInto reads the next frame into f, which saves an allocation, and returns its size. The values of an earlier frame
+// stay valid.
 func (c *Conn) ReadInto(f *Frame) (size int, err error) { return c.ReadDiverting(f, nil) }
 
-// ReadDiverting is like ReadInto, but first offers the raw bytes of a frame to divert, unless that
-// is nil or they are few. f then has its other members. If divert reports true, f gets no Bytes,
-// and those that divert has not read are discarded. Otherwise divert must read none.
+// ReadDiverting reads the next frame into f and returns its size. It first offers the raw bytes to divert, unless that
+// is nil or they are few. f then has its other members. If divert reports true, f gets no Bytes, and those that divert
+// has not read are discarded. Otherwise divert must read none.
 func (c *Conn) ReadDiverting(f *Frame, divert func(raw io.Reader, size int) bool) (size int, err error) {
 	if _, err := io.ReadFull(c.r, c.head[:]); err != nil {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
@@ -153,7 +153,7 @@ func (c *Conn) fill(data []byte, size int) error {
 	return endsEarly(err, size)
 }
 
-// skip is like fill, but discards n bytes.
+// skip discards n bytes of a part of a frame that has size bytes.
 func (c *Conn) skip(n, size int) error {
 	_, err := c.r.Discard(n)
 	return endsEarly(err, size)
@@ -174,8 +174,7 @@ func (c *Conn) Write(f *Frame) error {
 	return err
 }
 
-// WriteSized is like Write, and also returns the size of the frame, as [Conn.ReadSized]
-// does on the other side.
+// WriteSized sends f (see [Conn.Write]) and returns its size, as [Conn.ReadSized] does on the other side.
 func (c *Conn) WriteSized(f *Frame) (size int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

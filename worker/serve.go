@@ -54,9 +54,9 @@ func Serve(endpoints ...Endpoint) error {
 	return s.serve(concurrency)
 }
 
-// ServeConn is like [Serve] for a worker that is not a process of its own, as in a test.
-// It runs up to concurrency jobs at once, and writes no marks to standard error. When the
-// input of conn ends, it cancels the jobs, and returns when all of them have ended.
+// ServeConn runs jobs from conn, for a worker that is not a process of its own, as in a test. It runs up to concurrency
+// jobs at once, and writes no marks to standard error. When the input of conn ends, it cancels the jobs, and returns
+// when all of them have ended.
 func ServeConn(conn *Conn, concurrency int, endpoints ...Endpoint) error {
 	s := &server{conn: conn, endpoints: endpoints, marks: io.Discard}
 	defer s.wg.Wait()

@@ -67,8 +67,8 @@ func parseCertificate(text []byte) (*x509.Certificate, error) {
 	return x509.ParseCertificate(block.Bytes)
 }
 
-// firstCertificate is parseCertificate for a file of others, which may begin with a key, or be in DER. It returns nil if
-// there is none.
+// firstCertificate returns the first certificate in a third party's file, which may begin with a key, or be in DER. It
+// returns nil if there is none.
 func firstCertificate(data []byte) *x509.Certificate {
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {

@@ -95,7 +95,7 @@ func createKeys(dir string, fill func(dir string) error) error {
 	return parent.Install(draft, filepath.Base(dir), "")
 }
 
-// writeFiles is [writeFile] for each of files.
+// writeFiles replaces the given files in dir, so that only the owner of dir can read them.
 func writeFiles(dir string, files map[string]string) error {
 	for name, text := range files {
 		if err := writeFile(dir, name, []byte(text)); err != nil {

@@ -115,7 +115,8 @@ func (m *Member) Move(ctx context.Context, addrs []string) error {
 	return m.Refresh(ctx)
 }
 
-// Resume is [Member.Refresh] for a start. It also finds out whether a tunnel is still the way to NATS.
+// Resume learns of new servers and of the standing of the machine's key at startup. It also finds out whether a tunnel
+// is still the way to NATS.
 func (m *Member) Resume(ctx context.Context) error {
 	if m.Route.IsTunneled {
 		_ = m.moveTo(ctx, m.Route.client(m.Pin)) // Refresh says if the server is away.

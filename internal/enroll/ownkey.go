@@ -14,7 +14,8 @@ import (
 
 // This file is the machine's side of its key.
 
-// standing is [Client.Info] for a machine with that password, so that the answer has the [Standing] of its key.
+// standing asks the server about its cluster with a machine's password, so that the answer has the [Standing] of its
+// key.
 func (c Client) standing(ctx context.Context, password string) (info Info, err error) {
 	chain, err := c.do(ctx, http.MethodGet, Path, password, nil, &info)
 	if err != nil {

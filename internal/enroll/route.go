@@ -32,7 +32,7 @@ const (
 	maxGreeting  = 1 << 20
 )
 
-// ParseAddresses is [ParseAddress], but also returns the port 443 for a URL that has no port.
+// ParseAddresses returns host:port for HOST, HOST:PORT or an https URL, and also host:443 for a URL that has no port.
 func ParseAddresses(text string) ([]string, error) {
 	addr, err := ParseAddress(text)
 	if err != nil {

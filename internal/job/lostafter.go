@@ -94,8 +94,8 @@ func (l *LostAfter) Set(text string) error {
 // Type names the value in the help of a flag.
 func (*LostAfter) Type() string { return "time" }
 
-// MarshalText is like String.
+// MarshalText encodes l in the format of [LostAfter.String].
 func (l LostAfter) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 
-// UnmarshalText is like Set.
+// UnmarshalText parses text with [ParseLostAfter]. An empty text unsets l.
 func (l *LostAfter) UnmarshalText(text []byte) error { return l.Set(string(text)) }

@@ -52,7 +52,8 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	return end
 }
 
-// RunOn is [Job.Run] for work that has its actor already, as a run has in its manager.
+// RunOn has p do w, and returns when the work has ended. It is for work that already has its actor, as a run has in its
+// manager.
 func RunOn(ctx context.Context, p *cluster.Portal, w *Work) End {
 	r := &runner{ctx: ctx, work: w, known: new(knownEndpoints)}
 	return r.conclude(r.tryEndpoints(p))

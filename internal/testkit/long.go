@@ -28,7 +28,7 @@ func Long(t *testing.T) (times int) {
 	return times
 }
 
-// LongOrRace is [Long] for a trial that make test-race runs, too.
+// LongOrRace skips a trial unless make test-long or make test-race runs it.
 func LongOrRace(t *testing.T) {
 	t.Helper()
 	if testing.Short() || !HasRaceDetector() {

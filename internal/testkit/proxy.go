@@ -132,7 +132,7 @@ func (p *Proxy) Release() {
 	p.release()
 }
 
-// release is Release with p.mu held.
+// release ends a hold, and lets the blocked data go on. p.mu must be held.
 func (p *Proxy) release() {
 	if p.held != nil {
 		close(p.held)

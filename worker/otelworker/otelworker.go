@@ -27,7 +27,8 @@ func init() { tracing.Join = join }
 // watched has a [*sync.Once] for each provider, which registers a watcher with it.
 var watched sync.Map
 
-// join is [tracing.Join]; members is the baggage. It also has the global provider report the spans that the job starts.
+// join continues the trace of traceparent with [tracing.Join]; members is the baggage. It also has the global provider
+// report the spans that the job starts.
 func join(ctx context.Context, traceparent, members string) (context.Context, func(canceller, reason string)) {
 	if provider, ok := otel.GetTracerProvider().(*sdktrace.TracerProvider); ok {
 		once, _ := watched.LoadOrStore(provider, new(sync.Once))

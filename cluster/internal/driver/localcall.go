@@ -137,7 +137,8 @@ func (c *LocalCall) finish(result []byte) bool {
 	return true
 }
 
-// Clone is [slices.Clone], but faster: it leaves no room to grow. A nil slice stays nil.
+// Clone returns a copy of b. It leaves no room to grow, which makes it faster than [slices.Clone]. A nil slice stays
+// nil.
 func Clone(b []byte) []byte {
 	if b == nil {
 		return nil

@@ -238,8 +238,9 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 	return id, finalError{fmt.Errorf("%w: no node starts entities of kind %q for %v: %s", fault.ErrNotFound, s.route.Kind, s.node.Self(ctx), denial)}
 }
 
-// askAfter is ask for a host that comes after the unable hosts passed. A full host claims the name before it refuses, so
-// askAfter waits a moment for the name to be free. Asking that host again would only renew its claim.
+// askAfter sends the request to a host that comes after the unable hosts passed, and waits for the start. A full host
+// claims the name before it refuses, so askAfter waits a moment for the name to be free. Asking that host again would
+// only renew its claim.
 func (s *search) askAfter(ctx context.Context, host identity.ActorID, passed []identity.NodeID) (answer, error) {
 	for pause := firstPause; ; pause *= 2 {
 		a, err := s.ask(ctx, host)

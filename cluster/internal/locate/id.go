@@ -158,7 +158,8 @@ func (l Client) Locate(ctx context.Context, id string) ([]journal.Target, error)
 	return settle(ctx, id, l.retryDeadline(), l.locate)
 }
 
-// settle is Locate with the function that asks a registrar.
+// settle returns the work with the given id, using locate to ask a registrar. It retries until deadline while an empty
+// answer is uncertain.
 func settle(ctx context.Context, id string, deadline time.Time, locate func(context.Context, string) (journal.Located, error)) ([]journal.Target, error) {
 	for uncertainty := ""; ; {
 		found, err := locate(ctx, id)

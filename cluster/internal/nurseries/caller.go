@@ -7,7 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 )
 
-// runActorTask is [shutdown.Guard] with a stack frame that [IsActorTask] finds.
+// runActorTask runs f and then end under [shutdown.Guard], in a stack frame that [IsActorTask] finds.
 func runActorTask(f func() error, end func(error)) { shutdown.Guard(f, end) }
 
 // IsActorTask reports whether the calling goroutine is a task of a nursery within an actor. It is for callers without a ctx.

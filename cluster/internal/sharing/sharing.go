@@ -96,8 +96,8 @@ func (m *Manager[K, V]) enter(ctx context.Context, key K, stop context.CancelCau
 	return nil, nil, context.Cause(ctx)
 }
 
-// join is like enter, but does not wait. It returns a nil user if the instance is closing. The caller must then wait
-// until that instance is over, and try again.
+// join makes the caller a user of the resource of key, without waiting. It returns a nil user if the instance is
+// closing. The caller must then wait until that instance is over, and try again.
 func (m *Manager[K, V]) join(ctx context.Context, key K, stop context.CancelCauseFunc) (*instance[V], *user, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

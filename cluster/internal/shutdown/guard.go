@@ -41,7 +41,7 @@ func Because(ctx context.Context, err error) error {
 	return err
 }
 
-// Join is like [errors.Join], but returns a single error unwrapped.
+// Join combines the non-nil errors with [errors.Join]. It returns a single error unwrapped.
 func Join(errs ...error) error {
 	var one error
 	for _, err := range errs {

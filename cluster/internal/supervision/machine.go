@@ -150,8 +150,8 @@ func (m *Machine) Ended(now time.Time, id ID, how Ending) (stop []ID, gaveUp boo
 	return m.end(now, id, how, false, 0)
 }
 
-// Lost is Ended for a run that has failed because its node closed or was lost. fence is how much longer
-// the run may go on there.
+// Lost records that a run has failed because its node closed or was lost. It returns the children that must stop, and
+// whether the restart limit is exceeded. fence is how much longer the run may go on there.
 func (m *Machine) Lost(now time.Time, id ID, fence time.Duration) (stop []ID, gaveUp bool) {
 	return m.end(now, id, Failed, true, fence)
 }
@@ -261,8 +261,8 @@ func (m *Machine) Start(now time.Time) (start []ID, wait time.Duration) {
 	return start, wait
 }
 
-// startNext is Start for the strategies that start children one by one (rule S5). It returns the first child
-// that is down, once the pauses of all such children are over.
+// startNext picks the next child for the strategies that start children one by one (rule S5). It returns the first
+// child that is down, once the pauses of all such children are over.
 func (m *Machine) startNext(now time.Time) (start []ID, wait time.Duration) {
 	var next *child
 	for i := range m.children {

@@ -72,9 +72,9 @@ func Require(ctx context.Context, need keys.Scope) *Problem {
 	return a.guard.require(a.request, need)
 }
 
-// RequireOwner is like [Require] for work that the caller named by has started. If the request's token belongs to
-// that caller, the scope that starts work is enough: call, or the one set by [WithOwnScope]. Any other request
-// needs the scope others.
+// RequireOwner returns an error unless the request may act on work that the caller named by has started. If the
+// request's token belongs to that caller, the scope that starts work is enough: call, or the one set by [WithOwnScope].
+// Any other request needs the scope others.
 func RequireOwner(ctx context.Context, by string, others keys.Scope) *Problem {
 	own, _ := ctx.Value(ownScopeKey{}).(keys.Scope)
 	if proved, _, _ := strings.Cut(by, "/"); proved != "" && proved == Owner(ctx) && Require(ctx, cmp.Or(own, keys.Call)) == nil {

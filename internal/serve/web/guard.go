@@ -97,7 +97,7 @@ func (g *Guard) check(r *http.Request) (*http.Request, *Problem) {
 	return g.withCaller(r, owner)
 }
 
-// checkDelegate is check for a guard with Delegates.
+// checkDelegate returns r with the caller that Delegates finds for its token, or the reason to refuse it.
 func (g *Guard) checkDelegate(r *http.Request) (*http.Request, *Problem) {
 	token, _ := bearer(r)
 	ctx, caller, refusal := g.Delegates(r.Context(), token)

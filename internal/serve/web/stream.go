@@ -35,8 +35,8 @@ func StreamOf(header string) string {
 	return kind
 }
 
-// FormatOf is [StreamOf] for a server that can also answer with [Frames]. They win if Accept names them, and gives no
-// other stream a higher weight.
+// FormatOf returns the type of stream that Accept names (see [StreamOf]), for a server that can also answer with
+// [Frames]. They win if Accept names them, and gives no other stream a higher weight.
 func FormatOf(accept string) string {
 	kind := StreamOf(accept)
 	for part := range strings.SplitSeq(accept, ",") {
@@ -142,9 +142,9 @@ func (s *Stream) SendBytes(event any, data []byte) error {
 	return err
 }
 
-// SendOnly is SendBytes for the only event of a response. The response then has a length, so large bytes need no
-// chunks and no copy, and the client can read them into one buffer. The event has size bytes. They begin with data, and
-// the caller writes the others to the response.
+// SendOnly writes the only event of a response in [Frames], followed by raw bytes. The response then has a length, so
+// large bytes need no chunks and no copy, and the client can read them into one buffer. The event has size bytes. They
+// begin with data, and the caller writes the others to the response.
 func (s *Stream) SendOnly(event any, size int, data []byte) error {
 	line, err := json.Marshal(event)
 	if err != nil {
@@ -175,8 +175,8 @@ func (s *Stream) Send(kind, id string, event any) error {
 	return err
 }
 
-// Append is Send for an event that encode appends to a buffer, as one line of JSON. The event is lost unless Flush or
-// End follows.
+// Append writes an event that encode appends to a buffer, as one line of JSON. The event is lost unless Flush or End
+// follows.
 func (s *Stream) Append(kind, id string, encode func([]byte) []byte) error {
 	s.beginBurst()
 	text, tail := s.burst.AvailableBuffer(), "\n"
@@ -187,8 +187,7 @@ func (s *Stream) Append(kind, id string, encode func([]byte) []byte) error {
 	return err
 }
 
-// SendWith is Send for an object that gets one more member, whose value is JSON already. It makes no copy of
-// that value.
+// SendWith writes event, an object, with one more member, whose value is JSON already. It makes no copy of that value.
 func (s *Stream) SendWith(kind, id string, event any, name string, value []byte) error {
 	data, err := json.Marshal(event)
 	if err != nil {

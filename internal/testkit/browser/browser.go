@@ -37,7 +37,8 @@ type Shared struct {
 	err  error
 }
 
-// Open is like [Open]. The tab ends with the test, and shares no cookies, storage or cache with other tabs.
+// Open opens url in a tab of the shared browser, and returns its chromedp context; see [Open]. The tab ends with the
+// test, and shares no cookies, storage or cache with other tabs.
 func (s *Shared) Open(t testing.TB, url string) context.Context {
 	t.Helper()
 	path := find(t)

@@ -123,12 +123,12 @@ func (s *Sink) WaitFor(ctx context.Context, done func([]Span) bool) ([]Span, err
 	return wait(ctx, s, "spans", func() []Span { return slices.Clone(s.spans) }, done, func(span Span) string { return span.Service + ": " + span.Name })
 }
 
-// WaitForSeries is like WaitFor, for the latest value of each metric series.
+// WaitForSeries waits until done returns true for the latest value of each metric series, and returns them.
 func (s *Sink) WaitForSeries(ctx context.Context, done func([]Series) bool) ([]Series, error) {
 	return wait(ctx, s, "metrics", func() []Series { return slices.Collect(maps.Values(s.series)) }, done, Series.String)
 }
 
-// WaitForRecords is like WaitFor, for log records.
+// WaitForRecords waits until done returns true for the log records received so far, and returns them.
 func (s *Sink) WaitForRecords(ctx context.Context, done func([]Record) bool) ([]Record, error) {
 	return wait(ctx, s, "logs", func() []Record { return slices.Clone(s.records) }, done, func(r Record) string { return r.Service + ": " + r.Message })
 }

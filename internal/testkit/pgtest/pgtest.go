@@ -171,7 +171,7 @@ func (s *Server) admin() string {
 	return fmt.Sprintf("host='%s' port=%s user=postgres dbname=postgres", s.dir, port)
 }
 
-// Admin is [Exec] as the superuser.
+// Admin runs statements as the superuser, and returns the first value of their last row, or "".
 func (s *Server) Admin(t *testing.T, sql string) string {
 	t.Helper()
 	return Exec(t, s.admin(), sql)
