@@ -41,7 +41,7 @@ func TestLongDatabase(t *testing.T) {
 				_, err := ts.Stdout().Write([]byte(pgtest.Exec(t, args[0], args[1]) + "\n"))
 				ts.Check(err)
 			},
-			// enqueue DIR adds a queued run to the history in DIR, as the tenure of a single registrar does.
+			// enqueue DIR adds a queued run to the history in DIR, as the leader term of a single registrar does.
 			"enqueue": func(ts *testscript.TestScript, _ bool, args []string) {
 				s := store.Open(store.Config{Dir: ts.MkAbs(args[0])})
 				r := journal.Run{ID: identity.New(), By: "alice", Actor: identity.ActorID{Name: "pool"}, State: journal.RunQueued, Stored: true}
