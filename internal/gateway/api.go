@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"reflect"
@@ -230,13 +231,14 @@ func (f handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// readyz succeeds while the node is ready in its cluster. Otherwise its status 503 tells load balancers to use another.
+// readyz succeeds while the node is ready in its cluster, and its server is, if it has one. Otherwise its status 503
+// tells load balancers to use another.
 func (g *Gateway) readyz(context.Context, *struct{}) (*output[web.Health], error) {
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
 	}
-	if err := n.Ready(); err != nil {
+	if err := cmp.Or(n.Ready(), g.cfg.Fitness.Ready()); err != nil {
 		return nil, web.Problemf(http.StatusServiceUnavailable, "not-ready", "%v", err)
 	}
 	return &output[web.Health]{web.Healthy}, nil

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/gateway/budget"
@@ -55,6 +56,8 @@ type Config struct {
 	Open web.Mount
 	// IsOfServer says that the gateway has the file of tokens of a registrar.
 	IsOfServer bool
+	// Fitness says whether the server of this gateway can serve. It is nil outside a server.
+	Fitness *fitness.State
 	// Share gets all routes with their guard, so that another [web.Server] can have them, too. It may be nil.
 	Share func(http.Handler)
 	// MaxContexts is how many requests may run something at once, how many more may read runs,

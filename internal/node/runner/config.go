@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -71,6 +72,8 @@ type Gateway struct {
 	Metrics http.Handler
 	// OpenRoutes are further routes, which need no token.
 	OpenRoutes web.Mount
+	// Fitness says whether the server of this node can serve. It is nil outside a server.
+	Fitness *fitness.State
 	// SharedPort gets the routes of the gateway, so that a server can offer them at its one port. It may be nil.
 	SharedPort *web.Pending
 	// Certificate is the operator's own, which is served besides the one among the keys. It may be nil.

@@ -39,7 +39,7 @@ func (n *Node) gatewayConfig() gateway.Config {
 		MaxBody: int64(c.MaxMessage), MaxMemory: int64(c.HTTPMemory), MemoryLimit: memlimit.Get(),
 		OwnerRequests: c.OwnerRequests, OwnerMemory: int64(c.OwnerMemory), LocalOwners: c.HasLocalOwners,
 		Insecure: c.Insecure, Origins: c.Origins, Open: c.OpenRoutes, Tools: c.servedTools(), Hold: c.Hold,
-		Values: &n.values, Logger: n.log,
+		Values: &n.values, Fitness: c.Fitness, Logger: n.log,
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/runner"
@@ -47,6 +48,7 @@ func Open(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, lock: lock}
 	s.service.Front = cfg.Fleet.Front
+	s.cfg.Registrar.Fitness = new(fitness.State)
 	s.mount()
 	return s, nil
 }
@@ -68,6 +70,7 @@ func (s *Server) Configure(cfg *runner.Config) {
 	}
 	cfg.HTTP = s.cfg.Gateway
 	cfg.HTTPFlag = "gateway"
+	cfg.Fitness = s.cfg.Registrar.Fitness
 	cfg.SharedPort = &s.sharedGateway
 	cfg.Certificate = s.cfg.Registrar.Brought
 	cfg.OpenRoutes = s.service.At(enroll.PortGateway) // People log in with the URL of the gateway, too.

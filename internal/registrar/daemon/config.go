@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
@@ -64,6 +65,8 @@ type Config struct {
 	// Server has the tokens and machines of the server to which the registrar belongs. It may be nil. It needs Keys,
 	// and the NATS that is started here.
 	Server *enroll.Service
+	// Fitness receives the registrar's verdicts on whether it can serve. It may be nil.
+	Fitness *fitness.State
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount
 	// Beside has further routes for the port of the API. They guard themselves.
@@ -141,6 +144,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.NATSListen = cmp.Or(c.NATSListen, "127.0.0.1:4222")
 	c.Gossip = cmp.Or(c.Gossip, "127.0.0.1:7946")
 	c.StopGrace = cmp.Or(c.StopGrace, 5*time.Second)
+	c.Fitness = cmp.Or(c.Fitness, new(fitness.State))
 	if c.Ready == nil {
 		c.Ready = func(Ready) error { return nil }
 	}

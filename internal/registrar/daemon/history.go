@@ -163,4 +163,6 @@ func isReplaced(s discovery.Status, m discovery.Member) bool {
 func isLater(a, b discovery.Member) bool { return bytes.Compare(a.ID[:], b.ID[:]) > 0 }
 
 // isServing returns why clients should prefer other registrars, or nil.
-func (r *registrar) isServing() error { return cmp.Or(r.isReady(), r.history.Ready()) }
+func (r *registrar) isServing() error {
+	return cmp.Or(r.isReady(), r.cfg.Fitness.Ready(), r.history.Ready())
+}
