@@ -39,10 +39,12 @@ type core struct {
 	// instance because the instance may leave before the result arrives.
 	waiting map[identity.UUID][]*command
 
-	// massFailure is set while too many instances fail at once. It suspends evictions (rule 12).
+	// massFailure is set while too many instances fail at once. It delays evictions (rule 12).
 	massFailure bool
 	// live and failing are the counts of the last isMassFailure. The live instances include the failing ones.
 	live, failing int
+	// soundTime is the total time in which evictions were not blocked (rule 11). It measures that delay.
+	soundTime time.Duration
 
 	postponed    []postponed           // queries that cannot be answered yet
 	behind       map[identity.UUID]lag // instances whose replica is incomplete, or was at the last check
@@ -158,6 +160,7 @@ func (c *core) broadcast(prefix string, node identity.NodeID, m *message) {
 
 // tick records the state of the registrar's connections and does all periodic work.
 func (c *core) tick(now time.Time, s *tickInfo) {
+	c.countSoundTime(now)
 	c.lastTick = now
 	c.health = s.health
 	c.busError = s.busError

@@ -79,7 +79,7 @@ func (c *core) sendVote(now time.Time, res probeResult) {
 	// The asker may not have noticed that the network is poor (rule 16).
 	case inst != nil && c.inGracePeriod(now, inst):
 		m.State = voteAlive
-	case res.dead && c.evictionBlocked(now) == "" && !c.isMassFailure(now):
+	case res.dead && c.evictionBlocked(now) == "" && !c.isHeldBack(now, inst):
 		m.State = voteDead
 	}
 	c.send(res.asker, m)

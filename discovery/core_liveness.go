@@ -8,13 +8,11 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Timeouts and limits of rules 6, 7, 11 and 12 (see doc.go). A registrar usually learns of a dead
+// Timeouts and limits of rules 6, 7 and 11 (see doc.go). A registrar usually learns of a dead
 // node from the broker, when its connection ends. Missed heartbeats are the fallback.
 const (
 	// An instance that misses more heartbeats than this is probed.
 	missedBeats = 3
-	// An instance that misses more heartbeats than this counts toward a mass failure.
-	massFailureBeats = 2
 	// minProbeInterval is the shortest time between two probes of an instance that answers.
 	minProbeInterval = 100 * time.Millisecond
 	// inconclusiveRetry is the delay before a probe is repeated whose failure may be this registrar's fault.
@@ -27,10 +25,6 @@ const (
 	lastSeenTTL = time.Minute
 	// reconnectGrace is the extra time that nodes get to reconnect after the bus is back.
 	reconnectGrace = 2 * time.Second
-	// massFailureWindow is how long an eviction counts toward a mass failure.
-	massFailureWindow = 10 * time.Second
-	// Up to massFailureMin instances may always be evicted together, however small the cluster.
-	massFailureMin = 3
 	// A registrar whose memberlist health score reaches maxHealth is too overloaded to trust its probes.
 	maxHealth = 3
 )
@@ -59,6 +53,8 @@ type liveness struct {
 	presentSince time.Time // since when it fails probes while a broker or the ring sees it, or zero
 	absentSince  time.Time // since when it fails probes and neither of them sees it, or zero
 	poll         *poll     // the open request to other registrars to confirm the death, or nil
+
+	heldFrom time.Duration // core.soundTime at suspectSince
 }
 
 // isSuspect reports whether the instance is hidden because it does not answer.
@@ -120,43 +116,6 @@ func (c *core) evictionBlocked(now time.Time) string {
 	default:
 		return ""
 	}
-}
-
-// massFailureReason returns the text of Status.Degraded during a mass failure. live includes the failing nodes.
-func massFailureReason(failing, live int) string {
-	return fmt.Sprintf("mass failure: %d of %d nodes do not answer, so no node is evicted", failing, live)
-}
-
-// isMassFailure reports whether more instances are failing than may be evicted together (rule 12). It stores the
-// result and the counts in c.
-//
-// A mass failure ends when enough instances answer again or are evicted by an operator. It does not wait for all
-// of them: one node that really died would then stay suspect forever, and this registrar could never confirm an
-// eviction. Instances that were restarted do not count.
-func (c *core) isMassFailure(now time.Time) bool {
-	c.live, c.failing = 0, 0
-	suspects := 0
-	for _, inst := range c.list {
-		// An instance is failing if it was evicted recently, is suspect, or is about to be probed.
-		switch {
-		case inst.replaced:
-			continue
-		case c.hasTombstone(inst.head.Node.UUID):
-			if now.Sub(inst.since) > massFailureWindow {
-				continue
-			}
-			c.failing++
-		case inst.isSuspect():
-			suspects++
-			c.failing++
-		case !inst.lastHeard.IsZero() && (inst.needsProbe || now.Sub(inst.lastHeard) > massFailureBeats*c.beat):
-			c.failing++
-		}
-		c.live++
-	}
-	// Without a suspect there is no eviction to hold back, so recent evictions alone are no mass failure.
-	c.massFailure = suspects > 0 && c.failing > max(massFailureMin, c.live*3/10)
-	return c.massFailure
 }
 
 // requestProbe makes inst due for a probe. That has no effect if this registrar has never heard inst (rule 7). A
@@ -275,6 +234,7 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	inst.needsProbe, inst.reason = false, res.reason
 	if !inst.isSuspect() {
 		inst.suspectSince, inst.noResponders = now, res.noResponders
+		inst.heldFrom = c.soundTime
 		c.emit(now, Event{Type: EventNodeSuspect, Node: res.node, Reason: res.reason, isMinor: true})
 	}
 	// The cases at the end of this function may move the next probe.
@@ -315,10 +275,10 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	}
 }
 
-// evictIfAllowed evicts inst, unless evictions are blocked or there is a mass failure. In those cases inst stays
-// suspect, and its next failed probe tries again.
+// evictIfAllowed evicts inst, unless evictions are blocked or a mass failure holds it back. In those cases inst
+// stays suspect, and its next failed probe tries again.
 func (c *core) evictIfAllowed(now time.Time, inst *instance) {
-	if c.evictionBlocked(now) == "" && !c.isMassFailure(now) {
+	if c.evictionBlocked(now) == "" && !c.isHeldBack(now, inst) {
 		c.evictInstance(now, inst, inst.reason, "")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestCore_massFailureSuspendsAllEvictions_I12(t *testing.T) {
@@ -124,4 +125,89 @@ func TestCore_aFewMayBeEvictedTogether_I12(t *testing.T) {
 	b.pass(secondRoundDelay)
 	b.failProbe(all[3], true, "")
 	b.wantState("the fourth within ten seconds", all[3], StateSuspect)
+}
+
+// outlive lets d pass. The living send heartbeats, and every probe finds no subscriber.
+func (b *bench) outlive(d time.Duration, living ...*author) {
+	for ; d > 0; d -= benchBeat {
+		b.beats(benchBeat, living...)
+		for _, p := range b.probed() {
+			b.step(input{probeResult: &probeResult{probe: p, dead: true, noResponders: true}})
+		}
+	}
+}
+
+// probeSlack is enough to notice a silent instance, and to probe it again after the longest backoff.
+const probeSlack = 10 * time.Second
+
+func TestCore_massFailureDelaysEvictionsForAMinute_I12(t *testing.T) {
+	t.Parallel()
+	for _, dead := range []int{4, 5} {
+		b := newBench(t, 0)
+		all := b.authors(5)
+		b.outlive(massFailureHold, all[dead:]...)
+		b.wantState("within the minute", all[0], StateSuspect)
+		b.outlive(probeSlack, all[dead:]...)
+		for _, a := range all[:dead] {
+			b.wantState("after the minute", a, StateEvicted)
+		}
+		if why, nodes := b.degraded(b.now), b.mayWork(b.now); why != "" || len(nodes) != len(all)-dead {
+			t.Errorf("%d dead: degraded %q, and lists ask %v; want nothing, and only the living", dead, why, nodes)
+		}
+		all[0].head.Inc++
+		b.heartbeat(all[0])
+		b.wantState("one that was only cut off", all[0], StateUp)
+	}
+}
+
+func TestCore_furtherFailuresDoNotExtendTheDelay_I12(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 0)
+	all := b.authors(15)
+	for dead := 5; dead <= len(all); dead += 5 {
+		b.outlive(massFailureHold/2+probeSlack, all[dead:]...)
+		b.wantState("the latest wave", all[dead-1], StateSuspect)
+		for _, a := range all[:dead-5] {
+			b.wantState("an earlier wave", a, StateEvicted)
+		}
+	}
+}
+
+func TestCore_delayCountsOnlyWhileTheViewIsSound_I12(t *testing.T) {
+	t.Parallel()
+	for name, trouble := range map[string]func(*bench){
+		"a stall":  func(b *bench) { b.pass(2 * massFailureHold) },
+		"no bus":   func(b *bench) { b.view.busError = "down"; b.outlive(2 * massFailureHold) },
+		"overload": func(b *bench) { b.view.health = maxHealth; b.outlive(2 * massFailureHold) },
+	} {
+		b := newBench(t, 1)
+		all, sound := b.authors(5), b.view
+		b.outlive(massFailureHold / 2)
+		trouble(b)
+		b.view = sound
+		b.outlive(massFailureHold / 2)
+		b.wantState("after "+name, all[0], StateSuspect)
+		b.outlive(2 * probeSlack)
+		b.wantState("a sound minute around "+name, all[0], StateEvicted)
+	}
+}
+
+func TestCore_votesFollowTheDelay_I12(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 2)
+	a := b.authors(5)[0]
+	wantVote := func(when string, want uint8) {
+		b.step(input{probeResult: &probeResult{probe: probe{node: a.head.Node, asker: "other"}, dead: true}})
+		if out := b.take(); out[len(out)-1].messages[0].State != want {
+			t.Errorf("%s: %+v, want the vote %d", when, out[len(out)-1].messages[0], want)
+		}
+		b.wantState(when+", without a confirmation", a, StateSuspect)
+	}
+	b.outlive(massFailureHold)
+	wantVote("within the minute", voteAbstain)
+	b.outlive(probeSlack)
+	wantVote("after the minute", voteDead)
+	b.view.alive = nil
+	b.outlive(massFailureHold)
+	wantVote("when cut off", voteAbstain)
 }

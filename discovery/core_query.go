@@ -193,8 +193,7 @@ func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 		ts, isEvicted := r.tombstones[inst.head.Node.UUID]
 		at := time.Unix(0, ts.At)
 		mayReturn := isEvicted && !ts.IsFinal() && now.Sub(at) < stalledFor
-		// A crash is noticed sooner than this, so a node that was unheard for so long before its eviction may be paused.
-		hasStalled := mayReturn && !inst.lastHeard.IsZero() && at.Sub(inst.lastHeard) >= r.beat+stallTime
+		hasStalled := mayReturn && r.mayHaveStalled(inst, at)
 		// A node that goes on is heard before it learns of its eviction and refutes it.
 		isBack := isEvicted && inst.lastHeard.After(inst.since) && now.Sub(inst.lastHeard) < stalledFor
 		if hasStalled || isBack || r.state(inst) != StateEvicted {
@@ -202,6 +201,13 @@ func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 		}
 	}
 	return nodes
+}
+
+// mayHaveStalled reports whether an instance that was evicted at that time may only be paused. A crash is noticed
+// sooner than a pause. An instance whose eviction was held back has had its time to return already.
+func (r *registry) mayHaveStalled(inst *instance, evicted time.Time) bool {
+	silence := evicted.Sub(inst.lastHeard)
+	return silence >= r.beat+stallTime && silence < massFailureHold
 }
 
 // living returns up to maxSavedInstances instances without a tombstone, sorted. They are sorted so that saveLoop can

@@ -61,9 +61,9 @@
 //     its gossip is unhealthy. It still answers queries, and its status says why it is degraded.
 //     Registrars that left or were replaced do not count as known.
 //  12. Mass failure. If more than three instances, and more than 30 % of all, would be evicted within
-//     10 s, none is. They stay suspect until enough of them answer, or an operator evicts them. An
-//     instance that fell silent before a newer one with its name appeared was restarted, and does not
-//     count.
+//     10 s, each stays suspect for a minute first, unless enough of them answer. Further failures do not
+//     extend that minute, and time in which evictions are blocked is no part of it. An instance that fell
+//     silent before a newer one with its name appeared was restarted, and does not count.
 //  13. Confirmation. An eviction takes two rounds of probes, 600 ms apart, so that a connection that
 //     was reset has time to return. With three or more registrars, two others then probe the instance
 //     for up to 500 ms and vote. At least one must find it dead, and none may find it alive. With two
@@ -137,6 +137,7 @@
 //	core.go              one step of the core; core_handle.go says what each message does
 //	core_registry.go     how updates merge into replicas; core_replica.go has their layout
 //	core_liveness.go     when an instance is probed, suspect and evicted; core_confirm.go has the votes
+//	core_massfailure.go  how long evictions wait when many instances fail at once
 //	core_answer.go       when a lookup may get a negative answer
 //	registrar.go         the loop around the core
 //	registrar_probe.go   the probe itself, and the broker's reports of closed connections

@@ -102,7 +102,8 @@ func (r *simRegistrar) checkTombstone(ts tombstone) {
 		return
 	}
 	failing, live := r.failing(massFailureWindow)
-	if failing > max(massFailureMin, live*3/10) {
+	hasWaited := r.core.now.Sub(r.core.instances[ts.Node.UUID].suspectSince) >= massFailureHold-r.core.beat
+	if failing > max(massFailureMin, live*3/10) && !hasWaited {
 		w.fail("I12: %v evicts %v while %d of %d fall", r, truth, failing, live)
 	}
 }

@@ -32,7 +32,7 @@ var mutants = []mutant{
 	{"no confirmation is requested", "core_liveness.go", "case c.registrars.needsConfirmation():", "case !MUTANT && c.registrars.needsConfirmation():"},
 	{"silence counts as confirmation", "core_confirm.go", "t.deadVotes > 0 && !t.vetoed", "(MUTANT || t.deadVotes > 0) && !t.vetoed"},
 	{"evictions are never blocked", "core_liveness.go", "case c.draining:\n", "case MUTANT:\n\t\treturn \"\"\n\tcase c.draining:\n"},
-	{"a mass failure does not suspend evictions", "core_liveness.go", "c.massFailure = suspects > 0", "c.massFailure = !MUTANT && suspects > 0"},
+	{"a mass failure does not suspend evictions", "core_massfailure.go", "c.massFailure = suspects > 0", "c.massFailure = !MUTANT && suspects > 0"},
 	{"no instance can refute", "core_registry.go", "inst.head.Inc = max(inst.head.Inc, h.Inc)\n", "if !MUTANT {\n\t\tinst.head.Inc = max(inst.head.Inc, h.Inc)\n\t}\n"},
 	{
 		"an operation is applied behind a gap", "core_registry.go", "if !ok {\n\t\t\tbreak\n",
@@ -48,10 +48,10 @@ var mutants = []mutant{
 	{"gaps are not pulled", "core_handle.go", "if now.Sub(inst.pulledAt) < pullEvery {", "if MUTANT || now.Sub(inst.pulledAt) < pullEvery {"},
 	{"a paused registrar trusts its stale view", "core_liveness.go", "case now.Sub(c.lastTick) > c.beat:", "case !MUTANT && now.Sub(c.lastTick) > c.beat:"},
 	{
-		"a mass failure lasts until no instance is suspect", "core_liveness.go", "c.failing > max(massFailureMin, c.live*3/10)\n",
+		"a mass failure lasts until no instance is suspect", "core_massfailure.go", "c.failing > max(massFailureMin, c.live*3/10)\n",
 		"(MUTANT && c.massFailure || c.failing > max(massFailureMin, c.live*3/10))\n",
 	},
-	{"a restart counts as a failure", "core_liveness.go", "case inst.replaced:", "case !MUTANT && inst.replaced:"},
+	{"a restart counts as a failure", "core_massfailure.go", "case inst.replaced:", "case !MUTANT && inst.replaced:"},
 	{"a live instance counts as restarted", "core_liveness.go", "inst.lastHeard, inst.replaced = now, false", "inst.lastHeard, inst.replaced = now, MUTANT"},
 	{"an actor stays in the index", "core_replica.go", "\tdefault:\n\t\tdelete(x.names, s.name)", "\tcase MUTANT:\n\tdefault:\n\t\tdelete(x.names, s.name)"},
 }

@@ -15,10 +15,10 @@ groups:
           summary: A registrar is dead or cut off. "tandem check" names it.
 
       - alert: TandemRegistrarDegraded
-        # When: A registrar is not ready, or its answers may be wrong, as in a split cluster.
+        # When: A registrar is not ready, or its answers may be wrong, as in a split cluster. One mass failure of nodes ends sooner.
         # Do: `tandem check` says why.
         expr: (tandem_registrar_degraded == 1 or tandem_registrar_ready == 0) unless tandem_registrar_draining == 1
-        for: 1m
+        for: 2m
         labels: {severity: critical}
         annotations:
           summary: Registrar {{ $labels.instance }} may give wrong answers. "tandem check" says why.
