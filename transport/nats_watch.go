@@ -62,6 +62,7 @@ type watchedConn struct {
 	pingedAt time.Time     // Zero while no ping is open.
 	applied  time.Duration // The slack that the kernel knows.
 	isStale  bool
+	greeting greeting
 }
 
 // ping calls roundTrip, and records its time as a measure of the lag. If it takes longer than pongTimeout and the
@@ -141,6 +142,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 	if c.isStale {
 		return 0, nats.ErrStaleConnection
 	}
+	c.greeting.add(p[:n])
 	c.bytes = min(c.bytes+n, lag.Small)
 	if n > 0 && !c.pingedAt.IsZero() {
 		c.readAt = time.Now()
