@@ -13,16 +13,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
-
-// DefaultPort is the port of a server's API, unless it was started with another.
-const DefaultPort = 8400
 
 const (
 	connectTimeout = 5 * time.Second
@@ -44,24 +39,9 @@ var (
 	ErrSkew        = errors.New("the clocks differ")
 )
 
-// ParseAddress returns host:port for HOST, HOST:PORT or a URL with https.
-func ParseAddress(text string) (string, error) {
-	text = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(text), "https://"), "/")
-	host, port, err := net.SplitHostPort(text)
-	if err != nil {
-		host = strings.Trim(text, "[]")
-		port = strconv.Itoa(DefaultPort)
-	}
-	host = strings.ToLower(strings.TrimSuffix(host, "."))
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || !IsHost(host) {
-		return "", errors.New("the address of the server is neither HOST nor HOST:PORT") // It may be a token, so it is not quoted.
-	}
-	return net.JoinHostPort(host, port), nil
-}
-
 // A Client asks one server of the cluster with a pin.
 type Client struct {
-	Addr  string // host:port
+	Addr  string // As from [ParseAddress].
 	Pin   Pin
 	Proxy func(*http.Request) (*url.URL, error) // It may be nil.
 	// MayBeFronted also accepts a proxy in front of the server, if the system's authorities vouch for the host of Addr.
@@ -69,7 +49,8 @@ type Client struct {
 	// Applicant goes with a request of Enroll.
 	Applicant Applicant
 
-	roots *x509.CertPool // Tests replace the system's authorities.
+	isGuess bool           // The user has not named the port of Addr, so any other service may have it.
+	roots   *x509.CertPool // Tests replace the system's authorities.
 }
 
 // Info asks the server about its cluster. The server's own entry has the host of c.Addr.
@@ -89,7 +70,8 @@ func (c Client) complete(info *Info, chain []*x509.Certificate) (err error) {
 	if info.Authority, info.IsFronted, err = c.authorityOf(chain, info); err != nil {
 		return c.failure(err)
 	}
-	info.Servers[0].Host, _, _ = net.SplitHostPort(c.Addr) // The request has used it.
+	info.Advertised = cmp.Or(info.Advertised, info.Servers[0].At(info.Servers[0].API))
+	info.Servers[0].Host, _ = SplitAddress(c.Addr)
 	return nil
 }
 

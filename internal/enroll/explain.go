@@ -26,11 +26,11 @@ func RequirePin(token string, kind Kind) (Pin, error) {
 	return pin, nil
 }
 
-// ParseServer returns each host:port that the address of a server may mean, or a usage error.
+// ParseServer returns each address of a server that text may mean, or a usage error.
 func ParseServer(text string) ([]string, error) {
 	addrs, err := ParseAddresses(text)
 	if err != nil {
-		return nil, usererr.Errorf(usererr.Usage, "give its name or address, like a.example or 10.0.0.1:8400", "%w", err)
+		return nil, usererr.Errorf(usererr.Usage, "give its name or address, like a.example, 10.0.0.1:8400 or https://example.com/tandem", "%w", err)
 	}
 	return addrs, nil
 }

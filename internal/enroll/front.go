@@ -1,35 +1,29 @@
 package enroll
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
-	"net"
 	"strconv"
 )
 
 // This file hides servers behind their front: a load balancer or proxy that is the only way to them.
 
-// frontFile has the host:port of the front, or nothing.
+// frontFile has the address of the front, or nothing.
 const frontFile = "front"
-
-// Behind returns s at the host:port of front, unless that is empty.
-func (s Server) Behind(front string) Server {
-	if host, port, err := net.SplitHostPort(front); err == nil {
-		s.Host = host
-		s.API, _ = strconv.Atoi(port) // It is from ParseAddress.
-	}
-	return s
-}
 
 // shown returns the servers that a client learns of. Behind a front, the others would only cost it time.
 func (s *Service) shown(self Server) []Server {
 	if s.Front != "" {
-		return []Server{self.Behind(s.Front)}
+		host, port := SplitAddress(s.Front)
+		self.Host = host
+		self.API, _ = strconv.Atoi(port) // It is from ParseFront.
+		return []Server{self}
 	}
 	return append([]Server{self}, s.ledger.Load().Others(self.Name)...)
 }
 
-// SaveFront stores the host:port of the server's front, or "", for [State.AddressFor].
+// SaveFront stores the address of the server's front, or "", for [State.AddressFor].
 func (s *State) SaveFront(front string) error {
 	if _, err := readFile(s.dir, frontFile, asText); front == "" && errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -37,17 +31,17 @@ func (s *State) SaveFront(front string) error {
 	return writeFile(s.dir, frontFile, []byte(front))
 }
 
-// AddressFor returns the server at the address where a token of that kind is used.
-func (s *State) AddressFor(kind Kind) (Server, error) {
+// AddressFor returns the address at which a token of that kind is used.
+func (s *State) AddressFor(kind Kind) (string, error) {
 	self, err := s.Self()
 	if err != nil || kind == JoinServer { // Servers need more ports of each other than a front has.
-		return self, err
+		return self.At(self.API), err
 	}
 	front, err := readFile(s.dir, frontFile, asText)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return self, err
+		return "", err
 	}
-	return self.Behind(front), nil
+	return cmp.Or(front, self.At(self.API)), nil
 }
 
 // AddNames makes all further certificates of the server valid for hosts.

@@ -30,6 +30,8 @@ type Info struct {
 	Time    time.Time `json:"time"`    // The server's clock.
 	Servers []Server  `json:"servers"` // The one that answers comes first.
 	Port    Port      `json:"port,omitempty"`
+	// Advertised is the host:port of the API of the server itself, even behind a front. Servers of release 0.5 do not say.
+	Advertised string `json:"advertised,omitempty"`
 	// Authority is in PEM. A [Client] has matched it with the pin.
 	Authority string `json:"authority,omitempty"`
 	// Standing is what the server thinks of the password of the request. Servers of release 0.4 do not say.
@@ -68,7 +70,7 @@ type Grant struct {
 type Service struct {
 	State *State
 	Log   *slog.Logger
-	Front string // The host:port of a load balancer before all servers, or "".
+	Front string // The address of a load balancer before all servers, or "".
 
 	self    atomic.Pointer[Server]
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
@@ -141,7 +143,8 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 }
 
 func (s *Service) info(port Port) Info {
-	return Info{Time: time.Now(), Servers: s.shown(*s.self.Load()), Port: port, Authority: s.State.Authority()}
+	self := *s.self.Load()
+	return Info{Time: time.Now(), Servers: s.shown(self), Advertised: self.At(self.API), Port: port, Authority: s.State.Authority()}
 }
 
 // enroll checks the token of r, and returns what it yields.

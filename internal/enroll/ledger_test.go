@@ -118,7 +118,7 @@ func TestParseAddress(t *testing.T) {
 	for text, want := range map[string]string{
 		"a.example": "a.example:8400", " A.example.:9 ": "a.example:9", "https://a.example/": "a.example:8400", "10.0.0.1": "10.0.0.1:8400",
 		"fd00::1": "[fd00::1]:8400", "[fd00::1]": "[fd00::1]:8400", "https://[fd00::1]:9": "[fd00::1]:9",
-		"": "", ":8400": "", "a:0": "", "a:70000": "", "a:x": "", "http://a": "", "nats://a:4222": "", "a/b": "", "*.a": "", "0.0.0.0": "", "join~tdm_X.Y": "",
+		"": "", ":8400": "", "a:0": "", "a:70000": "", "a:x": "", "http://a": "", "nats://a:4222": "", "a/b?c": "", "a/../b": "", "a//b": "", "a/b c": "", "*.a": "", "0.0.0.0": "", "join~tdm_X.Y": "",
 	} {
 		if got, err := ParseAddress(text); got != want || (err == nil) != (want != "") {
 			t.Errorf("ParseAddress(%q) = %q, %v; want %q", text, got, err, want)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/serve/tunnel"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // This file finds the way to a server, and to its NATS (E7).
@@ -32,26 +33,23 @@ const (
 	maxGreeting  = 1 << 20
 )
 
-// ParseAddresses returns host:port for HOST, HOST:PORT or an https URL, and also host:443 for a URL that has no port.
-func ParseAddresses(text string) ([]string, error) {
-	addr, err := ParseAddress(text)
-	if err != nil {
-		return nil, err
+// ClientAt returns the client of a person or a machine for one of the results of [ParseAddresses].
+func ClientAt(addr string, pin Pin) Client {
+	c := Client{Addr: addr, Pin: pin, MayBeFronted: true, isGuess: IsHost(addr)}
+	if c.isGuess {
+		c.Addr = net.JoinHostPort(addr, httpsPort)
 	}
-	if u, err := url.Parse(strings.TrimSpace(text)); err == nil && u.Scheme == "https" && u.Port() == "" {
-		host, _, _ := net.SplitHostPort(addr) // ParseAddress has joined them.
-		return []string{addr, net.JoinHostPort(host, "443")}, nil
-	}
-	return []string{addr}, nil
+	return c
 }
 
 // Clients returns a client for each of addrs, and then those that the proxy of $HTTPS_PROXY would carry.
 func Clients(addrs []string, pin Pin) (all []Client) {
 	for _, addr := range addrs {
-		all = append(all, Client{Addr: addr, Pin: pin, MayBeFronted: true})
+		all = append(all, ClientAt(addr, pin))
 	}
 	for _, c := range all[:len(addrs)] {
-		if proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: c.Addr}}); proxy != nil {
+		host, _ := cutPath(c.Addr)
+		if proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: host}}); proxy != nil {
 			c.Proxy = http.ProxyFromEnvironment
 			all = append(all, c)
 		}
@@ -67,7 +65,7 @@ func Choose(ctx context.Context, clients []Client) (Client, error) {
 	}
 	var stranger, failures error
 	for _, c := range clients {
-		switch _, err := c.Info(ctx); {
+		switch err := c.probe(ctx); {
 		case errors.Is(err, ErrFalseServer), errors.Is(err, ErrNoEnrolling):
 			stranger = cmp.Or(stranger, err)
 		case !errors.Is(err, ErrUnreachable):
@@ -81,9 +79,43 @@ func Choose(ctx context.Context, clients []Client) (Client, error) {
 	return Client{}, cmp.Or(stranger, failures)
 }
 
+// probe asks for the cluster at c.Addr. Another service at a guessed port counts as no answer, or a machine would give up
+// on a server that restarts beside a web site.
+func (c Client) probe(ctx context.Context) error {
+	if !c.isGuess {
+		_, err := c.Info(ctx)
+		return err
+	}
+	// To the HTTP trace in ctx, any handshake would prove that the address is right.
+	untraced, stop := context.WithCancel(context.Background())
+	defer stop()
+	defer context.AfterFunc(ctx, stop)()
+	_, err := c.Info(untraced) //nolint:contextcheck // It ends with ctx.
+	p, isProblem := errors.AsType[*web.Problem](err)
+	isOurs := isProblem && strings.HasPrefix(p.Type, "urn:tandem:")
+	if err == nil || isOurs || errors.Is(err, ErrUnreachable) {
+		return err
+	}
+	return fmt.Errorf("%w as a server: %s", ErrUnreachable, err.Error())
+}
+
+// FindPeer returns the host:port at which another server reaches the one at addrs. If they lead to a proxy, that is the
+// address which the server advertises, because no proxy may see the keys of the cluster (E1).
+func FindPeer(ctx context.Context, addrs []string, pin Pin) (string, error) {
+	c, err := Choose(ctx, Clients(addrs, pin)[:len(addrs)])
+	if err != nil {
+		return "", err
+	}
+	info, err := c.AwaitInfo(ctx)
+	if _, path := cutPath(c.Addr); info.IsFronted || path != "" {
+		return info.Advertised, err
+	}
+	return c.Addr, err
+}
+
 // A Route says how a machine reaches the server that its user has named.
 type Route struct {
-	Addr       string `json:"address"`            // host:port
+	Addr       string `json:"address"`            // As from [ParseAddress].
 	IsProxied  bool   `json:"proxied,omitempty"`  // It leads through the proxy of $HTTPS_PROXY.
 	IsTunneled bool   `json:"tunneled,omitempty"` // NATS takes it, too, because its own port cannot be used.
 }

@@ -177,16 +177,44 @@ func TestChoose_passesOverAnotherCluster(t *testing.T) {
 	}
 }
 
-func TestParseAddresses_addsThePortOfHTTPSOnlyToAURLWithoutOne(t *testing.T) {
+func TestParseAddresses_addsThePortOfHTTPSToAnAddressWithoutOne(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][]string{
-		"a.example":              {"a.example:8400"},
+		"a.example":              {"a.example:8400", "a.example"},
+		"A.example/T":            {"a.example:443/T"},
+		"https://[::1]:9/a/b.c/": {"[::1]:9/a/b.c"},
 		"https://a.example/":     {"a.example:8400", "a.example:443"},
 		"https://[::1]":          {"[::1]:8400", "[::1]:443"},
 		"https://a.example:9443": {"a.example:9443"},
 	} {
 		if got, err := ParseAddresses(text); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, %v", text, got, err)
+		}
+	}
+}
+
+func TestChoose_takesOnlyItsOwnClusterAtAGuessedPort(t *testing.T) {
+	t.Parallel()
+	f, other := newServer(t, "a", nil), newServer(t, "b", nil)
+	clients := Clients(must(ParseAddresses("127.0.0.1")), f.State.Pin())
+	if len(clients) != 2 || clients[0].Addr != "127.0.0.1:8400" || clients[1].Addr != "127.0.0.1:443" {
+		t.Fatalf("a bare host has the clients %+v", clients)
+	}
+	clients[0].Addr, clients[1].Addr = testkit.FreeAddr(t), f.client.Addr
+	if c, err := Choose(t.Context(), clients); err != nil || c.Addr != f.client.Addr {
+		t.Errorf("got %s, %v", c.Addr, err)
+	}
+	clients[1].Addr = other.client.Addr
+	if _, err := Choose(t.Context(), clients); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrFalseServer) {
+		t.Errorf("while its server is away: got %v", err)
+	}
+}
+
+func TestParseFront_meansOnePort(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{"a": "a:8400", "fd00::1": "[fd00::1]:8400", "https://a": "a:443", "https://a/b/": "a:443/b"} {
+		if got := must(ParseFront(text)); got != want || must(ParseFront(got)) != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}
 }

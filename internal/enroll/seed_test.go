@@ -114,10 +114,8 @@ func TestFront_isAllThatClientsLearn(t *testing.T) {
 	if err := f.State.SaveFront(front); err != nil {
 		t.Fatal(err)
 	}
-	var got []string
-	for _, s := range []Server{f.info(PortAll).Servers[0], must(f.State.AddressFor(Join)), must(f.State.AddressFor(JoinServer))} {
-		got = append(got, s.At(s.API))
-	}
+	shown := f.info(PortAll).Servers[0]
+	got := []string{shown.At(shown.API), must(f.State.AddressFor(Join)), must(f.State.AddressFor(JoinServer))}
 	if want := []string{front, front, "a.pods:443"}; !slices.Equal(got, want) {
 		t.Errorf("clients, machines and servers are sent to %v, want %v", got, want)
 	}

@@ -3,14 +3,13 @@ package enroll
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"net"
 )
 
 // This file decides whether a client may talk to a server (E1).
 
 // isPublic reports whether the system's authorities vouch that chain is that of the host of c.
 func (c Client) isPublic(chain []*x509.Certificate) bool {
-	host, _, _ := net.SplitHostPort(c.Addr) // It has been dialed.
+	host, _ := SplitAddress(c.Addr)
 	options := x509.VerifyOptions{DNSName: host, Roots: c.roots, Intermediates: x509.NewCertPool()}
 	for _, cert := range chain[1:] {
 		options.Intermediates.AddCert(cert)

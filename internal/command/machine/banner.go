@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -23,11 +24,11 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Tandem server %s, with its keys and history in %s. Ctrl-C stops it.\n\n", self.Name, cli.Quote(s.StateDir))
-	shown, gateway := self.Behind(s.Fleet.Front), self.At(self.Gateway)
+	shown, gateway := cmp.Or(s.Fleet.Front, self.At(self.API)), self.At(self.Gateway)
 	if s.Fleet.Front != "" {
 		gateway = s.Fleet.Front + enroll.PathGateway
 	}
-	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", shown.At(shown.API), gateway)
+	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", shown, gateway)
 	if len(ledger.Others(self.Name)) == 1 && s.Fleet.Peers == "" {
 		b.WriteString("The cluster has two servers, and needs both until a third has joined.\n\n")
 	}
@@ -61,9 +62,9 @@ func (s *serverFlags) printFirstTokens(w io.Writer, self enroll.Server, state *e
 	if err != nil {
 		return err
 	}
-	shown := self.Behind(s.Fleet.Front)
-	fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandFor(enroll.Join, shown, join))
-	fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandFor(enroll.Login, shown, admin))
+	shown := cmp.Or(s.Fleet.Front, self.At(self.API))
+	fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandAt(enroll.Join, shown, join))
+	fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandAt(enroll.Login, shown, admin))
 	own := savedCluster([]enroll.Server{self}, admin, state.Authority()) // This machine may not reach the front.
 	switch isCurrent, err := saved.SaveAside(addressOf(self), own); {
 	case err != nil:
@@ -74,15 +75,12 @@ func (s *serverFlags) printFirstTokens(w io.Writer, self enroll.Server, state *e
 	return nil
 }
 
-// commandFor returns the command that uses a token of that kind with a server.
-func commandFor(kind enroll.Kind, with enroll.Server, token string) string {
-	return commandAt(kind, with.At(with.API), token)
-}
-
-// commandAt returns the command that uses a token of that kind with the server at host:port.
+// commandAt returns the command that uses a token of that kind with the server at addr.
 func commandAt(kind enroll.Kind, addr, token string) string {
 	if host, port, _ := net.SplitHostPort(addr); port == fmt.Sprint(enroll.DefaultPort) {
 		addr = host
+	} else if strings.Contains(addr, "/") {
+		addr = "https://" + strings.Replace(addr, ":443/", "/", 1)
 	}
 	command := map[enroll.Kind]string{enroll.Join: cli.Named("tandem join"), enroll.JoinServer: cli.Named("tandem server --join"), enroll.Login: cli.Named("tandem login")}
 	return command[kind] + " " + cli.Quote(addr) + " --token " + token

@@ -42,7 +42,7 @@ cluster the current one.
 
 SERVER is HOST, HOST:PORT or https://HOST of "tandem server", and the token is from "tandem
 token login". Such a token also proves that the server is the right one. A proxy in front
-of the server needs a certificate that this machine trusts.
+of the server needs a certificate that this machine trusts, and its URL may have a path.
 
 For any other cluster, SERVER is the URL of a gateway, and the token one of its keys.`,
 		Example: `  tandem login a.example --token admin~…
@@ -68,7 +68,8 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	find := l.atGateway
-	// Without --ca, only the token can verify a server. That has no path.
+	// Without --ca, only the token can verify a server. A URL with a path may lead to any gateway; commands find out
+	// whether that has a registrar.
 	_, rest, isURL := strings.Cut(strings.TrimRight(args[0], "/"), "://")
 	_, hasPin := enroll.PinIn(token)
 	isServerURL := hasPin && l.ca == "" && !strings.Contains(rest, "/")
@@ -114,7 +115,9 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 	}
 	var clients []enroll.Client
 	for _, addr := range addrs { // Clients take the proxy if there is one, so the login must work in that way.
-		clients = append(clients, enroll.Client{Addr: addr, Pin: pin, Proxy: http.ProxyFromEnvironment, MayBeFronted: true})
+		proxied := enroll.ClientAt(addr, pin)
+		proxied.Proxy = http.ProxyFromEnvironment
+		clients = append(clients, proxied)
 	}
 	server, err := enroll.Choose(ctx, clients)
 	if err != nil {

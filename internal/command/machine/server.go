@@ -46,6 +46,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 	flags.StringVar(&r.Name, "name", "", "name of this server (default: the one that it had, else the host's name)")
 	flags.StringVar(&r.Advertise, "advertise", "", "name or `address` at which other machines reach this one (default: its first address)")
 	flags.StringVar(&r.HTTP, "http", r.HTTP, "host:port of the API and the dashboard")
+	flags.StringVar(&r.PlainHTTP, "plain-http", "", "host:port that serves the same as --http without TLS, for a proxy that ends TLS; let nobody else reach it")
 	flags.StringVar(&s.Gateway, "gateway", s.Gateway, "host:port of the gateway")
 	flags.StringVar(&r.NATSListen, "nats-listen", r.NATSListen, "host:port of the NATS server")
 	flags.BoolVar(&s.HasOnePort, "one-port", s.HasOnePort, "also serve the gateway and NATS at the port of --http")
@@ -66,7 +67,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 	s.node = node.AddFlags(cmd, server.NodeDefaults())
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
-		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "one-port", "tls-cert", "tls-key", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}},
+		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "plain-http", "one-port", "tls-cert", "tls-key", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}},
 		addFleetFlags(cmd, &s.Fleet))
 	cmd.RunE = s.run
 	return cmd

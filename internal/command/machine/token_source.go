@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -81,7 +82,8 @@ func (s *tokenSource) fallBack(cmd *cobra.Command) {
 			return usererr.ExplainKeys(err)
 		}
 		failure := ask(cmd, args)
-		if cli.CodeOf(failure) == cli.Unreachable && !s.bearer.IsSaved() && os.Getenv(asking.AddrVar) == "" { // No cluster is named.
+		isNamed := s.bearer.IsSaved() || os.Getenv(asking.AddrVar) != "" || s.addrs[0] != asking.DefaultAddr
+		if cli.CodeOf(failure) == cli.Unreachable && !isNamed {
 			if errors.Is(err, enroll.ErrNoState) {
 				return cli.Errorf(cli.NotFound, hintNoServer, "%w", err)
 			}
@@ -144,7 +146,7 @@ func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Conte
 	return v, asking.ExplainServer(err)
 }
 
-// address returns the host:port at which others probably reach the cluster: that which this command has been given, unless
+// address returns the address at which others probably reach the cluster: that which this command has been given, unless
 // it works only on this machine.
 func (s *tokenSource) address(advertised string) string {
 	u, err := url.Parse(s.addrs[0])
@@ -155,7 +157,7 @@ func (s *tokenSource) address(advertised string) string {
 	case u.Scheme != "https" || address.IsLoopback(u.Hostname()):
 		return advertised
 	case u.Port() == "":
-		return net.JoinHostPort(u.Hostname(), "443")
+		return net.JoinHostPort(u.Hostname(), "443") + strings.TrimRight(u.Path, "/")
 	}
-	return u.Host
+	return u.Host + strings.TrimRight(u.Path, "/")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/journal"
@@ -54,7 +55,8 @@ terminal, it is printed once.
 		}
 		defer c.Close()
 		first, err := a.fetch(cmd.Context(), c, true)
-		if err = failure(err); err != nil && cli.CodeOf(err) == cli.Unreachable && os.Getenv(gatewayVar) != "" {
+		hasOnlyGateway := os.Getenv(gatewayVar) != "" && a.addrs[0] == asking.DefaultAddr
+		if err = failure(err); err != nil && cli.CodeOf(err) == cli.Unreachable && hasOnlyGateway {
 			return cli.WithHint(err, "this command cannot use $"+gatewayVar+", but tandem runs --active can")
 		} else if err != nil {
 			return err

@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	useFlag = "use"
-	useVar  = "TANDEM_USE"
-	keysVar = "TANDEM_KEYS"
+	useFlag    = "use"
+	useVar     = "TANDEM_USE"
+	gatewayVar = "TANDEM_GATEWAY"
+	keysVar    = "TANDEM_KEYS"
 )
 
 // Each of these names a cluster. If one does, nothing saved is used, because it might be another cluster.
 var (
 	clusterFlags = []string{"join", "gateway", "registrar"}
-	clusterVars  = []string{"TANDEM_CLUSTER", "TANDEM_GATEWAY", "REGISTRAR_ADDR"}
+	clusterVars  = []string{"TANDEM_CLUSTER", gatewayVar, "REGISTRAR_ADDR"}
 )
 
 // A choice is the cluster that a command falls back to.
@@ -130,7 +131,7 @@ func chooseFor(cmd *cobra.Command) (c choice, err error) {
 	case prefersJob(cmd):
 		return choose(jobName)
 	case isNamed(cmd):
-		return c, nil
+		return c, followGateway(cmd)
 	}
 	name = usedName()
 	c, err = choose(name)
@@ -197,8 +198,10 @@ func (c *choice) apply(cmd *cobra.Command) error {
 		return c.applyJob(cmd)
 	}
 	flags := cmd.Flags()
-	if flags.Lookup("gateway") == nil && flags.Lookup("registrar") != nil && len(c.Registrars) == 0 {
-		return cli.Errorf(cli.Usage, "give --registrar here, or to: tandem login", "the saved cluster %s has no registrar, which this command needs", c.name)
+	if needsRegistrar(cmd) && len(c.Registrars) == 0 {
+		if err := c.findRegistrar(cmd); err != nil {
+			return err
+		}
 	}
 	defaults := map[string][]string{"gateway": {c.Gateway}, "registrar": c.Registrars}
 	if len(c.Registrars) == 0 { // The token must not go to the default address.

@@ -17,7 +17,7 @@ const (
 	askTimeout = 2 * time.Second
 )
 
-// learnGateways saves the gateways that the cluster of c has now. It reports no failure, because the command has done its
+// learnGateways saves the gateways and registrars that the cluster of c has now. It reports no failure, because the command has done its
 // work, and a gateway that is no server has no such list.
 func (c *choice) learnGateways(ctx context.Context) {
 	mayBeServer := c.name != localName && c.CA != "" && strings.HasPrefix(c.Gateway, "https://")
@@ -32,8 +32,16 @@ func (c *choice) learnGateways(ctx context.Context) {
 	if c.amend(func(now *Cluster) { now.AskedAt = time.Now().UTC().Truncate(time.Second) }) != nil {
 		return
 	}
-	if gateways, err := c.askForGateways(ctx); err == nil {
-		_ = c.amend(func(now *Cluster) { now.Gateways = gateways }) // A later command asks again.
+	if all, err := c.askForServers(ctx); err == nil {
+		_ = c.amend(func(now *Cluster) { now.renew(all) }) // A later command asks again.
+	}
+}
+
+// renew replaces the further gateways of c, and its registrars unless the user has chosen those.
+func (c *Cluster) renew(all client.Servers) {
+	c.Gateways = all.Gateways
+	if c.AnyName && !all.IsGuess {
+		c.Registrars = all.Registrars
 	}
 }
 
@@ -63,13 +71,13 @@ func (c *choice) amend(change func(*Cluster)) error {
 	})
 }
 
-// askForGateways returns the further gateways that a server of the cluster names. It sends no token.
-func (c *choice) askForGateways(ctx context.Context) ([]string, error) {
+// askForServers returns the addresses that a server of the cluster names. It sends no token.
+func (c *choice) askForServers(ctx context.Context) (all client.Servers, err error) {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	gw, err := client.New(c.Gateway, "")
 	if err != nil {
-		return nil, err
+		return all, err
 	}
 	defer gw.Close()
 	var bearer cli.Bearer
@@ -77,7 +85,7 @@ func (c *choice) askForGateways(ctx context.Context) ([]string, error) {
 	anonymous.Token = ""
 	anonymous.lendTo(&bearer)
 	if err := bearer.Equip(gw); err != nil {
-		return nil, err
+		return all, err
 	}
-	return gw.Gateways(ctx)
+	return gw.Servers(ctx)
 }

@@ -275,6 +275,7 @@ type request struct {
 	header       http.Header
 	body         []byte
 	work         string // The id of the work that the request follows up on, if any.
+	isForAnyPart bool   // At the API port of a server, the request does not ask for the gateway.
 }
 
 // call sends r, and decodes the answer into into.
@@ -314,7 +315,9 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	req.URL.RawQuery = r.query.Encode()
 	maps.Copy(req.Header, r.header)
 	req.Header.Set(web.HeaderFor, c.claim)
-	req.Header.Set(web.HeaderPart, web.PartGateway)
+	if !r.isForAnyPart {
+		req.Header.Set(web.HeaderPart, web.PartGateway)
+	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}

@@ -3,17 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
-
-// belowAPI is the path of a server's gateway on its API port.
-const belowAPI = "/gateway"
 
 // FailOverTo names further gateways of the same cluster. A request goes to the next one if it gets no connection, so it
 // never arrives twice. URLs without https are left out, because nothing proves that they are of that cluster.
@@ -25,36 +19,6 @@ func (c *Client) FailOverTo(gateways []string) {
 			c.further = append(c.further, strings.TrimRight(base.String(), "/"))
 		}
 	}
-}
-
-// Gateways asks a server for the gateways of its cluster, and returns their URLs without the client's own. If the client
-// uses the API port of its server, so do the URLs of the servers that have a gateway there.
-func (c *Client) Gateways(ctx context.Context) ([]string, error) {
-	var info struct {
-		Servers []struct {
-			Host         string
-			API, Gateway int
-			HasOnePort   bool `json:"one_port"`
-		}
-	}
-	if err := c.call(ctx, request{method: http.MethodGet, path: "/v1/cluster"}, &info); err != nil {
-		return nil, err
-	}
-	if len(info.Servers) == 0 {
-		return nil, errors.New("the answer names no server")
-	}
-	var urls []string
-	// The server that answers names itself first. It goes last, because it is mostly the client's own by another name.
-	for _, s := range slices.Concat(info.Servers[1:], info.Servers[:1]) {
-		url := "https://" + net.JoinHostPort(s.Host, strconv.Itoa(s.Gateway))
-		if s.HasOnePort && strings.HasSuffix(c.base, belowAPI) {
-			url = "https://" + net.JoinHostPort(s.Host, strconv.Itoa(s.API)) + belowAPI
-		}
-		if url != c.base {
-			urls = append(urls, url)
-		}
-	}
-	return urls, nil
 }
 
 // hold sends all requests about the work with that id to the gateway at base, until release is called.

@@ -139,8 +139,8 @@ func TestGateways_haveTheFormOfTheClientsOwn(t *testing.T) {
 		"https://a:9/gateway": {"https://[::1]:3/gateway", "https://a:2"},
 	} {
 		f.base = base
-		if got, err := f.Gateways(t.Context()); err != nil || !slices.Equal(got, want) {
-			t.Errorf("at %s: got %q, %v, want %q", base, got, err, want)
+		if got, err := f.Servers(t.Context()); err != nil || !slices.Equal(got.Gateways, want) {
+			t.Errorf("at %s: got %q, %v, want %q", base, got.Gateways, err, want)
 		}
 	}
 }

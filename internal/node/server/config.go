@@ -93,11 +93,12 @@ func (c *Config) Complete() (err error) {
 		return usererr.Errorf(usererr.Usage, "give the number of servers in the cluster, like --voters 3", "--voters is %d: want 1 to %d", r.Voters, lease.MaxVoters)
 	}
 	if c.Join != "" {
-		addrs, err := enroll.ParseServer(c.Join)
-		if err != nil {
+		if _, err := enroll.ParseServer(c.Join); err != nil {
 			return err
 		}
-		c.Join = addrs[0] // Servers reach each other without a proxy.
+	}
+	if err := c.checkPlainHTTP(); err != nil {
+		return err
 	}
 	return c.completeFleet()
 }

@@ -28,7 +28,7 @@ func (f Fleet) certificateNames() []string {
 	if f.Front == "" {
 		return f.Names
 	}
-	host, _, _ := net.SplitHostPort(f.Front) // It was parsed.
+	host, _ := enroll.SplitAddress(f.Front)
 	return append(slices.Clip(f.Names), host)
 }
 
@@ -53,11 +53,11 @@ func (c *Config) completeFleet() error {
 	if f.Front == "" {
 		return nil
 	}
-	addrs, err := enroll.ParseAddresses(f.Front)
+	front, err := enroll.ParseFront(f.Front)
 	if err != nil {
 		return usererr.Errorf(usererr.Usage, "give it like tandem.example:8400 or https://tandem.example", "--front: %w", err)
 	}
-	f.Front = addrs[len(addrs)-1] // A URL without a port means 443.
+	f.Front = front
 	if c.Registrar.DashboardURL == "" {
 		c.Registrar.DashboardURL = "https://" + f.Front
 	}

@@ -107,6 +107,9 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	if err != nil {
 		return err
 	}
+	if err := s.cfg.resolveJoin(ctx); err != nil {
+		return enroll.Explain(err, enroll.JoinServer)
+	}
 	if err := s.prepare(ctx, n.Logger()); err != nil {
 		return enroll.Explain(err, enroll.JoinServer)
 	}

@@ -25,6 +25,8 @@ type Config struct {
 	Realm string
 	// HTTP is the host:port of the HTTP API. Port 0 is a free port. If empty, 127.0.0.1:8400.
 	HTTP string
+	// PlainHTTP is a further host:port for the routes of HTTP, without TLS, for a proxy that ends TLS. It may be empty.
+	PlainHTTP string
 	// NATS is the URL of a NATS to use. If empty, one is started here.
 	NATS string
 	// Credentials is the path of a credentials file for that NATS. If empty, the URL may have

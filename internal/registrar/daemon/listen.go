@@ -2,13 +2,30 @@ package daemon
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"net/netip"
 	"strconv"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
+
+// servePlain lets the HTTP server answer at Config.PlainHTTP, too.
+func (r *registrar) servePlain() error {
+	if r.cfg.PlainHTTP == "" {
+		return nil
+	}
+	l, err := web.Listen(r.cfg.PlainHTTP)
+	if err != nil {
+		return &ListenError{PortHTTP, r.cfg.PlainHTTP, err}
+	}
+	// Log: The server answers at `url` without TLS. Only [its proxy](security.md#behind-a-proxy) should reach that port.
+	r.cfg.Logger.Info("plain http", slog.String("url", "http://"+l.Addr().String()))
+	r.wg.Go(func() { r.served <- r.http.Serve(web.ForProxy(l)) })
+	return nil
+}
 
 // startBroker starts the embedded NATS server. It tries the ports first, to give a clear error if one is taken. A
 // server on the loopback interface does not advertise an outside host, at which nobody could reach it.

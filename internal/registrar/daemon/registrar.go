@@ -116,7 +116,7 @@ type registrar struct {
 	hasMet      atomic.Bool // whether another registrar has been alive since the start
 	stopService func()      // stops the NATS API on data
 	stopBatches func()      // stops the answers about batches
-	served      chan error  // receives the result of the HTTP server, once
+	served      chan error  // receives the result of the HTTP server, once for each port
 	failed      chan error  // receives why the history cannot go on, at most once
 	wg          sync.WaitGroup
 
@@ -207,7 +207,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if _, err := r.journal.ServeExplanations(r.http.Explain); err != nil { // It serves until its bus closes.
 		return err
 	}
-	r.served = make(chan error, 1)
+	r.served = make(chan error, 2)
 	// A registrar that is private to one OS user refuses connections from other users.
 	listener := r.restrictListener(r.listener)
 	// Serve HTTPS if there is a certificate. Brought is an additional one that the operator supplied.
@@ -215,7 +215,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		listener = tls.NewListener(listener, c)
 	}
 	r.wg.Go(func() { r.served <- r.http.Serve(listener) })
-	return nil
+	return r.servePlain()
 }
 
 // brokerTimeout is how long a registrar waits for its built-in NATS if ctx has no deadline. The

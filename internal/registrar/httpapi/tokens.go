@@ -84,7 +84,7 @@ func (l LocalTokens) Tokens(context.Context) (Tokens, error) {
 // MakeToken creates a token, and tells the other servers. The result has its secret, the address at which to use it,
 // and which servers were not reached. The token works at this server when MakeToken returns.
 func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, error) {
-	self, err := l.AddressFor(r.Kind)
+	addr, err := l.AddressFor(r.Kind)
 	if err != nil {
 		return NewToken{}, err
 	}
@@ -98,7 +98,7 @@ func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, e
 	if r.Kind == enroll.Login {
 		defer l.AwaitReload(ctx)
 	}
-	return NewToken{apiVersion, describeTokens(t).Tokens[0], text, self.At(self.API), l.tellOtherServers(ctx)}, nil
+	return NewToken{apiVersion, describeTokens(t).Tokens[0], text, addr, l.tellOtherServers(ctx)}, nil
 }
 
 // RevokeTokens revokes the tokens that r selects, and returns them. If there are any, it tells the other servers, notes

@@ -276,7 +276,8 @@ func (g *Guard) isProxied(r *http.Request) bool {
 	return isRenamed || ShowsProxy(r)
 }
 
-// ShowsProxy reports whether r has a header that proxies add, or is of HTTP/1.0.
+// ShowsProxy reports whether r has a header that proxies add, is of HTTP/1.0, or has come to the port for a proxy.
 func ShowsProxy(r *http.Request) bool {
-	return !r.ProtoAtLeast(1, 1) || slices.ContainsFunc(proxyHeaders, func(name string) bool { return len(r.Header.Values(name)) > 0 })
+	hasHeader := func(name string) bool { return len(r.Header.Values(name)) > 0 }
+	return !r.ProtoAtLeast(1, 1) || isAtProxyPort(r) || slices.ContainsFunc(proxyHeaders, hasHeader)
 }

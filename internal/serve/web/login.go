@@ -108,7 +108,8 @@ func (g *Guard) logout(w http.ResponseWriter, r *http.Request) {
 // right below a path of a proxy, too.
 func setSession(w http.ResponseWriter, r *http.Request, session string, seconds int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName, Value: session, MaxAge: seconds, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
+		Name: cookieName, Value: session, MaxAge: seconds, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Secure: r.TLS != nil || isAtProxyPort(r),
 	})
 }
 

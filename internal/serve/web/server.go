@@ -40,6 +40,7 @@ func NewServer(h http.Handler, log *slog.Logger) *Server {
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
+		BaseContext:       contextFor,
 		ConnContext:       s.accept,
 		ConnState:         s.track,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),

@@ -18,7 +18,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
-const defaultAddr = "http://127.0.0.1:8400"
+// DefaultAddr is where commands look for a registrar if nothing names one.
+const DefaultAddr = "http://127.0.0.1:8400"
 
 // AddrVar is the environment variable with the addresses of registrars.
 const AddrVar = "REGISTRAR_ADDR"
@@ -32,7 +33,7 @@ func AddFlags(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, stand
 
 // AddAddress adds --registrar and --timeout to a command that already has the flags for tokens.
 func AddAddress(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, standard time.Duration) {
-	cmd.Flags().StringSliceVar(addrs, "registrar", strings.Split(cmp.Or(os.Getenv(AddrVar), defaultAddr), ","),
+	cmd.Flags().StringSliceVar(addrs, "registrar", strings.Split(cmp.Or(os.Getenv(AddrVar), DefaultAddr), ","),
 		"URLs of registrars, tried in turn; also $REGISTRAR_ADDR")
 	cli.HideLogin(cmd, "registrar")
 	cmd.Flags().DurationVar(timeout, "timeout", standard, "how long to wait for an answer")
@@ -45,7 +46,7 @@ func Client(addrs []string, timeout time.Duration, bearer *cli.Bearer) (*httpapi
 	}
 	c, err := httpapi.NewClient(addrs...)
 	if err != nil {
-		return nil, cli.Errorf(cli.Usage, "give --registrar or $REGISTRAR_ADDR a URL like "+defaultAddr, "%w", err)
+		return nil, cli.Errorf(cli.Usage, "give --registrar or $REGISTRAR_ADDR a URL like "+DefaultAddr, "%w", err)
 	}
 	return c, bearer.Equip(c)
 }
@@ -96,7 +97,7 @@ func ExplainServer(err error) error {
 // codeAndHint returns the exit code and the hint for an HTTP error status.
 func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
 	const version = "is it of this version? tandem version says which one this is"
-	const path = "give --registrar or $REGISTRAR_ADDR the address alone, like " + defaultAddr
+	const path = "give --registrar or $REGISTRAR_ADDR the address alone, like " + DefaultAddr
 	switch e.Status {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		if e.Type == "urn:tandem:token" || e.Type == "urn:tandem:scope" {
@@ -106,7 +107,7 @@ func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
 			return cli.Permission, "start a local cluster of your own, or have its user start it with --allow-other-users"
 		}
 		if strings.HasPrefix(e.Type, "urn:tandem:") {
-			return cli.Permission, "run this on the host of the registrar, with --registrar " + defaultAddr
+			return cli.Permission, "run this on the host of the registrar, with --registrar " + DefaultAddr
 		}
 		return cli.Permission, "a proxy may ask for credentials; registrars do not: give --registrar its own address"
 	case http.StatusNotFound:

@@ -1,0 +1,87 @@
+package saved
+
+import (
+	"context"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/cli/asking"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
+)
+
+// This file finds the registrar for a command that knows only a gateway.
+
+// findTimeout is how long a gateway may take to say where its registrar is.
+const findTimeout = 5 * time.Second
+
+// needsRegistrar reports whether cmd asks a registrar, and cannot use a gateway instead.
+func needsRegistrar(cmd *cobra.Command) bool {
+	return cmd.Flags().Lookup("gateway") == nil && cmd.Flags().Lookup("registrar") != nil
+}
+
+// findRegistrar gives c, which was saved with the URL of a gateway, the registrar of that gateway.
+func (c *choice) findRegistrar(cmd *cobra.Command) error {
+	if _, isOfServer := keys.PinIn(c.Token); isOfServer {
+		var bearer cli.Bearer
+		c.lendTo(&bearer)
+		if url, err := registrarOf(cmd.Context(), c.Gateway, &bearer); url != "" || err != nil {
+			c.Registrars = []string{url}
+			return err
+		}
+	}
+	return cli.Errorf(cli.Usage, "give --registrar here, or to: tandem login", "the saved cluster %s has no registrar, which this command needs", c.name)
+}
+
+// followGateway makes the registrar of $TANDEM_GATEWAY the default of cmd, if nothing else says where to ask. Keys
+// without an address are for the registrar of this machine, and so is "registrar drain".
+func followGateway(cmd *cobra.Command) error {
+	gateway := os.Getenv(gatewayVar)
+	isForThisMachine := hasKeys(cmd) || strings.HasSuffix(cmd.CommandPath(), " registrar drain")
+	hasRegistrar := isForThisMachine || cmd.Flags().Changed("registrar") || os.Getenv(asking.AddrVar) != ""
+	if gateway == "" || hasRegistrar || !needsRegistrar(cmd) {
+		return nil
+	}
+	url, err := registrarOf(cmd.Context(), gateway, cli.BearerOf(cmd))
+	if url == "" {
+		return err
+	}
+	return cli.SetDefault(cmd, "registrar", url)
+}
+
+// registrarOf returns the URL of the registrar that belongs to a gateway, or "" for the default one. The gateway of a
+// plain node knows only the address of the dashboard, so a registrar on this machine comes before that.
+func registrarOf(ctx context.Context, gateway string, bearer *cli.Bearer) (string, error) {
+	ctx, stop := context.WithTimeout(ctx, findTimeout)
+	defer stop()
+	gw, err := client.New(gateway, "")
+	if err != nil {
+		return "", cli.Errorf(cli.Usage, "give $"+gatewayVar+" a URL, like https://tandem.example.com", "the address of the gateway: %w", err)
+	}
+	defer gw.Close()
+	if err := bearer.Equip(gw); err != nil {
+		return "", err
+	}
+	hasTLS := strings.HasPrefix(gateway, "https://")
+	url, err := gw.Registrar(ctx)
+	if url != "" && (err == nil || hasTLS) { // If the server is away, the command says so.
+		return url, nil
+	}
+	dashboard := strings.TrimRight(string(gw.Links()), "/")
+	exposesToken := hasTLS && !strings.HasPrefix(dashboard, "https://")
+	if dashboard == "" || exposesToken || hasLocalRegistrar(ctx) {
+		return "", nil
+	}
+	return dashboard, nil
+}
+
+// hasLocalRegistrar reports whether the default address of registrars takes connections.
+func hasLocalRegistrar(ctx context.Context) bool {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", strings.TrimPrefix(asking.DefaultAddr, "http://"))
+	return err == nil && conn.Close() == nil
+}

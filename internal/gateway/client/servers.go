@@ -1,0 +1,115 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// belowAPI is the path of a server's gateway on its API port.
+const belowAPI = "/gateway"
+
+// Servers has the URLs of the servers of a cluster.
+type Servers struct {
+	// Gateways lacks the client's own. If the client uses the API port of its server, so do the URLs of the servers that
+	// have a gateway there.
+	Gateways []string
+	// Registrars begins with that of the server that has answered, on the way that the client has taken.
+	Registrars []string
+	// IsGuess says that the client may have to reach the first registrar at another port than the advertised one.
+	IsGuess bool
+}
+
+// A clusterInfo is what a server says about its cluster. The server that answers names itself first.
+type clusterInfo struct {
+	Advertised string
+	Servers    []struct {
+		Host         string
+		API, Gateway int
+		HasOnePort   bool `json:"one_port"`
+	}
+}
+
+// Servers asks a server for the addresses of its cluster. Other gateways answer with a problem.
+func (c *Client) Servers(ctx context.Context) (all Servers, err error) {
+	resp, base, err := c.send(ctx, request{method: http.MethodGet, path: "/v1/cluster"})
+	if err != nil {
+		return all, err
+	}
+	var info clusterInfo
+	if err := c.decode(ctx, resp, &info); err != nil {
+		return all, err
+	}
+	if len(info.Servers) == 0 {
+		return all, errors.New("the answer names no server")
+	}
+	// The first server goes last, because it is mostly the client's own by another name.
+	for _, s := range slices.Concat(info.Servers[1:], info.Servers[:1]) {
+		url := urlAt(s.Host, s.Gateway)
+		if s.HasOnePort && strings.HasSuffix(c.base, belowAPI) {
+			url = urlAt(s.Host, s.API) + belowAPI
+		}
+		if url != c.base {
+			all.Gateways = append(all.Gateways, url)
+		}
+	}
+	own, isBelowAPI := strings.CutSuffix(base, belowAPI)
+	if !isBelowAPI {
+		own = urlAt(resp.Request.URL.Hostname(), info.ownPort())
+		all.IsGuess = info.Advertised == "" || !info.Servers[0].HasOnePort
+	}
+	all.Registrars = []string{own}
+	for _, s := range info.Servers[1:] {
+		all.Registrars = append(all.Registrars, urlAt(s.Host, s.API))
+	}
+	return all, nil
+}
+
+// ownPort returns the API port of the server that has answered. Behind a front, its entry has the port of that.
+func (i *clusterInfo) ownPort() int {
+	_, text, _ := net.SplitHostPort(i.Advertised) // Servers of release 0.5 do not say.
+	if port, err := strconv.Atoi(text); err == nil {
+		return port
+	}
+	return i.Servers[0].API
+}
+
+func urlAt(host string, port int) string {
+	return "https://" + net.JoinHostPort(host, strconv.Itoa(port))
+}
+
+// Registrar returns the URL of the registrar of the server that has the gateway, or "" if the gateway is that of a plain
+// node. If no gateway answers, the error comes with the most likely URL.
+func (c *Client) Registrar(ctx context.Context) (string, error) {
+	bare := strings.TrimSuffix(c.base, belowAPI)
+	var info struct{ Port string }
+	resp, err := c.sendTo(ctx, bare, request{method: http.MethodGet, path: "/v1/cluster", isForAnyPart: true})
+	if err == nil {
+		err = c.decode(ctx, resp, &info)
+	}
+	switch {
+	case info.Port == "all", info.Port == "api":
+		return bare, nil
+	case info.Port == "gateway":
+		all, err := c.Servers(ctx)
+		return append(all.Registrars, bare)[0], err
+	case isAway(err):
+		return bare, err
+	}
+	return "", nil
+}
+
+// isAway reports whether err says that no server has got a request, or that it cannot answer just now.
+func isAway(err error) bool {
+	if p, ok := errors.AsType[*web.Problem](err); ok {
+		return p.Status >= http.StatusInternalServerError
+	}
+	lost, ok := errors.AsType[*ConnectionError](err)
+	return ok && lost.MayHaveArrived || errors.As(err, new(unconnectedError))
+}
