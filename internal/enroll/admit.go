@@ -25,6 +25,8 @@ type Applicant struct {
 	Key string `json:"key,omitempty"`
 	// Password is that of the key which it has, if any. It keeps that key if it is its own, and valid.
 	Password string `json:"password,omitempty"`
+	// RemoveAfter, unless it is zero, asks to be an ephemeral machine.
+	RemoveAfter time.Duration `json:"remove_after,omitempty"`
 }
 
 // A Standing says what a server thinks of the key of a machine. It is zero for a key that needs nothing.
@@ -32,6 +34,7 @@ type Standing struct {
 	IsShared  bool    `json:"shared,omitempty"`  // The machine can get one of its own.
 	IsUnknown bool    `json:"unknown,omitempty"` // As after a restore of the server's keys.
 	Removal   Removal `json:"removal,omitzero"`
+	Policy
 }
 
 // standingOf returns the standing of the key that password is derived from. A request without one gets the zero
@@ -40,8 +43,9 @@ func (s *Service) standingOf(password string) Standing {
 	if password == "" {
 		return Standing{}
 	}
-	if m := s.State.Roster().Find(hashOf(password)); m != nil {
-		return Standing{Removal: m.Removal}
+	// The key of an expired machine counts as unknown, so that the machine uses its token again.
+	if m := s.State.Roster().Find(hashOf(password)); m != nil && !m.Removal.IsExpiry() {
+		return Standing{Removal: m.Removal, Policy: m.Policy}
 	}
 	isShared := isPassword(password, s.State.nodeKeys)
 	return Standing{IsShared: isShared, IsUnknown: !isShared}
@@ -57,6 +61,15 @@ func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *G
 		return nil, s.refuse(r, CodeRemoved, "this machine "+m.Removal.String())
 	case m == nil && !isShared:
 		return nil, s.refuse(r, CodeUnknown, "the machine's key is not that of the cluster")
+	}
+	if m != nil && asked.Key == "" {
+		removeAfter, err := removeAfterFor(asked.Applicant, nil)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := s.State.makeEphemeral(m, removeAfter); err != nil {
+			return nil, err
+		}
 	}
 	g = &Grant{Info: s.info(port)}
 	if isShared && asked.Key != "" {
@@ -93,8 +106,12 @@ func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err er
 	if err := identity.CheckName(a.Name); err != nil && a.Name != "" {
 		return m, web.Problemf(http.StatusBadRequest, "name", "the name of the machine: %v", err)
 	}
+	removeAfter, err := removeAfterFor(a, token)
+	if err != nil {
+		return m, err
+	}
 	if known := s.Roster().Find(hashOf(a.Password)); known != nil && !known.IsRemoved() {
-		return *known, nil
+		return s.makeEphemeral(known, removeAfter)
 	}
 	spare := keys.NewMachineKey()
 	key, err := keys.ParseMachineKey(a.Key)
@@ -102,6 +119,7 @@ func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err er
 		key = spare
 	}
 	m = Machine{Name: a.Name, Joined: time.Now().UTC().Truncate(time.Second), From: from, HadSharedKey: token == nil || isPassword(a.Password, s.nodeKeys)}
+	m.RemoveAfter = removeAfter
 	_, err = s.update(func(l *Ledger) error {
 		var code, why string
 		switch m, code, why = l.admit(m, key, spare, token); code {

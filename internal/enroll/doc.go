@@ -25,9 +25,11 @@
 //	E9  A server never replaces a certificate that another authority has issued. Who
 //	    trusts the cluster's authority never gets the certificate of the operator.
 //	E10 Each machine has a key of its own. A repeated request adds no second one.
-//	E11 The key of a removed machine is refused, and a removal is never undone.
+//	E11 The key of a removed machine is refused, and an operator's removal is never undone.
 //	E12 A machine that still has the shared key exchanges it for its own.
 //	E13 A machine that ran when it was removed cannot use its token again.
+//	E14 Servers agree on the latest cordon of a machine, and on whether it is ephemeral.
+//	E15 The ledger forgets a machine that has expired, but none that an operator removed.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
 // restore of a backup must bring back no token and no machine.
@@ -53,5 +55,6 @@
 // that of a machine that has joined. handler.go and client.go are the two ends of the HTTP routes, and admit.go and
 // ownkey.go those of a machine's key. trust.go verifies a
 // server, and route.go finds the way to it. upkeep.go renews a server's certificate, and sends its ledger to the others.
+// policy.go and ephemeral.go have what operators decide about a machine.
 // seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.
 package enroll

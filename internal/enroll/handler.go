@@ -176,6 +176,7 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 	switch asked.Kind {
 	case Join:
 		g.NodeKey, err = s.keyFor(r, asked.Applicant, l.find(token))
+		g.Standing = s.standingOfKey(g.NodeKey)
 	case JoinServer:
 		err = s.State.addAllKeys(g)
 	case Login, member:

@@ -71,11 +71,12 @@ func (l *Ledger) check() error {
 	return checkMachines(l.Machines)
 }
 
-// merge returns all that l or other has (E4), except for tokens that expired long before now.
+// merge returns all that l or other has (E4), except for tokens and machines that expired long before now.
 func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 	tokens := make(map[string]Token)
 	for _, t := range slices.Concat(l.Tokens, other.Tokens) {
 		t.IsRevoked = t.IsRevoked || tokens[t.Hash].IsRevoked
+		t.RemoveAfter = max(t.RemoveAfter, tokens[t.Hash].RemoveAfter) // Servers of release 0.5.0 drop it.
 		if !t.HasExpired(now.Add(-keepExpired)) {
 			tokens[t.Hash] = t
 		}
@@ -91,7 +92,7 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 		Tokens:  slices.SortedFunc(maps.Values(tokens), func(a, b Token) int { return strings.Compare(a.Hash, b.Hash) }),
 		Servers: slices.SortedFunc(maps.Values(servers), func(a, b Server) int { return strings.Compare(a.Name, b.Name) }),
 
-		Machines: mergeMachines(slices.Concat(l.Machines, other.Machines)),
+		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), tokens, now),
 	}
 }
 

@@ -1,7 +1,6 @@
 package enroll
 
 import (
-	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -41,6 +40,7 @@ type Machine struct {
 	Token        string    `json:"token,omitempty"` // The id of its join token, if it has used one.
 	HadSharedKey bool      `json:"had_shared_key,omitempty"`
 	Removal      Removal   `json:"removal,omitzero"`
+	Policy
 }
 
 // A Removal says who has removed a machine.
@@ -88,9 +88,13 @@ func checkMachines(all []Machine) error {
 func mergeMachines(all []Machine) []Machine {
 	byHash := make(map[string]Machine, len(all))
 	for _, m := range all {
-		if known, ok := byHash[m.Hash]; !ok || replaces(&m, &known) {
-			byHash[m.Hash] = m
+		known, ok := byHash[m.Hash]
+		m.Policy = m.mergedWith(known.Policy)
+		known.Policy = m.Policy
+		if ok && !replaces(&m, &known) {
+			m = known
 		}
+		byHash[m.Hash] = m
 	}
 	return slices.SortedFunc(maps.Values(byHash), func(a, b Machine) int { return strings.Compare(a.Hash, b.Hash) })
 }
@@ -99,6 +103,9 @@ func mergeMachines(all []Machine) []Machine {
 func replaces(a, b *Machine) bool {
 	if *a == *b || a.IsRemoved() != b.IsRemoved() {
 		return a.IsRemoved()
+	}
+	if a.Removal.IsExpiry() != b.Removal.IsExpiry() { // An expiry is forgotten, and an operator's removal must not be.
+		return b.Removal.IsExpiry()
 	}
 	first, _ := json.Marshal(a) // It cannot fail.
 	second, _ := json.Marshal(b)
@@ -147,11 +154,11 @@ func (l *Ledger) admit(m Machine, key, spare keys.MachineKey, token *Token) (_ M
 }
 
 // remove marks the machine with that hash as removed, and drops its key. It returns the machine, or nil. An earlier
-// removal stays as it is.
+// removal stays as it is, unless it is an expiry.
 func (l *Ledger) remove(hash string, r Removal) *Machine {
 	m := findMachine(l.Machines, hash)
-	if m != nil {
-		m.Key, m.Removal = "", cmp.Or(m.Removal, r)
+	if m != nil && (!m.IsRemoved() || m.Removal.IsExpiry()) {
+		m.Key, m.Removal = "", r
 	}
 	return m
 }

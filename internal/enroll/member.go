@@ -50,6 +50,7 @@ func OpenMember(stateDir string) (*Member, error) {
 // SaveMember stores what a join token has yielded. It replaces what an earlier token of the same cluster has.
 func SaveMember(stateDir, token string, g *Grant, r Route) (*Member, error) {
 	m := &Member{Version: formatVersion, Token: hashOf(token), Servers: g.Servers, Route: r, dir: KeysIn(stateDir)}
+	m.standing = g.Standing
 	m.Pin, _ = PinIn(token) // It has verified the server.
 	fill := func(dir string) error {
 		if err := writeFiles(dir, map[string]string{keys.Node: g.NodeKey, caFile: g.Authority}); err != nil {

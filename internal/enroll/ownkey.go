@@ -1,7 +1,6 @@
 package enroll
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -57,7 +56,7 @@ func NewApplicant(name string, m *Member) Applicant {
 
 // GetOwnKey replaces the shared key by one for this machine alone (E12). The new key is on disk before a server gets it,
 // so a repeat after any failure adds no second machine. No other process may change the keys meanwhile.
-func (m *Member) GetOwnKey(ctx context.Context, name string) (first error) {
+func (m *Member) GetOwnKey(ctx context.Context, name string) error {
 	password, err := m.password()
 	if err != nil {
 		return err
@@ -70,16 +69,11 @@ func (m *Member) GetOwnKey(ctx context.Context, name string) (first error) {
 	if err != nil {
 		return err
 	}
-	for i := range m.Servers {
-		c := m.clientOf(i)
-		c.Applicant = Applicant{Name: name, Key: key}
-		g, err := c.Enroll(ctx, member, password)
-		if err == nil {
-			return m.useKey(g.NodeKey)
-		}
-		first = cmp.Or(first, err)
+	g, err := m.enrollAtAny(ctx, member, password, Applicant{Name: name, Key: key})
+	if err != nil {
+		return err
 	}
-	return first
+	return m.useKey(g.NodeKey)
 }
 
 // useKey ends GetOwnKey: it stores the key that a server has granted, and removes the proposed one. key is empty if

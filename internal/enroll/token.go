@@ -48,6 +48,8 @@ type Token struct {
 	Created   time.Time    `json:"created"`
 	Expires   time.Time    `json:"expires,omitzero"`
 	IsRevoked bool         `json:"revoked,omitempty"`
+	// RemoveAfter, unless it is zero, makes the machines of a join token ephemeral.
+	RemoveAfter time.Duration `json:"remove_after,omitempty"`
 }
 
 // ID returns the name by which people list and revoke t. It is no secret.

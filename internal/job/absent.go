@@ -113,7 +113,7 @@ func suggestsAbsence(err error) bool {
 // DescribeWait says why a job waits, for people.
 func DescribeWait(w cluster.Waiting) string {
 	if w.Workers == 0 && w.Ahead == 0 {
-		return "waiting for a worker: none runs just now"
+		return "waiting for a worker: none runs just now, or their machines are cordoned"
 	}
 	return fmt.Sprintf("waiting for a worker: %d of %d are busy, jobs ahead: %d", w.Busy, w.Workers, w.Ahead)
 }

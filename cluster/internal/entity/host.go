@@ -45,7 +45,7 @@ const (
 	later   verdict = iota // Ask again.
 	running                // Use Actor.
 	held                   // Ask Holder.
-	unable                 // Ask another host, because this one drains or is full.
+	unable                 // Ask another host, because this one drains, is cordoned or is full.
 	denied                 // Ask another host, because this one does not allow the caller.
 	failed                 // Return Failure, the error of the start.
 	noVoter                // Registrars answer, but none of them votes.
@@ -183,6 +183,8 @@ func (h *Host) add(k *hosted, r *Route, isNeeded bool) (_ *entity, isNew bool, _
 		return e, false, nil
 	case h.refusesStarts(isNeeded) || h.kinds[k.Name] != k:
 		return nil, false, fmt.Errorf("node %v drains", h.node.ID)
+	case h.node.IsCordoned.Load() && !isNeeded:
+		return nil, false, fmt.Errorf("the machine of node %v is cordoned", h.node.ID)
 	case len(h.entities) >= maxEntities:
 		return nil, false, fmt.Errorf("node %v has %d entities", h.node.ID, maxEntities)
 	}

@@ -42,7 +42,8 @@ func (q *Queue) NextOfOthers(now time.Time, owner string, free int) (id uint64, 
 // oldestOfOthers returns the oldest item of another owner that can use a worker, or nil.
 func (q *Queue) oldestOfOthers(owner string) (oldest *item) {
 	for _, it := range q.items {
-		isReady := it.kind == arrivedJob && !it.isPending() || it.wantsInvitation()
+		mayBeInvited := it.wantsInvitation() && !q.IsPaused
+		isReady := it.kind == arrivedJob && !it.isPending() || mayBeInvited
 		if isReady && it.caller.Owner != owner && q.hasRoom(it.owner.workers()) {
 			oldest = earlier[item, oldestItem](oldest, it)
 		}

@@ -34,6 +34,8 @@ const spareEarly = 64
 // logarithmic in the number of waiting items and owners. The zero Queue is ready for use.
 type Queue struct {
 	Policy Policy // Once the queue is in use, only SetPolicy may change it.
+	// IsPaused makes the queue invite nobody. Callers go on waiting, and jobs that have arrived are still served.
+	IsPaused bool
 
 	items   map[uint64]*item // By id.
 	lane    lane             // Used unless the Policy orders by owner.
@@ -178,6 +180,9 @@ func (q *Queue) Clear() (ids []uint64) {
 func (q *Queue) Next(now time.Time, free, prefetch int) (id uint64, invite, ok bool) {
 	if it := q.review(now); it != nil && free > 0 {
 		return q.start(it), false, true
+	}
+	if q.IsPaused {
+		return q.nextArrived(now, free-q.total.held)
 	}
 	invitations := free - q.total.held // How many more callers may be invited.
 	if q.isShort(now) {
@@ -369,6 +374,9 @@ func (q *Queue) Has(id uint64) bool { return q.items[id] != nil }
 // Demand returns for how many jobs the pool should have workers. Unlike Waiting, it also counts the jobs for which a
 // worker is held, and it is not 0 if a backlog waits whose jobs all count at other pools.
 func (q *Queue) Demand() int {
+	if q.IsPaused {
+		return q.total.arrived + q.total.held
+	}
 	jobs := q.Waiting()
 	for _, it := range q.pending {
 		if !it.early { // Its invitation is counted.

@@ -23,3 +23,6 @@ func StopID(node identity.UUID) identity.UUID {
 // BeginStop tells a *cluster.Node that it will be closed, so that Close also returns the failures of actors that end until
 // then. Package cluster sets it.
 var BeginStop func(node any)
+
+// SetCordoned tells a *cluster.Node whether to leave new entities to other nodes. Package cluster sets it.
+var SetCordoned func(node any, isCordoned bool)

@@ -19,6 +19,8 @@ type joinFlags struct {
 	state *stateFlag
 	flags *tokenFlags
 	hide  *hideFlag
+
+	ephemeral ephemeralFlags
 }
 
 func joinCommand() *cobra.Command {
@@ -38,8 +40,9 @@ settings are those of "tandem start".`,
 	}
 	j := &joinFlags{state: addState(cmd, "join"), flags: addToken(cmd, joinTokenVar)}
 	j.hide = addHide(cmd, j.flags)
+	j.ephemeral.add(cmd, "this machine")
 	j.node = node.AddFlags(cmd, joiner.NodeDefaults(), "http", "allow-origin", "http-memory", "owner-requests")
-	cli.GroupFlags(cmd, cli.FlagGroup{Title: "Flags", Flags: []string{"token", "token-file", "pool", "app", "config", "name", "state-dir"}})
+	cli.GroupFlags(cmd, cli.FlagGroup{Title: "Flags", Flags: []string{"token", "token-file", "pool", "app", "config", "name", "state-dir", "ephemeral", "remove-after"}})
 	cmd.RunE = j.run
 	return cmd
 }
@@ -65,7 +68,10 @@ func (j *joinFlags) run(cmd *cobra.Command, args []string) (err error) {
 }
 
 // runMachine runs the node in the cluster of a server. It calls ready when the node takes work.
-func (j *joinFlags) runMachine(cmd *cobra.Command, machine joiner.Config, ready func(cfg runner.Config, urls string)) error {
+func (j *joinFlags) runMachine(cmd *cobra.Command, machine joiner.Config, ready func(cfg runner.Config, urls string)) (err error) {
+	if machine.RemoveAfter, err = j.ephemeral.removeAfter(cmd); err != nil {
+		return err
+	}
 	m, err := joiner.Open(machine)
 	if err != nil {
 		return err

@@ -69,6 +69,7 @@ prints it, and the old code stays.
 	cmd.Flag("state-dir").Usage = "`directory` with this machine's keys and state; without a server, for this node alone, which notes its runs there; also $" + stateVar + " (default: below ~/.local/state/tandem)"
 	s.flags = addToken(cmd, joinTokenVar)
 	s.hide = addHide(cmd, s.flags)
+	s.ephemeral.add(cmd, "this machine")
 	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time")
 	cmd.Flags().StringVar(&s.nats, "nats", "", "`URL` of NATS, for a cluster without a server; also $TANDEM_CLUSTER")
 	s.node = node.AddStartFlags(cmd)
@@ -212,7 +213,7 @@ func (s *starter) runLocal(cmd *cobra.Command, local saved.Local) error {
 
 // runPlain runs the node in a cluster without a server.
 func (s *starter) runPlain(cmd *cobra.Command) error {
-	if err := s.hide.refuse(); err != nil {
+	if err := cmp.Or(s.hide.refuse(), s.ephemeral.refuse()); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("nats") || cmd.Flags().Changed("join") {
@@ -256,6 +257,9 @@ func (s *starter) runJoining(cmd *cobra.Command) (err error) {
 
 // runAtServer runs the node in the cluster of the server whose state directory is dir.
 func (s *starter) runAtServer(cmd *cobra.Command, dir string) error {
+	if err := s.ephemeral.refuse(); err != nil {
+		return err
+	}
 	state, err := enroll.Open(dir)
 	if err != nil {
 		return usererr.ExplainKeys(err)

@@ -63,10 +63,21 @@ func minting(cmd *cobra.Command, kind enroll.Kind, life string) *cobra.Command {
 	if kind == enroll.Login {
 		cmd.Flags().StringSliceVar(&scopes, "scope", []string{string(keys.Call), string(keys.Observe)}, "what the token allows: observe, tools, call, cancel, admin")
 	}
+	var ephemeral ephemeralFlags
+	if kind == enroll.Join {
+		ephemeral.add(cmd, "each machine of this token")
+	}
 	out := cli.AddOutput(cmd)
 	var t httpapi.TokenRequest
-	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		removeAfter, err := ephemeral.removeAfter(cmd)
+		if err != nil {
+			return err
+		}
 		t, err = describeToken(kind, args, scopes, *expires)
+		if removeAfter > 0 {
+			t.RemoveAfter = removeAfter.String()
+		}
 		return err
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -186,7 +197,11 @@ func (l tokenList) Table() cli.Table {
 			expires = t.Expires.Format(time.RFC3339)
 		}
 		scopes := strings.ReplaceAll(strings.Trim(fmt.Sprint(t.Scopes), "[]"), " ", ",")
-		table.Rows = append(table.Rows, []string{t.ID, string(t.Kind), cmp.Or(t.Name, "-"), cmp.Or(scopes, "-"), t.State, expires})
+		kind := string(t.Kind)
+		if t.RemoveAfter != "" {
+			kind += ",ephemeral"
+		}
+		table.Rows = append(table.Rows, []string{t.ID, kind, cmp.Or(t.Name, "-"), cmp.Or(scopes, "-"), t.State, expires})
 	}
 	return table
 }

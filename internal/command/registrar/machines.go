@@ -25,16 +25,19 @@ const hintMachines = "see their names with: tandem machines"
 func MachinesCommand() *cobra.Command {
 	cmd, list := listMachinesCommand("machines"), listMachinesCommand("list")
 	list.Hidden = true // People type it, because tokens and schedules have it.
-	cmd.AddCommand(list, drainMachineCommand(), removeMachinesCommand())
+	cmd.AddCommand(list, cordonCommand(), uncordonCommand(), drainMachineCommand(), removeMachinesCommand())
 	return cmd
 }
 
 func listMachinesCommand(name string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   name,
-		Short: "List and remove the machines of a server's cluster",
+		Short: "List, cordon and remove the machines of a server's cluster",
 		Long: `List the machines of a server's cluster, also absent ones. A pool of a Python app has
 a hash of its source files, so a machine with other code stands out.
+
+STATE also says if a machine is "cordoned" or "ephemeral". With "unconfirmed", one of its
+nodes does not obey the last cordon or uncordon yet.
 
 KEY is "own" for a machine that can be removed. Nodes of release 0.4, and those that have
 not joined with a token, have the "shared" key, and are listed only while they run.`,
@@ -65,15 +68,19 @@ func explainServer(err error) error {
 	return err
 }
 
-// findMachine returns the machine that has that id or name. A server is also found without the "-server" of its node. If
-// several match, it returns the first with a usage error.
+// findMachine returns the machine that has that id or name. A server is also found without the "-server" of its node. A name
+// means the machine that is up, if the others are absent. If several still match, it returns the first with a usage error.
 func findMachine(all []machines.Machine, name string) (machines.Machine, error) {
 	for _, matches := range []func(m *machines.Machine) bool{
 		func(m *machines.Machine) bool { return m.ID == name && name != "" },
 		func(m *machines.Machine) bool { return m.Name == name },
 		func(m *machines.Machine) bool { return m.Key == machines.ServerKey && m.Name == name+"-server" },
 	} {
-		switch found := slices.DeleteFunc(slices.Clone(all), func(m machines.Machine) bool { return !matches(&m) }); len(found) {
+		found := slices.DeleteFunc(slices.Clone(all), func(m machines.Machine) bool { return !matches(&m) })
+		if slices.ContainsFunc(found, func(m machines.Machine) bool { return m.IsPresent() }) {
+			found = slices.DeleteFunc(found, func(m machines.Machine) bool { return m.State == machines.Absent })
+		}
+		switch len(found) {
 		case 0:
 		case 1:
 			return found[0], nil
@@ -213,15 +220,30 @@ func (l machineList) Table() cli.Table {
 		if m.Tunneled {
 			address += " (one port)"
 		}
-		table.Rows = append(table.Rows, []string{m.Name, m.State, m.Key, address, cell(m.Versions), lastSeen(&m), cell(pools), cmp.Or(m.ID, "-"), cell(nodes)})
+		table.Rows = append(table.Rows, []string{m.Name, machineState(&m), m.Key, address, cell(m.Versions), lastSeen(&m), cell(pools), cmp.Or(m.ID, "-"), cell(nodes)})
 	}
 	return table
+}
+
+// machineState returns the state of m, followed by what operators have decided about it.
+func machineState(m *machines.Machine) string {
+	state := m.State
+	if m.Cordon != nil {
+		state += ",cordoned"
+	}
+	if len(m.Unconfirmed) > 0 {
+		state += ",unconfirmed"
+	}
+	if m.RemoveAfter != "" {
+		state += ",ephemeral"
+	}
+	return state
 }
 
 func cell(words []string) string { return cmp.Or(strings.Join(words, ","), "-") }
 
 func lastSeen(m *machines.Machine) string {
-	if m.State == machines.Up || m.State == machines.Draining {
+	if m.IsPresent() {
 		return "now"
 	}
 	return cmp.Or(cli.Ago(time.Now(), m.LastSeen), "-")

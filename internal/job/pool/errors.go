@@ -121,6 +121,9 @@ func (p *Pool) logFailure(j *job, err error) {
 // otherwise the whole queue is full. A negative limit per owner allows none, and is shown as 0.
 func (p *Pool) errFull(owner string, why scheduler.Reason) error {
 	cfg := p.config()
+	if p.IsCordoned() {
+		return fmt.Errorf("%w: the machine with the pool of %s is cordoned", cluster.ErrBusy, cfg.commandLine())
+	}
 	if why == scheduler.OverShare {
 		return fmt.Errorf("%w: %q has %d jobs waiting in the pool of %s, as many as per_owner.queue allows", cluster.ErrBusy, owner, max(0, cfg.PerOwner.Queue), cfg.commandLine())
 	}

@@ -33,6 +33,7 @@ type Pool struct {
 	entity   *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
 
 	fetchLimit atomic.Int64 // See FetchLimit.
+	isCordoned atomic.Bool  // As in the scheduler, for those who do not hold mu.
 
 	mu            sync.Mutex // Guards what follows.
 	scheduler     *scheduler.Machine

@@ -28,12 +28,15 @@ func (p *Pool) Reserve(ctx context.Context, owner string) (*Reservation, error) 
 	p.mu.Lock()
 	// The real caller is not known yet, so a fresh id stands in. It waits in this one queue only.
 	p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}, Ask: spread.Ask{Queues: 1}})
+	if p.IsCordoned() {
+		p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Revoked, Job: j.id})
+	}
 	p.mu.Unlock()
 	select {
 	case <-j.notify:
 		return &Reservation{p, j}, nil
 	case <-j.ended:
-		return nil, fmt.Errorf("%w: the pool is full, down or closed", cluster.ErrBusy)
+		return nil, fmt.Errorf("%w: the pool is full, down, cordoned or closed", cluster.ErrBusy)
 	case <-ctx.Done():
 		p.cancelJob(j)
 		return nil, context.Cause(ctx)

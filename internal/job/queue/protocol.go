@@ -224,6 +224,8 @@ type Want struct {
 	Defaults map[string]Policy `cbor:"10,keyasint,omitempty"`
 	// IsFull says that a limit of the node allows no further run of the subqueue. The node repeats it while that holds.
 	IsFull bool `cbor:"11,keyasint,omitempty"`
+	// IsCordoned says that the cause of IsFull is the cordon of the machine.
+	IsCordoned bool `cbor:"12,keyasint,omitempty"`
 }
 
 // A Waiter describes a run that is due and waits, so that the dispatcher need not read its entry.

@@ -129,6 +129,7 @@ func (j *Joiner) enroll(ctx context.Context) error {
 	}
 	clients := enroll.Clients(j.addrs, pin)
 	applicant := enroll.NewApplicant(j.cfg.Name, j.member)
+	applicant.RemoveAfter = j.cfg.RemoveAfter
 	return j.awaitServer(ctx, func(ctx context.Context) (isFinal bool, err error) {
 		server, err := enroll.Choose(ctx, clients)
 		if err != nil {

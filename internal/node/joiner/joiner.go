@@ -33,6 +33,8 @@ type Config struct {
 	Token string
 	// Name is that of the machine. If empty, that of its node.
 	Name string
+	// RemoveAfter, unless it is zero, makes the machine ephemeral. That of its token takes precedence.
+	RemoveAfter time.Duration
 	// UsageHint is the hint of the error for a token without Addrs.
 	UsageHint string
 }
@@ -64,6 +66,7 @@ type Joiner struct {
 	member  *enroll.Member // nil until the machine has joined; once the node has, only stayMember uses it
 	urls    string         // those of the member at the start
 	tunnels tunnels
+	expiry  expiry
 }
 
 // Open chooses the directories of the machine. It does not use the network. The caller must close the result.
@@ -132,11 +135,12 @@ func (j *Joiner) Run(ctx context.Context, cfg runner.Config) error {
 	var wg sync.WaitGroup
 	var removal error // It is read after the wait.
 	removed := make(chan struct{})
-	err = n.Run(ctx, runner.Uplink{
+	err = j.runNode(ctx, n, runner.Uplink{
 		URLs:       urls,
 		IsTunneled: j.member.Route.IsTunneled,
 		Keys:       enroll.KeysIn(j.dir), // A host that shares its home may just have got keys of its own.
 		Removed:    removed,
+		Policy:     j.askPolicy,
 		Joined: func(isConnected func() bool) {
 			wg.Go(func() {
 				removal = j.stayMember(staying, isConnected)

@@ -38,6 +38,12 @@ func (j *Joiner) stayMember(ctx context.Context, isConnected func() bool) error 
 		if err := j.followStanding(ctx); err != nil {
 			return err
 		}
+		if isConnected() { // Its key is valid, even if one server has not heard of it.
+			continue
+		}
+		if err := j.followExpiry(ctx); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -49,6 +55,8 @@ func (j *Joiner) followStanding(ctx context.Context) error {
 		return usererr.Errorf(usererr.Permission, "to add it again, give it a new token; "+enroll.TokenHint(enroll.Join), "this machine %v", standing.Removal)
 	case standing.IsShared:
 		j.getOwnKey(ctx)
+	case !standing.IsUnknown:
+		j.stayEphemeral(ctx)
 	}
 	return nil
 }

@@ -55,8 +55,10 @@ func (s *Set) open(ctx context.Context, name string, cfg pool.Config) (*poolActo
 		return nil, err
 	}
 	p.life, p.end = context.WithCancelCause(context.Background())
+	forget := s.cordon.cover(p.pool)
 	p.wg.Go(func() {
 		defer close(p.closed)
+		defer forget()
 		<-p.life.Done()
 		_ = p.close(context.Background()) // stop returns the same error.
 	})

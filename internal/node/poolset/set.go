@@ -53,6 +53,7 @@ type Set struct {
 	log      *slog.Logger
 	jobs     *parent.Jobs // of all pools; nil before Start
 	waits    *lend.Table  // likewise
+	cordon   cordon
 	current  []*poolActor
 	leaving  []*poolActor // pools that finish their jobs, or whose workers are ending
 	byActor  sync.Map     // from the uuid of each running actor to its *pool.Pool

@@ -39,8 +39,9 @@ type Node struct {
 	values    large.Carrier // shared by the gateways and the pools
 	announcer apptools.Announcer
 
-	mu       sync.Mutex // guards workload, and keeps its descriptions in order
-	workload Workload   // what the pools run now
+	mu       sync.Mutex          // guards what follows, and keeps the descriptions in order
+	workload Workload            // what the pools run now
+	policy   enroll.PolicyNotice // what the servers have last said of the machine
 }
 
 // An Uplink is a node's way to the servers of its cluster. It is zero in a cluster without a server.
@@ -53,6 +54,9 @@ type Uplink struct {
 	Keys string
 	// Joined is called when the node has joined. isConnected reports whether it has a connection to NATS. It may be nil.
 	Joined func(isConnected func() bool)
+	// Policy asks the servers for the policy of the machine without NATS. After an error, it returns the last one known. It
+	// is called only before Joined, and is nil unless the machine has joined with a token.
+	Policy func(context.Context) (enroll.Policy, error)
 	// Removed is closed when the servers have removed this machine, which ends a drain. It may be nil.
 	Removed <-chan struct{}
 }
@@ -95,7 +99,8 @@ func (n *Node) Cluster() *cluster.Node { return n.cluster }
 // GatewayURL returns the URL of a ready node's HTTP API, or "" if it has none.
 func (n *Node) GatewayURL() string { return n.http.url }
 
-// Run joins the cluster, and takes work until ctx is done or an operator has drained the node. It may be called once.
+// Run joins the cluster, and takes work until ctx is done or an operator has drained the node. It may be called once,
+// and again after a [JoinError].
 func (n *Node) Run(ctx context.Context, uplink Uplink) error {
 	n.uplink = uplink
 	n.cfg.serverURLs = uplink.URLs
@@ -122,6 +127,12 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) error {
 	if n.cluster, err = n.cfg.Join(ctx, n.log); err != nil {
 		return &JoinError{err}
 	}
+	n.pools = poolset.New(n.cluster, n.log)
+	unfollow, err := n.followPolicy(ctx)
+	if err != nil {
+		return errors.Join(err, n.cluster.Close())
+	}
+	defer unfollow()
 	if bus, ok := queue.ClientOf(n.cluster.Journal()).Bus.(transport.Bus); ok && uplink.Joined != nil {
 		uplink.Joined(func() bool { return bus.Err() == nil })
 	}
@@ -130,7 +141,6 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) error {
 
 // serve runs the actors of a node that has joined until it must stop, and then leaves the cluster.
 func (n *Node) serve(ctx context.Context) error {
-	n.pools = poolset.New(n.cluster, n.log)
 	n.pools.Hold = n.cfg.Hold
 	n.pools.Values = &n.values
 	defer n.serveJobs()()

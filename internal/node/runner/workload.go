@@ -91,6 +91,7 @@ func (n *Node) describe() {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	d.Cordon = &n.policy.Cordon
 	for _, name := range slices.Sorted(maps.Keys(n.workload.Pools)) {
 		p := enroll.MachinePool{Name: name}
 		if n.workload.CodeHash != nil {

@@ -32,10 +32,16 @@ type offerTable struct {
 	health *order.Health
 	pools  *poolTable
 
-	told           map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
-	refused        map[need]*refusals
-	backlogSince   map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
-	reportedFullAt map[recipient]time.Time      // When each node has last said that it is at its limit.
+	told         map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
+	refused      map[need]*refusals
+	backlogSince map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
+	full         map[recipient]fullReport
+}
+
+// A fullReport is the latest word of a node that it takes no further run.
+type fullReport struct {
+	at         time.Time
+	isCordoned bool // Otherwise it is at a limit.
 }
 
 // newOfferTable returns an empty table, which tracks which actors were told about runs that are ready to start, and why
@@ -43,10 +49,10 @@ type offerTable struct {
 func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poolTable) *offerTable {
 	return &offerTable{
 		round: rd, order: o, health: health, pools: pools,
-		told:           make(map[order.Subqueue]map[identity.UUID]bool),
-		refused:        make(map[need]*refusals),
-		backlogSince:   make(map[order.Subqueue]time.Time),
-		reportedFullAt: make(map[recipient]time.Time),
+		told:         make(map[order.Subqueue]map[identity.UUID]bool),
+		refused:      make(map[need]*refusals),
+		backlogSince: make(map[order.Subqueue]time.Time),
+		full:         make(map[recipient]fullReport),
 	}
 }
 
@@ -76,7 +82,7 @@ func (ot *offerTable) announce(isMaintenanceDue bool) {
 	// Forget how long offers have waited if no ready run is left, and drop outdated reports that a node is full.
 	if isMaintenanceDue {
 		maps.DeleteFunc(ot.backlogSince, func(subqueue order.Subqueue, _ time.Time) bool { return !ot.order.HasReady(subqueue) })
-		maps.DeleteFunc(ot.reportedFullAt, func(_ recipient, said time.Time) bool { return ot.round.now.Sub(said) > fullTimeout })
+		maps.DeleteFunc(ot.full, func(_ recipient, r fullReport) bool { return ot.round.now.Sub(r.at) > fullTimeout })
 	}
 	// With true, Subqueues returns only those that may have gained ready runs since the last call.
 	for _, subqueue := range ot.order.Subqueues(!isMaintenanceDue) {
@@ -164,10 +170,10 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 		delete(ot.backlogSince, subqueue)
 	}
 	if w.IsFull {
-		ot.reportedFullAt[recipient{subqueue, w.Actor.UUID}] = ot.round.now
+		ot.full[recipient{subqueue, w.Actor.UUID}] = fullReport{ot.round.now, w.IsCordoned}
 	} else if w.Workers > 0 {
 		// The node has free workers again.
-		delete(ot.reportedFullAt, recipient{subqueue, w.Actor.UUID})
+		delete(ot.full, recipient{subqueue, w.Actor.UUID})
 	}
 	for _, endpoint := range w.Lacks {
 		n := need{subqueue, endpoint}

@@ -69,6 +69,7 @@ type supply struct {
 	avoided  int    // These runs have failed there.
 	silent   int    // Their nodes do not answer, or have not yet.
 	full     int    // Their nodes are at a limit.
+	cordoned int    // Their machines are closed to new work.
 	willing  int    // They would take the runs if they had a worker.
 
 	mayLackActors bool // The registrar may not know all actors.
@@ -109,6 +110,8 @@ func (s supply) wait(pool string) *journal.Wait {
 	switch isMissing := s.willing+s.full+s.avoided+s.silent == 0; {
 	case isMissing && s.mayLackActors:
 		return nil
+	case isMissing && s.cordoned > 0:
+		return because(journal.WaitNoPool, "the machines with the pool %s are cordoned", pool)
 	case isMissing && s.refusing > 0:
 		return because(journal.WaitNoPool, "no machine with the pool %s takes it: %.200s", pool, s.refusal)
 	case isMissing:
@@ -121,7 +124,7 @@ func (s supply) wait(pool string) *journal.Wait {
 		return nil
 	case s.willing == 0:
 		return because(journal.WaitLimit, "the machines with the pool %s are at their limit of runs", pool)
-	case s.full+s.avoided+s.silent+s.refusing > 0:
+	case s.full+s.avoided+s.silent+s.refusing+s.cordoned > 0:
 		return because(journal.WaitBusy, "all workers of the pool %s that may take it are busy or starting", pool)
 	}
 	return because(journal.WaitBusy, "all workers of the pool %s are busy or starting", pool)
@@ -164,11 +167,13 @@ func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
 		case refused != nil && !refused.actors[a.UUID].IsZero():
 			result.refusing++
 			result.refusal = refused.why
+		case ot.full[recipient{n.Subqueue, a.UUID}].isCordoned:
+			result.cordoned++
 		// A retry avoids the node where it failed. A suspect node fails much more often than others.
 		case needs.Avoid != "" && needs.Avoid == a.Node.Name, ot.health.IsSuspect(n.Subqueue, a.Node):
 			result.avoided++
 		// The actor's node reported that it is at its limit of runs.
-		case !ot.reportedFullAt[recipient{n.Subqueue, a.UUID}].IsZero():
+		case !ot.full[recipient{n.Subqueue, a.UUID}].at.IsZero():
 			result.full++
 		default:
 			result.willing++

@@ -85,6 +85,8 @@ func TestWhy_Q21PassesOnWhatNodesSay(t *testing.T) {
 			w.pass(busyAfter)
 		}
 		busy := journal.Wait{Cause: journal.WaitBusy, Pool: "farm"}
+		says(queue.Want{IsFull: true, IsCordoned: true})
+		w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "are cordoned"})
 		says(queue.Want{IsFull: true})
 		w.waits(id, journal.Wait{Cause: journal.WaitLimit, Pool: "farm"})
 		w.waits(others, busy)

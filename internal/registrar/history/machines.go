@@ -58,3 +58,12 @@ func (h *History) LoseRunsOf(node identity.UUID, how string) error {
 	_, err := h.loseRunsOf(node, how)
 	return err
 }
+
+// ReleaseNode drops the cancels that wait for a node that has gone, unless it still has open runs. It ends no run.
+func (h *History) ReleaseNode(ctx context.Context, node identity.UUID) (isReleased bool, err error) {
+	if open, err := h.entries.OpenOn(ctx, node, 1); err != nil || len(open) > 0 {
+		return false, err
+	}
+	h.dropCancels(node)
+	return true, nil
+}

@@ -36,6 +36,7 @@ func (s *Server) registerMachines(api huma.API) {
 	huma.Register(api, readOperation("list-machines", "/v1/machines", "List the machines of a server's cluster, also absent ones", http.StatusNotFound), s.listMachines)
 	huma.Register(api, adminOperation("remove-machine", "/v1/machines/{id}/remove", "Remove a machine",
 		"Its key is no longer valid, its connections are closed, and its runs become lost. The request may be repeated.", http.StatusNotFound), s.removeMachine)
+	s.registerCordons(api)
 }
 
 // noServerProblem is the answer of a registrar that belongs to no server.
@@ -79,13 +80,17 @@ func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*an
 	defer stop()
 	switch removed, err := s.cfg.Machines.Remove(ctx, in.ID, why); {
 	case errors.Is(err, enroll.ErrNoMachine):
-		return nil, web.Problemf(http.StatusNotFound, "not-found", "no machine has the id %q", in.ID).WithHint("see the ids with: tandem machines")
+		return nil, noMachineProblem(in.ID)
 	case err != nil:
 		// The server could not update its list of machines, so nothing has changed.
 		return nil, ledgerProblem(err)
 	default:
 		return &answer[RemovedMachine]{RemovedMachine{apiVersion, removed}}, nil
 	}
+}
+
+func noMachineProblem(id string) *web.Problem {
+	return web.Problemf(http.StatusNotFound, "not-found", "no machine has the id %q", id).WithHint("see the ids with: tandem machines")
 }
 
 // ledgerProblem is the answer of a server that cannot change its ledger.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -21,6 +23,19 @@ type TokenRequest struct {
 	Name    string       `json:"name,omitempty" maxLength:"64" doc:"The owner of a login token."`
 	Scopes  []keys.Scope `json:"scopes,omitempty" maxItems:"5" enum:"observe,tools,call,cancel,admin" doc:"Those of a login token."`
 	Expires time.Time    `json:"expires,omitzero" required:"false" doc:"If it is absent, the token never expires."`
+
+	RemoveAfter string `json:"remove_after,omitempty" maxLength:"32" doc:"It makes the machines of a join token ephemeral: each is removed when it has been gone for this long, like 10m."`
+}
+
+// removeAfter parses r.RemoveAfter, and returns zero if that is empty.
+func (r TokenRequest) removeAfter() (time.Duration, error) {
+	switch {
+	case r.RemoveAfter == "":
+		return 0, nil
+	case r.Kind != enroll.Join:
+		return 0, errors.New("only a join token can be ephemeral")
+	}
+	return enroll.ParseRemoveAfter(r.RemoveAfter)
 }
 
 // A Token describes a token without its secret.
@@ -32,6 +47,8 @@ type Token struct {
 	State   string       `json:"state" enum:"valid,revoked,expired"`
 	Created time.Time    `json:"created"`
 	Expires time.Time    `json:"expires,omitzero"`
+
+	RemoveAfter string `json:"remove_after,omitempty" doc:"It is present if the token makes its machines ephemeral."`
 }
 
 // Tokens is a list of tokens, the oldest first.
@@ -62,7 +79,7 @@ type LocalTokens struct{ *enroll.State }
 func describeTokens(all ...enroll.Token) Tokens {
 	list := Tokens{API: apiVersion, Tokens: []Token{}}
 	for _, t := range all {
-		one := Token{t.ID(), t.Kind, t.Owner, t.Scopes, "valid", t.Created, t.Expires}
+		one := Token{t.ID(), t.Kind, t.Owner, t.Scopes, "valid", t.Created, t.Expires, job.LostAfter(t.RemoveAfter).String()}
 		switch {
 		case t.IsRevoked:
 			one.State = "revoked"
@@ -88,8 +105,12 @@ func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, e
 	if err != nil {
 		return NewToken{}, err
 	}
+	removeAfter, err := r.removeAfter()
+	if err != nil {
+		return NewToken{}, err
+	}
 	// text is the secret. The expiry is stored in UTC, whatever zone the client used.
-	text, t, err := l.Mint(enroll.Token{Kind: r.Kind, Owner: r.Name, Scopes: r.Scopes, Expires: r.Expires.UTC()})
+	text, t, err := l.Mint(enroll.Token{Kind: r.Kind, Owner: r.Name, Scopes: r.Scopes, Expires: r.Expires.UTC(), RemoveAfter: removeAfter})
 	if err != nil {
 		return NewToken{}, err
 	}
@@ -165,6 +186,9 @@ func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[New
 		return nil, web.Problemf(http.StatusForbidden, "scope", "the login of a browser cannot make tokens").WithHint("send the token of an admin")
 	}
 	r := in.Body
+	if _, err := r.removeAfter(); err != nil {
+		return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "remove_after: %v", err)
+	}
 	// The secret is discarded. This call only validates the name.
 	_, badName := keys.NewSecret(r.Name)
 	switch isLogin := r.Kind == enroll.Login; {

@@ -13,10 +13,15 @@
 //	    confirmed. Its runs are settled, also if the store or this server fails meanwhile.
 //	M4  A node whose machine has got a key of its own does not stay connected with the
 //	    shared one.
+//	M5  The nodes of a machine learn of its cordon before they take work, and of each
+//	    change. Those that have not confirmed it are named.
+//	M6  An ephemeral machine expires when it has been gone for its time while all servers
+//	    were up, and has no open run. That ends no run, and disturbs no other node.
 //
 // # Inside
 //
 // login.go labels the clients of the broker. rights.go says what a machine may ask, and guard.go enforces that.
 // record.go merges what is known about a machine, without I/O, and tracker.go stores it. list.go and remove.go answer
-// operators.
+// operators. cordon.go closes machines to new work. absences.go measures how long they are gone, and expire.go
+// removes ephemeral ones.
 package machines

@@ -41,7 +41,14 @@ type Machine struct {
 	LastSeen time.Time            `json:"last_seen,omitzero" doc:"It is absent if the machine has never been seen."`
 	Nodes    []identity.NodeID    `json:"nodes" doc:"Those that run now, or else those that ran last."`
 	Pools    []enroll.MachinePool `json:"pools" doc:"Those of these nodes."`
+
+	RemoveAfter string            `json:"remove_after,omitempty" doc:"How long an ephemeral machine may be gone, like 10m. Other machines have none."`
+	Cordon      *Cordon           `json:"cordon,omitempty" doc:"It is present while the machine is closed to new work."`
+	Unconfirmed []identity.NodeID `json:"unconfirmed,omitempty" doc:"Its nodes that have not confirmed the last cordon or uncordon. Programs of your own and nodes of release 0.5.0 go on taking work."`
 }
+
+// IsPresent reports whether the machine has a node that answers.
+func (m *Machine) IsPresent() bool { return m.State == Up || m.State == Draining }
 
 // List returns the machines that joined with a key of their own and were not removed, the servers, and the nodes that
 // log in with the cluster's shared key, all sorted by name. If the store cannot be read, List returns what it knows
@@ -91,6 +98,7 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 		// From is the address from which the machine joined.
 		one.Address = cmp.Or(one.Address, m.From)
 		one.Joined = m.Joined
+		t.addPolicy(&one, m.Policy, live)
 		if err != nil && one.State == Absent {
 			one.State = Unknown
 		}

@@ -95,6 +95,14 @@ func (r *resets) plan(isUrgent bool) {
 	}
 }
 
+// planFor calls plan if an operator has removed a machine. One that has expired is no threat, and is not worth slowing
+// all nodes down.
+func (r *resets) planFor(removal enroll.Removal, isUrgent bool) {
+	if !removal.IsExpiry() {
+		r.plan(isUrgent)
+	}
+}
+
 // take reports whether it is time to tell the nodes to close their direct connections to each other, which cuts off
 // removed machines. If so, it counts that as done, and schedules the next. A node may miss the message, so it is sent
 // several times, and r.left counts the remaining ones.
@@ -126,7 +134,7 @@ func (t *Tracker) disconnectRemoved() {
 			t.isSettled[m.Hash] = false
 			// A machine that was running may still have connections. With true, the first reset is due at once, without
 			// the usual pause after the previous one.
-			t.resets.plan(m.Removal.WasUp)
+			t.resets.planFor(m.Removal, m.Removal.WasUp)
 		}
 	}
 	for _, l := range logins {
@@ -135,7 +143,7 @@ func (t *Tracker) disconnectRemoved() {
 			labels = append(labels, l.Label())
 			// The node's id is enough to declare its runs lost, so its record can be empty.
 			t.addUnsaved(l.Machine, t.observe(l.Node, new(discovery.NodeRecord), now))
-			t.resets.plan(true)
+			t.resets.planFor(m.Removal, true)
 		}
 	}
 	isDue := t.resets.take(now)
@@ -180,6 +188,9 @@ func (t *Tracker) settle(ctx context.Context, removed []*enroll.Machine) error {
 // is one, so that a failed attempt can be repeated.
 func (t *Tracker) settleOne(ctx context.Context, m *enroll.Machine, note history.MachineNote, unsaved record) error {
 	for _, s := range parseRecord(note.Data).mergedWith(unsaved.Nodes).Nodes {
+		if m.Removal.IsExpiry() { // It had no open runs, and its nodes may be back with a new key.
+			break
+		}
 		// If this fails, the node is evicted within seconds anyway, because it has no connection.
 		_, _ = t.cfg.Registry.Evict(ctx, discovery.EvictTarget{Node: s.Node.UUID, Force: true, By: m.Removal.By, Reason: "its machine was removed"})
 		if err := t.cfg.Store.LoseRunsOf(s.Node.UUID, m.Removal.String()); err != nil {

@@ -41,6 +41,7 @@ type Store interface {
 	MachineNotes(ctx context.Context, ids []identity.UUID) ([]history.MachineNote, error)
 	WriteMachineNotes(ctx context.Context, notes []history.MachineNote) error
 	LoseRunsOf(node identity.UUID, how string) error
+	ReleaseNode(ctx context.Context, node identity.UUID) (isReleased bool, err error)
 }
 
 // A Config configures a [Tracker]. It needs all fields.
@@ -56,9 +57,10 @@ type Config struct {
 
 // A Tracker records the machines that are connected to one server, and shuts out those that were removed.
 type Tracker struct {
-	cfg     Config
-	stop    func()
-	running sync.WaitGroup
+	cfg      Config
+	stop     func()
+	running  sync.WaitGroup
+	absences absences // Only the goroutine that uses the store has it.
 
 	mu           sync.Mutex // Guards what follows. It is not held while the store is used.
 	descriptions map[identity.UUID]described
@@ -82,12 +84,17 @@ func Start(cfg Config) (*Tracker, error) {
 	if err != nil {
 		return nil, err
 	}
+	stopAnswering, err := cfg.Bus.Subscribe(enroll.PolicyRequestSubject(cfg.Realm, "*"), "", t.answerPolicy)
+	if err != nil {
+		unsubscribe()
+		return nil, err
+	}
 	ctx, cancel := context.WithCancel(context.Background())
-	t.stop = func() { cancel(); unsubscribe() }
+	t.stop = func() { cancel(); unsubscribe(); stopAnswering() }
 	cfg.Service.OnRemoval(t.disconnectRemoved)
-	t.running.Go(func() { repeat(ctx, func() { t.scanClients(time.Now()); t.disconnectRemoved() }) })
+	t.running.Go(func() { repeat(ctx, func() { t.scanClients(time.Now()); t.disconnectRemoved(); t.sendCordons() }) })
 	// Saving has its own goroutine, so that a slow store cannot delay the disconnecting of removed machines.
-	t.running.Go(func() { repeat(ctx, func() { t.store(ctx) }) })
+	t.running.Go(func() { repeat(ctx, func() { t.store(ctx); t.expire(ctx, time.Now()) }) })
 	return t, nil
 }
 
@@ -154,6 +161,7 @@ func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Ti
 	s := observation{Node: identity.NodeID{Name: n.Node.Name, UUID: id}, Seen: now.UTC(), Version: n.Version}
 	d, isDescribed := t.descriptions[id]
 	s.Description = d.Description
+	s.Cordon = nil // The ledger has it, so the record need not.
 	// Nodes of release 0.4 and users' own programs send no description.
 	if !isDescribed && n.Actors > 0 {
 		for _, r := range t.cfg.Registry.List(discovery.Query{Node: id.String()}) {
@@ -238,9 +246,11 @@ func (t *Tracker) addUnsaved(machine string, s observation) {
 func (t *Tracker) store(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, storeTimeout)
 	defer stop()
-	roster := t.cfg.Service.State.Roster()
 	var changed, removed []*enroll.Machine
 	t.mu.Lock()
+	roster := t.cfg.Service.State.Roster() // Under the lock, so that it has each machine that was seen, unless that is forgotten.
+	maps.DeleteFunc(t.isSettled, func(hash string, _ bool) bool { return roster.Find(hash) == nil })
+	maps.DeleteFunc(t.unsaved, func(hash string, _ record) bool { return roster.Find(hash) == nil })
 	for i := range roster.Machines {
 		m := &roster.Machines[i]
 		_, isUnsaved := t.unsaved[m.Hash]

@@ -26,7 +26,8 @@ type world struct {
 	notes   map[identity.UUID]history.MachineNote
 	lost    map[identity.UUID]string
 	failure error
-	onWrite func() // It is called once, before the next write.
+	busy    identity.UUID // The node that has an open run.
+	onWrite func()        // It is called once, before the next write.
 }
 
 func newWorld(t *testing.T) *world {
@@ -82,6 +83,10 @@ func (w *world) WriteMachineNotes(_ context.Context, notes []history.MachineNote
 func (w *world) LoseRunsOf(node identity.UUID, how string) error {
 	w.lost[node] = how
 	return nil
+}
+
+func (w *world) ReleaseNode(_ context.Context, node identity.UUID) (bool, error) {
+	return node != w.busy, nil
 }
 
 // A server is a tracker and its broker.

@@ -32,6 +32,7 @@ func (m *Machine) submit(in Input) {
 		if replaced := m.queue.Add(m.now, in.Job, in.Caller); replaced != 0 {
 			m.end(replaced, Done)
 		}
+		m.refuseIfCordoned(in.Job)
 	}
 }
 
@@ -63,6 +64,9 @@ func (m *Machine) Status(now time.Time, id uint64) (s spread.Status, ok bool) {
 	capacity := m.current.Workers * m.current.Concurrency
 	// prefetch is how many jobs the pool may ask for before a worker is free.
 	s, ok = m.queue.Status(now, id, capacity, m.prefetch())
+	if m.IsCordoned() {
+		return withoutWorkers(s), ok
+	}
 	// Busy out of Of places are taken, including those that are held for callers that were asked to send their jobs.
 	s.Busy = min(capacity, m.Stats().Running+m.queue.Held())
 	s.Of = capacity

@@ -78,6 +78,8 @@ func (m *Machine) Room() (isFull bool, o Obstacle) {
 	// Policy.Workers is the limit per owner. Len counts all jobs and callers in the queue. Held counts the workers that
 	// are reserved for callers, whose jobs are about to start.
 	isLimited := m.current.Policy.Workers > 0 && m.queue.Len() > 0 && m.queue.Held() == 0
+	// A cordoned pool gives no free worker to the work that its jobs wait for, so that needs a loan.
+	isLimited = isLimited || m.IsCordoned() && m.Stats().Running > 0
 	// Slots that the idle timeout emptied count as expected, because they can wake up.
 	isFull = !m.lending.isMoving && (isLimited || m.freeForQueue()+m.expectedPlaces(true) == 0)
 	switch s := m.countLoanCapacity(); {

@@ -161,6 +161,8 @@ func (m *Machine) handle(in Input) {
 	// The settings of a pending reload are no longer wanted.
 	case Aborted:
 		m.abortReload()
+	case Cordoned, Uncordoned:
+		m.queue.IsPaused = in.Event == Cordoned
 	case Closed:
 		m.close()
 	default: // A tick changes only the time.

@@ -57,6 +57,8 @@ const (
 	Unstored                // The files of the worker's job could not be stored, and the worker is gone.
 	Stored                  // Files were stored, so the disk has room.
 	Borrowed                // A caller asks for the seat of a job. The machine treats that like a caller in the queue.
+	Cordoned                // The pool takes no new work.
+	Uncordoned              // It does so again.
 )
 
 // An Outcome is what the end of a job says about the health of its worker.

@@ -157,8 +157,8 @@ func (r *reserver) awaitDemand() bool {
 		if isDone {
 			delete(r.consumer.reservers, r.key)
 		}
-		// The node is at its limit. Nothing signals new room, so tell the dispatcher and poll.
-		if isWanted && r.consumer.host.roomFor(r.key.Owner) <= 0 {
+		// The node is at its limit, or cordoned. Nothing signals new room, so tell the dispatcher and poll.
+		if isWanted && (r.pool.IsCordoned() || r.consumer.host.roomFor(r.key.Owner) <= 0) {
 			mustPause = true
 			r.reportFull()
 		}
@@ -180,12 +180,12 @@ func (r *reserver) awaitDemand() bool {
 	}
 }
 
-// reportFull tells the dispatcher that the node's limits keep it from taking the offered runs, at most once in
+// reportFull tells the dispatcher that the node's limits or its cordon keep it from taking the offered runs, at most once in
 // fullEvery. It does not overwrite another reason that is waiting to be sent. The manager's lock is held.
 func (r *reserver) reportFull() {
 	if _, hasReason := r.consumer.declined[r.key]; !hasReason && time.Since(r.reportedFull) >= fullEvery {
 		r.reportedFull = time.Now()
-		r.consumer.decline(r.key, queue.Want{Subqueue: r.key.Subqueue, Actor: r.actor.ID(), IsFull: true})
+		r.consumer.decline(r.key, queue.Want{Subqueue: r.key.Subqueue, Actor: r.actor.ID(), IsFull: true, IsCordoned: r.pool.IsCordoned()})
 	}
 }
 

@@ -34,7 +34,7 @@ export function show(main) {
   if (!me.cluster) return;
   new Live(slot(), 'v1/pools', {}, (answer) => pools(answer, attention));
   if (!me.machines) return;
-  attention.follow('v1/machines', 'machines', ({ machines }) => machines.filter((m) => m.state === 'absent')
+  attention.follow('v1/machines', 'machines', ({ machines }) => machines.filter((m) => m.state === 'absent' && !m.remove_after)
     .map((m) => item('Machine ', link('machines', { name: m.name }, name(m.name)), 'it is absent')));
 }
 

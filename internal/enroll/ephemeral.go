@@ -1,0 +1,137 @@
+package enroll
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// An ephemeral machine expires when it has been gone for a while. That only tidies up, and is no defense against the
+// machine. So the ledger can forget it: if a server that was away brings it back, it expires again.
+
+const (
+	// DefaultRemoveAfter is how long an ephemeral machine may be gone, unless another time is set.
+	// Limit (cluster): Absence of an ephemeral machine: {}. It is removed once its runs have ended. Setting: `--remove-after`.
+	DefaultRemoveAfter = 10 * time.Minute
+	// Limit (runs): Lease of a run on an ephemeral machine: {}, or its `--remove-after` if that is shorter.
+	// `--lost-after` changes it.
+	ephemeralLease = 5 * time.Minute
+
+	minRemoveAfter = 10 * time.Second // No lease may be shorter.
+	maxRemoveAfter = 365 * 24 * time.Hour
+)
+
+// byExpiry is the author of an expiry. No token has such a name, and servers of release 0.5.0 would drop a new field.
+const byExpiry = "the servers"
+
+var errRemoveAfter = errors.New("want a duration from 10s to 365d, such as 10m")
+
+// ParseRemoveAfter parses how long an ephemeral machine may be gone.
+func ParseRemoveAfter(text string) (time.Duration, error) {
+	d, err := duration.Parse(text)
+	if err != nil || !isRemoveAfter(d) {
+		return 0, errRemoveAfter
+	}
+	return d, nil
+}
+
+func isRemoveAfter(d time.Duration) bool { return d >= minRemoveAfter && d <= maxRemoveAfter }
+
+// Lease returns the default lease of the machine's runs, or zero if they have none.
+func (p Policy) Lease() time.Duration { return min(p.RemoveAfter, ephemeralLease) }
+
+// IsExpiry reports whether an ephemeral machine was removed because it had gone, and not by an operator.
+func (r Removal) IsExpiry() bool { return r.By == byExpiry }
+
+// removeAfterFor returns the [Policy].RemoveAfter of an applicant. Its token, which may be nil, takes precedence.
+func removeAfterFor(a Applicant, token *Token) (time.Duration, error) {
+	switch {
+	case a.RemoveAfter != 0 && !isRemoveAfter(a.RemoveAfter):
+		return 0, web.Problemf(http.StatusBadRequest, "invalid", "remove_after: %v", errRemoveAfter)
+	case token == nil:
+		return a.RemoveAfter, nil
+	}
+	return cmp.Or(token.RemoveAfter, a.RemoveAfter), nil
+}
+
+// tidyEphemeral drops the machines that expired a further RemoveAfter ago, which is time for all servers to hear of it.
+// It also marks those that a server of release 0.5.0 has admitted with an ephemeral token. It modifies all.
+func tidyEphemeral(all []Machine, tokens map[string]Token, now time.Time) []Machine {
+	byToken := make(map[string]time.Duration)
+	for _, t := range tokens {
+		if t.RemoveAfter > 0 {
+			byToken[t.ID()] = t.RemoveAfter
+		}
+	}
+	for i, m := range all {
+		all[i].RemoveAfter = cmp.Or(m.RemoveAfter, byToken[m.Token])
+	}
+	return slices.DeleteFunc(all, func(m Machine) bool { return m.IsForgotten(now) })
+}
+
+// IsForgotten reports whether m has expired so long ago that the next change of the ledger drops it.
+func (m *Machine) IsForgotten(now time.Time) bool {
+	return m.Removal.IsExpiry() && now.Sub(m.Removal.At) > m.RemoveAfter
+}
+
+// Expire removes ephemeral machines that have gone, and drops those that are forgotten.
+func (s *State) Expire(gone []*Machine) error {
+	r := Removal{At: time.Now().UTC().Truncate(time.Second), By: byExpiry, Reason: "it is ephemeral, and was gone for too long"}
+	_, err := s.update(func(l *Ledger) error {
+		for _, m := range gone {
+			l.remove(m.Hash, r)
+		}
+		return nil
+	})
+	return err
+}
+
+// BecomeEphemeral asks the servers to make a machine ephemeral that has joined before.
+func (m *Member) BecomeEphemeral(ctx context.Context, removeAfter time.Duration) error {
+	password, err := m.password()
+	if err != nil {
+		return err
+	}
+	if _, err := m.enrollAtAny(ctx, member, password, Applicant{RemoveAfter: removeAfter}); err != nil {
+		return err
+	}
+	if err := m.Refresh(ctx); err != nil || m.standing.RemoveAfter > 0 {
+		return err
+	}
+	return errors.New("the server does not know ephemeral machines; update it")
+}
+
+// Rejoin uses a token to replace the key of a machine that has expired. Its running nodes connect with the new one. No
+// other process may change the keys meanwhile.
+func (m *Member) Rejoin(ctx context.Context, token string, a Applicant) error {
+	g, err := m.enrollAtAny(ctx, Join, token, a)
+	if err != nil {
+		return err
+	}
+	m.standing = g.Standing
+	return writeFile(m.dir, keys.Node, []byte(g.NodeKey))
+}
+
+// enrollAtAny returns the grant of the first server that gives one. A refusal says more than that a server is away, so it
+// is preferred as the error.
+func (m *Member) enrollAtAny(ctx context.Context, kind Kind, secret string, a Applicant) (_ *Grant, failure error) {
+	for i := range m.Servers {
+		c := m.clientOf(i)
+		c.Applicant = a
+		g, err := c.Enroll(ctx, kind, secret)
+		if err == nil {
+			return g, nil
+		}
+		if failure == nil || errors.Is(failure, ErrUnreachable) {
+			failure = err
+		}
+	}
+	return nil, failure
+}

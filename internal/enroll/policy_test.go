@@ -1,0 +1,60 @@
+package enroll
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// mergedBothWays merges two servers' entries for one machine.
+func mergedBothWays(t *testing.T, now time.Time, a, b Machine) []Machine {
+	t.Helper()
+	first, second := Ledger{Machines: []Machine{a}}, Ledger{Machines: []Machine{b}}
+	got, other := first.merge(&second, now).Machines, second.merge(&first, now).Machines
+	if !slices.Equal(got, other) {
+		t.Fatalf("the servers disagree: %+v and %+v", got, other)
+	}
+	return got
+}
+
+func TestLedger_E14_keepsTheLatestPolicy(t *testing.T) {
+	t.Parallel()
+	now := time.Now().UTC()
+	closed := Policy{time.Minute, Cordon{IsOn: true, At: now}}
+	opened := Policy{time.Minute, Cordon{At: now.Add(time.Second)}}
+	tied := Policy{Cordon: Cordon{At: now}}
+	for _, c := range [][2]Policy{{{}, closed}, {opened, opened}, {tied, closed}} {
+		if got := mergedBothWays(t, now, Machine{Policy: closed}, Machine{Policy: c[0]}); got[0].Policy != c[1] {
+			t.Errorf("%+v makes the policy %+v", c[0], got[0].Policy)
+		}
+	}
+}
+
+func TestLedger_E14_restoresWhatAnEarlierServerDrops(t *testing.T) {
+	t.Parallel()
+	token := Token{Hash: strings.Repeat("a", 64), RemoveAfter: time.Minute}
+	ours := Ledger{Tokens: []Token{token}}
+	got := ours.merge(&Ledger{Tokens: []Token{{Hash: token.Hash}}, Machines: []Machine{{Token: token.ID()}}}, time.Now())
+	if got.Tokens[0].RemoveAfter != time.Minute || got.Machines[0].RemoveAfter != time.Minute {
+		t.Errorf("the ledger is %+v", got)
+	}
+}
+
+func TestLedger_E15_forgetsOnlyExpiredMachines(t *testing.T) {
+	t.Parallel()
+	now := time.Now().UTC()
+	later := now.Add(time.Hour)
+	valid := Machine{Policy: Policy{RemoveAfter: time.Minute}}
+	expired := Machine{Removal: Removal{At: now, By: byExpiry}}
+	stolen := Machine{Removal: Removal{At: now, By: "alice"}}
+	if got := mergedBothWays(t, now.Add(time.Second), valid, expired); len(got) != 1 || !got[0].IsRemoved() {
+		t.Errorf("a new expiry leaves %+v", got)
+	}
+	if got := mergedBothWays(t, later, valid, expired); len(got) != 0 {
+		t.Errorf("an old expiry leaves %+v", got)
+	}
+	if got := mergedBothWays(t, later, stolen, expired); !slices.Equal(got, []Machine{stolen}) {
+		t.Errorf("an operator's removal becomes %+v", got)
+	}
+}

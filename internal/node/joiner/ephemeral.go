@@ -1,0 +1,102 @@
+package joiner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// rejoinTimeout is how long an expired machine without a valid token goes on. Another of its nodes may have one.
+const rejoinTimeout = 10 * time.Second
+
+var errNoToken = errors.New("it has no token")
+
+// expiry is what a machine knows about being ephemeral.
+type expiry struct {
+	removeAfter time.Duration // as a server has last said; zero unless the machine is ephemeral
+	refusedAt   time.Time     // since when it cannot join again, or zero
+	hasWarned   bool          // that it has not become ephemeral
+}
+
+// askPolicy implements [runner.Uplink].Policy.
+func (j *Joiner) askPolicy(ctx context.Context) (enroll.Policy, error) {
+	err := j.member.Refresh(ctx)
+	policy := j.member.Standing().Policy
+	policy.RemoveAfter = cmp.Or(policy.RemoveAfter, j.cfg.RemoveAfter)
+	return policy, err
+}
+
+// stayEphemeral notes whether a machine with a valid key is ephemeral, and asks for that if it should be.
+func (j *Joiner) stayEphemeral(ctx context.Context) {
+	e := &j.expiry
+	e.refusedAt = time.Time{}
+	if j.cfg.RemoveAfter > 0 && j.member.Standing().RemoveAfter == 0 {
+		if err := j.member.BecomeEphemeral(ctx, j.cfg.RemoveAfter); err != nil && !e.hasWarned {
+			e.hasWarned = true
+			// Log: No server has confirmed `--ephemeral`, so the machine may stay listed when it has gone. It keeps trying.
+			j.log.Warn("this machine may not be ephemeral yet", slog.String("error", err.Error()))
+		}
+	}
+	e.removeAfter = cmp.Or(j.member.Standing().RemoveAfter, e.removeAfter)
+}
+
+// runNode runs n. A machine that has started while no server answered learns only from the refusal of its node that it
+// has expired. It then joins again.
+func (j *Joiner) runNode(ctx context.Context, n *runner.Node, uplink runner.Uplink) error {
+	err := n.Run(ctx, uplink)
+	if !errors.As(err, new(*runner.JoinError)) || j.cfg.Token == "" {
+		return err
+	}
+	// Unlike Refresh, Move waits for a server that is starting. A machine that an operator has removed must stay out.
+	if j.member.Move(ctx, []string{j.member.Address()}) != nil || !j.member.Standing().IsUnknown || j.rejoin(ctx) != nil {
+		return err
+	}
+	return n.Run(ctx, uplink)
+}
+
+// followExpiry joins again if the machine has expired while its node ran, as during a sleep. It fails if there is no
+// valid token for that. After other failures, the next refresh tries again.
+func (j *Joiner) followExpiry(ctx context.Context) error {
+	if j.expiry.removeAfter == 0 || !j.member.Standing().IsUnknown {
+		return nil
+	}
+	err := j.rejoin(ctx)
+	p, isAnswer := errors.AsType[*web.Problem](err)
+	if isRefused := errors.Is(err, errNoToken) || isAnswer && p.Status < http.StatusInternalServerError; !isRefused {
+		return nil
+	}
+	j.expiry.refusedAt = cmp.Or(j.expiry.refusedAt, time.Now())
+	if time.Since(j.expiry.refusedAt) < rejoinTimeout {
+		return nil
+	}
+	const text = "this machine is ephemeral, was removed while it was away, and cannot join again: %w"
+	return usererr.Errorf(usererr.Permission, "give it a new token; "+enroll.TokenHint(enroll.Join), text, err)
+}
+
+// rejoin gets a new key with the token.
+func (j *Joiner) rejoin(ctx context.Context) error {
+	if j.cfg.Token == "" {
+		return errNoToken
+	}
+	lock, err := j.lockKeys(ctx)
+	if err != nil {
+		return err
+	}
+	defer lock.Close() //nolint:errcheck // Nothing was written.
+	applicant := enroll.NewApplicant(j.cfg.Name, j.member)
+	applicant.RemoveAfter = cmp.Or(j.cfg.RemoveAfter, j.expiry.removeAfter)
+	if err := j.member.Rejoin(ctx, j.cfg.Token, applicant); err != nil {
+		return err
+	}
+	// Log: The servers had removed the ephemeral machine while it was away. It has used its token, and has a new id.
+	j.log.Info("joined the cluster again")
+	return nil
+}
