@@ -71,6 +71,7 @@ type tickInfo struct {
 	addr        string   // gossip address of this registrar
 	busError    string   // why the bus is down; empty if it works
 	alive       []Member // the other registrars that gossip reports as alive
+	gone        []string // the names of servers that no longer count
 	alone       bool     // other registrars are configured, but none is alive
 	health      int      // memberlist's health score; 0 is healthy
 	answerLimit int      // bytes of actors that fit into an answer; 0 means maxAnswer
@@ -168,6 +169,7 @@ func (c *core) tick(now time.Time, s *tickInfo) {
 	c.answerLimit = cmp.Or(s.answerLimit, maxAnswer)
 	c.registrars.self.Addr = s.addr
 	c.registrars.update(now, s.alive)
+	c.registrars.forgetDead(s.gone)
 	// No node can be heard now. Each tick extends the pause and the warm-up, so both count from the end of the
 	// outage.
 	if c.busError != "" {

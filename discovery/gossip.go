@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
 )
 
 // Limits and intervals of the gossip.
@@ -50,6 +51,8 @@ type gossipHost struct {
 	Receive func(m *message)
 	// State returns the message for the next state exchange. It may block.
 	State func() *message
+	// Servers returns the list of servers. It may be nil.
+	Servers func() serverlist.List
 }
 
 // A gossipGroup is a registrar's membership in the group of registrars. It is the delegate of its memberlist, which
@@ -85,12 +88,12 @@ func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossip
 			rounds = 0
 		}
 		g.searchFailed.Store(rounds > 0)
-		if rounds == aloneWarnRounds && len(cfg.Seeds) > 0 {
+		if rounds == aloneWarnRounds && g.HasSeeds() {
 			// Log: Check `--peers`, `--realm` and port 7946.
 			host.Logger.Warn("no other registrar of this realm answers at the configured addresses; this one is alone until one does",
-				slog.Any("join", cfg.Seeds), slog.String("realm", host.Realm))
+				slog.Any("join", g.seedAddrs()), slog.String("realm", host.Realm))
 		}
-		return cfg.Seeds
+		return g.seedAddrs()
 	}
 	g.savedAddrs = host.Peers
 	g.lookup = cfg.lookup
@@ -110,6 +113,7 @@ func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossip
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	c.Delegate = g
+	c.Alive = g
 	c.PushPullInterval = pushPullEvery
 	if err := g.open(ctx, c); err != nil {
 		return nil, err
@@ -158,7 +162,7 @@ func (g *gossipGroup) Counts() (dropped, malformed uint64) {
 }
 
 // HasSeeds reports whether other registrars are configured.
-func (g *gossipGroup) HasSeeds() bool { return len(g.configured) > 0 }
+func (g *gossipGroup) HasSeeds() bool { return len(g.seedAddrs()) > 0 }
 
 // HasWrongKeys reports whether this registrar is alone because the others use different keys, or none.
 func (g *gossipGroup) HasWrongKeys() bool { return g.hasKeyMismatch() && len(g.members()) < 2 }
@@ -170,11 +174,11 @@ func (g *gossipGroup) AloneWarning() string {
 	// Saved addresses come from a meeting before the restart. g.peers includes this member and departed ones.
 	met := len(g.savedAddrs) > 0 || len(g.peers) > 1
 	g.mu.Unlock()
-	if met || len(g.configured) == 0 || !g.searchFailed.Load() {
+	if met || !g.HasSeeds() || !g.searchFailed.Load() {
 		return ""
 	}
 	return fmt.Sprintf("alone: no other registrar of realm %s answers at %s, so this may be a cluster of its own",
-		g.host.Realm, strings.Join(g.configured, ", "))
+		g.host.Realm, strings.Join(g.seedAddrs(), ", "))
 }
 
 // encode adds the sender to m and encodes it. Memberlist does not tell a receiver who sent a message.

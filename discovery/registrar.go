@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
 )
 
 // Limits of a registrar.
@@ -167,6 +168,7 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 			ID: r.id, Name: r.cfg.Name, Realm: r.subjects.Realm(), Release: release.Version, Peers: peers, Logger: r.cfg.Logger,
 			Receive: func(m *message) { r.enqueue(input{message: m, via: m.From}) },
 			State:   r.gossipState,
+			Servers: serverlist.In(ctx),
 		})
 		if err != nil {
 			return err
@@ -288,6 +290,7 @@ func (r *Registrar) tickInfo() *tickInfo {
 		}
 	}
 	s.health, s.alone = r.gossip.HealthScore(), len(s.alive) == 0 && r.gossip.HasSeeds()
+	s.gone = r.gossip.servers().Gone
 	return s
 }
 

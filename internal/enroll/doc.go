@@ -30,6 +30,9 @@
 //	E13 A machine that ran when it was removed cannot use its token again.
 //	E14 Servers agree on the latest cordon of a machine, and on whether it is ephemeral.
 //	E15 The ledger forgets a machine that has expired, but none that an operator removed.
+//	E16 The removal of a server is never undone. That server stops when it hears of
+//	    it, and cannot change the list of servers.
+//	E17 --forget and a lower --voters act once, and never on a server that answers.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
 // restore of a backup must bring back no token and no machine.
@@ -42,6 +45,7 @@
 //	ledger.json    the hashes of all tokens, and the addresses of all servers
 //	machines.json  the keys of all machines
 //	self.json      the address of this server
+//	flags.json     --voters and --forget of its last start
 //	names          further names for this server's certificate, one on each line
 //	front          the address of a load balancer before all servers, if there is one
 //	tokens.seeded  the tokens that the server has taken from its seed, if it has one
@@ -56,5 +60,6 @@
 // ownkey.go those of a machine's key. trust.go verifies a
 // server, and route.go finds the way to it. upkeep.go renews a server's certificate, and sends its ledger to the others.
 // policy.go and ephemeral.go have what operators decide about a machine.
+// ledger_servers.go, servers.go and servers_flags.go keep the list of servers.
 // seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.
 package enroll

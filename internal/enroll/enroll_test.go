@@ -51,7 +51,7 @@ func serve(t *testing.T, dir string, handler http.Handler) string {
 func newServer(t *testing.T, name string, grant *Grant) *fixture {
 	t.Helper()
 	f := &fixture{T: t}
-	f.Service = &Service{State: must(Create(t.TempDir(), grant)), Log: f.log.Logger()}
+	f.Service = &Service{State: must(Create(t.TempDir(), grant)), Log: f.log.Logger(), Name: name}
 	must(f.State.Renew("127.0.0.1", time.Now()))
 	f.client = Client{Addr: serve(t, f.State.dir, f.At(PortAPI).Handler), Pin: f.State.Pin()}
 	at := must(net.ResolveTCPAddr("tcp", f.client.Addr))
@@ -188,7 +188,7 @@ func TestKeep_E4_bringsChangesToAllServers(t *testing.T) {
 	after := b.mint(Login)
 	a.keep()
 	b.keep()
-	testkit.Eventually(t, "both servers agree", func() bool { return a.accepts(after) && !b.accepts(before) && a.Servers() == 2 })
+	testkit.Eventually(t, "both servers agree", func() bool { return a.accepts(after) && !b.accepts(before) && a.List().Size == 2 })
 	if err := member.Refresh(t.Context()); err != nil || len(must(OpenMember(filepath.Dir(member.dir))).Servers) != 2 {
 		t.Errorf("a machine knows %+v: %v", member.Servers, err)
 	}

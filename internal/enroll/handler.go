@@ -71,6 +71,9 @@ type Service struct {
 	State *State
 	Log   *slog.Logger
 	Front string // The address of a load balancer before all servers, or "".
+	// Name and Voters are the server's --name and --voters.
+	Name   string
+	Voters int
 
 	self    atomic.Pointer[Server]
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
@@ -81,6 +84,7 @@ type Service struct {
 // Announce adds the server to the ledger, once all of its parts listen.
 func (s *Service) Announce(self Server) error {
 	self.KnowsMachines = true
+	self.ID = s.State.idFor(self.Name)
 	if err := writeFile(s.State.dir, selfFile, encodeJSON(self)); err != nil {
 		return err
 	}
@@ -94,9 +98,6 @@ func (s *Service) Announce(self Server) error {
 	}
 	return err
 }
-
-// Servers returns how many servers the cluster has, or 0 before [Service.Announce].
-func (s *Service) Servers() int { return len(s.Recent().Others("")) }
 
 // Recent returns the ledger as it was a moment ago, which the caller must not modify.
 func (s *Service) Recent() *Ledger {
@@ -226,13 +227,13 @@ func (s *Service) share(r *http.Request) (*Ledger, error) {
 	}
 	// Otherwise the sender would believe that the other one has heard of a revocation.
 	if to, self := r.URL.Query().Get("to"), s.self.Load().Name; to != "" && to != self {
-		return nil, web.Problemf(http.StatusConflict, "other-server", "the server at this address is %s", self)
+		return nil, web.Problemf(http.StatusConflict, codeOtherServer, "the server at this address is %s", self)
 	}
 	var other Ledger
 	if err := decode(r, maxLedger, &other); err != nil {
 		return nil, err
 	}
-	l, err := s.State.merge(&other)
+	l, err := s.State.merge(s.withoutListIfRemoved(other, r.URL.Query().Get("from")))
 	if err == nil {
 		s.ledger.Store(&l)
 		s.expelRemoved() // Before the answer, on which the sender says that a machine is out.

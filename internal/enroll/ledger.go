@@ -32,6 +32,8 @@ type Ledger struct {
 	Servers []Server `json:"servers"` // Sorted by their names.
 	// Machines is sorted by their hashes. Servers of release 0.4 ignore it. On disk, it is the [Roster].
 	Machines []Machine `json:"machines,omitempty"`
+	// Removals is sorted by the names of the servers. Servers of release 0.5 drop it.
+	Removals []RemovedServer `json:"removals,omitempty"`
 }
 
 // A Server says where a server listens.
@@ -43,13 +45,16 @@ type Server struct {
 	NATS    int    `json:"nats"`
 	Route   int    `json:"route"` // For the NATS of other servers.
 	Gossip  int    `json:"gossip"`
-	IsGone  bool   `json:"gone,omitempty"` // It was removed from the cluster. If it starts again, it is back.
+	IsGone  bool   `json:"gone,omitempty"` // It is off the list. If it starts again, it is back, unless it was removed.
 	Serial  int64  `json:"serial"`         // It grows with each change.
 	// HasOnePort says that its API is [PortAll]. Servers of release 0.4 drop that, and the entry that has it wins the tie.
 	HasOnePort bool `json:"one_port,omitempty"`
 	// KnowsMachines says that it accepts the keys of machines, as all servers do now. It must still be set, or servers
 	// of 0.5.0 would give new machines the shared key.
 	KnowsMachines bool `json:"knows_machines,omitempty"`
+	// ID tells the server from others that have had its name. Servers of release 0.5 drop it, and the entry that has it
+	// wins the tie.
+	ID string `json:"id,omitempty"`
 }
 
 // Node returns the name of the node that has the gateway and the pools of s.
@@ -81,24 +86,20 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 			tokens[t.Hash] = t
 		}
 	}
-	servers := make(map[string]Server)
-	for _, s := range slices.Concat(l.Servers, other.Servers) {
-		if known, ok := servers[s.Name]; !ok || isNewer(s, known) {
-			servers[s.Name] = s
-		}
-	}
+	removals := mergeRemovals(slices.Concat(l.Removals, other.Removals))
 	return Ledger{
 		Version: formatVersion,
 		Tokens:  slices.SortedFunc(maps.Values(tokens), func(a, b Token) int { return strings.Compare(a.Hash, b.Hash) }),
-		Servers: slices.SortedFunc(maps.Values(servers), func(a, b Server) int { return strings.Compare(a.Name, b.Name) }),
+		Servers: newestServers(slices.Concat(l.Servers, other.Servers), removals),
 
 		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), tokens, now),
+		Removals: removals,
 	}
 }
 
 // isNewer reports whether a replaces b, which has the same name. All servers break a tie in the same way.
 func isNewer(a, b Server) bool {
-	return cmp.Or(cmp.Compare(a.Serial, b.Serial), strings.Compare(fmt.Sprint(a), fmt.Sprint(b))) > 0
+	return cmp.Or(cmp.Compare(a.Serial, b.Serial), strings.Compare(a.ID, b.ID), strings.Compare(fmt.Sprint(a), fmt.Sprint(b))) > 0
 }
 
 // setServer makes s the entry with its name.
@@ -115,11 +116,11 @@ func (l *Ledger) setServer(s Server) {
 	}
 }
 
-// forget removes the server with that name, and reports whether the ledger has ever had it.
+// forget takes the server with that name off the list, and reports whether the ledger has ever had it.
 func (l *Ledger) forget(name string) bool {
 	i := slices.IndexFunc(l.Servers, func(s Server) bool { return s.Name == name })
 	if i >= 0 {
-		l.setServer(Server{Name: name, IsGone: true})
+		l.setServer(l.Servers[i].gone())
 	}
 	return i >= 0
 }

@@ -3,7 +3,6 @@ package enroll
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -64,16 +63,14 @@ func (s *Service) meet(ctx context.Context, p *Peers) error {
 // forgetSurplus removes the servers that are left over after their number was lowered. All of p must have answered. A
 // server that is only away must stay, so that a revocation reports that it has not heard.
 func (s *Service) forgetSurplus(p *Peers) error {
-	all := s.ledger.Load().Others("")
-	isPresent := func(other Server) bool { return slices.Contains(p.met, other.Host) }
-	surplus := slices.DeleteFunc(slices.Clone(all), isPresent)
-	if len(all)-len(surplus) < p.Count {
-		return nil
-	}
-	for _, other := range surplus {
-		if err := s.State.Forget(other.Name); err != nil {
-			return fmt.Errorf("forget a server: %w", err)
+	var present []string
+	for _, other := range s.Recent().Others("") {
+		if slices.Contains(p.met, other.Host) {
+			present = append(present, other.Name)
 		}
 	}
-	return nil
+	if len(present) < p.Count {
+		return nil
+	}
+	return s.ForgetServers(s.List().Down(append(present, s.Name)))
 }

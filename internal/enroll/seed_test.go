@@ -87,7 +87,7 @@ func TestPeers_meetWithoutKnownAddressesAndForgetOnlyTheSurplus(t *testing.T) {
 			l := must(a.State.Ledger())
 			a.ledger.Store(&l)
 		}
-		if got := a.Servers(); got != c.want || !a.accepts(token) {
+		if got := a.List().Size; got != c.want || !a.accepts(token) {
 			t.Errorf("of %d servers, a knows %d, want %d; it has the token of b: %t", c.count, got, c.want, a.accepts(token))
 		}
 	}

@@ -157,7 +157,7 @@ func (s *State) Revoke(which string) (revoked []Token, err error) {
 	return revoked, err
 }
 
-// Forget removes the server with that name from the cluster.
+// Forget takes the server with that name off the list, until it starts again.
 func (s *State) Forget(name string) error {
 	_, err := s.update(func(l *Ledger) error {
 		if !l.forget(name) {

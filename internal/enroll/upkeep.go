@@ -28,12 +28,14 @@ const (
 // has no name, any server may answer at its address.
 func (s *State) Share(ctx context.Context, l *Ledger, servers []Server) []error {
 	errs := make([]error, len(servers))
+	self, _ := s.Self() // A server that has never been ready has no id.
 	var wg sync.WaitGroup
 	for i, to := range servers {
 		wg.Go(func() {
 			var theirs Ledger
 			c := Client{Addr: to.At(to.API), Pin: s.Pin()}
-			if _, errs[i] = c.do(ctx, http.MethodPost, pathLedger+"?to="+url.QueryEscape(to.Name), passwordsOf(s.registrarKeys)[0], l, &theirs); errs[i] == nil {
+			query := url.Values{"to": {to.Name}, "from": {self.ID}}
+			if _, errs[i] = c.do(ctx, http.MethodPost, pathLedger+"?"+query.Encode(), passwordsOf(s.registrarKeys)[0], l, &theirs); errs[i] == nil {
 				_, errs[i] = s.merge(&theirs)
 			}
 		})

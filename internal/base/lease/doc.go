@@ -39,6 +39,8 @@
 //     the promises from before the group's last change have expired.
 //  13. It removes one that may still run only after it has seen the same majority of the group for 30 seconds.
 //  14. A change of the group does not shorten a lease. Meanwhile the node asks the new voter for the names it holds.
+//  15. The list of servers, if there is one, gives the configured number. A voter follows a longer list at once, and a
+//     shorter one when the promises from before have expired.
 //
 // Two terms of a name never overlap, and the later one has the higher number, if these conditions hold:
 //
@@ -47,13 +49,14 @@
 //   - More than half of the voters have clocks that are never set back, and that differ by at most 2 seconds. If no
 //     voter's clock is ever set back, they may differ by any amount. Only the order of the numbers depends on this.
 //   - While more registrars run than the configured number, each one that starts reaches a majority of the earlier ones.
+//   - Servers that a minority has taken off the list have stopped.
 //
 // Nodes of earlier releases follow neither rules 9 and 10, nor the members of a group.
 //
 // # Inside
 //
 // voter.go and holder.go are the two sides, as pure state machines; peer.go is the holder's conversation with one
-// voter. fence.go has rules 7 to 10 for both sides. group.go and majority.go have rules 11 to 14 for the voter and the
+// voter. fence.go has rules 7 to 10 for both sides. group.go and majority.go have rules 11 to 15 for the voter and the
 // holder. server.go and client.go connect the machines to a bus and a clock. list.go shows operators what a voter knows,
 // ask.go tells nodes who holds a name, and roll.go shows which registrars do not vote.
 // sim_test.go checks the promise under faults.

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
 )
 
 const (
@@ -20,8 +22,8 @@ const (
 type Others struct {
 	Alive []string
 	Lost  []string // They have vanished without announcing it, so they may still run.
-	// Voters raises the configured number, if it is higher. That only makes majorities larger.
-	Voters int
+	// List replaces the configured number, unless its size is zero (rule 15).
+	List serverlist.List
 }
 
 // A group is the set of registrars of which a voter demands a majority (rules 11 to 13). It cannot come from gossip
@@ -31,6 +33,9 @@ type group struct {
 	voters    int  // The configured number, or zero.
 	hasOthers bool // The registrar should join another one, or has seen one.
 	hasTwin   bool // Another live registrar has the same name.
+
+	list   serverlist.List
+	listed time.Duration // When the size of the list, or who is gone, last changed.
 
 	members map[string]*member
 	names   []string // The keys of members, sorted. Answers share the slice, so it never changes.
@@ -54,7 +59,10 @@ func newGroup(self string, voters int, joins bool) group {
 
 // look follows gossip. wait is the longest time for which a node relies on an answer.
 func (g *group) look(now, wait time.Duration, o Others) (hasAdded, hasRemoved bool) {
-	g.voters = max(g.voters, o.Voters)
+	if o.List.Size != g.list.Size || !slices.Equal(o.List.Gone, g.list.Gone) {
+		g.listed = now
+	}
+	g.list, g.voters = o.List, max(g.voters, o.List.Size)
 	if now-g.looked > maxPause {
 		g.steady = now
 	}
@@ -80,10 +88,33 @@ func (g *group) look(now, wait time.Duration, o Others) (hasAdded, hasRemoved bo
 			m.isLost = true
 		}
 	}
-	if hasRemoved = !hasAdded && now-g.changed >= wait && g.removeOne(now); hasAdded || hasRemoved {
+	if !hasAdded && now-g.changed >= wait {
+		hasRemoved = now-g.listed >= wait && g.shrinkToList() || g.removeOne(now)
+	}
+	if hasAdded || hasRemoved {
 		g.names, g.changed = slices.Sorted(maps.Keys(g.members)), now
 	}
 	return hasAdded, hasRemoved
+}
+
+// isGone reports whether a member is neither alive nor on the list any more.
+func (g *group) isGone(name string) bool {
+	return !g.members[name].isAlive && slices.Contains(g.list.Gone, name)
+}
+
+// exceedsList reports whether the group still counts servers that have left the list.
+func (g *group) exceedsList() bool {
+	return g.list.Size > 0 && (g.voters > g.list.Size || slices.ContainsFunc(g.names, g.isGone))
+}
+
+// shrinkToList stops counting the servers that have left the list, and reports whether there were any (rule 15).
+func (g *group) shrinkToList() bool {
+	if !g.exceedsList() {
+		return false
+	}
+	g.voters = g.list.Size
+	maps.DeleteFunc(g.members, func(name string, _ *member) bool { return g.isGone(name) })
+	return true
 }
 
 // removeOne removes a member that another has replaced, and reports whether there was one. Of two sides of a split,

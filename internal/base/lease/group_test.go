@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
 )
 
 // split lets the voters of each side see only each other.
@@ -130,9 +132,29 @@ func TestRule11_aRaisedNumberCountsWithoutARestart(t *testing.T) {
 		t.Error("a voter that does not know the number grants names beside another")
 	}
 	for i, voters := range []int{3, 0} { // It is never lowered.
-		g.look(time.Duration(2+i)*time.Second, time.Minute, Others{Alive: []string{"b"}, Voters: voters})
+		g.look(time.Duration(2+i)*time.Second, time.Minute, Others{Alive: []string{"b"}, List: serverlist.List{Size: voters}})
 		if g.problem() != "" || g.size() != 3 {
 			t.Errorf("after %d: a group of %d, with the problem %q", voters, g.size(), g.problem())
+		}
+	}
+}
+
+func TestRule15_aGroupFollowsAShorterListWhenOldPromisesAreOver(t *testing.T) {
+	t.Parallel()
+	const wait, recovered = 13 * time.Second, time.Minute
+	others := []string{"b", "c"}
+	g, list := newGroup("a", 3, true), serverlist.List{Names: []string{"a", "b", "c"}, Size: 3}
+	g.look(0, wait, Others{Alive: others, List: list})
+	for now := time.Second; now < 2*recovered; now += time.Second {
+		if now == recovered {
+			if got := strings.Join(new(roll).problems(now, &g), ". "); !strings.HasSuffix(got, "run: tandem servers recover a") {
+				t.Errorf("the advice is %q", got)
+			}
+			list = serverlist.List{Names: []string{"a"}, Size: 1, Gone: others}
+		}
+		g.look(now, wait, Others{Lost: others, List: list})
+		if want := map[bool]int{true: 3, false: 1}[now < recovered+wait]; g.size() != want {
+			t.Fatalf("at %v the size is %d, want %d", now, g.size(), want)
 		}
 	}
 }

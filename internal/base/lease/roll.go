@@ -98,12 +98,16 @@ func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 	if problem := g.problem(); problem != "" {
 		add("%s", problem)
 	}
-	var absent []string
+	if g.exceedsList() {
+		return append(problems, "the list of servers has become shorter, and the voters follow once earlier leases have expired")
+	}
+	var absent, up []string
 	for _, name := range g.names {
 		if !g.members[name].isAlive {
 			absent = append(absent, name)
 			continue
 		}
+		up = append(up, name)
 		a, ok := r.answers[name]
 		if !ok {
 			continue
@@ -121,14 +125,21 @@ func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 	if g.isUncounted() { // The checks below need the number of voters.
 		return problems
 	}
+	// Gossip may not have noticed all failures yet, and the advice would change with the majority.
+	isSettled := now-g.steady >= rollTimeout || len(absent) > 0 && !g.list.HasMajority(up)
 	switch size := g.size(); {
 	case len(absent) > 0 && g.alive >= g.voters && 2*g.alive > size:
 		add("%s still counts as a voter, so names need %d of %d; stop no other registrar until that ends, within a minute",
 			strings.Join(absent, ", "), size/2+1, size)
+	case len(g.list.Down(up)) > 0 && isSettled:
+		add("%d of %d voters are alive, and names need %d; start the others (%s), or if they are gone for good, %s",
+			g.alive, size, size/2+1, strings.Join(g.list.Down(up), ", "), g.list.Advice(up))
 	case len(absent) > 0:
 		names, orElse := strings.Join(absent, ", "), ""
 		if size > g.voters { // A restart forgets the members beyond that number.
 			orElse = fmt.Sprintf("; if you are sure that %s will not run again, restart %s instead", names, g.self)
+		} else if 2*g.alive <= size {
+			orElse = "; if they are gone for good, " + g.list.Advice(up)
 		}
 		add("%d of %d voters are alive, and names need %d; start %s again, or a replacement with the same --name%s",
 			g.alive, size, size/2+1, names, orElse)
@@ -137,6 +148,8 @@ func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 	case g.alive > max(g.voters, 1):
 		add("%d registrars run (%s), but %s has --voters %d, so names need %d of them; stop the one that was replaced, or raise --voters",
 			g.alive, strings.Join(g.names, ", "), g.self, g.voters, size/2+1)
+	case len(g.list.Names) == 2 && g.list.Wanted != 2:
+		add("the cluster has two servers, and needs both; add a third with: tandem token server")
 	}
 	return problems
 }

@@ -39,6 +39,7 @@ func topCommands() cli.Commands {
 	maps.Copy(all, machine.Commands())
 	maps.Copy(all, saved.Commands())
 	all["machines"] = registrar.MachinesCommand
+	all["servers"] = registrar.ServersCommand
 	return all
 }
 
@@ -82,7 +83,7 @@ func root(name, only string) *cobra.Command {
 	}
 	cmd.AddCommand(node.Commands().Make(only)...)
 	cmd.AddCommand(registrar.TopCommands().Make(only)...)
-	cmd.AddCommand(cli.Commands{"machines": registrar.MachinesCommand}.Make(only)...)
+	cmd.AddCommand(cli.Commands{"machines": registrar.MachinesCommand, "servers": registrar.ServersCommand}.Make(only)...)
 	saved.AddFallback(cmd)
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {

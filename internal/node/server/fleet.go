@@ -75,17 +75,12 @@ func (s *Server) openSeeded() (*enroll.State, error) {
 	return state, err
 }
 
-// gossipSeeds returns where the registrar looks for the others.
-func (s *Server) gossipSeeds(ledger enroll.Ledger) (addrs []string) {
-	switch {
-	case s.cfg.Fleet.Peers == "":
-		for _, other := range ledger.Others(s.cfg.Registrar.Name) {
-			addrs = append(addrs, other.At(other.Gossip))
-		}
-	case s.cfg.Registrar.Voters > 1: // A registrar with seeds waits for another.
-		addrs = []string{net.JoinHostPort(s.cfg.Fleet.Peers, strconv.Itoa(portOf(s.cfg.Registrar.Gossip)))}
+// peerSeeds returns the gossip address of --peers, which takes the place of the addresses on the list of servers.
+func (s *Server) peerSeeds() []string {
+	if s.cfg.Fleet.Peers == "" || s.cfg.Registrar.Voters == 1 { // A registrar with seeds waits for another.
+		return nil
 	}
-	return addrs
+	return []string{net.JoinHostPort(s.cfg.Fleet.Peers, strconv.Itoa(portOf(s.cfg.Registrar.Gossip)))}
 }
 
 // keepFleet starts the goroutines that follow changes of --keys-from and --peers, until ctx is done. s.wg waits for

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -36,26 +35,6 @@ func defaultHost(previous string, own []netip.Addr) string {
 	return "127.0.0.1"
 }
 
-// updateServers removes the servers of --forget, and this one's previous name. With --join, it asks that server for the
-// present addresses.
-func (s *Server) updateServers(ctx context.Context, state *enroll.State) (enroll.Ledger, error) {
-	if name := s.cfg.previous().Name; name != "" && name != s.cfg.Registrar.Name {
-		_ = state.Forget(name) // A crash may have kept it out of the ledger.
-	}
-	for _, name := range s.cfg.Forget {
-		if err := state.Forget(name); err != nil {
-			return enroll.Ledger{}, usererr.Errorf(usererr.Usage, "give the name of a server that has stopped for good", "--forget: %w", err)
-		}
-	}
-	ledger, err := state.Ledger()
-	if err != nil || s.cfg.Join == "" {
-		return ledger, err
-	}
-	host, _, _ := net.SplitHostPort(s.cfg.Join)                                       // The flag was checked.
-	state.Share(ctx, &ledger, []enroll.Server{{Host: host, API: portOf(s.cfg.Join)}}) // If it is down, the known addresses must do.
-	return state.Ledger()
-}
-
 // prepare opens or makes the keys, and completes the settings of the registrar.
 func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
 	state, err := s.openState(ctx)
@@ -68,29 +47,14 @@ func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
 	if _, err := state.Renew(s.cfg.Registrar.Advertise, time.Now()); err != nil {
 		return err
 	}
-	ledger, err := s.updateServers(ctx, state)
-	if err != nil {
-		return err
-	}
-	s.cfg.Registrar.Join = s.gossipSeeds(ledger)
-	if s.cfg.Registrar.Voters == 0 {
-		s.cfg.Registrar.Voters = votersFor(len(s.cfg.Registrar.Join) + 1)
-		s.cfg.Registrar.MoreVoters = func() int { return votersFor(s.service.Servers()) }
-	}
 	s.service.State = state
 	s.service.Log = log
+	s.service.Name, s.service.Voters = s.cfg.Registrar.Name, s.cfg.Registrar.Voters
+	s.cfg.Registrar.Join = s.peerSeeds()
 	s.cfg.Registrar.Server = &s.service
 	s.cfg.Registrar.Logger = log
 	s.cfg.Registrar.Version = release.Version
-	return nil
-}
-
-// votersFor returns the default of --voters. It stays at three, because the ledger also has servers that were replaced.
-func votersFor(servers int) int {
-	if servers > 1 {
-		return 3
-	}
-	return 0
+	return s.updateServers(ctx)
 }
 
 // openState returns the keys of the server. At the first start, it makes them, or gets them from another server.

@@ -60,10 +60,8 @@ type Config struct {
 	// Join are host:port of other registrars' gossip.
 	Join []string
 	// Voters is how many registrars the cluster has. A majority of them grants the names of singletons and entities. If
-	// zero, the registrar votes only while it is alone.
+	// zero, the registrar votes only while it is alone. With Server, the list of servers decides.
 	Voters int
-	// MoreVoters raises Voters while the registrar runs, if it returns more. It may be nil, and must not block.
-	MoreVoters func() int
 	// Server has the tokens and machines of the server to which the registrar belongs. It may be nil. It needs Keys,
 	// and the NATS that is started here.
 	Server *enroll.Service

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -41,7 +42,7 @@ func (r *registrar) startHistory() (err error) {
 		return err
 	}
 	r.history = history.Open(history.Config{
-		Database: database, Fail: func(err error) { r.failed <- err },
+		Database: database, Fail: func(err error) { chans.TrySend(r.failed, err) }, Meter: r.storeMeter,
 		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger},
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
@@ -83,19 +84,19 @@ func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
 }
 
 // group describes the registrars among which the history needs a majority. Those of a release that is too old do not
-// count. Until this registrar first meets another, gossip says nothing about the size of the cluster, so the size is
+// count. Until a plain registrar first meets another, gossip says nothing about the size of the cluster, so the size is
 // estimated from the configuration.
 func (r *registrar) group() history.Group {
 	isReady := r.isReady() == nil // First, so that the members are at least those that made it ready.
-	g, voters := groupOf(withoutOld(r.discovery.Status())), r.voters()
-	// Size counts the known registrars, including dead ones. voters is the configured number, or zero if there is none.
-	g.Size = max(g.Size, voters)
-	g.Voters = voters
+	g, list := groupOf(withoutOld(r.discovery.Status())), r.servers()
+	// Gossip may know more registrars than the list has, such as a server that is just joining.
+	g.Size = max(g.Size, list.Size)
+	g.Voters, g.List = list.Voters(), list
 	g.IsReady = isReady
 	if len(g.Others) > 0 {
 		r.hasMet.Store(true)
 	}
-	if r.hasMet.Load() {
+	if r.hasMet.Load() || r.cfg.Server != nil {
 		return g
 	}
 	return r.alone(g, time.Since(r.started))
@@ -106,8 +107,8 @@ func (r *registrar) group() history.Group {
 // Without addresses to join, it may serve alone if the user named no state directory (hasDefaultDir). It does so at
 // once if no runs were waiting, and otherwise gives the registrars of its last start returnTimeout to come back.
 //
-// With addresses to join, it counts as one of at least two, and so has no majority. But if it uses the default
-// directory and is configured as the only voter, it waits for the others only until joinTimeout.
+// With addresses to join, it counts as one of at least two, and so has no majority. But if it is
+// configured as the only voter, it waits for the others only until joinTimeout.
 func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 	switch {
 	case len(r.cfg.Join) == 0:
@@ -116,8 +117,8 @@ func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 			// Zero voters means that the number is not configured. One lets this registrar be its own majority.
 			g.Voters = max(g.Voters, 1)
 		}
-	// The only voter with a default directory skips this case after joinTimeout, and so may serve alone.
-	case !r.hasDefaultDir || r.voters() != 1 || age < joinTimeout:
+	// The only voter skips this case after joinTimeout, and so may serve alone.
+	case r.cfg.Voters != 1 || age < joinTimeout:
 		// The registrars that it should join may be a majority on the other side of a split.
 		g.Size = max(g.Size, 2)
 	}

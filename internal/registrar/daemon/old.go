@@ -29,7 +29,7 @@ const (
 // called before the history is opened, so that the earlier release can still use the file.
 func (r *registrar) refuseOldCluster(ctx context.Context) error {
 	for begun := time.Now(); ctx.Err() == nil; {
-		if isDecided, err := judgeCluster(r.discovery.Status(), len(r.cfg.Join) > 0, time.Since(begun)); isDecided {
+		if isDecided, err := judgeCluster(r.discovery.Status(), r.hasSeeds(), time.Since(begun)); isDecided {
 			return err
 		}
 		_ = sleep.For(ctx, meetPoll) // The loop notices the end of ctx.

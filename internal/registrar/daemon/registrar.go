@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -43,7 +44,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
-	r := &registrar{cfg: cfg, failed: make(chan error, 1)}
+	r := &registrar{cfg: cfg, failed: make(chan error, 1), storeMeter: httpapi.NewStoreMeter()}
 	// This runs last, because the history must be closed before it is uploaded for a successor.
 	defer r.handOver(ctx)
 	defer func() {
@@ -65,6 +66,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	// Give unused memory back to the system, and drain the nodes whose release is too old.
 	r.wg.Go(func() { returnMemory(background) })
 	r.wg.Go(func() { r.refuseOldProcesses(background) })
+	r.wg.Go(func() { r.followServers(background) })
 	// Handover servers carry the history from a lone registrar to its successor. Their copies are outdated from now on,
 	// and are withdrawn. If other registrars outlive this one, no new copy is needed.
 	if r.handover != nil {
@@ -78,7 +80,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 		// The HTTP server stopped.
 		return err
 	case err := <-r.failed:
-		// The history cannot go on.
+		// The history cannot go on, or the server was removed.
 		return err
 	}
 }
@@ -110,6 +112,7 @@ type registrar struct {
 	data        *guardedBus // For events and requests, so that the registry never waits for them.
 	journal     *journal.Collector
 	history     *history.History
+	storeMeter  *httpapi.StoreMeter
 	machines    *machines.Tracker // nil without Config.Server
 	clocks      *clocks.Monitor
 	oldNodes    oldNodes
@@ -117,7 +120,7 @@ type registrar struct {
 	stopService func()      // stops the NATS API on data
 	stopBatches func()      // stops the answers about batches
 	served      chan error  // receives the result of the HTTP server, once for each port
-	failed      chan error  // receives why the history cannot go on, at most once
+	failed      chan error  // receives why the registrar cannot go on, at most once
 	wg          sync.WaitGroup
 
 	hasDefaultDir    bool
@@ -191,6 +194,7 @@ func (r *registrar) start(ctx context.Context) (err error) {
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServerFunc(),
+		Servers: serverAdmin{r}, StoreMeter: r.storeMeter,
 	})
 	// The following services answer requests over NATS.
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
@@ -300,7 +304,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		return err
 	}
 	r.started = time.Now()
-	r.discovery, err = discovery.NewRegistrar(ctx, discovery.RegistrarConfig{
+	r.discovery, err = discovery.NewRegistrar(serverlist.With(ctx, r.servers), discovery.RegistrarConfig{
 		Name: r.cfg.Name, Realm: r.cfg.Realm, Bus: r.bus, Ring: r.ring, State: r.state, Logger: r.cfg.Logger,
 		// Route tells the other registrars how to link to the embedded NATS server.
 		Gossip: &discovery.GossipConfig{
@@ -401,7 +405,7 @@ func (r *registrar) isReady() error {
 		return nil
 	}
 	// Members includes this registrar.
-	if len(r.cfg.Join) > 0 && len(s.Members) < 2 {
+	if r.hasSeeds() && len(s.Members) < 2 {
 		return errors.New("no other registrar has answered yet")
 	}
 	// With an external NATS, there are no links to wait for.

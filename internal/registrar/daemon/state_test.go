@@ -70,8 +70,9 @@ func TestAlone_endsItsDoubt(t *testing.T) {
 			t.Errorf("%s: it goes on alone: %v, want %v", name, got, c.want)
 		}
 		r.hasDefaultDir = false
-		if g := r.alone(history.Group{Size: 1, Voters: c.cfg.Voters}, c.age); g.Voters > 0 && g.Size == 1 {
-			t.Errorf("%s: it goes on alone with --state-dir", name)
+		g = r.alone(history.Group{Size: 1, Voters: c.cfg.Voters}, c.age)
+		if got, want := g.Voters > 0 && g.Size == 1, c.want && c.cfg.Voters == 1; got != want {
+			t.Errorf("%s: it goes on alone with --state-dir: %v, want %v", name, got, want)
 		}
 	}
 }

@@ -13,23 +13,14 @@ func (r *registrar) startVoter() (err error) {
 	// was told of other registrars, so it is not alone even if none answers.
 	r.voter, err = lease.Serve(lease.ServerConfig{
 		Bus: r.bus, Realm: r.cfg.Realm, Name: r.cfg.Name, MaxLease: r.cfg.MaxLease, Fresh: r.cfg.Fresh,
-		Voters: r.cfg.Voters, Joins: len(r.cfg.Join) > 0,
+		Voters: r.servers().Size, Joins: r.hasSeeds(),
 		Others: func() lease.Others {
 			others := othersOf(r.discovery.Status(), r.discovery.GossipAddr())
-			others.Voters = r.voters()
+			others.List = r.servers()
 			return others
 		},
 	})
 	return err
-}
-
-// voters returns how many registrars the cluster should have, or zero if that is not configured. The optional
-// MoreVoters can raise the number at run time.
-func (r *registrar) voters() int {
-	if r.cfg.MoreVoters == nil {
-		return r.cfg.Voters
-	}
-	return max(r.cfg.Voters, r.cfg.MoreVoters())
 }
 
 // othersOf returns the names of the other registrars in s: those that are alive, and those that vanished without

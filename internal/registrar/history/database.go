@@ -154,7 +154,7 @@ func (h *History) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 			return nil, err
 		}
 	}
-	return h.entries.Lead(ctx)
+	return h.leadMetered(ctx)
 }
 
 // checkFileMoved returns an error if a registrar that uses a database still has a history file in its state directory.

@@ -44,6 +44,8 @@ type Store interface {
 
 	Limit() int64
 	Status() store.Status
+	// Replication says who leads, and how far the copies are.
+	Replication() store.Replication
 	Backup(ctx context.Context, w io.Writer, b store.Backup) error
 	Close() error
 }

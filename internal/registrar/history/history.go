@@ -40,6 +40,8 @@ type Config struct {
 	IsTemporary bool
 	// Fail gets an error that matches [ErrOtherStore], and the registrar must then stop. If nil, stores are not compared.
 	Fail func(error)
+	// Meter may be nil.
+	Meter Meter
 }
 
 // A Registrar has a name that outlasts restarts, and an id that does not.

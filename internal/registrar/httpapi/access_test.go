@@ -38,6 +38,7 @@ var routeScopes = map[string]keys.Scope{
 	"GET /v1/backup": keys.Admin, "POST /v1/dead-nodes": keys.Admin,
 
 	"GET /v1/machines": keys.Observe, "POST /v1/machines/{id}/remove": keys.Admin, "POST /v1/machines/{id}/cordon": keys.Admin, "POST /v1/machines/{id}/uncordon": keys.Admin,
+	"GET /v1/servers": keys.Observe, "POST /v1/servers/remove": keys.Admin, "POST /v1/servers/recover": keys.Admin,
 	"GET /v1/tokens": keys.Admin, "POST /v1/tokens": keys.Admin, "POST /v1/tokens/revoke": keys.Admin,
 }
 

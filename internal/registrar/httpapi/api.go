@@ -120,6 +120,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, drainNodeOperation(), s.drainNode)
 	huma.Register(api, declareDeadOperation(), s.declareDead)
 	s.registerMachines(api)
+	s.registerServers(api)
 	s.registerTokens(api)
 	huma.Register(api, adminOperation("drain", "/v1/drain", "Prepare to stop the registrar",
 		"The registrar is no longer ready, and leaves queries and evictions to the other registrars, but still answers lists. "+

@@ -156,6 +156,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		send(metricWarning, oneIf(c.warns()), c.name)
 	}
 	m.collectQueue(send)
+	m.collectStore(out, send)
 	send(metricWatchers, float64(len(m.server.streamSlots)))
 	send(metricWaiters, float64(len(m.server.waitSlots)))
 }

@@ -100,6 +100,9 @@ type Config struct {
 	Server   *enroll.Service
 	Machines *machines.Tracker
 	IsServer func(identity.NodeID) bool
+	// Servers has the list of servers, and StoreMeter metrics of their store. Both may be nil, but the second needs the first.
+	Servers    ServerAdmin
+	StoreMeter *StoreMeter
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount
 	// Beside has the routes of other parts of this process, which guard themselves.

@@ -212,6 +212,7 @@ var withoutRecords = map[server][]string{
 	atRegistrar: {
 		"GET /livez", "GET /readyz", "GET /healthz", "GET /v1/status", "GET /v1/reach", "GET /v1/actors/{uuid}", "GET /v1/watch",
 		"GET /v1/nodes", "GET /v1/leases", "GET /v1/registrars", "GET /v1/registrars/{uuid}/checkup", "DELETE /v1/contexts",
+		"GET /v1/servers", "POST /v1/servers/remove", "POST /v1/servers/recover",
 		"POST /v1/nodes/{uuid}/evict", "POST /v1/nodes/{uuid}/drain", "POST /v1/drain", "POST /v1/dead-nodes",
 		"POST /v1/machines/{id}/cordon", "POST /v1/machines/{id}/uncordon",
 		"GET /v1/machines", "POST /v1/machines/{id}/remove", "GET /v1/tokens", "POST /v1/tokens", "POST /v1/tokens/revoke",

@@ -24,8 +24,12 @@ func (s *Store) unavailable() error {
 		return errors.New("it cannot write its history, or is still reading a damaged one")
 	// Too few registrars answer for a leader to serve, or to replace a group that cannot elect one.
 	case answering < v.votersNeeded() || !v.canHaveLeader(best.Log.Roster) && answering < majority(v.size()):
+		var up []string
+		for _, h := range v.all() {
+			up = append(up, h.Name)
+		}
 		return fmt.Errorf("the history has no majority: only %d of %d registrars answer; start the others, "+
-			"or if they are gone for good, restart with --voters %[1]d", answering, v.size())
+			"or if they are gone for good, %s", answering, v.size(), v.List.Advice(up))
 	// No group can elect a leader, but enough registrars have usable files to start a new group.
 	case isFounding:
 		return errors.New("the history has no majority yet: the registrars are about to go on with the files that they have")

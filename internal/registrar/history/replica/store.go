@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -30,12 +31,14 @@ type Registrar struct {
 	ID   identity.UUID `cbor:"2,keyasint"`
 }
 
-// A Group is what a registrar knows about the others from gossip and its flags.
+// A Group is what a registrar knows about the others from gossip and the list of servers.
 type Group struct {
 	Others  []Registrar // Those that are alive.
 	Size    int         // How many there are, with this one and the dead ones.
 	Voters  int         // How many there should be, or zero if nobody has said.
 	IsReady bool        // This one has joined them, and its NATS reaches theirs.
+	// List says what to do about lost registrars.
+	List serverlist.List
 }
 
 // A Store is one registrar's part of the store. It is safe for concurrent use.

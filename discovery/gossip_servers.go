@@ -1,0 +1,42 @@
+package discovery
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
+)
+
+// This file lets the gossip of a server's registrar follow the list of servers.
+
+// servers returns that list. It is empty for a registrar without a server.
+func (g *gossipGroup) servers() serverlist.List {
+	if g.host.Servers == nil {
+		return serverlist.List{}
+	}
+	return g.host.Servers()
+}
+
+// seedAddrs returns the configured addresses, or else those of the listed servers.
+func (g *gossipGroup) seedAddrs() []string {
+	if len(g.configured) > 0 {
+		return g.configured
+	}
+	return g.servers().Seeds
+}
+
+// NotifyAlive implements [memberlist.AliveDelegate]. It keeps removed servers out of the group.
+func (g *gossipGroup) NotifyAlive(peer *memberlist.Node) error {
+	if name, _, _ := strings.Cut(string(peer.Meta), "\n"); slices.Contains(g.servers().Removed, name) {
+		return errors.New("server " + name + " was removed")
+	}
+	return nil
+}
+
+// forgetDead stops counting the dead registrars with these names.
+func (r *registrarSet) forgetDead(names []string) {
+	r.others = slices.DeleteFunc(r.others, func(k *knownRegistrar) bool { return !k.alive && slices.Contains(names, k.Name) })
+}

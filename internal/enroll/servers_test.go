@@ -1,0 +1,119 @@
+package enroll
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
+)
+
+// serversNamed makes a server of each letter. A capital one is of release 0.5.
+func serversNamed(letters string) (all []Server) {
+	for name := range strings.SplitSeq(letters, "") {
+		s := Server{Name: name}
+		if name == strings.ToLower(name) {
+			s.ID = "id-" + name
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+func TestList_decidesTheSize(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		servers, removed string
+		voters, want     int
+	}{
+		{"", "", 0, 1},
+		{"b", "", 0, 2},
+		{"abcde", "", 0, 5},
+		{"abc", "", 1, 3},
+		{"a", "", 3, 3},
+		{"abc", "bc", 3, 1},
+		{"aBCDE", "", 0, 3},
+		{"aBCDEF", "F", 5, 5},
+	} {
+		l := Ledger{Servers: serversNamed(c.servers)}
+		for name := range strings.SplitSeq(c.removed, "") {
+			must(0, l.removeServer(name, Removal{}))
+		}
+		if got := l.list("a", c.voters).Size; got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
+
+func TestLedger_E16_keepsARemovedServerOutButFreesItsName(t *testing.T) {
+	t.Parallel()
+	l := Ledger{Servers: serversNamed("ab")}
+	must(0, l.removeServer("b", Removal{At: noon}))
+	for entry, isListed := range map[Server]bool{
+		{Name: "b", ID: "id-b", Serial: 9}: false, // It has moved meanwhile.
+		{Name: "b", Serial: 1}:             false, // Release 0.5 has dropped the id.
+		{Name: "b", ID: "new", Serial: 2}:  true,
+	} {
+		other := Ledger{Servers: []Server{entry}}
+		for _, merged := range []Ledger{l.merge(&other, noon), other.merge(&l, noon)} {
+			if got := merged.list("a", 0); slices.Contains(got.Names, "b") != isListed || slices.Contains(got.Removed, "b") == isListed {
+				t.Errorf("with %+v, the list is %+v", entry, got)
+			}
+		}
+	}
+}
+
+func TestExchange_E16_tellsARemovedServerAndIgnoresItsList(t *testing.T) {
+	t.Parallel()
+	a := newServer(t, "a", nil)
+	b := newServer(t, "b", must(a.client.Enroll(t.Context(), JoinServer, a.mint(JoinServer))))
+	if running := must(b.Exchange(t.Context())); len(running) != 2 {
+		t.Fatalf("%v run, want both", running)
+	}
+	must(0, a.RemoveServers([]string{"b"}, Removal{By: "alice"}))
+	must(0, b.RemoveServers([]string{"a"}, Removal{By: "bob"}))
+	must(b.Exchange(t.Context(), *a.self.Load()))
+	if err := b.CheckRemoved(); !strings.Contains(fmt.Sprint(err), "was removed by alice") || a.CheckRemoved() != nil {
+		t.Errorf("b says %v, and a says %v", err, a.CheckRemoved())
+	}
+}
+
+func TestApplyFlags_E17_actsOnceAndOnStoppedServers(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		voters          int
+		forget, running string
+		isScaled        bool
+		want            string // Those on the list, and those that must not come back.
+	}{
+		{1, "", "a", false, "[a] [b c]"},
+		{1, "", "a", true, "[a] []"},
+		{1, "", "ab", false, "[a b c] []"},
+		{2, "", "ab", false, "[a b] []"},
+		{3, "", "a", false, "[a b c] []"},
+		{0, "abc", "ab", false, "[a b] [c]"},
+	} {
+		a := newServer(t, "a", nil)
+		a.Voters = c.voters
+		start := func(id, running string) string {
+			must(0, a.change(func(l *Ledger) error {
+				l.setServer(Server{Name: "b", ID: id + "b"})
+				l.setServer(Server{Name: "c", ID: id + "c"})
+				return nil
+			}))
+			must(0, a.ApplyFlags(strings.Split(c.forget, ""), strings.Split(running, ""), c.isScaled))
+			return fmt.Sprint(a.List().Names, a.List().Removed)
+		}
+		if got := start("old", c.running); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+		if got := start("new", "a"); got != "[a b c] []" {
+			t.Errorf("%+v: got %s after a power failure", c, got)
+		}
+		if err := a.ApplyFlags([]string{"typo"}, nil, false); !errors.Is(err, serverlist.ErrUnknown) {
+			t.Errorf("an unknown name gives %v", err)
+		}
+	}
+}

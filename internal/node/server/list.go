@@ -1,0 +1,38 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/enroll"
+)
+
+// updateServers brings the list of servers up to date before the registrar starts. It asks the listed servers and that
+// of --join, and then applies --forget and --voters. It fails if this server was removed.
+func (s *Server) updateServers(ctx context.Context) error {
+	if name := s.cfg.previous().Name; name != "" && name != s.cfg.Registrar.Name {
+		_ = s.service.State.Forget(name) // A crash may have kept it out of the ledger.
+	}
+	var further []enroll.Server
+	if host, _, err := net.SplitHostPort(s.cfg.Join); err == nil {
+		further = []enroll.Server{{Host: host, API: portOf(s.cfg.Join)}}
+	}
+	running, err := s.service.Exchange(ctx, further...)
+	if err == nil && len(further) > 0 && len(running) < len(s.service.List().Names) {
+		running, err = s.service.Exchange(ctx) // That server may have told of new addresses.
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.service.CheckRemoved(); err != nil {
+		return err
+	}
+	err = s.service.ApplyFlags(s.cfg.Forget, running, s.cfg.Fleet.Peers != "")
+	if errors.Is(err, serverlist.ErrUnknown) {
+		return usererr.Errorf(usererr.Usage, "give the name of a server that has stopped for good", "%w", err)
+	}
+	return err
+}
