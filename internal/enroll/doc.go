@@ -35,7 +35,8 @@
 //	E17 --forget and a lower --voters act once, and never on a server that answers.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
-// restore of a backup must bring back no token and no machine.
+// restore of a history must bring back no token and no machine. backup.go saves and restores them on request, and
+// copied.go keeps a copy from passing for its original, by the files server.json and restored in the state directory.
 //
 // # Files
 //

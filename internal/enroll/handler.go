@@ -36,6 +36,8 @@ type Info struct {
 	Authority string `json:"authority,omitempty"`
 	// Standing is what the server thinks of the password of the request. Servers of release 0.4 do not say.
 	Standing Standing `json:"standing,omitzero"`
+	// Backup is the id of the backup from which the server was restored, if any.
+	Backup string `json:"backup,omitempty"`
 	// IsFronted says that a [Client] has reached the server through a proxy with a certificate of its own.
 	IsFronted bool `json:"-"`
 }
@@ -68,6 +70,8 @@ type Grant struct {
 
 // A Service answers the routes for a server. Until [Service.Announce], it asks clients to try again.
 type Service struct {
+	Backup string // See [Info].
+
 	State *State
 	Log   *slog.Logger
 	Front string // The address of a load balancer before all servers, or "".
@@ -85,7 +89,7 @@ type Service struct {
 func (s *Service) Announce(self Server) error {
 	self.KnowsMachines = true
 	self.ID = s.State.idFor(self.Name)
-	if err := writeFile(s.State.dir, selfFile, encodeJSON(self)); err != nil {
+	if err := s.State.SaveSelf(self); err != nil {
 		return err
 	}
 	l, err := s.State.update(func(l *Ledger) error {
@@ -145,7 +149,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 
 func (s *Service) info(port Port) Info {
 	self := *s.self.Load()
-	return Info{Time: time.Now(), Servers: s.shown(self), Advertised: self.At(self.API), Port: port, Authority: s.State.Authority()}
+	return Info{Time: time.Now(), Servers: s.shown(self), Advertised: self.At(self.API), Port: port, Authority: s.State.Authority(), Backup: s.Backup}
 }
 
 // enroll checks the token of r, and returns what it yields.

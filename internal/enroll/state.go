@@ -105,8 +105,8 @@ func (s *State) Authority() string { return string(encodeCertificate(s.authority
 // ErrNeverReady says that a server has no address yet.
 var ErrNeverReady = errors.New("the server has never been ready")
 
-// Self returns the address with which the server has last started.
-func (s *State) Self() (Server, error) {
+// storedSelf returns the server that has last started with these keys, here or elsewhere.
+func (s *State) storedSelf() (Server, error) {
 	self, err := readFile(s.dir, selfFile, func(text []byte) (self Server, err error) {
 		err = json.Unmarshal(text, &self)
 		return self, err

@@ -51,6 +51,14 @@ func MakePrivate(path string) error {
 	return os.Chmod(path, info.Mode().Perm()&0o700)
 }
 
+// Mkdir creates a directory that only the owner of its parent can enter, even if root creates it.
+func Mkdir(path string) error {
+	if err := os.Mkdir(path, 0o700); err != nil {
+		return err
+	}
+	return giveToOwner(filepath.Dir(path), path)
+}
+
 // File returns the file of that name. It need not exist.
 func (d *Dir) File(name string) *File { return &File{filepath.Join(d.path, name)} }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/node/server"
 )
 
 // printBanner says where the server listens, and how others get in. Only the server that has made the keys prints
@@ -32,6 +33,7 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 	if len(ledger.Others(self.Name)) == 1 && s.Fleet.Peers == "" {
 		b.WriteString("The cluster has two servers, and needs both until a third has joined.\n\n")
 	}
+	b.WriteString(cli.Named(s.describeOrigin(self)))
 	isNewCluster := len(ledger.Tokens) == 0 && s.Fleet.KeysFrom == ""
 	if !isNewCluster || !s.printsTokens || isJournal(w) {
 		b.WriteString("These print the commands that add a machine, and that log in:\n\n")
@@ -41,6 +43,25 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 	}
 	_, err = io.WriteString(w, b.String())
 	return err
+}
+
+// describeOrigin says what to do next if the server has lost its keys, or is the first with restored ones.
+func (s *serverFlags) describeOrigin(self enroll.Server) string {
+	if s.origin == server.Lost {
+		return "This server has lost its keys, so it is a new cluster, which earlier machines and logins refuse.\n" +
+			"To undo that, stop it; then " + enroll.HintRestoreKeys(s.StateDir) + "\n\n"
+	}
+	if s.origin != server.Restored || s.Join != "" || s.Fleet.Peers != "" {
+		return ""
+	}
+	const text = `This server is restored, and does not contact the earlier servers. If those are gone for good, go on with:
+
+  tandem server --join %s   # on each further server, after the same restore
+  tandem join %s   # on each machine, with its pools
+  tandem login %[2]s   # for each saved login
+
+`
+	return fmt.Sprintf(text, cli.Quote(addressOf(self)), cli.Quote(cmp.Or(s.Fleet.Front, addressOf(self))))
 }
 
 // stateArgument returns what the command token needs to find this server's state.
@@ -66,7 +87,14 @@ func (s *serverFlags) printFirstTokens(w io.Writer, self enroll.Server, state *e
 	fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandAt(enroll.Join, shown, join))
 	fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandAt(enroll.Login, shown, admin))
 	own := savedCluster([]enroll.Server{self}, admin, state.Authority()) // This machine may not reach the front.
-	switch isCurrent, err := saved.SaveAside(addressOf(self), own); {
+	name := addressOf(self)
+	// A login with this name may be the only one for the cluster of the backup, or of the lost keys.
+	if _, isRestored := enroll.RestoredFrom(s.StateDir); isRestored || s.origin == server.Lost {
+		if name = saved.UnusedName(name); name != addressOf(self) {
+			fmt.Fprintf(w, "Your earlier login stays. Choose this cluster with: %s %s\n\n", cli.Named("tandem use"), cli.Quote(name))
+		}
+	}
+	switch isCurrent, err := saved.SaveAside(name, own); {
 	case err != nil:
 		fmt.Fprintf(w, "Commands on this machine must log in, too: %v\n\n", err)
 	case isCurrent:

@@ -44,6 +44,8 @@ SERVER is HOST, HOST:PORT or https://HOST of "tandem server", and the token is f
 token login". Such a token also proves that the server is the right one. A proxy in front
 of the server needs a certificate that this machine trusts, and its URL may have a path.
 
+If the servers of your current login have a new address, you need no token.
+
 For any other cluster, SERVER is the URL of a gateway, and the token one of its keys.`,
 		Example: `  tandem login a.example --token admin~…
   tandem login https://tandem.example.com --token-file alice.token --name production`,
@@ -66,6 +68,9 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	token, err := l.flags.read(cmd)
 	if err != nil {
 		return err
+	}
+	if token == "" {
+		token = l.savedTokenFor(cmd.Context(), args[0])
 	}
 	find := l.atGateway
 	// Without --ca, only the token can verify a server. A URL with a path may lead to any gateway; commands find out

@@ -19,6 +19,7 @@ type serverFlags struct {
 	hide         *hideFlag
 	database     *registrar.DatabaseFlags
 	printsTokens bool
+	origin       server.Origin
 }
 
 func serverCommand() *cobra.Command {
@@ -99,6 +100,9 @@ func (s *serverFlags) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	defer srv.Close()
+	if s.origin, err = srv.Identify(cmd.Context()); err != nil {
+		return err
+	}
 	srv.Configure(&s.node.Config)
 	s.node.FixCluster()
 	s.node.Fix("name", "http", "ring")

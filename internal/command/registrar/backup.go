@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,12 +33,15 @@ const staleHint = "try again soon, or ask another one with --registrar; --allow-
 var errLostRecords = errors.New("the backup lacks records")
 
 func backupCommand() *cobra.Command {
-	var allowStale bool
+	var options httpapi.BackupOptions
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Save the history of a running registrar",
 		Long: `Save the history of a running registrar: its runs with their arguments and
 results, its cancels, and its idempotency keys. One registrar has all of it.
+
+With --with-keys, FILE alone restores a cluster on new machines. Whoever can
+read such a file has full control of the cluster.
 
 FILE is replaced only by a backup that is whole. Only its owner can read it.
 With - the backup goes to standard output, and only exit code 0 says that it
@@ -46,10 +50,12 @@ is whole. "tandem restore" reads it.
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
 		Example: `  tandem backup history.backup
+  tandem backup cluster.backup --with-keys
   kubectl exec tandem-registrar-0 -- tandem backup - > history.backup`,
 		Args: cli.Args("FILE"),
 	}
-	cmd.Flags().BoolVar(&allowStale, "allow-stale", false, "also back up a registrar that is not ready, or may lack records of the others")
+	cmd.Flags().BoolVar(&options.Stale, "allow-stale", false, "also back up a registrar that is not ready, or may lack records of the others")
+	cmd.Flags().BoolVar(&options.WithKeys, "with-keys", false, "also save the keys, tokens and machines of a cluster of servers")
 	a := &asker{cmd: cmd}
 	a.bearer, a.out = asking.AddFlags(cmd, &a.addrs, &a.timeout, 30*time.Second), cli.AddOutput(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -62,20 +68,21 @@ it works only on the host of the registrar.`,
 			return err
 		}
 		defer c.Close()
-		body, err := c.Backup(cmd.Context(), allowStale, a.timeout)
+		body, err := c.Backup(cmd.Context(), options, a.timeout)
 		if err != nil {
 			return explainBackup(err)
 		}
 		defer body.Close() //nolint:errcheck // It is only read.
 		var b store.Backup
 		accept := func(read store.Backup, err error) error {
-			if b = read; err == nil && b.Lost > 0 && !allowStale {
-				return errLostRecords
-			}
-			return err
+			b = read
+			return cmp.Or(err, checkWanted(b, options))
 		}
 		report := cmd.OutOrStdout()
 		if path == standardStream {
+			if options.WithKeys {
+				a.makePrivate(report)
+			}
 			err = accept(store.CheckBackup(io.TeeReader(body, report)))
 			report = cmd.ErrOrStderr()
 		} else {
@@ -90,6 +97,28 @@ it works only on the host of the registrar.`,
 		return a.showBackup(report, args[0], b)
 	}
 	return cmd
+}
+
+// checkWanted returns an error if a whole backup lacks something that the user has asked for.
+func checkWanted(b store.Backup, options httpapi.BackupOptions) error {
+	switch {
+	case b.Lost > 0 && !options.Stale:
+		return errLostRecords
+	case options.WithKeys && len(b.Keys) == 0:
+		return errNoKeys
+	}
+	return nil
+}
+
+// makePrivate lets only its owner read w, if that is a file, which a shell has created with its own mode.
+func (a *asker) makePrivate(w io.Writer) {
+	f, ok := w.(*os.File)
+	if !ok {
+		return
+	}
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && f.Chmod(0o600) != nil {
+		a.warn("the file gets all keys of the cluster, but keeps the mode %v", info.Mode())
+	}
 }
 
 // backupTarget returns the path to which a backup may be written. It refuses to replace anything but a backup.
@@ -137,6 +166,9 @@ func explainBackup(err error) error {
 	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && refusal.Type == "urn:tandem:stale" {
 		return cli.Errorf(cli.Degraded, staleHint, "%w", err)
 	}
+	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && strings.Contains(refusal.Error(), "with_keys") {
+		return cli.Errorf(cli.Failed, "update the servers; until then, leave out --with-keys, and copy keys/ from a server's state directory", "the server is too old to back up its keys")
+	}
 	return asking.Explain(err)
 }
 
@@ -145,7 +177,10 @@ func (a *asker) showBackup(w io.Writer, file string, b store.Backup) error {
 	if b.Doubt != "" {
 		a.warn("the backup may lack records: %s", b.Doubt)
 	}
-	return a.out.Print(w, backupResult{cli.API, file, b.Registrar, b.Realm, b.Began.UTC(), b.Entries, b.Doubt})
+	if len(b.Keys) > 0 {
+		a.remark("the backup has all keys of the cluster, so keep it secret")
+	}
+	return a.out.Print(w, backupResult{cli.API, file, b.Registrar, b.Realm, b.Began.UTC(), b.Entries, b.Doubt, len(b.Keys) > 0})
 }
 
 // A backupResult is the output of the commands backup and restore.
@@ -157,6 +192,7 @@ type backupResult struct {
 	Time      time.Time `json:"time,omitzero"`
 	Records   int       `json:"records"`
 	Doubt     string    `json:"doubt,omitempty"`
+	HasKeys   bool      `json:"keys,omitempty"`
 }
 
 // Table describes the backup.

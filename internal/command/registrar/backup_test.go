@@ -31,7 +31,7 @@ func backUpDamage(ctx context.Context, w io.Writer, dir string) error {
 func TestBackup_keepsTheEarlierFileIfItFindsDamage(t *testing.T) {
 	var good, damaged bytes.Buffer
 	path := filepath.Join(t.TempDir(), "history.backup")
-	err := errors.Join(emptyHistory{}.Backup(t.Context(), &good, nil), backUpDamage(t.Context(), &damaged, t.TempDir()))
+	err := errors.Join(emptyHistory{}.Backup(t.Context(), &good, nil, nil), backUpDamage(t.Context(), &damaged, t.TempDir()))
 	if err = errors.Join(err, os.WriteFile(path, good.Bytes(), 0o600)); err != nil {
 		t.Fatal(err)
 	}

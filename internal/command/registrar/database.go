@@ -77,7 +77,7 @@ and its queued runs are on hold.`,
 		}
 		switch info, err := os.Stat(args[0]); {
 		case args[0] == standardStream || err == nil && !info.IsDir():
-			return a.restoreFile(args[0], "", address, false)
+			return a.restoreFile(args[0], restoreTarget{database: address})
 		case errors.Is(err, fs.ErrNotExist):
 			return cli.Errorf(cli.NotFound, "name the --state-dir of a registrar", "%s does not exist", args[0])
 		}

@@ -52,7 +52,7 @@ type emptyHistory struct{}
 
 func (emptyHistory) CheckComplete() error { return nil }
 
-func (emptyHistory) Backup(ctx context.Context, w io.Writer, _ error) error {
+func (emptyHistory) Backup(ctx context.Context, w io.Writer, _ error, _ map[string][]byte) error {
 	s := store.Open(store.Config{})
 	return errors.Join(s.Backup(ctx, w, store.Backup{Registrar: hostile}), s.Close())
 }

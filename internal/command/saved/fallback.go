@@ -242,6 +242,9 @@ func (c *choice) mention(cmd *cobra.Command, err error) error {
 		return cli.WithHint(err, "this was the local cluster")
 	case cli.CodeOf(err) == cli.Permission && !errors.As(err, new(*keys.Error)): // No login mends a file of the user.
 		return cli.Errorf(cli.Permission, "this was the saved cluster "+c.name+"; give it another token with: tandem login", "%w", err)
+	case cli.CodeOf(err) == cli.Unreachable && c.AnyName: // It is a cluster of servers.
+		return cli.WithHint(err, "this was the saved cluster "+c.name+"; see all with: tandem clusters; if its servers have moved: tandem login SERVER; "+
+			"if all are lost, on a new one: tandem restore FILE --state-dir DIR")
 	case cli.CodeOf(err) == cli.Unreachable:
 		return cli.WithHint(err, "this was the saved cluster "+c.name+"; see all with: tandem clusters")
 	}

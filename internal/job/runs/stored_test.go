@@ -265,7 +265,7 @@ func TestStored_Q7_holdsTheRunsOfABackup(t *testing.T) {
 		all := f.submitAll(3)
 		f.assign(a)
 		var backup bytes.Buffer
-		f.cluster.check(f.cluster.history.Backup(f.Context(), &backup, nil))
+		f.cluster.check(f.cluster.history.Backup(f.Context(), &backup, nil, nil))
 		_, err := f.Cancel(f.as("carol"), long, "")
 		f.cluster.check(err)
 		f.verdicts(all)
@@ -295,7 +295,7 @@ func TestStored_Q7_freesTheRoomOfHeldRunsThatHaveRun(t *testing.T) {
 		f.cluster.check(err)
 		all := f.submitAll(3)
 		var backup bytes.Buffer
-		f.cluster.check(f.cluster.history.Backup(f.Context(), &backup, nil))
+		f.cluster.check(f.cluster.history.Backup(f.Context(), &backup, nil, nil))
 		f.add("a")
 		f.verdicts(all)
 		f.files.Dir = f.TempDir()
@@ -362,7 +362,7 @@ func TestStored_Q9_carriesALargeRequestAndRemovesIt(t *testing.T) {
 		}
 		var backup bytes.Buffer
 		time.Sleep(time.Second)
-		f.cluster.check(f.cluster.history.Backup(f.Context(), &backup, nil))
+		f.cluster.check(f.cluster.history.Backup(f.Context(), &backup, nil, nil))
 		if bytes.Count(backup.Bytes(), []byte("secret")) > 100 {
 			f.Error("the history has more than the summary of the request")
 		}

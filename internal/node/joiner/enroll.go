@@ -189,5 +189,6 @@ func isAway(err error) bool {
 
 func (j *Joiner) warnOfWait(url string, err error) {
 	// Log: No server answers at the start of `tandem join` or `tandem start`. Start one, or give its new address.
-	j.log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()))
+	j.log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()),
+		slog.String("hint", "if it has a new address, restart this machine's node with: tandem join SERVER"))
 }

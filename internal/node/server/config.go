@@ -35,7 +35,12 @@ type Config struct {
 	Fleet Fleet
 	// Ready is called once, when all parts run. state makes tokens. An error stops the server. It may be nil.
 	Ready func(self enroll.Server, state *enroll.State) error
+
+	given *givenIdentity // The first call of Complete sets it.
 }
+
+// A givenIdentity has --name and --advertise without their defaults.
+type givenIdentity struct{ name, host string }
 
 // Defaults returns the settings of a server that listens at the usual ports of all interfaces.
 func Defaults() Config {
@@ -63,6 +68,7 @@ func (c *Config) Complete() (err error) {
 		return usererr.Errorf(usererr.Usage, "give --state-dir", "a server needs a state directory")
 	}
 	r := &c.Registrar
+	c.given = cmp.Or(c.given, &givenIdentity{r.Name, r.Advertise})
 	previous := c.previous()
 	r.Name = cmp.Or(r.Name, previous.Name, enroll.HostName(), "server")
 	if err := usererr.CheckNames("--name", r.Name, identity.DefaultRealm); err != nil {

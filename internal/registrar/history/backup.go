@@ -24,7 +24,7 @@ func (h *History) CheckComplete() error {
 }
 
 // Backup writes a backup of the history, as [store.Store.Backup] does. It records incomplete, which says why the backup
-// may lack something, or is nil.
-func (h *History) Backup(ctx context.Context, w io.Writer, incomplete error) error {
-	return h.entries.Backup(ctx, w, store.Backup{Registrar: h.cfg.Self.Name, Realm: h.cfg.Realm, Doubt: uncertain.Reason(incomplete)})
+// may lack something, or is nil. keys may be nil, too.
+func (h *History) Backup(ctx context.Context, w io.Writer, incomplete error, keys map[string][]byte) error {
+	return h.entries.Backup(ctx, w, store.Backup{Registrar: h.cfg.Self.Name, Realm: h.cfg.Realm, Doubt: uncertain.Reason(incomplete), Keys: keys})
 }

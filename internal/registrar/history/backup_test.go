@@ -18,7 +18,7 @@ import (
 // restored returns a state directory with what r has now.
 func (w *world) restored(r *registrar) string {
 	var backup bytes.Buffer
-	w.check(r.Backup(w.Context(), &backup, nil))
+	w.check(r.Backup(w.Context(), &backup, nil, nil))
 	dir := w.TempDir()
 	_, err := store.Restore(w.Context(), &backup, dir)
 	w.check(err)
@@ -85,7 +85,7 @@ func TestBackup_saysThatRecordsAreLost(t *testing.T) {
 			w.Errorf("its doubt is %q", doubt)
 		}
 		var backup bytes.Buffer
-		w.check(r.Backup(w.Context(), &backup, nil))
+		w.check(r.Backup(w.Context(), &backup, nil, nil))
 		if b, err := store.CheckBackup(&backup); err != nil || b.Lost != 1 {
 			w.Errorf("the backup is %+v; %v", b, err)
 		}

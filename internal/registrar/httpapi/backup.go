@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -28,8 +29,8 @@ const (
 type Backups interface {
 	// CheckComplete returns why a backup may lack what other registrars have, or nil.
 	CheckComplete() error
-	// Backup writes one, and notes incomplete in it.
-	Backup(ctx context.Context, w io.Writer, incomplete error) error
+	// Backup writes one, and notes incomplete in it. keys may be nil.
+	Backup(ctx context.Context, w io.Writer, incomplete error, keys map[string][]byte) error
 }
 
 // backupOperation describes GET /v1/backup for OpenAPI.
@@ -44,15 +45,17 @@ func backupOperation() huma.Operation {
 	return op
 }
 
-type backupInput struct {
-	Stale bool `query:"allow_stale" doc:"Also if the registrar is not ready, or may lack what the others have."`
+// BackupOptions say what a backup may lack, and what it has besides the history.
+type BackupOptions struct {
+	Stale    bool `query:"allow_stale" doc:"Also if the registrar is not ready, or may lack what the others have."`
+	WithKeys bool `query:"with_keys" doc:"With the keys, tokens and machines of the cluster. Only a server has them."`
 }
 
 // getBackup streams a backup of the history to an admin. If the registrar may lack records, it refuses unless the
 // client allows a stale backup, which then notes why it may be incomplete. A refusal for a passing reason advises a
 // retry in 4 seconds. A failure during the transfer aborts the connection, so that the client cannot mistake a part for
 // the whole.
-func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamResponse, error) {
+func (s *Server) getBackup(ctx context.Context, in *BackupOptions) (*huma.StreamResponse, error) {
 	if refusal := web.Require(ctx, keys.Admin); refusal != nil {
 		return nil, refusal
 	}
@@ -68,6 +71,10 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 	if incomplete != nil && !in.Stale {
 		return nil, web.Problemf(http.StatusServiceUnavailable, "stale", "a backup might lack records: %v", incomplete).WithRetry(4)
 	}
+	files, err := s.keysFor(in)
+	if err != nil {
+		return nil, err
+	}
 	// Take one of the maxBackups slots until the body is sent.
 	select {
 	case s.backups <- struct{}{}:
@@ -82,21 +89,37 @@ func (s *Server) getBackup(ctx context.Context, in *backupInput) (*huma.StreamRe
 			return
 		}
 		web.SetWriteTimeout(r, backupTimeout)
-		if err := s.sendBackup(ctx, w, incomplete); err != nil {
+		if err := s.sendBackup(ctx, w, incomplete, files); err != nil {
 			// Log: The client has left or stalled, the registrar is stopping, or the history cannot be read. The client
 			// knows it.
 			s.cfg.Logger.Warn("backup is not complete", slog.String("by", web.Caller(ctx)), slog.Any("error", err))
 			panic(http.ErrAbortHandler) // Without a flush, which would wait for a slow client.
 		}
 		// Log: The user in `by` has received a [backup](history.md), with the arguments and results of all owners.
-		s.cfg.Logger.Info("backup is sent", slog.String("by", web.Caller(ctx)))
+		// `keys` says whether it has all keys of the cluster.
+		s.cfg.Logger.Info("backup is sent", slog.String("by", web.Caller(ctx)), slog.Bool("keys", in.WithKeys))
 	}}, nil
+}
+
+// keysFor returns the files of the keys if a backup shall have them. An admin can get them by a server token, too.
+func (s *Server) keysFor(in *BackupOptions) (map[string][]byte, error) {
+	if !in.WithKeys {
+		return nil, nil
+	}
+	if s.cfg.Server == nil {
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "this registrar is no server, so it backs up no keys; leave out --with-keys, and copy the directory of its --keys")
+	}
+	files, err := s.cfg.Server.State.Export()
+	if err != nil {
+		return nil, ledgerProblem(err)
+	}
+	return files, nil
 }
 
 // sendBackup writes a backup of the history to w. If incomplete is not nil, the backup notes it as the reason why
 // records may be missing. When the server stops, it cancels the backup and interrupts a blocked write, so that a slow
 // client cannot delay the shutdown.
-func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomplete error) error {
+func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomplete error, files map[string][]byte) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -116,16 +139,17 @@ func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomple
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
-	return s.cfg.Backups.Backup(ctx, w, incomplete)
+	return s.cfg.Backups.Backup(ctx, w, incomplete, files)
 }
 
 // Backup returns a backup of the history. The caller must verify that the backup is intact, and close it. The transfer
-// fails if the registrar sends nothing for timeout. A registrar that may lack records refuses, unless allowStale is
-// set.
-func (c *Client) Backup(ctx context.Context, allowStale bool, timeout time.Duration) (io.ReadCloser, error) {
+// fails if the registrar sends nothing for timeout. A registrar that may lack records refuses, unless o.Stale is
+// set. One of release 0.5 refuses o.WithKeys.
+func (c *Client) Backup(ctx context.Context, o BackupOptions, timeout time.Duration) (io.ReadCloser, error) {
 	r := request{method: http.MethodGet, path: "v1/backup", accept: backupType, timeout: timeout}
-	if allowStale {
-		r.query = values("allow_stale", "true")
+	r.query = values("allow_stale", strconv.FormatBool(o.Stale))
+	if o.WithKeys {
+		r.query.Set("with_keys", "true")
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	body, base, err := c.open(ctx, r)

@@ -21,7 +21,7 @@ type backups struct {
 
 func (b *backups) CheckComplete() error { return uncertain.Because(b.doubt) }
 
-func (b *backups) Backup(_ context.Context, w io.Writer, incomplete error) error {
+func (b *backups) Backup(_ context.Context, w io.Writer, incomplete error, _ map[string][]byte) error {
 	if _, err := io.WriteString(w, "backup "+uncertain.Reason(incomplete)); err != nil || b.more == nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (b *backups) Backup(_ context.Context, w io.Writer, incomplete error) error
 }
 
 func (w *world) backup(t *testing.T, allowStale bool) (string, error) {
-	body, err := w.client.Backup(t.Context(), allowStale, testkit.Timeout)
+	body, err := w.client.Backup(t.Context(), BackupOptions{Stale: allowStale}, testkit.Timeout)
 	if err != nil {
 		return "", err
 	}
@@ -88,13 +88,13 @@ func TestBackup_stalledClientsAreFewAndDoNotDelayTheStop(t *testing.T) {
 		return err
 	}}})
 	for range maxBackups {
-		body, err := w.client.Backup(t.Context(), false, testkit.Timeout)
+		body, err := w.client.Backup(t.Context(), BackupOptions{}, testkit.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer body.Close()
 	}
-	if _, err := w.client.Backup(t.Context(), false, testkit.Timeout); err == nil || !strings.Contains(err.Error(), "running already") {
+	if _, err := w.client.Backup(t.Context(), BackupOptions{}, testkit.Timeout); err == nil || !strings.Contains(err.Error(), "running already") {
 		t.Errorf("one more: %v", err)
 	}
 	ctx, stop := context.WithTimeout(t.Context(), backupTimeout/2)

@@ -60,7 +60,7 @@ func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) 
 	// Tables without stored fingerprints belong to no cluster yet.
 	case !matches && len(sum.cluster) > 0:
 		return fmt.Errorf("it belongs to another cluster, whose keys differ; %s, or, if that cluster is gone for good, "+
-			"run the registrar's command: database assign %s", ownDatabase, m.fingerprints[0])
+			"run: tandem database assign %s --database-file DATABASE", ownDatabase, m.fingerprints[0])
 	case m.isAdmitted: // From here on no key proves anything, so the cluster that uses the tables keeps them.
 		return nil
 	case hasUnknownLeader:
@@ -96,4 +96,18 @@ func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, er
 		return tx.Query(ctx, holdAll, 0).Scan(&queued)
 	})
 	return queued, err
+}
+
+// CheckUnused returns an error that matches [ErrInUse] if a registrar serves the queue of a database. It changes nothing.
+func CheckUnused(ctx context.Context, a *Address) error {
+	return a.withConnection(ctx, commandTimeout, func(db executor) error {
+		var hasTables, isInUse bool
+		if err := db.Query(ctx, `SELECT to_regclass('tandem_term') IS NOT NULL`).Scan(&hasTables); err != nil || !hasTables {
+			return err
+		}
+		if err := db.Query(ctx, `SELECT `+leaderIsAlive+` FROM tandem_term`).Scan(&isInUse); err != nil || !isInUse {
+			return err
+		}
+		return ErrInUse
+	})
 }

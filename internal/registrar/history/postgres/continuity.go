@@ -112,6 +112,9 @@ func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (holdReaso
 	// The queue was imported from the files of a minority of the registrars, which may have been behind.
 	case sum.lacksFiles:
 		return "it was filled from too few registrars", false
+	case sum.stamp < seen && was.origin == "":
+		return "it has lost commits, and its tables are new; if it was emptied, stop all servers, and restore a backup with: " +
+			"tandem restore FILE --replace --database-file DATABASE", false
 	case sum.stamp < seen:
 		return "it has lost commits", false
 	case was.server == "" || was.server == sum.server: // Only a change of the server can lose commits unnoticed.

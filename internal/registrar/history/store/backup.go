@@ -36,6 +36,8 @@ type Backup struct {
 	Entries   int       `cbor:"4,keyasint,omitempty"`
 	Doubt     string    `cbor:"5,keyasint,omitempty"` // Why the store itself may have lacked something, or "".
 	Lost      uint64    `cbor:"6,keyasint,omitempty"` // As in [Status], after all entries were read.
+	// Keys has the files of the cluster's keys by their names, if they were asked for. Releases up to 0.5 ignore it.
+	Keys map[string][]byte `cbor:"7,keyasint,omitempty"`
 
 	// Only [ReadDir] sets these.
 	File   identity.UUID `cbor:"-"` // Zero if it has no vote.
@@ -91,6 +93,9 @@ func WriteBackup(w io.Writer, b Backup, each func(b *Backup, yield func(*Entry) 
 	out := io.MultiWriter(buffer, sum)
 	write := func(f frame) error {
 		sealed := sealWithCRC(f)
+		if len(sealed) > maxFrame {
+			return fmt.Errorf("a record or the keys have %d bytes, and a backup takes only %d", len(sealed), maxFrame)
+		}
 		_, err := out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(sealed))), sealed...))
 		return err
 	}

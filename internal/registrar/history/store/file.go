@@ -113,6 +113,9 @@ func (f *file) recoverDamage(do func() error) (err error) {
 // openFile opens or creates the file in dir. If dir is empty, the file is temporary.
 func (s *Store) openFile(dir string) (_ *file, err error) {
 	f := &file{path: filepath.Join(dir, FileName), temporary: dir == "", cfg: &s.cfg, missing: &s.missing, wake: s.wake, ticked: time.Now()}
+	if !f.temporary && isEmptied(f.path) {
+		return nil, &brokenError{"it is empty"}
+	}
 	if f.temporary {
 		f.handle, err = os.CreateTemp("", "tandem-history-*")
 	} else {
@@ -129,7 +132,8 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 	info, err := f.handle.Stat()
 	if err == nil {
 		// If a damaged file was set aside in dir, a new file must salvage its entries.
-		err = f.recoverDamage(func() error { return f.open(info, !f.temporary && mayHaveData(filepath.Join(dir, damagedName))) })
+		damaged := filepath.Join(dir, damagedName)
+		err = f.recoverDamage(func() error { return f.open(info, !f.temporary && (mayHaveData(damaged) || isEmptied(damaged))) })
 	}
 	if err == nil {
 		return f, nil
@@ -140,6 +144,12 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 		_ = os.Remove(f.path) // Half of a new file, as a full disk leaves it, would count as damaged.
 	}
 	return nil, err
+}
+
+// isEmptied reports whether the file at path exists without content, as some file systems leave it after a power cut.
+func isEmptied(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular() && info.Size() == 0
 }
 
 // open opens the database, and loads its state, or sets it up if it has no buckets. info describes the file before

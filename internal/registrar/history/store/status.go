@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -91,8 +92,8 @@ func (s *Store) Status() Status {
 		// or the operator removes that file.
 		if s.hasUnacceptedLoss(st) {
 			status.Lost += st.SetAside
-			status.AddWarning(fmt.Errorf("the history was damaged and has lost records; check the disk, and then restore a backup, "+
-				"or remove %s to accept the loss", filepath.Join(s.cfg.Dir, damagedName)))
+			status.AddWarning(fmt.Errorf("the history was damaged and has lost records; check the disk; then remove %s to accept the loss, "+
+				"or stop all servers, and restore a backup on each with: tandem restore FILE --replace --state-dir %s", filepath.Join(s.cfg.Dir, damagedName), usererr.Quote(s.cfg.Dir)))
 		}
 		// These are the writes that were recently lost to damage in the Raft log.
 		if n := st.lostCommits(); n > 0 {

@@ -1,0 +1,99 @@
+package enroll
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// This file tells a server's own keys from a copy, which names servers that may still run elsewhere.
+
+// These files are beside the directory of keys, so that they are not copied with it.
+const (
+	lastStartFile = "server.json"
+	restoredFile  = "restored" // It has the id of the backup, if that is known.
+)
+
+// A LastStart says which server has last run in a state directory.
+type LastStart struct {
+	Server Server `json:"server"`
+	Pin    Pin    `json:"pin"`
+}
+
+// LastStartIn returns the last start in stateDir. It is zero if none is known; releases up to 0.5 record none.
+func LastStartIn(stateDir string) LastStart {
+	var last LastStart
+	if text, err := os.ReadFile(filepath.Join(stateDir, lastStartFile)); err != nil || json.Unmarshal(text, &last) != nil {
+		return LastStart{}
+	}
+	return last
+}
+
+// HasRunIn reports whether a server of any release has run in stateDir. Its node leaves a directory there.
+func HasRunIn(stateDir string) bool {
+	return exists(filepath.Join(stateDir, lastStartFile)) || exists(filepath.Join(stateDir, "node"))
+}
+
+// IsAt reports whether s has the name and the address of other.
+func (s Server) IsAt(other Server) bool {
+	return s.Name == other.Name && s.At(s.API) == other.At(other.API)
+}
+
+func (s *State) stateDir() string { return filepath.Dir(s.dir) }
+
+// IsCopy reports whether the keys were last used in another state directory.
+func (s *State) IsCopy() bool {
+	self, err := s.storedSelf()
+	if err != nil {
+		return false
+	}
+	if last := LastStartIn(s.stateDir()); last.Pin != "" {
+		return !self.IsAt(last.Server)
+	}
+	return !HasRunIn(s.stateDir())
+}
+
+// Self returns the address with which the server has last started. A copy of its keys has none, so that no command
+// takes its directory for that server.
+func (s *State) Self() (Server, error) {
+	if s.IsCopy() {
+		return Server{}, ErrNeverReady
+	}
+	return s.storedSelf()
+}
+
+// SaveSelf records that self runs with these keys in this state directory.
+func (s *State) SaveSelf(self Server) error {
+	if err := writeFile(s.dir, selfFile, encodeJSON(self)); err != nil {
+		return err
+	}
+	err := writeFile(s.stateDir(), lastStartFile, encodeJSON(LastStart{self, s.Pin()}))
+	if !s.IsCopy() { // The first start after an update must work on a full disk, too.
+		return nil
+	}
+	return err
+}
+
+// Detach drops all addresses of servers, and keeps the tokens and machines. It marks no server as removed, because that
+// would spread to the original cluster if the two ever met.
+func (s *State) Detach() error {
+	_, err := s.update(func(l *Ledger) error {
+		l.Servers = nil
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	// The server's own address goes last. Until then, the next start would detach again.
+	return errors.Join(s.SaveFront(""), os.RemoveAll(filepath.Join(s.dir, selfFile)))
+}
+
+// MarkRestored records that stateDir was restored from the backup with that id, which may be empty.
+func MarkRestored(stateDir, id string) error { return writeFile(stateDir, restoredFile, []byte(id)) }
+
+// RestoredFrom returns what [MarkRestored] has recorded.
+func RestoredFrom(stateDir string) (id string, isRestored bool) {
+	id, err := readFile(stateDir, restoredFile, asText)
+	return id, err == nil
+}
