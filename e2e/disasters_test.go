@@ -118,7 +118,7 @@ func TestLongDisaster_theDatabaseIsEmptiedOrOutlivesTheKeys(t *testing.T) {
 
 	database, _ = newDatabaseFile(t)
 	h.serve("server", "--database-file", database)
-	advice := h.server.prints(1, `its tables are new.*`)[0]
+	advice := h.awaitAdvice("restore", "check")
 	h.server.stop(syscall.SIGTERM)
 	h.expect(0, ``, advised(t, advice, "restore", "FILE", file, "DATABASE", database)...)
 	h.serve("server", "--database-file", database)
@@ -134,15 +134,18 @@ func TestLongDisaster_theDatabaseIsEmptiedOrOutlivesTheKeys(t *testing.T) {
 func TestLongDisaster_theDatabaseIsRestoredFromADump(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	database, from := newDatabaseFile(t)
-	restored, to := newDatabaseFile(t)
+	database, url := newDatabaseFile(t)
 	h := newLoneTandem(t, "").newServerHome()
 	h.serve("server", "--database-file", database)
 	run := h.eventually("exec", "--queue", "later")
 	h.server.stop(syscall.SIGTERM)
-	admin := exec.CommandContext(t.Context(), "sh", "-c", `"$0" "$1" | "$2" "$3"`, pgtest.Program(t, "pg_dump"), from, pgtest.Program(t, "psql"), to)
-	succeed(t, admin.Run())
-	h.serve("server", "--database-file", restored, "--pool=later=true")
+	const script = `dump=$("$0" --clean --schema "$1" "$2") && printf %s "$dump" | "$3" -v ON_ERROR_STOP=1 "$2"`
+	schema := pgtest.Exec(t, url, "SELECT current_schema()")
+	admin := exec.CommandContext(t.Context(), "sh", "-c", script, pgtest.Program(t, "pg_dump"), schema, url, pgtest.Program(t, "psql"))
+	if out, err := admin.CombinedOutput(); err != nil {
+		t.Fatalf("dump and restore: %v\n%s", err, out)
+	}
+	h.serve("server", "--database-file", database, "--pool=later=true")
 	h.releasesByAdvice(run)
 }
 

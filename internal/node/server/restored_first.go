@@ -27,7 +27,12 @@ const (
 // joinRestored gets the list of servers from that of --join, and gives this one a name that no running one has.
 func (s *Server) joinRestored(ctx context.Context, state *enroll.State) error {
 	var info enroll.Info
+	join := s.cfg.Join
 	err := retryWhile(ctx, enroll.ErrUnreachable, firstServerTimeout, func() (err error) {
+		s.cfg.Join = join // Which port it means shows only when the server answers.
+		if err := s.cfg.resolveJoin(ctx); err != nil {
+			return err
+		}
 		info, err = enroll.Client{Addr: s.cfg.Join, Pin: state.Pin()}.AwaitInfo(ctx)
 		return err
 	})

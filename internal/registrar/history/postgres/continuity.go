@@ -27,7 +27,9 @@ const (
 
 var (
 	errOtherServer = errors.New("it has restarted, or another server has taken its place")
-	errComparing   = errors.New("it has restarted or failed over, and not all registrars have checked that it has their commits")
+	errEmptied     = errors.New("its tables are new, so the earlier history is missing; restart this registrar to accept that, " +
+		"or stop all servers, and restore a backup with: tandem restore FILE --replace --database-file DATABASE")
+	errComparing = errors.New("it has restarted or failed over, and not all registrars have checked that it has their commits")
 )
 
 // A memory is what a registrar has seen of its database.
@@ -112,9 +114,6 @@ func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (holdReaso
 	// The queue was imported from the files of a minority of the registrars, which may have been behind.
 	case sum.lacksFiles:
 		return "it was filled from too few registrars", false
-	case sum.stamp < seen && was.origin == "":
-		return "it has lost commits, and its tables are new; if it was emptied, stop all servers, and restore a backup with: " +
-			"tandem restore FILE --replace --database-file DATABASE", false
 	case sum.stamp < seen:
 		return "it has lost commits", false
 	case was.server == "" || was.server == sum.server: // Only a change of the server can lose commits unnoticed.
@@ -178,6 +177,12 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	// The statement does nothing if the metadata changed since sum.revision. It reports a row only if it put runs on
 	// hold.
 	held, err := db.Exec(ctx, accept, seen, holdReason != "", sum.origin, sum.server, sum.timeline, s.cfg.Realm, cluster, sum.revision)
+	if err == nil && seen > 0 && sum.accepted.origin == "" {
+		s.recordProblem(&s.health.emptied, errEmptied)
+		// Log: The registrar has used a [database](postgresql.md) before, and now finds no history. Check its URL, or
+		// [restore a backup](history.md#disasters).
+		s.cfg.Logger.Warn("database is empty", slog.Any("error", s.cfg.Address.wrapError(errEmptied)))
+	}
 	if err == nil && held.RowsAffected() > 0 {
 		// Log: The [database](postgresql.md) may have gone back in time, and `reason` says why. Cancel the runs that
 		// have run, and then run `tandem queue release`.

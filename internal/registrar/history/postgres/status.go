@@ -40,6 +40,7 @@ type health struct {
 	leadErr  error      // Of the last try to begin a leader term.
 	summary  summary    // Of the last check that has worked.
 	stranger error      // Names a registrar that has the leader term, and is not in this cluster.
+	emptied  error      // Says that new tables have replaced those which this registrar knew.
 	urlErr   error      // Why a changed URL is not used.
 }
 
@@ -303,6 +304,9 @@ func (s *Store) Status() store.Status {
 		status.Problem = errors.New("the history has no room for more keys, so starts with a new Idempotency-Key are refused; raise --history-size")
 	case sum.isShort:
 		status.AddWarning(fmt.Errorf("the history is full, and reaches back only to %s; raise --history-size, or lower --history-age", status.Oldest.Format(time.RFC3339)))
+	}
+	if h.emptied != nil {
+		status.AddWarning(h.emptied)
 	}
 	if h.urlErr != nil {
 		status.AddWarning(fmt.Errorf("the new URL in the file of the database is not used: %w", h.urlErr))
