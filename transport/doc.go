@@ -48,6 +48,8 @@
 // first connection that receives a message from the peer carries the link, until the bus works for it again.
 // The bus keeps its connection meanwhile, so a false alarm loses nothing. port_failover.go has the rules.
 //
+// The buses of a node also leave a broker whose registrar cannot serve, once they have found one that can (nats_move.go).
+//
 // # Slow links
 //
 // No transfer puts much data ahead of other messages. A lane has a window (port_pace.go), and the large requests and

@@ -34,22 +34,30 @@ func (f natsFailover) IsMoving(bus Bus) bool {
 // Publish never blocks. It logs nothing itself, because losing a backup is no outage of the node.
 func (f natsFailover) DialBackup(ctx context.Context, addr string) (Bus, string, error) {
 	n := f.bus
-	b := &NATS{cfg: n.cfg, log: slog.New(slog.DiscardHandler), brokers: n.brokers, redialer: new(redialer), isBackup: true}
-	b.cfg.Queue = backupQueue
 	d := &cancelingDialer{ctx: ctx, stop: func() bool { return false }}
-	conn, err := nats.Connect(addr, append(b.options(d), nats.NoReconnect(), nats.IgnoreDiscoveredServers())...)
-	if err == nil {
-		if err = b.start(conn); err != nil {
-			conn.Close()
-		}
-	}
+	b, err := n.dialFixed(addr, n.cfg.Name, d)
 	d.stop() // From here on, the connection outlives ctx.
 	if err != nil {
 		n.log.Debug("no backup connection", slog.String("url", address.Hide(addr)), slog.String("error", address.Hide(err.Error())))
 		return nil, "", err
 	}
 	n.log.Debug("backup connection opened", slog.String("url", address.Hide(addr)))
-	return b, conn.ConnectedServerId(), nil
+	return b, b.conn.Load().ConnectedServerId(), nil
+}
+
+// dialFixed opens a further bus with the credentials of n, which stays with one broker and never reconnects.
+func (n *NATS) dialFixed(addr, name string, d nats.CustomDialer) (*NATS, error) {
+	b := &NATS{cfg: n.cfg, log: slog.New(slog.DiscardHandler), brokers: n.brokers, redialer: new(redialer), isBackup: true}
+	b.cfg.Name, b.cfg.Queue = name, backupQueue
+	conn, err := nats.Connect(addr, append(b.options(d), nats.NoReconnect(), nats.IgnoreDiscoveredServers())...)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.start(conn); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return b, nil
 }
 
 // A cancelingDialer closes its last connection when ctx is done, until stop is called. nats.Connect takes

@@ -20,6 +20,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 )
 
 // With its defaults, nats.go notices a silent server after 4 to 6 minutes and blocks a publisher
@@ -115,7 +116,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	defer stop()
 	for wasRefused := false; ; {
 		// Each attempt gets a new bus, so that no state of a failed connection remains.
-		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers())}
+		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers()), policy: fitness.PolicyIn(ctx)}
 		n.failoverHook, n.redialer = newFailoverHook(natsFailover{n}), newRedialer(cfg, n.brokers)
 		conn, err := nats.Connect(cfg.servers(), n.options(n.redialer)...)
 		if err == nil {
@@ -182,6 +183,9 @@ func (n *NATS) start(conn *nats.Conn) error {
 	if conn.IsClosed() {
 		n.closed(conn)
 	}
+	if err := n.startMover(); err != nil {
+		return err
+	}
 	n.startPings()
 	return nil
 }
@@ -235,6 +239,9 @@ func (n *NATS) options(d nats.CustomDialer) []nats.Option {
 			n.recordBrokers(nc)
 			n.log.Debug("broker announced others", slog.Any("urls", nc.DiscoveredServers()))
 		}),
+	}
+	if n.policy.IsPinned {
+		options = append(options, nats.IgnoreDiscoveredServers())
 	}
 	return append(n.cfg.credentials(options...), n.configureTLS)
 }

@@ -87,6 +87,15 @@ func (d *redialer) connected(addr string) {
 	d.winner = ""
 }
 
+// prefer makes conn the winner of this round, or of the next if the bus is still connected.
+func (d *redialer) prefer(conn net.Conn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.isRacing = false
+	d.winner = conn.RemoteAddr().String()
+	d.spare = newSpare(conn)
+}
+
 // endRound lets nats.go dial every address again. It reports whether the lost address has won the round. nats.go
 // dials that one next.
 func (d *redialer) endRound() (isBack bool) {
@@ -154,11 +163,7 @@ func (d *redialer) race(network, addr string) (net.Conn, error) {
 	case winner == addr: // It has won under its name.
 		return won, nil
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.isRacing = false
-	d.winner = winner
-	d.spare = newSpare(won)
+	d.prefer(won)
 	return nil, errSkipped
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/journal"
@@ -133,6 +134,7 @@ func (f *Fabric) Attach(ctx context.Context, node identity.NodeID, log *slog.Log
 		dial.Login = ring.Login(keys.Node, f.Realm, nodeKey)
 	}
 	dial.TLS, dial.Certificates = f.TLS.Client(), &f.TLS
+	ctx = fitness.WithPolicy(ctx, fitness.Policy{Moves: true, Realm: fitness.Realm(f.Realm)})
 	d, err := transport.Dial(ctx, dial)
 	if err != nil {
 		return nil, nil, err

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -164,6 +165,8 @@ func nodeAccess(realm string, node identity.UUID) *broker.Access {
 			// Lookups of actors and of gossip addresses, and reports that a node or an actor seems to be gone.
 			all + "reg.query", all + "reg.ring", all + "reg.evidence",
 			all + "events." + id, // The node's journal events.
+			// Whether a server can serve.
+			fitness.Realm(realm).Questions("*"),
 			// Requests to the registrars' services, such as the queue and the history.
 			all + "api.*",
 			transport.InboxPrefix + ">", // Replies.

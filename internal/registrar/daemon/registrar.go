@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/serverlist"
@@ -107,6 +108,7 @@ type registrar struct {
 	voter       *lease.Server
 	mesh        mesh
 	stopMesh    func() // stops mesh.run
+	fitness     *fitnessMonitor
 	node        *sharedNode
 	http        *httpapi.Server
 	data        *guardedBus // For events and requests, so that the registry never waits for them.
@@ -182,6 +184,9 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	}
 	// Link the embedded NATS server to those of the other registrars.
 	r.startMesh()
+	if err := r.startFitness(); err != nil {
+		return err
+	}
 	// Only nodes can call actors and cancel work, so the HTTP API starts one whenever it needs to do that.
 	r.node = &sharedNode{start: r.nodeStarter(url), log: r.cfg.Logger}
 	links := r.cfg.dashboardAddress(r.listener.Addr().String(), r.discovery.GossipAddr(), r.keys.tlsFiles().Server() != nil)
@@ -235,6 +240,8 @@ func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*tr
 		defer stop()
 		ctx = limited
 	}
+	// Nodes judge a built-in broker by its registrar, so the registrar must not use another.
+	ctx = fitness.WithPolicy(ctx, fitness.Policy{IsPinned: r.broker != nil})
 	bus, err := transport.Dial(ctx, r.dialConfig(url, name, queued))
 	if err != nil {
 		return nil, &DialError{err}

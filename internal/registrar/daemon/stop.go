@@ -26,6 +26,9 @@ func (r *registrar) parts() (parts []part) {
 		// The start failed before the HTTP server took over the listener.
 		parts = append(parts, part{"http", func(context.Context) error { return r.listener.Close() }})
 	}
+	if r.fitness != nil {
+		parts = append(parts, part{"fitness", func(context.Context) error { r.fitness.close(); return nil }})
+	}
 	if r.node != nil {
 		parts = append(parts, part{"node of the dashboard", func(context.Context) error { r.node.close(); return nil }})
 	}
@@ -49,6 +52,9 @@ func (r *registrar) parts() (parts []part) {
 	}
 	if r.broker != nil {
 		parts = append(parts, part{"nats server", func(ctx context.Context) error { r.broker.Drain(ctx); return r.broker.Close() }})
+	}
+	if r.fitness != nil { // It comes late, because the disk may hang.
+		parts = append(parts, part{"probe of the disk", func(context.Context) error { r.fitness.disk.Close(); return nil }})
 	}
 	if r.stateLock != nil {
 		parts = append(parts, part{"state directory", func(context.Context) error { return r.stateLock.Close() }})

@@ -86,11 +86,11 @@ func (r Route) Check(ctx context.Context) error {
 }
 
 // An Entry is the near end of tunnels: a port on the loopback interface. Each connection to it gets a tunnel of its own,
-// and is closed if that cannot be opened. After such a failure, the next connection takes the next route.
+// and is closed if that cannot be opened. Connections take the routes in turn, so that a node can reach each server.
 type Entry struct {
 	routes    func() []Route
 	log       *slog.Logger
-	failures  atomic.Uint32
+	rotation  rotation
 	isFailing atomic.Bool
 	listener  net.Listener
 	stop      context.CancelFunc
@@ -140,17 +140,17 @@ func (e *Entry) acceptAll(ctx context.Context) {
 }
 
 // carry opens a tunnel for the local connection plain, and relays until either ends. If it cannot, it closes plain, and
-// moves e to the next route. It logs only the first failure in a row.
+// avoids that route for a while. It logs only the first failure in a row.
 func (e *Entry) carry(ctx context.Context, plain net.Conn) {
-	routes, failures := e.routes(), e.failures.Load()
-	framed, err := routes[failures%uint32(len(routes))].dial(ctx, dialTimeout)
+	route := e.rotation.next(time.Now(), e.routes())
+	framed, err := route.dial(ctx, dialTimeout)
 	if wasFailing := e.isFailing.Swap(err != nil); err != nil && !wasFailing && ctx.Err() == nil {
 		// Log: The machine reaches NATS through the port of a server's API, and that server or a proxy in between does not
 		// answer. It keeps trying.
 		e.log.Warn("tunnel not opened", slog.String("error", err.Error()))
 	}
 	if err != nil {
-		e.failures.CompareAndSwap(failures, failures+1)
+		e.rotation.avoid(time.Now(), route)
 		_ = plain.Close() // Its client sees that, and tries again.
 		return
 	}

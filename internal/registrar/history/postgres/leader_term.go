@@ -142,9 +142,9 @@ func (t *leaderTerm) tryTakeLease(ctx context.Context) (isTaken bool, err error)
 		return false, err
 	}
 	t.server = t.store.location().server
-	// Others lists the registrars that this one can reach. It may take over from a leader that is not among them and
+	// Linked lists the registrars that this one can reach. It may take over from a leader that is not among them and
 	// reaches fewer. By the PID, others see at once when the leader's connection is gone.
-	query := t.lease.Query(ctx, takeLeaderTerm, uuid(t.id), uuid(cfg.ID), sanitizeText(cfg.Name, maxText), uuids(cfg.Others()), t.lease.conn.PgConn().PID(), t.server)
+	query := t.lease.Query(ctx, takeLeaderTerm, uuid(t.id), uuid(cfg.ID), sanitizeText(cfg.Name, maxText), uuids(cfg.Linked()), t.lease.conn.PgConn().PID(), t.server)
 	err = retryOnLockError(ctx, t.lease, func() error { return query.Scan(&isTaken) })
 	// The query returns a row only on the expected server.
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -175,7 +175,7 @@ func (t *leaderTerm) extendLease(ctx context.Context) error {
 		// sees is how many other registrars this one can reach. One that is cut off from it and sees more may take
 		// over.
 		const sql = `UPDATE tandem_term SET renewed = clock_timestamp(), sees = $2 WHERE id = $1`
-		result, err := t.lease.Exec(ctx, sql, uuid(t.id), len(t.store.cfg.Others()))
+		result, err := t.lease.Exec(ctx, sql, uuid(t.id), len(t.store.cfg.Linked()))
 		if err == nil && result.RowsAffected() == 0 {
 			return errDeposed
 		}

@@ -34,6 +34,8 @@ type Config struct {
 	ID   identity.UUID
 	// Others returns the other registrars that are alive. If nil, there are none.
 	Others func() []identity.UUID
+	// Linked returns those of Others whose nodes reach this registrar. If nil, all do.
+	Linked func() []identity.UUID
 	// Timeout is how long the database may take to connect or read. A write may take twice as long. If zero, 5 seconds.
 	Timeout time.Duration
 	// Logger gets failures of the database. If nil, nothing is logged.
@@ -84,6 +86,9 @@ func Open(cfg Config) (_ *Store, err error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Others == nil {
 		cfg.Others = func() []identity.UUID { return nil }
+	}
+	if cfg.Linked == nil {
+		cfg.Linked = cfg.Others
 	}
 	if cfg.Cluster == nil {
 		cfg.Cluster = func() []string { return nil }

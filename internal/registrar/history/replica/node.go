@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -45,6 +46,8 @@ type node struct {
 	running  sync.WaitGroup
 	ticker   *time.Ticker
 	progress broadcast // An entry was applied.
+
+	stepsDown atomic.Bool // See [Store.StepDown].
 
 	mu sync.Mutex // Guards what follows.
 	nodeState
@@ -331,6 +334,9 @@ func (n *node) tick() {
 		if n.stalled++; n.stalled%stalledTicks == 0 {
 			n.transferLeadership()
 		}
+	}
+	if n.stepsDown.Swap(false) {
+		n.transferLeadership()
 	}
 	if !n.serves() {
 		n.endLeaderTerm(errNoLeader)

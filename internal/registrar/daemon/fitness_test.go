@@ -1,0 +1,34 @@
+package daemon
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+func TestLongRegistrar_sendsItsNodesAwayUntilItCanServe(t *testing.T) {
+	t.Parallel()
+	testkit.LongOrRace(t)
+	first := startParts(t, Config{Name: "first", Gossip: anyPort})
+	second := startParts(t, Config{Name: "second", Gossip: anyPort, Join: []string{first.discovery.GossipAddr()}})
+	testkit.Eventually(t, "both serve", func() bool { return second.isServing() == nil && second.cfg.Fitness.Verdict().Works })
+	var log testkit.Log
+	n, err := cluster.Start(t.Context(), cluster.Config{Join: second.broker.URL(), Logger: log.Logger()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+
+	second.stopMesh()
+	second.mesh.split.Store(&partition{text: "split", isMinority: true})
+	testkit.Eventually(t, "it is not ready", func() bool { return errors.Is(second.cfg.Fitness.Ready(), errMinority) })
+	testkit.Eventually(t, "both connections of the node move", func() bool { return strings.Count(log.String(), "broker connection restored") == 2 })
+	second.mesh.split.Store(nil)
+	testkit.Retry(t, second.isServing)
+	if err := errors.Join(n.Ready(), first.isServing()); err != nil {
+		t.Error(err)
+	}
+}
