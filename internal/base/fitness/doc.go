@@ -7,7 +7,8 @@
 //
 // A server that is cut off cannot tell that from the death of all others, and calls must go on in that case. So trouble
 // alone sends nobody away. The server warns its nodes, and each moves when it has found a server that works. The server
-// is not ready only if its disk has failed, or if a server or a node says that another one works.
+// is not ready only if its disk has failed, or if a server or a node says that another one works. While it
+// is linked to such a server, it also leaves lookups and queries to that one.
 //
 // judge.go decides, without I/O. disk.go probes the disk, state.go shares the verdict, and wire.go has the messages.
 // Package daemon drives the judge, and package transport moves the nodes.

@@ -68,6 +68,8 @@ type Decision struct {
 	Report  Report
 	// StepsDown says that the server should let another one lead.
 	StepsDown bool
+	// IsStandby says that it should leave the questions of nodes to a server that works, which its own nodes reach.
+	IsStandby bool
 }
 
 // A Judge decides whether one server can serve. It has no clock, lock or I/O. The zero value is ready for use.
@@ -110,7 +112,7 @@ func (j *Judge) Decide(o Observation) Decision {
 	j.count(o.Name, fault)
 	v := &j.verdict
 	if v.IsFailing {
-		if slices.ContainsFunc(slices.Concat(p.heard, p.relayed), func(s Summary) bool { return s.Works }) {
+		if anyWorks(p.heard) || anyWorks(p.relayed) {
 			j.NoteOtherWorks()
 		}
 		v.IsUnready = j.round <= j.evidenceUntil || self.HasBadDisk && !p.allHaveBadDisks(o.Size)
@@ -119,7 +121,14 @@ func (j *Judge) Decide(o Observation) Decision {
 	v.Works = j.sound >= recoveryRounds && 2*(self.Links+1) >= o.Size
 	self.Works = v.Works
 	hasSuccessor := slices.ContainsFunc(p.heard, func(s Summary) bool { return !s.HasBadDisk })
-	return Decision{Verdict: *v, Report: Report{self, p.recent}, StepsDown: self.HasBadDisk && hasSuccessor}
+	return Decision{
+		Verdict: *v, Report: Report{self, p.recent},
+		StepsDown: self.HasBadDisk && hasSuccessor, IsStandby: v.IsUnready && anyWorks(p.heard),
+	}
+}
+
+func anyWorks(servers []Summary) bool {
+	return slices.ContainsFunc(servers, func(s Summary) bool { return s.Works })
 }
 
 // count begins or ends trouble after a round with that fault, which may be nil. A fault that comes and goes counts as

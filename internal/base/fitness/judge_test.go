@@ -142,11 +142,14 @@ func TestJudge_aFailedDiskNeedsNoEvidence(t *testing.T) {
 	w := newWorld(t, 3, 0)
 	w.servers[0].Disk = errFault
 	w.settles("uww")
-	if !w.servers[0].last.StepsDown {
-		t.Error("it keeps the lead")
+	if d := w.servers[0].last; !d.StepsDown || !d.IsStandby {
+		t.Errorf("it keeps its tasks: %+v", d)
 	}
 	w.cut(0, 1, 2)
 	w.settles("utt")
+	if w.servers[0].last.IsStandby {
+		t.Error("nobody answers its nodes")
+	}
 }
 
 func TestJudge_nobodyMovesToALeaderThatIsCutOff(t *testing.T) {

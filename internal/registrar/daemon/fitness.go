@@ -95,6 +95,8 @@ func (m *fitnessMonitor) round() {
 	if d.Verdict.IsFailing && r.broker != nil {
 		_ = r.bus.Publish(m.realm.Warnings(), "", []byte(r.broker.ID()))
 	}
+	r.bus.setStandby(d.IsStandby)
+	r.data.setStandby(d.IsStandby)
 	if d.StepsDown {
 		r.history.StepDown()
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
-	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
@@ -40,7 +39,7 @@ func (c *credentials) admitMachine(p *keys.Proof, refusal error) (*broker.Access
 
 // A guardedBus is the connection on which a registrar answers the questions of nodes.
 type guardedBus struct {
-	*transport.NATS
+	*standbyBus
 	guard *machines.Guard // It is nil unless the registrar is that of a server.
 }
 
@@ -50,7 +49,7 @@ func (b *guardedBus) Subscribe(subject, queue string, handle machines.Handler) (
 	if b.guard != nil {
 		handle = b.guard.Protect(subject, handle)
 	}
-	return b.NATS.Subscribe(subject, queue, handle)
+	return b.standbyBus.Subscribe(subject, queue, handle)
 }
 
 // dialData opens r.data, the connection for events and requests. If machines can join with keys of their own
@@ -62,7 +61,7 @@ func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	if err != nil {
 		return err
 	}
-	r.data = &guardedBus{NATS: bus}
+	r.data = &guardedBus{standbyBus: bus}
 	if s := r.cfg.Server; s != nil {
 		isNeeded := func() bool { return len(s.State.Roster().Machines) > 0 }
 		r.data.guard, err = machines.StartGuard(bus, r.cfg.Realm, r.broker, isNeeded)

@@ -100,7 +100,7 @@ type registrar struct {
 	stopLocator func()
 	listener    net.Listener
 	broker      *broker.Broker
-	bus         *transport.NATS // carries only registry traffic
+	bus         *standbyBus // carries only registry traffic
 	ring        *discovery.Ring
 	ringID      identity.UUID
 	discovery   *discovery.Registrar
@@ -234,7 +234,7 @@ const brokerTimeout = time.Minute
 // dial connects to the registrar's NATS. The embedded server is known to be running, so it gets a generous timeout
 // unless ctx has a deadline. The error is a [*DialError]. queued is how many outgoing messages are buffered; with 0,
 // publishing waits for the connection.
-func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*transport.NATS, error) {
+func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*standbyBus, error) {
 	if _, ok := ctx.Deadline(); !ok && r.broker != nil {
 		limited, stop := context.WithTimeout(ctx, brokerTimeout)
 		defer stop()
@@ -246,7 +246,7 @@ func (r *registrar) dial(ctx context.Context, url, name string, queued int) (*tr
 	if err != nil {
 		return nil, &DialError{err}
 	}
-	return bus, nil
+	return newStandbyBus(bus), nil
 }
 
 // dialConfig says how to connect to a NATS: with the credentials, if there are any, or with the cluster's keys. The

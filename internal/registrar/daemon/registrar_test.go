@@ -273,7 +273,7 @@ func TestRegistrar_waitsForItsOwnSlowBrokerAtTheStop(t *testing.T) {
 	}
 	defer b.Close()
 	proxy := testkit.NewProxy(t, b.URL())
-	r := &registrar{broker: b, bus: dial(t, "nats://"+proxy.Addr)}
+	r := &registrar{broker: b, bus: newStandbyBus(dial(t, "nats://"+proxy.Addr))}
 	proxy.Hold()
 	defer time.AfterFunc(1500*time.Millisecond, proxy.Release).Stop() // Close alone waits for a second.
 	if err := r.closeBus(testkit.Soon(t)); err != nil {
