@@ -139,7 +139,7 @@ func TestOperator_findsEachClosedPort(t *testing.T) {
 	finds(r3, []string{"tcp dport 8400"}, nil, r3.ip+":8400.*is that port open")
 	routes, gossip := []string{"tcp dport 6222"}, []string{"tcp dport 7946", "udp dport 7946"}
 	finds(r3, routes, routes, "not linked to that of registrar r3 at "+r3.ip+":6222")
-	finds(r3, gossip, gossip, "r3 does not answer at "+r3.ip+":7946.*sees only 2 of 3")
+	finds(r3, gossip, gossip, "r3 does not answer at "+r3.ip+":7946.*gossip")
 	finds(d.hosts[3], nil, []string{"tcp dport 4222"}, "node n1 on 10.77.0.4 runs, but does not reach NATS")
 	finds(r3, []string{""}, []string{""}, "r3 at .* answers neither by gossip nor by NATS")
 }

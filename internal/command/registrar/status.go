@@ -65,6 +65,9 @@ lost records or is shorter than asked, clocks that differ, registrars that do
 not vote, a queue that is nearly full, runs on hold, nodes on which runs fail,
 other unknown runs, and queued runs without lasting storage.
 
+Each cause is printed once, without its effects. -o json has all that each
+registrar has found.
+
 With --nagios, print one line and exit with the code of a monitoring plugin: 0
 OK, 1 WARNING (some are not well), 2 CRITICAL (none answers), 3 UNKNOWN (the
 check could not run).`,
@@ -133,6 +136,7 @@ type registrarHealth struct {
 
 	id          identity.UUID // Zero if nothing answers at Addr.
 	isUnchecked bool          // Via cannot ask it, or need not.
+	found       []finding     // What Reason and Warnings consist of, if the registrar has answered.
 }
 
 // describe fills in what a registrar has said about itself, about what it cannot reach, and about the queue.
@@ -146,9 +150,11 @@ func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued
 		s.Reason = release.TooOld("registrar " + status.Name).Error()
 		return
 	}
-	s.Reason = joinReasons(slices.Concat(reach, faults(status), queued.faults()))
+	problems := slices.Concat(reach, faults(status), queued.faults())
+	s.Reason = strings.Join(problems, "; ")
 	s.Healthy = s.Reason == ""
 	s.Warnings = slices.Concat(status.Warnings, queued.warnings())
+	s.found = append(parseFindings(problems, false), parseFindings(s.Warnings, true)...)
 }
 
 // findings returns the faults and then the warnings, or "".
@@ -326,10 +332,11 @@ func (c checkResult) line() string {
 	what := ""
 	actors := 0
 	nodes := 0
-	for _, s := range c.Registrars {
+	for i, found := range c.whys() {
+		s := c.Registrars[i]
 		actors, nodes = max(actors, s.Actors), max(nodes, s.Nodes)
-		if found := s.findings(); found != "" {
-			what += ", " + cmp.Or(s.Name, s.Addr) + ": " + strings.ReplaceAll(found, "|", "/")
+		if found != "" {
+			what += ", " + s.label() + ": " + strings.ReplaceAll(found, "|", "/")
 		}
 	}
 	if what == "" {

@@ -177,12 +177,13 @@ func (s status) Names() iter.Seq[string] { return cli.One(s.Name) }
 // Table lists the registrars that were checked, one per line.
 func (c checkResult) Table() cli.Table {
 	t := cli.Table{Header: []string{"REGISTRAR", "NAME", "HEALTHY", "TOOK", "NODES", "ACTORS", "WHY"}}
-	for _, s := range c.Registrars {
+	for i, why := range c.whys() {
+		s := c.Registrars[i]
 		if s.Via != "" {
 			s.Addr = "through " + s.Via
 		}
 		t.Rows = append(t.Rows, []string{
-			s.Addr, s.Name, yes(s.Healthy), fmt.Sprintf("%d ms", s.TookMS), strconv.Itoa(s.Nodes), strconv.Itoa(s.Actors), s.findings(),
+			s.Addr, s.Name, yes(s.Healthy), fmt.Sprintf("%d ms", s.TookMS), strconv.Itoa(s.Nodes), strconv.Itoa(s.Actors), why,
 		})
 	}
 	return t

@@ -1,0 +1,68 @@
+package registrar
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+)
+
+func TestCheck_printsEachCauseOnce(t *testing.T) {
+	t.Parallel()
+	const down = "registrar c at c.example:7946 answers neither by gossip nor by NATS: start it"
+	const noMajority = "the history has no majority: start the others"
+	copyOf := func(name string) string {
+		return "registrar " + name + " has a copy of the history, and does not answer"
+	}
+	deaf := func(i int) string { return fmt.Sprintf("node %d runs, but does not reach NATS", i) }
+	row := func(name string, warnings []string, faults ...string) registrarHealth {
+		s, status := registrarHealth{Addr: "https://" + name + ".example:8400"}, httpapi.Status{Warnings: warnings}
+		status.Name, status.Version = name, release.Version
+		s.describe(status, faults, queueState{})
+		return s
+	}
+	effects := []string{copyOf("c"), "2 of 3 voters are alive, and names need 2"}
+	var many []string
+	for i := range 11 {
+		many = append(many, deaf(i))
+	}
+	for name, tt := range map[string]struct {
+		rows []registrarHealth
+		want []string
+	}{
+		"unknown texts": {
+			[]registrarHealth{row("a", nil, "x", "x"), row("b", nil, "y; also, x"), row("c", nil)},
+			[]string{"x; also found by b", "y; see a", ""},
+		},
+		"a dead registrar": {
+			[]registrarHealth{
+				row("a", effects, down, "it sees only 2 of 3 registrars"), row("b", effects, down),
+				{Addr: "https://c.example:8400", Reason: "refused"}, {Addr: "https://d.example:8400", Reason: "no such host"},
+			},
+			[]string{down + "; also found by b", "see a", "see a", "no such host"},
+		},
+		"the trouble of another": {[]registrarHealth{row("a", []string{copyOf("b")}, down)}, []string{down + "; warning: " + copyOf("b")}},
+		"an effect alone":        {[]registrarHealth{row("a", effects[:1])}, []string{"warning: " + copyOf("c")}},
+		"no majority":            {[]registrarHealth{row("a", nil, noMajority, "write: "+noMajority, queue.ErrNoDispatcher.Error())}, []string{noMajority}},
+		"a warning and a fault":  {[]registrarHealth{row("a", []string{"x"}), row("b", nil, "x")}, []string{"warning: x", "x"}},
+		"many nodes": {
+			[]registrarHealth{row("a", nil, many[:5]...), row("b", nil, many[3:]...)},
+			[]string{deaf(0) + "; likewise node 1, node 2, node 3, node 4, node 5, node 6, node 7, node 8 and 2 more; also found by b", "see a"},
+		},
+	} {
+		c := checkResult{Registrars: tt.rows}
+		if got := c.whys(); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+		c.failWarnings()
+		for _, printed := range []string{c.line(), fmt.Sprint(c.Table().Rows)} {
+			if strings.Count(printed, tt.want[0]) != 1 {
+				t.Errorf("%s: --strict prints %q, want %q once", name, printed, tt.want[0])
+			}
+		}
+	}
+}
