@@ -91,8 +91,12 @@ func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, er
 	if err != nil {
 		return "", err
 	}
-	// Log: The machine has got a key of its own. `id` is that of `tandem machines`.
-	s.Log.Info("machine has a key", slog.String("name", m.Name), slog.String("id", m.ID()))
+	by := "the shared key"
+	if token != nil {
+		by = token.describe()
+	}
+	// Log: The machine at `peer` has got a key of its own. `id` is that of `tandem machines`, and `by` is what has let it in.
+	s.Log.Info("machine has a key", slog.String("name", m.Name), slog.String("id", m.ID()), slog.String("by", by), slog.String("peer", r.RemoteAddr))
 	ctx, stop := context.WithTimeout(r.Context(), TellTimeout)
 	defer stop()
 	_ = s.State.Tell(ctx) // The machine may connect to any server. One that is away hears of it later.

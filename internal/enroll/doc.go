@@ -49,6 +49,7 @@
 //	flags.json     --voters and --forget of its last start
 //	names          further names for this server's certificate, one on each line
 //	front          the address of a load balancer before all servers, if there is one
+//	tokens.logged  the tokens as tokenlog.go has last logged them
 //	tokens.seeded  the tokens that the server has taken from its seed, if it has one
 //
 // A machine that has joined has node, ca.crt, and cluster.json with the addresses of the servers. All these JSON files

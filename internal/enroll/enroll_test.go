@@ -146,7 +146,7 @@ func TestEnroll_E3_refusesARevokedTokenAtOnce(t *testing.T) {
 	f := newServer(t, "a", nil)
 	for _, kind := range []Kind{Join, JoinServer, Login} {
 		token := f.mint(kind)
-		must(f.State.Revoke(token))
+		must(f.State.Revoke(token, "ann"))
 		_, err := f.client.Enroll(t.Context(), kind, token)
 		if p, ok := errors.AsType[*web.Problem](err); !ok || p.Code != CodeRevoked || f.accepts(token) {
 			t.Errorf("a %s token: got %v", kind, err)
@@ -184,7 +184,7 @@ func TestKeep_E4_bringsChangesToAllServers(t *testing.T) {
 	if !b.accepts(before) {
 		t.Error("a new server lacks a token")
 	}
-	must(a.State.Revoke("alice"))
+	must(a.State.Revoke("alice", "ann"))
 	after := b.mint(Login)
 	a.keep()
 	b.keep()
@@ -306,7 +306,7 @@ func FuzzLedger(f *testing.F) {
 	f.Add(encodeJSON(Ledger{Version: formatVersion, Tokens: []Token{{Hash: hashOf(""), Kind: Login}}, Servers: []Server{{Name: "a"}}}))
 	f.Fuzz(func(_ *testing.T, text []byte) {
 		if l, err := parseLedger(text); err == nil {
-			l.revoke("a")
+			l.revoke("a", "ann")
 			for _, token := range l.merge(&l, noon).Tokens {
 				token.listed()
 			}

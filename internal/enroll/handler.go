@@ -190,7 +190,8 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 		return nil, err
 	}
 	// Log: The machine at `peer` has joined or logged in. `id` is that of `tandem token list`.
-	s.Log.Info("token accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)), slog.String("id", hashOf(token)[:8]))
+	s.Log.Info("token accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)), slog.String("id", hashOf(token)[:8]),
+		slog.String("by", l.find(token).describe()))
 	return g, nil
 }
 

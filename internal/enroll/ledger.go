@@ -80,6 +80,7 @@ func (l *Ledger) check() error {
 func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 	tokens := make(map[string]Token)
 	for _, t := range slices.Concat(l.Tokens, other.Tokens) {
+		t.MadeBy, t.RevokedBy = max(t.MadeBy, tokens[t.Hash].MadeBy), max(t.RevokedBy, tokens[t.Hash].RevokedBy)
 		t.IsRevoked = t.IsRevoked || tokens[t.Hash].IsRevoked
 		t.RemoveAfter = max(t.RemoveAfter, tokens[t.Hash].RemoveAfter) // Servers of release 0.5.0 drop it.
 		if !t.HasExpired(now.Add(-keepExpired)) {
@@ -165,13 +166,13 @@ func (l *Ledger) refusal(text string, kind Kind, now time.Time) (code, why strin
 }
 
 // revoke revokes the tokens that have which as their id, owner or text, and returns them.
-func (l *Ledger) revoke(which string) (revoked []Token) {
+func (l *Ledger) revoke(which, by string) (revoked []Token) {
 	hash := hashOf(which)
 	for i := range l.Tokens {
 		t := &l.Tokens[i]
 		isLoginOfOwner := t.Kind == Login && t.Owner == which
 		if t.ID() == which || t.Hash == hash || isLoginOfOwner {
-			t.IsRevoked = true
+			t.revoke(by)
 			revoked = append(revoked, *t)
 		}
 	}

@@ -51,7 +51,7 @@ func TestLedger_E4_serversAgreeInAnyOrder(t *testing.T) {
 				made++
 				l.Tokens = append(l.Tokens, Token{Hash: hashOf(fmt.Sprint(made)), Kind: Join})
 			case 1:
-				for _, token := range l.revoke(fmt.Sprint(r.IntN(made + 1))) {
+				for _, token := range l.revoke(fmt.Sprint(r.IntN(made+1)), "ann") {
 					revoked[token.Hash] = true
 				}
 			case 2:

@@ -83,7 +83,7 @@ func TestLedgerCache_E8_readsOnlyChanges(t *testing.T) {
 	if must(f.State.storedLedger()) != first {
 		t.Error("an unchanged ledger was read again")
 	}
-	must(f.State.Revoke(token))
+	must(f.State.Revoke(token, "ann"))
 	if !must(f.State.storedLedger()).find(token).IsRevoked {
 		t.Error("a revocation is missing")
 	}

@@ -148,10 +148,10 @@ func (s *State) Mint(t Token) (text string, minted Token, err error) {
 	return text, t, err
 }
 
-// Revoke revokes the tokens that have which as their id, owner or text, and returns them.
-func (s *State) Revoke(which string) (revoked []Token, err error) {
+// Revoke revokes the tokens that have which as their id, owner or text, and returns them. by is for the log.
+func (s *State) Revoke(which, by string) (revoked []Token, err error) {
 	_, err = s.update(func(l *Ledger) error {
-		revoked = l.revoke(which)
+		revoked = l.revoke(which, by)
 		return nil
 	})
 	return revoked, err
@@ -228,7 +228,9 @@ func (s *State) update(change func(*Ledger) error) (Ledger, error) {
 	}
 	for i := range l.Tokens {
 		t := &l.Tokens[i]
-		t.IsRevoked = t.IsRevoked || t.Kind == Login && !isListed(t.listed().Hash)
+		if t.Kind == Login && !isListed(t.listed().Hash) {
+			t.revoke(byEdit)
+		}
 	}
 	if err := change(&l); err != nil {
 		return l, err

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
@@ -46,6 +47,8 @@ type Token struct {
 	Owner     string       `json:"owner,omitempty"` // Only a login token has an owner and scopes.
 	Scopes    []keys.Scope `json:"scopes,omitempty"`
 	Created   time.Time    `json:"created"`
+	MadeBy    string       `json:"made_by,omitempty"` // Release 0.5 drops this and the next.
+	RevokedBy string       `json:"revoked_by,omitempty"`
 	Expires   time.Time    `json:"expires,omitzero"`
 	IsRevoked bool         `json:"revoked,omitempty"`
 	// RemoveAfter, unless it is zero, makes the machines of a join token ephemeral.
@@ -54,6 +57,16 @@ type Token struct {
 
 // ID returns the name by which people list and revoke t. It is no secret.
 func (t *Token) ID() string { return t.Hash[:8] }
+
+// revoke revokes t in the name of by, unless it is revoked already.
+func (t *Token) revoke(by string) {
+	if !t.IsRevoked {
+		t.IsRevoked, t.RevokedBy = true, by
+	}
+}
+
+// describe names t and its author for the log.
+func (t *Token) describe() string { return strings.TrimSuffix("token "+t.ID()+" of "+t.MadeBy, " of ") }
 
 // HasExpired reports whether t has expired at now.
 func (t *Token) HasExpired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }

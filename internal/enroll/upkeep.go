@@ -106,11 +106,13 @@ func everyByWallClock(interval time.Duration, chore func() error) func() error {
 	}
 }
 
-// stamp returns a text that changes with the ledger, the roster and the file of tokens. Files have coarse times, so it keeps changing
-// for a moment.
-func (s *State) stamp() (text string) {
-	for _, name := range []string{ledgerFile, rosterFile, keys.Tokens} {
-		info, err := os.Stat(filepath.Join(s.dir, name))
+// stamp returns a text that changes with the ledger, the roster and the file of tokens.
+func (s *State) stamp() string { return stampOf(s.dir, ledgerFile, rosterFile, keys.Tokens) }
+
+// stampOf returns a text that changes with these files of dir. Files have coarse times, so it keeps changing for a moment.
+func stampOf(dir string, names ...string) (text string) {
+	for _, name := range names {
+		info, err := os.Stat(filepath.Join(dir, name))
 		if name == rosterFile && errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -81,4 +82,33 @@ func hashIn(line string) []byte {
 	token, _, _ := parseTokenLine(line) // A comment has no token.
 	hash, _, _ := parseHash(token)
 	return hash
+}
+
+// An Owner is what the file of tokens says about the owner of a token.
+type Owner struct {
+	Name     string // It may be empty.
+	HasLabel bool   // The name stands in a comment. Deleting that revokes a token which Tandem has made.
+}
+
+// OwnersIn returns the tokens in the file of tokens at path, each with its owner. It fails if any line has an error.
+func OwnersIn(path string) (map[Hash]Owner, error) {
+	text, err := readText(path, maxTokenFile)
+	if err != nil {
+		return nil, err
+	}
+	table, err := parseTokens(text)
+	if err != nil && !errors.Is(err, ErrNoToken) {
+		return nil, &Error{path, err, hintLines}
+	}
+	hasLabel := make(map[[4]byte]bool)
+	for line := range strings.Lines(text) {
+		if l, ok := parseLabel(line); ok {
+			hasLabel[l.prefix] = true
+		}
+	}
+	owners := make(map[Hash]Owner, len(table.grants))
+	for hash := range table.grants {
+		owners[hash] = Owner{strings.Join(table.names[hash], ","), hasLabel[[4]byte(hash[:])]}
+	}
+	return owners, nil
 }

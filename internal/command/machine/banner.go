@@ -75,11 +75,11 @@ func (s *serverFlags) stateArgument() string {
 // printFirstTokens makes a token for machines and one for the administrator, and logs this user in.
 func (s *serverFlags) printFirstTokens(w io.Writer, self enroll.Server, state *enroll.State) error {
 	expires := time.Now().Add(joinTokenLife).UTC().Truncate(time.Second)
-	join, _, err := state.Mint(enroll.Token{Kind: enroll.Join, Expires: expires})
+	join, _, err := state.Mint(enroll.Token{Kind: enroll.Join, Expires: expires, MadeBy: localUser()})
 	if err != nil {
 		return err
 	}
-	admin, _, err := state.Mint(enroll.Token{Kind: enroll.Login, Owner: "admin", Scopes: []keys.Scope{keys.Admin}})
+	admin, _, err := state.Mint(enroll.Token{Kind: enroll.Login, Owner: "admin", Scopes: []keys.Scope{keys.Admin}, MadeBy: localUser()})
 	if err != nil {
 		return err
 	}

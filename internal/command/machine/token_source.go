@@ -126,11 +126,16 @@ func openServer(flag *stateFlag) (*enroll.State, error) {
 	return state, err
 }
 
+// localUser names who changes the tokens in a server's state directory. Variables can set the name, but not the uid.
+func localUser() string {
+	return fmt.Sprintf("%.64s (uid %d on %s)", cli.Me(), os.Getuid(), enroll.HostName())
+}
+
 // useTokens calls use with the state directory of this machine's server, or else with a client of a server. It gives the
 // error an exit code and a hint.
 func useTokens[T any](cmd *cobra.Command, s *tokenSource, use func(context.Context, tokenStore) (T, error)) (v T, err error) {
 	if s.local != nil {
-		if v, err = use(cmd.Context(), httpapi.LocalTokens{State: s.local}); errors.Is(err, enroll.ErrNeverReady) {
+		if v, err = use(cmd.Context(), httpapi.LocalTokens{State: s.local, By: localUser()}); errors.Is(err, enroll.ErrNeverReady) {
 			return v, cli.Errorf(cli.Failed, "start it with: tandem server", "%w", err)
 		}
 		return v, usererr.ExplainKeys(err)

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
@@ -75,6 +76,13 @@ func (c *credentials) apiTokens() *keys.TokenSet {
 		return nil
 	}
 	return c.tokens
+}
+
+// logTokens logs who makes or revokes tokens, until ctx is done. A cluster without keys has none.
+func (r *registrar) logTokens(ctx context.Context) {
+	if r.keys != nil {
+		enroll.LogTokens(ctx, r.cfg.Keys, r.cfg.Server, r.cfg.Logger)
+	}
 }
 
 // dashboardSessions returns the sessions of users who have entered a token in the dashboard. It returns nil if c is

@@ -68,6 +68,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	r.wg.Go(func() { returnMemory(background) })
 	r.wg.Go(func() { r.refuseOldProcesses(background) })
 	r.wg.Go(func() { r.followServers(background) })
+	r.wg.Go(func() { r.logTokens(background) })
 	// Handover servers carry the history from a lone registrar to its successor. Their copies are outdated from now on,
 	// and are withdrawn. If other registrars outlive this one, no new copy is needed.
 	if r.handover != nil {

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -73,7 +72,10 @@ type Revocation struct {
 }
 
 // LocalTokens manages the tokens of a server, in its state directory. A [Client] does the same from anywhere.
-type LocalTokens struct{ *enroll.State }
+type LocalTokens struct {
+	*enroll.State
+	By string // Who makes the changes, for the logs of the servers.
+}
 
 // describeTokens returns the tokens as the API lists them: with their states, without secrets, and the oldest first.
 func describeTokens(all ...enroll.Token) Tokens {
@@ -110,7 +112,7 @@ func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, e
 		return NewToken{}, err
 	}
 	// text is the secret. The expiry is stored in UTC, whatever zone the client used.
-	text, t, err := l.Mint(enroll.Token{Kind: r.Kind, Owner: r.Name, Scopes: r.Scopes, Expires: r.Expires.UTC(), RemoveAfter: removeAfter})
+	text, t, err := l.Mint(enroll.Token{Kind: r.Kind, Owner: r.Name, Scopes: r.Scopes, Expires: r.Expires.UTC(), RemoveAfter: removeAfter, MadeBy: l.By})
 	if err != nil {
 		return NewToken{}, err
 	}
@@ -125,7 +127,7 @@ func (l LocalTokens) MakeToken(ctx context.Context, r TokenRequest) (NewToken, e
 // RevokeTokens revokes the tokens that r selects, and returns them. If there are any, it tells the other servers, notes
 // in Untold which were not reached, and waits until this server refuses the tokens.
 func (l LocalTokens) RevokeTokens(ctx context.Context, r Revocation) (Tokens, error) {
-	revoked, err := l.Revoke(r.Token)
+	revoked, err := l.Revoke(r.Token, l.By)
 	list := describeTokens(revoked...)
 	if err == nil && len(revoked) > 0 {
 		list.Untold = l.tellOtherServers(ctx)
@@ -165,7 +167,7 @@ func withLocalTokens[T any](ctx context.Context, s *Server, use func(LocalTokens
 	if s.cfg.Server == nil {
 		return nil, noServerProblem()
 	}
-	v, err := use(LocalTokens{s.cfg.Server.State})
+	v, err := use(LocalTokens{s.cfg.Server.State, web.Caller(ctx)})
 	if err != nil {
 		return nil, ledgerProblem(err)
 	}
@@ -199,26 +201,14 @@ func (s *Server) makeToken(ctx context.Context, in *makeTokenInput) (*answer[New
 	case !r.Expires.IsZero() && (r.Expires.Before(time.Now()) || r.Expires.UTC().Year() > 9999):
 		return nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "expires: want a time after that of the server, which is %s", time.Now().UTC().Format(time.RFC3339))
 	}
-	return withLocalTokens(ctx, s, func(l LocalTokens) (NewToken, error) {
-		t, err := l.MakeToken(ctx, r)
-		if err == nil {
-			// Log: The admin in `by` has made a token through the API.
-			s.cfg.Logger.Info("token made", slog.String("id", t.ID), slog.String("kind", string(t.Kind)), slog.String("by", web.Caller(ctx)))
-		}
-		return t, err
-	})
+	return withLocalTokens(ctx, s, func(l LocalTokens) (NewToken, error) { return l.MakeToken(ctx, r) })
 }
 
-// revokeTokens revokes the selected tokens for an admin, and logs each one.
+// revokeTokens revokes the selected tokens for an admin.
 func (s *Server) revokeTokens(ctx context.Context, in *answer[Revocation]) (*answer[Tokens], error) {
 	return withLocalTokens(ctx, s, func(l LocalTokens) (Tokens, error) {
 		// Revoking the client's own token cancels ctx, but the other servers must still be told.
-		list, err := l.RevokeTokens(context.WithoutCancel(ctx), in.Body)
-		for _, t := range list.Tokens {
-			// Log: The admin in `by` has revoked a token through the API.
-			s.cfg.Logger.Info("token revoked", slog.String("id", t.ID), slog.String("by", web.Caller(ctx)))
-		}
-		return list, err
+		return l.RevokeTokens(context.WithoutCancel(ctx), in.Body)
 	})
 }
 
