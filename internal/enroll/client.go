@@ -121,7 +121,19 @@ func checkSkew(here, there time.Time) error {
 func (c Client) failure(err error) error { return fmt.Errorf("server %s: %w", c.Addr, err) }
 
 // do sends a request with body, which may be nil, and decodes the answer. It returns the certificates of the server.
-func (c Client) do(ctx context.Context, method, path, token string, body, answer any) ([]*x509.Certificate, error) {
+// If that cannot serve, it tries again, because a load balancer may then choose another.
+func (c Client) do(ctx context.Context, method, path, token string, body, answer any) (chain []*x509.Certificate, err error) {
+	for range web.MaxRefusals {
+		chain, err = c.doOnce(ctx, method, path, token, body, answer)
+		if !c.MayBeFronted || !web.IsCannotServe(err) {
+			break
+		}
+	}
+	return chain, err
+}
+
+// doOnce is one try of do, on a new connection.
+func (c Client) doOnce(ctx context.Context, method, path, token string, body, answer any) ([]*x509.Certificate, error) {
 	limited, stop := context.WithTimeout(ctx, requestTimeout)
 	defer stop()
 	var content io.Reader
@@ -159,6 +171,10 @@ func (c Client) transport() *http.Transport {
 		TLSClientConfig: c.tlsConfig(),
 	}
 }
+
+// PeerTransport returns a transport that talks only to the servers of the cluster with pin. Each request has a connection
+// of its own, and so is never repeated.
+func PeerTransport(pin Pin) http.RoundTripper { return Client{Pin: pin}.transport() }
 
 // readAnswer decodes the body of resp into answer, or returns the problem in it.
 func readAnswer(resp *http.Response, hasToken bool, answer any) error {

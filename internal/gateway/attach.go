@@ -123,14 +123,22 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 const readerGrace = 30 * time.Second
 
 // dismissOnDrain ends the reader j a while after the gateway has begun to drain, unless run works on this node.
-// Otherwise the reader would hold up the drain, although any gateway can serve it. The caller calls stop when j has
-// ended.
-func (g *Gateway) dismissOnDrain(n *cluster.Node, j *job.Job, run journal.Run) (stop func() bool) {
-	return context.AfterFunc(g.draining, func() {
-		if (run.Node != n.ID().Node || run.State == journal.RunQueued) && sleep.For(j.Context(), readerGrace) == nil {
+// Otherwise the reader would hold up the drain, although any gateway can serve it. It also ends j if the server gets into
+// trouble, and the client can go elsewhere. The caller calls stop when j has ended.
+func (g *Gateway) dismissOnDrain(n *cluster.Node, j *job.Job, run journal.Run) (stop func()) {
+	if run.Node == n.ID().Node && run.State != journal.RunQueued {
+		return func() {}
+	}
+	unwatchTrouble := web.OnTrouble(j.Context(), func(why error) { j.Cancel(job.StoppingError{Why: why}) })
+	unwatchDrain := context.AfterFunc(g.draining, func() {
+		if sleep.For(j.Context(), readerGrace) == nil {
 			j.Cancel(job.StoppingError{Why: errClosed})
 		}
 	})
+	return func() {
+		unwatchTrouble()
+		unwatchDrain()
+	}
 }
 
 // runReader returns the callbacks that write the frames of a run to the client.

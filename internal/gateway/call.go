@@ -62,6 +62,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 		to.startHeartbeats()
 	}
 	c.work.Waits = to.waits
+	c.work.WhileWaiting = c.refuseOnTrouble
 	c.work.Prepare = c.prepare
 	c.work.Serve = c.relayStream
 	if hold := c.g.cfg.Hold; hold != nil {
@@ -150,6 +151,9 @@ func (c *call) failed(end *job.End) *answer {
 	in := c.in
 	c.to.stopHeartbeats()
 	c.to.w.Header().Del(headerRun) // The header was set in advance, and the start has failed.
+	if p := c.blameServer(end); p != nil {
+		return &answer{problem: p}
+	}
 	p := api.ProblemOfJob(c.to.j.Context(), end)
 	p.Link = api.LinkOfJob(c.to.j.Context(), end, c.to.j.ID)
 	switch isWrongKind := !end.MayHaveBegun && errors.Is(end.Err, cluster.ErrWrongKind); {

@@ -60,6 +60,8 @@ type Config struct {
 	Fitness *fitness.State
 	// Share gets all routes with their guard, so that another [web.Server] can have them, too. It may be nil.
 	Share func(http.Handler)
+	// Standby is that of [web.Guard].
+	Standby *web.Standby
 	// MaxContexts is how many requests may run something at once, how many more may read runs,
 	// and how many may send messages. Further ones get status 429. If zero, 1024.
 	MaxContexts int
@@ -188,6 +190,8 @@ func New(cfg Config) *Gateway {
 	mux.HandleFunc("/", web.NotFound(mux))
 	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Defers: checksScopes, Insecure: g.cfg.Insecure, Origins: g.cfg.Origins, Open: g.cfg.Open}
 	guard.LocalOwners = g.cfg.LocalOwners
+	guard.Trouble, guard.Holds = g.cfg.Fitness.Trouble, g.holds
+	guard.Standby = g.cfg.Standby
 	guard.Count = countResponses(g.cfg.Meters, mux)
 	routes := web.WithLinks(traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })
 	guarded := guard.Protect(web.WhileValid(g.closeWhenStopping(routes)), g.cfg.Logger)

@@ -49,6 +49,7 @@ func (g *Gateway) hold(w http.ResponseWriter, r *http.Request, in *holdInput) er
 	to.j = j
 	defer context.AfterFunc(r.Context(), to.disconnected)()
 	defer context.AfterFunc(g.draining, func() { j.Cancel(cluster.ErrDraining) })()
+	defer web.OnTrouble(r.Context(), j.Cancel)()
 	request, release, err := n.BeginRequest(j.Context(), j.By, j.ID)
 	if err != nil {
 		return err

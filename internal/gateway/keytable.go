@@ -93,6 +93,19 @@ func (k *keyTable[A]) End(id ownedKey, answer *A, size int, now time.Time) {
 	}
 }
 
+// HasText reports whether any owner has a key with that text, and with an answer that matches. The answer is nil while
+// its request runs.
+func (k *keyTable[A]) HasText(text string, matches func(*A) bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, e := range k.all {
+		if id.Text == text && matches(e.Value.(*keyAttempt[A]).answer) {
+			return true
+		}
+	}
+	return false
+}
+
 // expire drops the answers that are too old at now.
 func (k *keyTable[A]) expire(now time.Time) {
 	for e := k.order.Front(); e != nil && now.Sub(e.Value.(*keyAttempt[A]).at) >= keyTTL; {

@@ -92,6 +92,11 @@ func (c *call) queueRun() (a *answer, isFinal bool) {
 	ctx := c.g.withOrigin(context.WithoutCancel(j.Context()), c.node, true)
 	ctx, stop := context.WithTimeout(c.node.As(ctx, j.By, id), endTimeout)
 	defer stop()
+	if c.in.mode.Run == id && !lease.IsEntity(c.in.Name) { // With its id, the client can repeat the start at another server.
+		watched, unwatch := untilTrouble(ctx)
+		defer unwatch()
+		ctx = watched
+	}
 	run, end := runs.Starter{Node: c.node, Gateway: c.node.ID().Node.Name}.QueueJob(ctx, c.work)
 	return c.answerStart(ctx, id, &run, &end)
 }

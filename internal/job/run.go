@@ -80,6 +80,9 @@ func (r *runner) waitForWorker(ctx context.Context) error {
 	// search carries the work's requirements for an actor. Canceling it ends only the wait, not started work.
 	search, refuse := context.WithCancelCause(r.work.Searching(ctx))
 	defer refuse(nil)
+	if r.work.WhileWaiting != nil {
+		defer r.work.WhileWaiting(refuse)()
+	}
 	// A gateway that is shutting down (Draining) refuses only work that has to wait, so the watch begins with the wait.
 	unwatch := func() bool { return false }
 	defer func() { unwatch() }()

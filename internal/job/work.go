@@ -38,6 +38,9 @@ type Work struct {
 	Instead func(ctx context.Context) (value.JSON, error)
 	// Waits is called if no worker is free. It must not block, and may be nil.
 	Waits func(cluster.Waiting)
+	// WhileWaiting is called before the search for a worker, and stop after the job. refuse ends that search, but no work
+	// that has begun. WhileWaiting may be nil.
+	WhileWaiting func(refuse context.CancelCauseFunc) (stop func())
 	// Prepare is called before each attempt. It returns the ctx for it, and a function to call after it. An error ends
 	// the job, which has not begun. Prepare may be nil.
 	Prepare func(ctx context.Context, a Attempt) (_ context.Context, done func(), err error)

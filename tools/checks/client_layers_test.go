@@ -29,7 +29,7 @@ var pythonLayers = []clientLayer{
 var typeScriptLayers = []clientLayer{
 	{"base", "errors iterators json loss middleware page parent platform streams waiting"},
 	{"files", "changes decide folder manifest patterns tar"},
-	{"gateway", "connection frames gateway https outage pin route saved token trace trust undici user"},
+	{"gateway", "connection frames gateway https outage pin route saved search token trace trust undici user"},
 	{"jobs", "batches input job map programs queue repeat runs schedules start work"},
 	{"entry", "client disk index"},
 }

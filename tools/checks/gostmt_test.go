@@ -9,7 +9,7 @@ import (
 )
 
 // detached lists the only files that may contain a go statement, with the reason why their goroutines
-// are not waited for. All of them belong to commands, so the end of the process ends them. Everything else
+// are not waited for. The end of the process ends them. Everything else
 // starts goroutines through sync.WaitGroup.Go or a Nursery, and waits for them.
 var detached = map[string]string{
 	"internal/command/node/exec.go":             "a second signal exits at once",
@@ -19,6 +19,7 @@ var detached = map[string]string{
 	"internal/node/runner/node.go":              "a further signal exits without waiting for the node",
 	"internal/command/remote/input.go":          "a read of standard input cannot be interrupted",
 	"internal/base/process/shim/shim_linux.go":  "the shim waits for signals until it exits",
+	"internal/base/keys/disk.go":                "a read from a disk that hangs cannot be interrupted",
 	"internal/registrar/daemon/stop.go":         "a part that hangs must not keep the registrar from exiting",
 }
 

@@ -4,7 +4,7 @@ import contextlib
 import http.server
 import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 from support import Relay
@@ -22,6 +22,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.paths.append(path := self.path.partition("?")[0])
         if path.endswith("/drop"):
+            return
+        if self.headers["X-Tandem-Failover"] and self.server.is_in_trouble(path):
+            self.send_response(503)
+            self.send_header("Content-Type", "application/problem+json")
+            self.end_headers()
+            self.wfile.write(b'{"status": 503, "code": "cannot-serve", "begun": false}')
             return
         self.send_response(200)
         self.send_header("Content-Type", "application/" + ("json" if "/contexts/" in path else "x-ndjson"))
@@ -44,6 +50,7 @@ class Gateways(http.server.ThreadingHTTPServer):
     def __init__(self, authority: Authority) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.paths: list[str] = []
+        self.is_in_trouble: Callable[[str], bool] = lambda _: False
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.a, self.b = (Relay(self.url, tls=authority[1]) for _ in range(2))
         self.login = {"gateway": self.a.url + "/a/gateway/", "token": SECRET, "ca": authority[0].read_text()}
@@ -87,6 +94,31 @@ def test_a_client_stays_with_the_gateway_that_answers(connect: Connect, gateways
     assert gateways.paths == [
         f"{at}/v1/actors/x/{n}" for n, at in enumerate(("/a/gateway", "/b", "/b", "/a/gateway"), 1)
     ]
+
+
+def test_a_client_leaves_a_server_in_trouble(connect: Connect, gateways: Gateways) -> None:
+    gateways.is_in_trouble = lambda path: path.startswith("/a/")
+    client = connect(retry=0)
+    assert [client.call("x/1"), client.call("x/2")] == [7, 7]
+    assert gateways.paths == ["/a/gateway/v1/actors/x/1", "/b/v1/actors/x/1", "/b/v1/actors/x/2"]
+
+
+def test_behind_one_address_a_client_connects_again(connect: Connect, gateways: Gateways) -> None:
+    save(a=gateways.login)
+    gateways.is_in_trouble = lambda _: len(gateways.paths) < 3
+    assert connect(retry=0).call("x/1") == 7
+    assert len(gateways.paths) == 3
+
+
+def test_a_client_stays_if_no_server_is_better(
+    connect: Connect, gateways: Gateways, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tandem._gateway.STAY_FACTOR", 1e9)
+    gateways.is_in_trouble = lambda _: True
+    client = connect(retry=0)
+    with refusing(gateways.b):
+        assert [client.call("x/1"), client.call("x/2")] == [7, 7]
+    assert gateways.paths == 7 * ["/a/gateway/v1/actors/x/1"] + ["/a/gateway/v1/actors/x/2"]
 
 
 def test_a_request_that_was_sent_never_fails_over(connect: Connect, gateways: Gateways) -> None:

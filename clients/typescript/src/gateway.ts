@@ -5,6 +5,7 @@ import { latin1, parse } from "./json.js";
 import { Outage, type Pause } from "./outage.js";
 import { isBrowser } from "./platform.js";
 import type { Route, Server } from "./route.js";
+import { Search } from "./search.js";
 import { encode } from "./streams.js";
 import { jobToken, tooLate } from "./token.js";
 import { systemError } from "./trust.js";
@@ -157,21 +158,31 @@ export class Gateway {
   }
 
   /**
-   * Is #sendTo for the first gateway that takes a connection, so no request arrives twice. If none does, the error is
+   * Is #sendTo for the first gateway that can serve, so no request runs twice. If none takes a connection, the error is
    * about the one that was named.
    */
   async #send(request: Request, connection: RequestConnection): Promise<Response> {
     const isFollowUp = request.path[0] === "contexts";
     const { silence } = connection;
+    const search = new Search(this.#route, isFollowUp ? this.#holder : undefined);
     let failure: unknown;
-    for (const server of isFollowUp && this.#holder ? [this.#holder] : this.#route.servers) {
+    let refusal: unknown;
+    for (let server = search.next(); server; server = search.next()) {
       connection.peer = this.#latest = server;
       connection.silence = silence;
+      const headers = { ...request.headers, "X-Tandem-Failover": search.mayLeave ? "true" : undefined };
       try {
-        const response = await this.#sendTo(server, request, connection);
+        const response = await this.#sendTo(server, { ...request, headers }, connection);
         if (!isFollowUp && request.method === "POST") this.#holder = server;
         return response;
       } catch (error) {
+        if (error instanceof Unavailable && error.code === "cannot-serve") {
+          refusal = error;
+          connection.sentAt = undefined;
+          await search.refusedBy(server, connection.signal, request.deadline);
+          request.withdrawn?.throwIfAborted();
+          continue;
+        }
         const isUnsent = connection.sentAt === undefined && error instanceof TandemError;
         const isUnreached = isUnsent && (error.code === "connect" || error.code === "tls");
         if (isUnreached || (isUnsent && error instanceof Timeout)) this.#route.passOver(server);
@@ -179,7 +190,7 @@ export class Gateway {
         if (!failure || server === this.#route) failure = error;
       }
     }
-    throw failure;
+    throw refusal ?? failure;
   }
 
   /** Returns the response if it is a success, and throws otherwise. */

@@ -78,6 +78,8 @@ export class Route implements Server {
   hasAnswered = false;
   /** Whether the gateway has accepted a fresh id for a run. */
   readonly clock = { isRight: false };
+  /** Until then, by performance.now, requests look for no better server. */
+  stayUntil = 0;
   signs = 0;
   #choice: Choice;
   /** All gateways of the cluster, in the order in which a request tries them. */
@@ -119,6 +121,11 @@ export class Route implements Server {
   /** Notes that server has given no connection, so that later requests begin with the next one. */
   passOver(server: Server): void {
     if (this.#servers[0] === server) this.#servers = [...this.#servers.slice(1), server];
+  }
+
+  /** Makes later requests begin with server. */
+  prefer(server: Server): void {
+    this.#servers = [server, ...this.#servers.filter((other) => other !== server)];
   }
 
   #serverAt(url: URL): Server {

@@ -268,11 +268,15 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
   });
 
   /** Saves a cluster with gateways below /a/gateway and /b. Those in the set down close each new connection. */
-  async function servingTwo(t) {
+  async function servingTwo(t, isInTrouble = () => false) {
     const [paths, down] = [[], new Set()];
     function answer(request, response) {
       paths.push(request.url.split("?")[0]);
       response.setHeader("Connection", "close");
+      if (request.headers["x-tandem-failover"] && isInTrouble(request.url)) {
+        response.writeHead(503, { "Content-Type": "application/problem+json" });
+        return response.end(JSON.stringify({ status: 503, code: "cannot-serve", begun: false }));
+      }
       if (request.url.includes("/contexts/")) return response.end("{}");
       if (!request.url.endsWith("/stream")) return mock(request, response);
       response.writeHead(200, ndjson).write('{"type":"started","context":"id"}\n');
@@ -299,6 +303,29 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     down.add("/a/gateway");
     await assert.rejects(client.call("x/y"), { code: "connect", message: /a\/gateway/ });
     assert.deepEqual(paths, ["/a/gateway", "/b", "/b", "/a/gateway"].map((base) => base + "/v1/actors/x/y"));
+  });
+
+  test("a client leaves a server in trouble", async (t) => {
+    const { paths } = await servingTwo(t, (path) => path.startsWith("/a/"));
+    const client = new Client({ retry: 0 });
+    for (const n of [1, 2]) await client.call(`x/${n}`);
+    assert.deepEqual(paths, ["/a/gateway/v1/actors/x/1", "/b/livez", "/b/v1/actors/x/1", "/b/v1/actors/x/2"]);
+  });
+
+  test("behind one address, a client connects again", async (t) => {
+    const { paths, a } = await servingTwo(t, () => paths.length < 3);
+    save({ a: { ...a, gateways: [] } });
+    await new Client({ retry: 0 }).call("x/y");
+    assert.equal(paths.length, 3);
+  });
+
+  test("a client stays if no server is better", async (t) => {
+    const { paths, down } = await servingTwo(t, () => true);
+    t.mock.method(performance, "now", () => paths.length);
+    down.add("/b");
+    const client = new Client({ retry: 0 });
+    for (const n of [1, 2]) await client.call(`x/${n}`);
+    assert.deepEqual(paths, [...Array(7).fill("/a/gateway/v1/actors/x/1"), "/a/gateway/v1/actors/x/2"]);
   });
 
   test("a request that was sent never fails over", async (t) => {

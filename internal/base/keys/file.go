@@ -51,6 +51,7 @@ type file[T any] struct {
 	read  func(path string, limit int64) (string, error) // If nil, readText.
 
 	mu     sync.Mutex // guards all below
+	disk   diskAccess
 	readAt time.Time
 	own    *digest           // what lastReplaced said before that read
 	sum    [sha256.Size]byte // hash of the text that value was parsed from
@@ -79,10 +80,7 @@ func (f *file[T]) get() (T, error) {
 
 // refresh reads the file and parses it if its contents have changed. f.mu is held.
 func (f *file[T]) refresh() error {
-	if f.read == nil {
-		f.read = readText
-	}
-	text, err := f.read(f.path, maxFile)
+	text, err := f.text()
 	if err != nil {
 		return err
 	}
@@ -99,6 +97,17 @@ func (f *file[T]) refresh() error {
 	}
 	f.sum, f.value = sum, value
 	return nil
+}
+
+// text reads the file. Only the first read may take any time, because no request waits for that one. f.mu is held.
+func (f *file[T]) text() (string, error) {
+	if f.read == nil {
+		f.read = readText
+	}
+	if f.readAt.IsZero() {
+		return f.read(f.path, maxFile)
+	}
+	return inTime(&f.disk, f.read, f.path, maxFile)
 }
 
 // stat describes a file, and fails if it is larger than limit or accessible to all users of this host. Certificates are

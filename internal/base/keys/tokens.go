@@ -2,6 +2,7 @@ package keys
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -19,6 +20,7 @@ type TokenSet struct {
 
 	mu     sync.Mutex // guards all below
 	log    *slog.Logger
+	disk   *diskAccess // nil during the first read, for which no request waits
 	readAt time.Time
 	own    *digest // what lastReplaced said before that read
 	now    tokenFile
@@ -50,6 +52,7 @@ func OpenTokens(dir string) (*TokenSet, error) {
 	if t.now = t.load(tokenFile{}); t.now.err != nil {
 		return nil, t.now.err
 	}
+	t.disk = new(diskAccess)
 	return t, nil
 }
 
@@ -60,6 +63,18 @@ func (t *TokenSet) Err() error {
 	}
 	_, err := t.read()
 	return err
+}
+
+// Unreadable returns why no line of the file can be read, or nil. It is then unknown whether a token is valid. The error
+// has no path, so clients may see it. Unreadable may be called on a nil set.
+func (t *TokenSet) Unreadable() error {
+	if t == nil {
+		return nil
+	}
+	if table, err := t.read(); table.index == nil {
+		return errors.Unwrap(err)
+	}
+	return nil
 }
 
 // LogTo makes t log when the file has an error, and when that is mended. The file is read only when
@@ -101,7 +116,7 @@ func (t *TokenSet) read() (tokenTable, error) {
 
 // load reads the file. It reuses the parsed tokens of before if the contents are the same.
 func (t *TokenSet) load(before tokenFile) tokenFile {
-	info, err := stat(t.path, maxTokenFile)
+	info, err := inTime(t.disk, stat, t.path, maxTokenFile)
 	if err != nil {
 		return tokenFile{err: err}
 	}
@@ -109,7 +124,7 @@ func (t *TokenSet) load(before tokenFile) tokenFile {
 		return before
 	}
 	f := tokenFile{info: info, readAt: time.Now()}
-	data, err := read(t.path, maxTokenFile)
+	data, err := inTime(t.disk, read, t.path, maxTokenFile)
 	if err != nil {
 		return tokenFile{err: err}
 	}

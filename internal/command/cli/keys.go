@@ -40,9 +40,11 @@ type Bearer struct {
 	file  string
 	flags *pflag.FlagSet // nil if there are none
 
-	savedToken, savedCA string   // See FallBack.
-	gateways            []string // See FailOverTo.
-	acceptsAnyName      bool     // See AcceptAnyName.
+	savedToken, savedCA string         // See FallBack.
+	gateways            []string       // See FailOverTo.
+	preferred           string         // See Prefer.
+	equipped            failoverClient // The last client that has got the gateways, or nil.
+	acceptsAnyName      bool           // See AcceptAnyName.
 }
 
 // A tokenFile is the value of --token-file. It lets [BearerOf] find its Bearer.
@@ -84,6 +86,24 @@ func (b *Bearer) FallBack(token, authority string) {
 // [Bearer.FallBack], so that its token goes to no server that another authority has signed.
 func (b *Bearer) FailOverTo(gateways []string) { b.gateways = gateways }
 
+// A failoverClient can use further gateways.
+type failoverClient interface {
+	FailOverTo(gateways []string)
+	Prefer(gateway string)
+	Preferred() string
+}
+
+// Prefer sets which of the further gateways a client tries first. It may be empty.
+func (b *Bearer) Prefer(gateway string) { b.preferred = gateway }
+
+// Preferred returns the further gateway with which the command's client has stayed, or "".
+func (b *Bearer) Preferred() string {
+	if b.equipped == nil {
+		return b.preferred
+	}
+	return b.equipped.Preferred()
+}
+
 // AcceptAnyName sets whether the authority of [Bearer.FallBack] signs only the servers of one cluster, so that their host
 // names are not verified. It never applies to another authority.
 func (b *Bearer) AcceptAnyName(accepts bool) { b.acceptsAnyName = accepts }
@@ -118,8 +138,10 @@ func (b *Bearer) Equip(c Client) error {
 		if trust, err = trustOnly(b.savedCA, b.acceptsAnyName); err != nil {
 			return err
 		}
-		if gateway, ok := c.(interface{ FailOverTo(gateways []string) }); ok {
+		if gateway, ok := c.(failoverClient); ok {
 			gateway.FailOverTo(b.gateways)
+			gateway.Prefer(b.preferred)
+			b.equipped = gateway
 		}
 	case hasPin:
 		trust = trustPinned(pin, c.Hosts(), nil)

@@ -33,6 +33,7 @@ type execution struct {
 
 	deadline    time.Time // when the timeout ends, once it counts
 	hasBegun    bool      // a worker has the job
+	moves       int       // How often a server in trouble has ended the wait for a worker.
 	printFailed bool      // a gateway's output is dropped, because it cannot be printed
 }
 

@@ -87,7 +87,7 @@ func (c viaGateway) hold(ctx context.Context, canceled func(why error)) {
 }
 
 func (c viaGateway) execute(ctx context.Context, e *execution) error {
-	ask := c.ask
+	ask := c.askAnywhere
 	if e.Queue {
 		ask = c.queue
 	}
@@ -174,6 +174,17 @@ func (e *execution) runMatchesRequest() bool {
 	return hasOrder && hasNames && hasPlan
 }
 
+// askAnywhere is ask, but sends the job again if its server gets into trouble while the job waits for a worker.
+func (c viaGateway) askAnywhere(ctx context.Context, e *execution) (err error) {
+	for range web.MaxRefusals {
+		moves := e.moves
+		if err = c.ask(ctx, e); e.moves == moves {
+			break
+		}
+	}
+	return err
+}
+
 // ask has the gateway do what e.spec says. When ctx is done, it cancels the work by its id, and goes on reading: a
 // closed connection would end the work, too, but without the reason, its last output, and the proof of its end.
 func (c viaGateway) ask(ctx context.Context, e *execution) error {
@@ -185,7 +196,7 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	spec := e.spec
-	if e.isRepeated() && e.attemptsShareTimeout() && e.Timeout > 0 {
+	if isAgain := e.isRepeated() || e.moves > 0; isAgain && e.attemptsShareTimeout() && e.Timeout > 0 {
 		spec.Timeout = max(time.Millisecond, time.Until(e.deadline))
 	}
 	if e.InBatch && spec.Program != nil { // read starts the timer.
@@ -217,6 +228,9 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 		ids <- s.ID
 		_ = e.ID.UnmarshalText([]byte(s.ID)) // Without an id, errors only lack a hint.
 		err = c.read(work, e, s, stop)
+		if web.IsCannotServe(err) && !e.hasBegun {
+			e.moves++
+		}
 	}
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		e.Stack = p.Stack

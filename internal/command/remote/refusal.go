@@ -6,6 +6,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // A Refusal says why a job has certainly not begun.
@@ -64,6 +65,10 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 		refusal = Busy
 		exit = cli.Unreachable
 		hint = "nothing was queued; try again in a moment, or see what is wrong with: tandem check"
+	case web.CodeCannotServe:
+		refusal = Absent
+		exit = cli.Unreachable
+		hint = "nothing has begun, and no server that works was found; see what is wrong with: tandem check"
 	case job.CodeBusy, job.CodeStarting, job.CodeDraining, job.CodeNoStorage:
 		refusal, hint = Busy, "try again in a moment"
 	case job.CodeNotAllowed:

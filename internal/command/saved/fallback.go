@@ -80,7 +80,9 @@ func wrap(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 		if err != nil {
 			return err
 		}
-		if err := run(cmd, args); err != nil {
+		err = run(cmd, args)
+		c.rememberGateway(cli.BearerOf(cmd))
+		if err != nil {
 			return c.mention(cmd, err)
 		}
 		c.learnGateways(cmd.Context())

@@ -34,8 +34,10 @@ type Cluster struct {
 	Token      string   `json:"token,omitempty"`
 	CA         string   `json:"ca,omitempty"` // The authority, in PEM. If empty, those of the system.
 
-	// Gateways are further URLs of the cluster, for when Gateway takes no connection. They need https and CA.
+	// Gateways are further URLs of the cluster, for when Gateway cannot serve. They need https and CA.
 	Gateways []string `json:"gateways,omitempty"`
+	// Preferred is the one of Gateways to which a command has gone. Later commands try it first.
+	Preferred string `json:"preferred,omitempty"`
 	// AskedAt is when a command has last asked the cluster for Gateways.
 	AskedAt time.Time `json:"asked_at,omitzero"`
 	// AnyName says that CA signs only the servers of this cluster, so that their host names are not verified.
@@ -47,6 +49,7 @@ func (c *Cluster) lendTo(b *cli.Bearer) {
 	b.FallBack(c.Token, c.CA)
 	b.AcceptAnyName(c.AnyName)
 	b.FailOverTo(c.Gateways)
+	b.Prefer(c.Preferred)
 }
 
 // check returns an error if no command can use c, which is saved under name.

@@ -17,6 +17,15 @@ const (
 	askTimeout = 2 * time.Second
 )
 
+// rememberGateway saves the gateway with which the command of b has stayed, if that has changed. b may be nil.
+func (c *choice) rememberGateway(b *cli.Bearer) {
+	if b == nil || b.Preferred() == c.Preferred || !isReplaceable() {
+		return
+	}
+	c.Preferred = b.Preferred()
+	_ = c.amend(func(now *Cluster) { now.Preferred = c.Preferred }) // A later command finds it again.
+}
+
 // learnGateways saves the gateways and registrars that the cluster of c has now. It reports no failure, because the command has done its
 // work, and a gateway that is no server has no such list.
 func (c *choice) learnGateways(ctx context.Context) {

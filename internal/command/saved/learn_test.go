@@ -19,6 +19,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -123,5 +124,21 @@ func TestSaved_asksNeitherOftenNorThroughALink(t *testing.T) {
 	err = errors.Join(err, Save("a", c), os.Rename(path, path+".real"), os.Symlink(path+".real", path), ping(t))
 	if err != nil || asked.Load() > 0 {
 		t.Errorf("%d questions, %v", asked.Load(), err)
+	}
+}
+
+func TestSaved_remembersTheServerThatCanServe(t *testing.T) {
+	newHome(t)
+	c, _ := newServer(t)
+	var refused atomic.Int32
+	failed := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		refused.Add(1)
+		web.CannotServe(errors.New("its disk has failed")).Write(w)
+	}))
+	defer failed.Close()
+	c.Gateway, c.Gateways = failed.URL, []string{c.Gateway}
+	c.AskedAt = time.Now().Add(askEvery - time.Second)
+	if err := errors.Join(Save("a", c), ping(t), ping(t)); err != nil || refused.Load() != 1 {
+		t.Errorf("%d refusals, %v", refused.Load(), err)
 	}
 }

@@ -53,9 +53,9 @@ type Client struct {
 	isExpected         atomic.Bool // The address is known to be right.
 	hasAnswered        atomic.Bool
 
-	further []string     // The gateways to try if base takes no connection.
-	first   atomic.Int32 // The gateway that a request tries first: 0 for base, and from 1 those of further.
-	holders sync.Map     // By the id of work whose stream is open, the URL of its gateway.
+	further  []string     // The gateways to try if base cannot serve.
+	failover web.Failover // Its server 0 is base, and the others are those of further.
+	holders  sync.Map     // By the id of work whose stream is open, the URL of its gateway.
 }
 
 // New returns a client of the gateway at addr, a URL or host:port. claim names the person for whom the client acts, and
@@ -275,6 +275,7 @@ type request struct {
 	header       http.Header
 	body         []byte
 	work         string // The id of the work that the request follows up on, if any.
+	mayLeave     bool   // See [web.HeaderFailover].
 	isForAnyPart bool   // At the API port of a server, the request does not ask for the gateway.
 }
 
@@ -317,6 +318,9 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	req.Header.Set(web.HeaderFor, c.claim)
 	if !r.isForAnyPart {
 		req.Header.Set(web.HeaderPart, web.PartGateway)
+	}
+	if r.mayLeave {
+		req.Header.Set(web.HeaderFailover, "true")
 	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// FailOverTo names further gateways of the same cluster. A request goes to the next one if it gets no connection, so it
-// never arrives twice. URLs without https are left out, because nothing proves that they are of that cluster.
+// FailOverTo names further gateways of the same cluster. A request goes to the next one if it gets no connection or is
+// refused, so it never runs twice. URLs without https are left out, because nothing proves that they are of that cluster.
 // FailOverTo must be called before the first request.
 func (c *Client) FailOverTo(gateways []string) {
 	c.further = nil
@@ -27,32 +28,52 @@ func (c *Client) hold(id, base string) (release func()) {
 	return func() { c.holders.Delete(id) }
 }
 
-// send sends r to the first gateway that takes a connection, whose URL it returns. Later requests begin with that one.
-// If none does, the error is that of the gateway that the user has named. A request about work that hold has tied to a
-// gateway goes only there.
+// send sends r to the first gateway that can serve, whose URL it returns. Later requests begin with that one.
+// If none takes a connection, the error is that of the gateway that the user has named. A request about work that hold
+// has tied to a gateway goes only there.
 func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base string, failure error) {
 	if holder, ok := c.holders.Load(r.work); ok {
 		base = holder.(string)
 		resp, failure = c.sendTo(ctx, base, r)
 		return resp, base, failure
 	}
-	all := append([]string{c.base}, c.further...)
-	first := int(c.first.Load())
-	for n := range all {
-		i := (first + n) % len(all)
-		resp, err := c.sendTo(ctx, all[i], r)
-		if !errors.As(err, new(unconnectedError)) || errors.Is(ctx.Err(), context.Canceled) {
-			return resp, all[i], err
-		}
-		c.first.CompareAndSwap(int32(i), int32((i+1)%len(all)))
-		if ctx.Err() != nil {
-			return nil, "", err
-		}
-		if i == 0 {
+	all := c.gateways()
+	c.failover.Do(ctx, &c.transport, all, func(try web.Try) web.Outcome {
+		r.mayLeave = try.MayLeave && !c.IsInProcess()
+		base = all[try.Server]
+		var err error
+		resp, err = c.sendTo(ctx, base, r) //nolint:bodyclose // The caller does.
+		switch {
+		case web.IsCannotServe(err):
+			failure = err
+			if try.MayLeave {
+				c.transport.CloseIdleConnections() // They may lead to the same server.
+			}
+			return web.Refused
+		case !errors.As(err, new(unconnectedError)) || errors.Is(ctx.Err(), context.Canceled):
+			failure = err
+			return web.Final
+		case ctx.Err() != nil, try.Server == 0 && failure == nil:
 			failure = err
 		}
+		return web.Unreached
+	})
+	return resp, base, failure
+}
+
+func (c *Client) gateways() []string { return append([]string{c.base}, c.further...) }
+
+// Prefer makes requests try that gateway first, if the client knows it.
+func (c *Client) Prefer(gateway string) {
+	c.failover.First.Store(int32(max(0, slices.Index(c.gateways(), gateway))))
+}
+
+// Preferred returns the further gateway that requests try first, or "" for the client's own.
+func (c *Client) Preferred() string {
+	if first := c.failover.First.Load(); first > 0 {
+		return c.further[first-1]
 	}
-	return nil, "", failure
+	return ""
 }
 
 // An unconnectedError says that a request has got no connection, so that no byte of it was sent.

@@ -74,6 +74,8 @@ type Gateway struct {
 	OpenRoutes web.Mount
 	// Fitness says whether the server of this node can serve. It is nil outside a server.
 	Fitness *fitness.State
+	// Standby gets the requests that the gateway of a server cannot serve. It may be nil.
+	Standby *web.Standby
 	// SharedPort gets the routes of the gateway, so that a server can offer them at its one port. It may be nil.
 	SharedPort *web.Pending
 	// Certificate is the operator's own, which is served besides the one among the keys. It may be nil.

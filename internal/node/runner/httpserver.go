@@ -70,6 +70,7 @@ func (n *Node) startHTTP() (*httpServer, error) {
 	}
 	cfg := n.gatewayConfig()
 	cfg.Tokens = tokens
+	cfg.Standby = n.cfg.Standby
 	cfg.Metrics = n.cfg.Metrics
 	cfg.Version = release.Version
 	if n.cfg.SharedPort != nil {

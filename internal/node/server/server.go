@@ -31,6 +31,7 @@ type Server struct {
 	service enroll.Service
 	// With one port, the registrar's HTTP server passes requests on to these, once their parts have started.
 	sharedGateway, sharedNATS, sharedNode web.Pending
+	standby                               web.Standby
 
 	registrar daemon.Ready // its addresses
 	failure   error        // why the registrar has ended; read after the wait for wg
@@ -69,6 +70,7 @@ func (s *Server) Configure(cfg *runner.Config) {
 		cfg.Direct = net.JoinHostPort(s.directHost(), port)
 	}
 	cfg.HTTP = s.cfg.Gateway
+	cfg.Standby = &s.standby
 	cfg.HTTPFlag = "gateway"
 	cfg.Fitness = s.cfg.Registrar.Fitness
 	cfg.SharedPort = &s.sharedGateway
@@ -177,6 +179,7 @@ func (s *Server) announce(ctx context.Context, gateway string) error {
 	}
 	s.wg.Go(func() { s.service.Keep(ctx) })
 	s.keepFleet(ctx)
+	s.wg.Go(func() { s.keepStandby(ctx) })
 	if s.cfg.Ready == nil {
 		return nil
 	}

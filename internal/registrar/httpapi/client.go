@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -59,11 +58,11 @@ func (e *StatusError) Error() string { return fmt.Sprintf("registrar says %d: %s
 // A Client asks one of several registrars: the first that answers, and then the same one for as
 // long as it answers. It may be used concurrently.
 type Client struct {
-	bases []*url.URL
-	last  atomic.Int32 // index in bases of the registrar that answered last
-	http  http.Client
-	token string // If empty, none is sent.
-	links web.SeenLinks
+	bases    []*url.URL
+	failover web.Failover
+	http     http.Client
+	token    string // If empty, none is sent.
+	links    web.SeenLinks
 }
 
 // NewClient returns a client of the registrars at addrs, which are URLs or host:port. It does not

@@ -123,8 +123,8 @@ func TestClient_triesAddressesInTurn(t *testing.T) {
 		if s, err := c.Status(ctx); err != nil || s.Name != "r1" {
 			t.Errorf("%s: %v, %v", name, s, err)
 		}
-		if c.last.Load() != int32(len(addrs)-1) {
-			t.Errorf("%s: the next request begins with address %d", name, c.last.Load())
+		if c.failover.First.Load() != int32(len(addrs)-1) {
+			t.Errorf("%s: the next request begins with address %d", name, c.failover.First.Load())
 		}
 		if err := c.Watch(t.Context(), Query{}, "", testkit.Timeout, func(Event) error { return errEnough }); !errors.Is(err, errEnough) {
 			t.Errorf("%s: watch: %v", name, err)

@@ -26,12 +26,13 @@ const noCache = "no-cache"
 
 // A request describes one HTTP request of a Client.
 type request struct {
-	method string
-	path   string
-	query  url.Values
-	body   []byte
-	accept string // If empty, JSON.
-	fresh  bool   // ask for an answer that is not cached
+	method   string
+	path     string
+	query    url.Values
+	body     []byte
+	accept   string // If empty, JSON.
+	fresh    bool   // ask for an answer that is not cached
+	mayLeave bool   // see [web.HeaderFailover]
 	// timeout is how long the answer may take to begin, if ctx has no deadline.
 	timeout time.Duration
 }
@@ -70,9 +71,9 @@ func ask[T any](ctx context.Context, c *Client, r request) (v T, err error) {
 // open sends r to the registrars in turn, and returns the body and the address of the first that succeeds. It starts
 // with the one that answered last, and gives each an equal share of the remaining time.
 //
-// Any status but 503 is final. A request other than GET moves on only if it was never sent, because it must not take
-// effect twice. If all fail, a timeout or a 503 is reported in preference to a connection error, which would suggest
-// that no registrar is running.
+// Any status but 503 is final. A request other than GET moves on only if it was never sent or was refused, because it must
+// not take effect twice. If all fail, a timeout or a 503 is reported in preference to a connection error, which would
+// suggest that no registrar is running.
 func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from string, err error) {
 	var slowOrBusy error
 	var tried []string
@@ -80,31 +81,46 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 	if !ok {
 		deadline = time.Now().Add(cmp.Or(r.timeout, idleTimeout))
 	}
-	first := int(c.last.Load())
-	for i := range c.bases {
-		n := (first + i) % len(c.bases)
-		base := c.bases[n]
-		if body, err = c.try(ctx, base, r, time.Until(deadline)/time.Duration(len(c.bases)-i)); err == nil {
-			c.last.Store(int32(n))
-			return body, redactedURL(base), nil
-		}
-		tried = append(tried, redactedURL(base))
-		unreachable, isUnreachable := errors.AsType[*UnreachableError](err)
-		status, isStatus := errors.AsType[*StatusError](err)
-		if isStatus && status.Status != http.StatusServiceUnavailable || ctx.Err() != nil {
-			return nil, "", err
-		}
-		if mayBeSent := !isUnreachable || !unreachable.dialing; mayBeSent && r.method != http.MethodGet {
-			return nil, "", err
-		}
-		if !isUnreachable {
+	var urls []string
+	for _, base := range c.bases {
+		urls = append(urls, strings.TrimRight(base.String(), "/"))
+	}
+	var outcome web.Outcome
+	c.failover.Do(ctx, c.http.Transport, urls, func(try web.Try) web.Outcome {
+		r.mayLeave = try.MayLeave
+		from = redactedURL(c.bases[try.Server])
+		tried = append(tried, from)
+		body, err = c.try(ctx, c.bases[try.Server], r, time.Until(deadline)/time.Duration(try.Left))
+		outcome = outcomeOf(r.method, err)
+		if outcome == web.Refused && try.MayLeave {
+			c.http.CloseIdleConnections() // They may lead to the same server.
+		} else if !errors.As(err, new(*UnreachableError)) {
 			slowOrBusy = cmp.Or(slowOrBusy, err)
 		}
+		return outcome
+	})
+	if outcome == web.Final || ctx.Err() != nil {
+		return body, from, err
 	}
 	if unreachable, ok := errors.AsType[*UnreachableError](err); ok && slowOrBusy == nil {
 		return nil, "", &UnreachableError{URL: strings.Join(tried, ", "), Err: unreachable.Err, dialing: unreachable.dialing}
 	}
 	return nil, "", cmp.Or(slowOrBusy, err)
+}
+
+// outcomeOf says whether a request with that method may go to another registrar after err, which may be nil.
+func outcomeOf(method string, err error) web.Outcome {
+	unreachable, isUnreachable := errors.AsType[*UnreachableError](err)
+	status, isStatus := errors.AsType[*StatusError](err)
+	switch {
+	case err == nil, isStatus && status.Status != http.StatusServiceUnavailable:
+		return web.Final
+	case isStatus && status.Type == "urn:tandem:"+web.CodeCannotServe:
+		return web.Refused
+	case method == http.MethodGet, isUnreachable && unreachable.dialing:
+		return web.Unreached
+	}
+	return web.Final
 }
 
 // try sends r to the registrar at base, and returns the body of a successful answer of the expected type. The timeout
@@ -128,6 +144,9 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 	req.Header.Set("Accept", accept)
 	if r.body != nil {
 		req.Header.Set("Content-Type", web.JSON)
+	}
+	if r.mayLeave {
+		req.Header.Set(web.HeaderFailover, "true")
 	}
 	if r.fresh {
 		req.Header.Set("Cache-Control", noCache)

@@ -79,6 +79,8 @@ type Config struct {
 	// Ready returns why /readyz shall fail, or nil. If nil, the server is
 	// ready until it is closed.
 	Ready func() error
+	// Trouble is that of [web.Guard].
+	Trouble func() error
 	// Probe returns what the registrar cannot reach, within seconds. If nil, it reaches everything.
 	Probe func(ctx context.Context) []string
 	// AskCheckup returns what [Server.Checkup] returns at another registrar, within seconds. The error is
@@ -241,6 +243,7 @@ func (s *Server) handler() http.Handler {
 	guard := &web.Guard{
 		Where: "registrar", Tokens: s.cfg.Tokens, Needs: scopeOf, Sessions: s.cfg.Sessions, Public: s.cfg.Public, Count: s.metrics.count, Open: s.cfg.Enrolling,
 	}
+	guard.Trouble = s.cfg.Trouble
 	// The dashboard's static files need no token, and its other routes check scopes themselves.
 	guard.Exempts, guard.Defers = dashboard.Rules(mux)
 	// WhileValid ends a request when its token becomes invalid. WithLinks tells clients the dashboard's address.

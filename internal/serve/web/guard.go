@@ -55,6 +55,11 @@ type Guard struct {
 	Count func(r *http.Request, status int)
 	// Open has routes that check credentials of their own, and to which none of the other rules apply.
 	Open Mount
+	// Trouble returns why clients should prefer another server, or nil; see [HeaderFailover]. Holds reports whether a
+	// request belongs to this server all the same, and Standby gets those of clients that cannot leave. All may be nil.
+	Trouble func() error
+	Holds   func(r *http.Request) bool
+	Standby *Standby
 
 	crossOrigin http.CrossOriginProtection
 	refusals    refusalLog
@@ -184,6 +189,9 @@ func (g *Guard) checkToken(r *http.Request, need keys.Scope) (owner string, refu
 	case owner != "":
 		return "", Problemf(http.StatusForbidden, "scope", "this token does not have the scope %s", need).
 			WithHint("the file tokens in the keys directory of the " + g.Where + " says what each token may do")
+	}
+	if why := g.unreadable(); why != nil {
+		return "", unchecked(why)
 	}
 	p := Problemf(http.StatusUnauthorized, "token", "missing or unknown token").
 		WithHint("send the header Authorization: Bearer TOKEN, with a token from the file tokens in the keys directory of the " + g.Where)

@@ -81,6 +81,10 @@ var ownPage = lazy.Regexp(`^(\w[\w-]*/?)*([?#][!-~]*)?$`)
 func (g *Guard) takeToken(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxLogin)
 	token := formToken(r)
+	if g.unreadable() != nil {
+		showLogin(w, r, http.StatusServiceUnavailable, "This server cannot read its tokens. Try another server, or again later.")
+		return
+	}
 	_, observes := g.Tokens.Check(token, keys.Observe)
 	if _, calls := g.Tokens.Check(token, keys.Call); !observes && !calls {
 		showLogin(w, r, http.StatusUnauthorized, "This token is unknown, or has neither the scope observe nor call.")

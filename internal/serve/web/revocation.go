@@ -176,8 +176,8 @@ func (v *revocation) FlushError() error {
 // Unwrap lets [http.ResponseController] find the connection.
 func (v *revocation) Unwrap() http.ResponseWriter { return v.ResponseWriter }
 
-// refuse answers r with status 401, or breaks off a response that has begun. It is called after the handler has
-// returned.
+// refuse answers r with status 401, or 503 if the server is at fault, or breaks off a response that has begun. It is
+// called after the handler has returned.
 func (v *revocation) refuse(r *http.Request, why error) {
 	if v.hasBegun {
 		Abort(v.ResponseWriter, r)
@@ -190,6 +190,10 @@ func (v *revocation) refuse(r *http.Request, why error) {
 		}
 	}
 	header.Set("Connection", "close") // A part of the body may be unread.
+	if failure := admissionOf(r.Context()).guard.unreadable(); failure != nil {
+		unchecked(failure).Write(v.ResponseWriter)
+		return
+	}
 	p := Problemf(http.StatusUnauthorized, "token", "the request was ended: %v", why).
 		WithHint("a call has been canceled, and a run goes on; use a valid token to see what has happened")
 	p.GetHeaders().Set("WWW-Authenticate", `Bearer realm="tandem"`)

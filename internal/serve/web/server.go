@@ -77,6 +77,9 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 			r.Header.Set("Accept", strings.Join(all, ", "))
 		}
 		damaged := g.Tokens.Err() // Check on probes too, so that a damaged file is logged soon.
+		if g.divert(w, r) {
+			return
+		}
 		if g.Open.serve(w, r) || g.cors(w, r) || g.login(w, r) {
 			return
 		}

@@ -35,7 +35,12 @@ LAST_ANSWER = 1.0  # How long a request that could not be sent in full waits for
 MAX_IDLE = 256  # Connections that are kept for later requests.
 IDLE_TIMEOUT = 5.0  # After that time, a proxy might close a connection just when a request is sent.
 SHORT_BODY = 1 << 16  # A body up to this size is copied, to go out in one write with the headers.
+MAX_REFUSALS = 6  # Then no server is asked again whether it can serve. Behind one address, each try may reach another.
+SEARCH_TIMEOUT = 2.0  # How long a server may take for a connection, while one in trouble is at hand.
+STAY_FACTOR = 10  # After a search that has found no better server, a client stays so many times as long.
+MAX_STAY = 15.0
 
+_FAILOVER = (("X-Tandem-Failover", "true"),)  # With it, a server in trouble refuses a request.
 _PROBLEM = "application/problem+json"
 
 _log = logging.getLogger("tandem")
@@ -90,6 +95,7 @@ class _Shared:
 
     is_closed = False
     has_right_clock = False  # Whether the gateway has accepted a fresh id for a run.
+    stay_until = -math.inf  # Until then, requests look for no better server.
     last_probe = "", -math.inf  # The peer that has answered, and when.
 
     def __init__(self, target: _Target) -> None:
@@ -170,6 +176,10 @@ class Gateway:
                 return connection
             connection.stream.close()
         return None
+
+    def close_idle(self) -> None:
+        while connection := self.take_idle():
+            connection.stream.close()
 
     async def connect(self, deadline: float, peer: str = "") -> _Connection:
         """Connects to the first gateway that answers. If none does, the error is about the one that was named."""
@@ -272,8 +282,7 @@ class Gateway:
     async def close(self) -> None:
         self.shared.is_closed = True
         await self.io.close()
-        while connection := self.take_idle():
-            connection.stream.close()
+        self.close_idle()
         await self.io.sleep(0)  # asyncio closes sockets in its next round.
 
 
@@ -286,6 +295,40 @@ def _too_late(why: object) -> NotSentInTime:
     return NotSentInTime(f"the time was up before the request was sent: {why}", code="deadline")
 
 
+class _Search:
+    """Finds a server for a request that one has refused with the code cannot-serve.
+
+    If all that run refuse, it asks those to serve as well as they can, because calls work without a majority.
+    """
+
+    def __init__(self, gateway: Gateway, refuser: Route, may_leave: bool) -> None:
+        self._gateway, self._target = gateway, gateway.shared.target
+        self._queue = [route for route in self._target.in_turn() if route is not refuser]
+        self._refusals: list[Route] = []
+        self._began = time.monotonic()
+        self.may_leave = may_leave
+
+    async def after(self, refuser: Route, deadline: float) -> _Connection | None:
+        """Returns a new connection for the next try, or None if no server is left."""
+        self._refusals.append(refuser)
+        self._gateway.close_idle()  # They may lead to the same server.
+        if self.may_leave and len(self._refusals) + len(self._queue) < MAX_REFUSALS:
+            self._queue.append(refuser)
+        while self._queue or self.may_leave:
+            now = time.monotonic()
+            if not self._queue:
+                self._queue, self.may_leave = list(dict.fromkeys(self._refusals)), False
+                self._gateway.shared.stay_until = now + min(STAY_FACTOR * (now - self._began), MAX_STAY)
+            route = self._queue.pop(0)
+            due = deadline if route in self._refusals else now + min(SEARCH_TIMEOUT, (deadline - now) / 4)
+            with contextlib.suppress(Unavailable, NotSentInTime):
+                connection = await self._gateway.at(route).connect(due)
+                if route in self._target.routes:  # After a restart of `tandem local`, it is not.
+                    self._target.route = route
+                return connection
+        return None
+
+
 class Exchange:
     """One request and its answer. Its methods raise the errors of this package. The caller must close it.
 
@@ -296,7 +339,7 @@ class Exchange:
 
     _connection: _Connection | None = None
     _first = b""  # The part of the body that has come with the headers.
-    _is_sent = _is_reading = False
+    _is_sent = _is_reading = _may_leave = False
     _may_have_arrived = False  # Whether the last byte of the request was given to the connection.
 
     def __init__(
@@ -318,6 +361,32 @@ class Exchange:
     async def send(self, request: _wire.Request, connection: _Connection | None = None) -> None:
         """Returns when the headers of a successful answer have arrived. It takes a connection unless it gets one."""
         gateway, may_renew = self._gateway, not connection
+        is_tied = bool(connection or gateway._held)
+        self._may_leave = not is_tied and time.monotonic() >= gateway.shared.stay_until
+        search = None
+        while True:
+            try:
+                return await self._send_to(gateway, request, connection, may_renew)
+            except Unavailable as error:
+                if error.code != "cannot-serve" or is_tied:
+                    raise
+                refuser = self._gateway.route
+                self._reset()
+                search = search or _Search(gateway, refuser, self._may_leave)
+                if not (connection := await search.after(refuser, self._deadline)):
+                    raise
+                self._may_leave = search.may_leave
+
+    def _reset(self) -> None:
+        """Forgets a try that has had no effect."""
+        self.close()
+        self.response = Response()
+        self._is_sent = self._may_have_arrived = False
+
+    async def _send_to(
+        self, gateway: Gateway, request: _wire.Request, connection: _Connection | None, may_renew: bool
+    ) -> None:
+        """Is send for one server. With may_renew, it tries a new token if that server refuses the old one."""
         while True:
             token, response, route = gateway.token.header(), self.response, gateway.route
             head = self._head(request, token, route)
@@ -354,9 +423,8 @@ class Exchange:
             gateway.shared.is_known = True
             if response.status != 401 or not may_renew or not await gateway.token.renew(gateway.io, token):
                 break
-            self.close()
-            self.response, connection = Response(), None
-            self._is_sent = self._may_have_arrived = may_renew = False
+            self._reset()
+            connection, may_renew = None, False
         if response.type == _PROBLEM:
             raise gateway.refused(_errors.from_problem(await self.json(), response.id, response.instance))
         if response.status >= 300:
@@ -366,7 +434,8 @@ class Exchange:
         gateway, headers = self._gateway, tuple(request.headers.items())
         if request.sends_time_left and self._deadline < math.inf:
             headers += (("X-Request-Timeout", _wire.duration(self._deadline - time.monotonic())),)
-        head = route.head(request.method, request.path, token, gateway.headers, headers)
+        failover = _FAILOVER if self._may_leave else ()
+        head = route.head(request.method, request.path, token, failover, gateway.headers, headers)
         has_body = request.method in ("POST", "PUT")
         return head + (b"Content-Length: %d\r\n\r\n" % len(request.body) if has_body else b"\r\n")
 

@@ -205,6 +205,8 @@ class AsyncJob(Generic[V]):
             except Error as error:
                 self._owns_work = False
                 retry = retry or Retry(self._gateway, self._deadline)
+                if error.code == "key-running":  # Any other gateway would run the call again.
+                    self._gateway = self._holder()
                 must_resend = error.code == "busy" and request.headers.pop(_wire.RESEND, "") == "true"
                 is_at_once = isinstance(error, Unavailable) and (self._withdrawal or must_resend)
                 delay = 0 if is_at_once else retry.delay(error)

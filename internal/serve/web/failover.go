@@ -1,0 +1,126 @@
+package web
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// The Python and TypeScript clients have these numbers, too.
+const (
+	// MaxRefusals is after how many refusals a request asks no server again whether it can serve. Behind one address, each
+	// new connection may lead to another.
+	MaxRefusals = 6
+	// probeTimeout is how long a server may take to show that it runs, while one in trouble is at hand.
+	probeTimeout = 2 * time.Second
+	// After a search that has found no better server, a client stays for stayFactor times as long, up to maxStay.
+	stayFactor = 10
+	maxStay    = 15 * time.Second
+)
+
+// A Try says how to send a request once.
+type Try struct {
+	Server   int
+	MayLeave bool // The request has [HeaderFailover].
+	Left     int  // How many servers may still get it, with this one.
+}
+
+// An Outcome says how a [Try] has ended.
+type Outcome int
+
+// The outcomes.
+const (
+	Final     Outcome = iota // The request must go to no other server.
+	Refused                  // The answer has [CodeCannotServe].
+	Unreached                // The server is away, and the request can safely go to another.
+)
+
+// A Failover chooses the server for the requests of a client. It is safe for concurrent use. The zero value begins with
+// the first server.
+type Failover struct {
+	First     atomic.Int32 // The server that a request tries first.
+	stayUntil atomic.Pointer[time.Time]
+}
+
+// Do calls try until its outcome is final, ctx is done, or no server is left. servers has their URLs. If all that run
+// refuse, it asks those to serve as well as they can, because calls work without a majority.
+func (f *Failover) Do(ctx context.Context, transport http.RoundTripper, servers []string, try func(Try) Outcome) {
+	var queue, refusers []int
+	first := int(f.First.Load())
+	for i := range servers {
+		queue = append(queue, (first+i)%len(servers))
+	}
+	begun, until := time.Now(), f.stayUntil.Load()
+	mayLeave := until == nil || !begun.Before(*until)
+	for refusals := 0; len(queue) > 0; {
+		server := queue[0]
+		outcome := try(Try{server, mayLeave, len(queue)})
+		if outcome == Final {
+			if server != first || refusals > 0 { // Otherwise a slow request would undo the choice of a later one.
+				f.First.Store(int32(server))
+			}
+			return
+		}
+		f.First.CompareAndSwap(int32(server), int32((server+1)%len(servers)))
+		if ctx.Err() != nil {
+			return
+		}
+		queue = queue[1:]
+		if outcome == Refused {
+			refusals++
+			if refusals == 1 {
+				queue = running(ctx, transport, servers, queue)
+			}
+			if !slices.Contains(refusers, server) {
+				refusers = append(refusers, server)
+			}
+			if mayLeave && refusals+len(queue) < MaxRefusals {
+				queue = append(queue, server)
+			}
+		}
+		if len(queue) == 0 && mayLeave && refusals > 0 {
+			queue, mayLeave = slices.Clone(refusers), false
+			f.stayUntil.Store(new(time.Now().Add(min(stayFactor*time.Since(begun), maxStay))))
+		}
+	}
+	if len(refusers) > 0 { // The next request need not wait for a server that is away.
+		f.First.Store(int32(refusers[0]))
+	}
+}
+
+// running returns those of the servers in queue that answer soon. It leaves most of the time of ctx to the request.
+func running(ctx context.Context, transport http.RoundTripper, servers []string, queue []int) []int {
+	if deadline, ok := ctx.Deadline(); ok {
+		limited, stop := context.WithTimeout(ctx, time.Until(deadline)/4)
+		defer stop()
+		ctx = limited
+	}
+	errs := make([]error, len(servers))
+	var wg sync.WaitGroup
+	for _, i := range queue {
+		wg.Go(func() { _, errs[i] = probe(ctx, transport, servers[i]) })
+	}
+	wg.Wait()
+	return slices.DeleteFunc(queue, func(i int) bool { return errs[i] != nil })
+}
+
+// probe asks the server at base whether it can serve, and returns the status of its answer.
+func probe(ctx context.Context, transport http.RoundTripper, base string) (status int, err error) {
+	ctx, stop := context.WithTimeout(ctx, probeTimeout)
+	defer stop()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/readyz", http.NoBody)
+	if err != nil {
+		return 0, err
+	}
+	req.Header.Set(HeaderFailover, "true")
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return 0, err
+	}
+	_, _ = io.Copy(io.Discard, resp.Body) // The next request can then use the connection.
+	return resp.StatusCode, resp.Body.Close()
+}

@@ -1,0 +1,62 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A fleet has a letter for each server: it works (w), is in trouble (t), refuses all requests (r), or is silent (s).
+type fleet string
+
+// RoundTrip answers a probe.
+func (fleet) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "s/readyz" {
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}
+	return &http.Response{Body: http.NoBody}, nil
+}
+
+// tries returns the servers that one request has tried, in upper case if it has asked to stay.
+func (servers fleet) tries(t *testing.T, f *Failover) (tried string) {
+	t.Helper()
+	kinds := strings.Split(string(servers), "")
+	f.Do(t.Context(), servers, kinds, func(try Try) Outcome {
+		time.Sleep(time.Millisecond)
+		kind := kinds[try.Server]
+		if !try.MayLeave {
+			kind = strings.ToUpper(kind)
+		}
+		tried += kind
+		return map[string]Outcome{"t": Refused, "r": Refused, "R": Refused, "s": Unreached, "S": Unreached}[kind]
+	})
+	return tried
+}
+
+func TestFailover_findsAServerThatWorksOrStays(t *testing.T) {
+	t.Parallel()
+	for servers, want := range map[fleet][]string{ // Two requests, and one after maxStay.
+		"wt":  {"w", "w", "w"},
+		"tw":  {"tw", "w", "w"},
+		"tsw": {"tw", "w", "w"},
+		"srw": {"srw", "w", "w"},
+		"t":   {"ttttttT", "T", "ttttttT"},
+		"tss": {"ttttttT", "T", "ttttttT"},
+		"rt":  {"rtrtrtRT", "T", "trtrtrT"},
+		"rs":  {"rrrrrrR", "R", "rrrrrrR"},
+		"ss":  {"ss", "ss", "ss"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := new(Failover)
+			got := []string{servers.tries(t, f), servers.tries(t, f)}
+			time.Sleep(maxStay)
+			if got = append(got, servers.tries(t, f)); !slices.Equal(got, want) {
+				t.Errorf("%s: tried %q, want %q", servers, got, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,129 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// This file is the server's side of leaving a server that cannot serve. failover.go is the client's.
+
+const (
+	// With HeaderFailover set to true, a client says that it can go elsewhere, so that a server in trouble refuses it.
+	HeaderFailover = "X-Tandem-Failover"
+	// CodeCannotServe is the code of that refusal. Nothing has begun, so the request can be sent to any server.
+	CodeCannotServe = "cannot-serve"
+)
+
+const (
+	// troubleInterval is how often a request that waits looks whether its server is in trouble.
+	troubleInterval = 500 * time.Millisecond
+	// maxRefusedBody is how many bytes of a refused request are read.
+	maxRefusedBody = 1 << 30
+)
+
+const hintTrouble = "this is no fault of the request; use another server, or see what is wrong with: tandem check"
+
+// CannotServe returns the problem for a request that has had no effect, and that another server may be able to serve.
+func CannotServe(why error) *Problem {
+	p := Problemf(http.StatusServiceUnavailable, CodeCannotServe, "this server cannot serve the request: %v", why)
+	p.Begun = new(false)
+	return p.WithHint(hintTrouble).WithRetry(1)
+}
+
+// IsCannotServe reports whether err is a problem with [CodeCannotServe].
+func IsCannotServe(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && p.Code == CodeCannotServe && p.IsRefusal()
+}
+
+// unchecked returns the problem for a request whose token cannot be checked. A handler may have begun its work.
+func unchecked(why error) *Problem {
+	return Problemf(http.StatusServiceUnavailable, "state", "this server has failed: %v", why).WithHint(hintTrouble).WithRetry(1)
+}
+
+func mayLeave(r *http.Request) bool { return r.Header.Get(HeaderFailover) == "true" }
+
+// unreadable returns why the server can check no token, or nil.
+func (g *Guard) unreadable() error {
+	if err := g.Tokens.Unreadable(); err != nil {
+		return fmt.Errorf("it cannot read its file of tokens: %w", err)
+	}
+	return nil
+}
+
+// trouble returns why clients should prefer another server, or nil.
+func (g *Guard) trouble() error {
+	if err := g.unreadable(); err != nil || g.Trouble == nil {
+		return err
+	}
+	return g.Trouble()
+}
+
+// divert refuses r or passes it on to another server, if this one is in trouble. It reports whether it has answered.
+func (g *Guard) divert(w *safeWriter, r *http.Request) bool {
+	why := g.trouble()
+	if why == nil || r.URL.Path == "/livez" {
+		return false
+	}
+	if g.Holds != nil && g.Holds(r) {
+		return false
+	}
+	w.Header().Set("Connection", "close") // Behind a load balancer, the next connection may lead to another server.
+	if !mayLeave(r) {
+		if !g.Open.has(r) && g.Standby.forward(w, r, why) {
+			return true
+		}
+		if _, hasToken := bearer(r); !hasToken || isOpen(r.URL.Path) || g.unreadable() == nil {
+			return false
+		}
+	}
+	// A client that is still sending would see a broken connection, and could not know that nothing has begun.
+	if r.ContentLength > 0 && r.Header.Get("Expect") == "" {
+		_, _ = io.CopyN(io.Discard, r.Body, maxRefusedBody) // BodyTimeout ends it.
+	}
+	if !g.cors(w, r) {
+		CannotServe(why).Write(w)
+	}
+	return true
+}
+
+// MayLeave reports whether the request of ctx has passed a [Guard] with [HeaderFailover].
+func MayLeave(ctx context.Context) bool {
+	a := admissionOf(ctx)
+	return a != nil && mayLeave(a.request)
+}
+
+// OnTrouble calls f once if the server gets into trouble, and the client of the request of ctx can go elsewhere. f must
+// not block. The caller calls stop, which waits for f.
+func OnTrouble(ctx context.Context, f func(why error)) (stop func()) {
+	if !MayLeave(ctx) {
+		return func() {}
+	}
+	var mu sync.Mutex // Guards timer, which is nil after stop.
+	var timer *time.Timer
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(troubleInterval, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if timer == nil {
+			return
+		}
+		if why := admissionOf(ctx).guard.trouble(); why != nil {
+			f(why)
+			return
+		}
+		timer.Reset(troubleInterval)
+	})
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		timer.Stop()
+		timer = nil
+	}
+}
