@@ -49,8 +49,9 @@ type Client struct {
 	// Applicant goes with a request of Enroll.
 	Applicant Applicant
 
-	isGuess bool           // The user has not named the port of Addr, so any other service may have it.
-	roots   *x509.CertPool // Tests replace the system's authorities.
+	mayLeave bool           // See [web.HeaderFailover].
+	isGuess  bool           // The user has not named the port of Addr, so any other service may have it.
+	roots    *x509.CertPool // Tests replace the system's authorities.
 }
 
 // Info asks the server about its cluster. The server's own entry has the host of c.Addr.
@@ -123,7 +124,8 @@ func (c Client) failure(err error) error { return fmt.Errorf("server %s: %w", c.
 // do sends a request with body, which may be nil, and decodes the answer. It returns the certificates of the server.
 // If that cannot serve, it tries again, because a load balancer may then choose another.
 func (c Client) do(ctx context.Context, method, path, token string, body, answer any) (chain []*x509.Certificate, err error) {
-	for range web.MaxRefusals {
+	for left := web.MaxRefusals; left >= 0; left-- {
+		c.mayLeave = c.MayBeFronted && method == http.MethodPost && left > 0 // Only a POST needs the disk.
 		chain, err = c.doOnce(ctx, method, path, token, body, answer)
 		if !c.MayBeFronted || !web.IsCannotServe(err) {
 			break
@@ -146,6 +148,9 @@ func (c Client) doOnce(ctx context.Context, method, path, token string, body, an
 	}
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	if c.mayLeave {
+		req.Header.Set(web.HeaderFailover, "true")
 	}
 	resp, err := c.transport().RoundTrip(req) // It follows no redirect.
 	switch {

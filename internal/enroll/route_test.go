@@ -218,3 +218,22 @@ func TestParseFront_meansOnePort(t *testing.T) {
 		}
 	}
 }
+
+func TestEnroll_staysWithAServerInTroubleIfItFindsNoOther(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	token := f.mint(Join)
+	f.age()
+	var refusals atomic.Int32
+	addr := serve(t, f.State.dir, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get(web.HeaderFailover) == "" {
+			f.At(PortAll).Handler.ServeHTTP(w, r)
+			return
+		}
+		refusals.Add(1)
+		web.CannotServe(errors.New("it has no majority")).Write(w)
+	}))
+	if _, err := ClientAt(addr, f.State.Pin()).Enroll(t.Context(), Join, token); err != nil || refusals.Load() != web.MaxRefusals {
+		t.Errorf("got %v after %d refusals", err, refusals.Load())
+	}
+}
