@@ -92,6 +92,7 @@
 // The environment variable TANDEM_WORKER holds the node's version of the protocol. If
 // it is not set, no node has started the program. A worker must not pass the variable
 // or the two descriptors on to the programs that it starts.
+// In a container, descriptor 47 may be a lock of the node. A worker should leave it open.
 // TANDEM_WORKER_SLOT holds the worker's slot in its pool, counted from 0. In a pool
 // with per_key, the worker also gets [EnvKey], [EnvKeyOwner] and [EnvFence].
 //

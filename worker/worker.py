@@ -2732,7 +2732,8 @@ def _open_files() -> dict[int, str]:
     for fd in map(int, os.listdir("/proc/self/fd")):
         with contextlib.suppress(OSError):  # The descriptor of the listing is closed by now.
             files[fd] = os.readlink(f"/proc/self/fd/{fd}")
-    return {fd: path for fd, path in files.items() if fd > 4}  # 3 and 4 are for frames.
+    # 3 and 4 are for frames. The node's lock would be lost if a worker opened its file anew.
+    return {fd: path for fd, path in files.items() if fd > 4 and (fd, os.path.basename(path)) != (47, "processes.lock")}
 
 
 def _outputs() -> dict[str, int]:

@@ -25,7 +25,7 @@
 // the rest. It finds the processes of a tree by their limit of file locks: that
 // limits nothing, and a program inherits it even if it drops its environment. If the
 // shim and this process are killed at the same moment, processes that have left the group
-// live on until a successor calls [Lineage.End].
+// live on until a successor calls [Lineage.End]. One in another container waits for them, see [LockLineage].
 //
 // A shim that is silent for 10 seconds at its start, or for [Ladder].Kill after the order to kill, is killed itself
 // (tree_linux.go). A shim learns of the death of this process from the end of its socket, or from the kernel's SIGTERM.

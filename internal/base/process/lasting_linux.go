@@ -90,6 +90,7 @@ func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions) (*last
 	if s.cmd, s.conn, err = newShim(m.shim, []string{shim.Name, shim.Lasting}, shim.LastingEnv); err != nil {
 		return nil, err
 	}
+	s.cmd.ExtraFiles = withLock(s.cmd.ExtraFiles)
 	err = g.onSpawner(ctx, s.cmd.Start)
 	_ = s.cmd.ExtraFiles[0].Close()
 	if err != nil {

@@ -18,10 +18,20 @@ type Lineage struct {
 	Start     int64  `json:"start,omitempty"`     // In ticks since boot.
 	// EndsNamespace says that the kernel kills all processes of the namespace when this one ends, as in a container.
 	EndsNamespace bool `json:"ends_namespace,omitempty"`
+	// Lock is zero unless [LockLineage] has taken one.
+	Lock Lock `json:"lock,omitzero"`
 
 	Tag    uint64   `json:"tag,omitempty,string"` // What the tags of its trees have in common; 0 if they have none.
 	Groups []string `json:"groups,omitempty"`     // The control groups below which its trees get theirs.
 	Tmp    string   `json:"tmp,omitempty"`        // Where its trees get their temporary directories.
+}
+
+// A Lock is held by all processes of a lineage.
+type Lock struct {
+	Inode  uint64 `json:"inode,string"` // Of its file.
+	Offset int64  `json:"offset,string"`
+	// Dir has the file. The caller of [Lineage.End] sets it, because its container may have that at another path.
+	Dir string `json:"-"`
 }
 
 // End kills what the process of l has left, and removes its control groups and temporary directories. It returns how
@@ -30,8 +40,8 @@ type Lineage struct {
 // The caller must know that l is of this machine. It must also know that the process has ended, for example by a lock,
 // because End cannot see into other containers. If End does see the process, it touches nothing and returns [ErrAlive].
 //
-// The error matches [ErrCannotTell] if processes may be left that End can never find. Any other error names the
-// processes that were still there when ctx was done.
+// The error matches [ErrCannotTell] if processes may be left that End can never find. Any other error says that
+// processes were still there when ctx was done, or hold the lock in another container.
 func (l Lineage) End(ctx context.Context) (killed int, err error) {
 	if boot := BootID(); boot == "" || l.Boot == "" || boot == l.Boot {
 		killed, err = l.endProcesses(ctx)

@@ -21,7 +21,7 @@ var containerInits = []string{"tini", "tini-static", "docker-init", "dumb-init",
 
 // OwnLineage returns the lineage of this process.
 func OwnLineage() Lineage {
-	l := Lineage{Boot: BootID(), PID: os.Getpid()}
+	l := Lineage{Boot: BootID(), PID: os.Getpid(), Lock: ownLock()}
 	l.Namespace, _ = os.Readlink("/proc/self/ns/pid")
 	l.Tmp, _ = filepath.Abs(os.TempDir())
 	l.EndsNamespace = l.PID == 1 || checkProc() == nil && endsWithChild(1, l.PID)
@@ -48,7 +48,7 @@ func endsWithChild(parent, child int) bool {
 }
 
 // endProcesses kills the processes that l has left; see [Lineage.End]. If it cannot search for them, that is an error,
-// unless the kernel has ended them with their namespace.
+// unless the kernel has ended them with their namespace, or their lock is free.
 func (l Lineage) endProcesses(ctx context.Context) (killed int, err error) {
 	if l.Tag == baseTag || slices.ContainsFunc(allPIDs(), l.isHost) {
 		return 0, ErrAlive
@@ -65,6 +65,9 @@ func (l Lineage) endProcesses(ctx context.Context) (killed int, err error) {
 	}
 	if l.EndsNamespace {
 		return 0, nil
+	}
+	if l.Lock.Inode != 0 {
+		return 0, l.Lock.checkFree()
 	}
 	return 0, err
 }

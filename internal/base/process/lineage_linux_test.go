@@ -22,6 +22,11 @@ func hostDaemons() (err error) {
 	if os.Getenv("USE_GROUPS") == "" {
 		findFeatures = func() (features, error) { return features{shim: self}, nil }
 	}
+	if dir := os.Getenv("LOCK_DIR"); dir != "" {
+		if err := lockLineage(dir); err != nil {
+			return err
+		}
+	}
 	rights := &Restrictions{Tmp: true}
 	if os.Getuid() == 0 {
 		if rights.User, err = LookupUser("65534:65534"); err != nil {

@@ -16,3 +16,6 @@ func OwnLineage() Lineage { return Lineage{Boot: BootID(), PID: os.Getpid(), Tmp
 func (Lineage) endProcesses(context.Context) (int, error) {
 	return 0, fmt.Errorf("%w: %w", ErrCannotTell, errors.ErrUnsupported)
 }
+
+// LockLineage does nothing here. On Linux, it lets another container tell when the lineage has ended.
+func LockLineage(string) error { return nil }

@@ -95,7 +95,7 @@ func (g *Group) startShim(t *Tree, c Command, path string, r shim.Request) (err 
 	if c.Linger {
 		_, _ = t.conn.Write([]byte{shim.Linger}) // A new socket has room for it.
 	}
-	t.cmd.ExtraFiles = append(t.cmd.ExtraFiles, c.Files...)
+	t.cmd.ExtraFiles = withLock(append(t.cmd.ExtraFiles, c.Files...))
 	t.cmd.Stdout, t.cmd.Stderr = t.stdout, t.stderr
 	attach(t.cmd, c)
 	if err = g.add(t, t.cmd.Start); err != nil {

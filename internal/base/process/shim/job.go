@@ -84,7 +84,7 @@ func (j Job) Argv() []string {
 	return append(argv, j.Args...)
 }
 
-var errUsage = errors.New(Adopts)
+var errUsage = errors.New(PassesLock)
 
 // maxFiles is the largest Job.Files.
 const maxFiles = 1024

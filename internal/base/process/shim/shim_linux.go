@@ -55,6 +55,7 @@ func Main() {
 		refuseOrders()
 	}()
 	closeOnExec()
+	passOnLock()
 	s := &shim{failure: prctl(setSubreaper, 1, 0), score: openOOMScore(), alarm: newAlarm(), killPipe: newKillPipe()}
 	if isLasting {
 		s.serve()
@@ -219,6 +220,13 @@ func closeOnExec() {
 		if fd >= hostFD {
 			syscall.CloseOnExec(fd)
 		}
+	}
+}
+
+// passOnLock lets programs inherit [LockFD], if the host has given it.
+func passOnLock() {
+	if path, _ := os.Readlink("/proc/self/fd/" + strconv.Itoa(LockFD)); strings.HasSuffix(path, "/"+LockFile) {
+		fcntl(LockFD, syscall.F_SETFD, 0)
 	}
 }
 

@@ -52,7 +52,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 	switch {
 	// Retrying cannot help, but the notes stay: after a reboot they prove that the processes are gone.
 	case errors.Is(p.killErr, process.ErrCannotTell):
-		// Log: The predecessor `node` has crashed on a system without shims, or in another container that may still run. Its
+		// Log: The predecessor `node` has crashed on a system without shims, or in another container without a lock. Its
 		// runs stay `unknown` until their limits or a reboot; if their processes are gone, use `tandem evict --dead`.
 		s.log.Warn("processes of an earlier node may be left", slog.String("node", p.Node.String()), slog.Any("error", p.killErr))
 		return nil

@@ -26,6 +26,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -64,9 +65,19 @@ type predecessor struct {
 	isLogged      bool // A failure to settle it has been logged.
 }
 
-// Begin reads the notes in the directory of cfg, and kills what their authors have left.
+// Begin reads the notes in the directory of cfg, and kills what their authors have left. It must be called before
+// this process starts any job.
 func Begin(ctx context.Context, cfg notes.Config, log *slog.Logger) *Successor {
-	s := &Successor{dir: notes.In(cfg, log), log: log, kill: killLineage}
+	lockDir := filepath.Dir(cfg.Path) // The directory of the notes may be removed when it is empty.
+	s := &Successor{dir: notes.In(cfg, log), log: log}
+	s.kill = func(ctx context.Context, processes string) (int, error) { return killLineage(ctx, processes, lockDir) }
+	if !cfg.IsTemporary { // A temporary cluster ends with its container.
+		if err := process.LockLineage(lockDir); err != nil {
+			// Log: If this container is killed, its runs stay `unknown` until their limits. Remove the cause in `error`, or
+			// make Tandem its first process.
+			log.Warn("a restart of this container cannot settle its runs", slog.Any("error", err))
+		}
+	}
 	s.scanAndKill(ctx)
 	return s
 }
@@ -79,11 +90,12 @@ func (s *Successor) CreateNotes(node identity.NodeID) *notes.File {
 
 // killLineage kills the processes that an earlier instance of the node started. processes is the JSON from its notes
 // that says how to find them. If that is unreadable, nobody can tell whether some are left.
-func killLineage(ctx context.Context, processes string) (killed int, err error) {
+func killLineage(ctx context.Context, processes, lockDir string) (killed int, err error) {
 	var l process.Lineage
 	if err := json.Unmarshal([]byte(processes), &l); err != nil {
 		return 0, errors.Join(process.ErrCannotTell, err)
 	}
+	l.Lock.Dir = lockDir
 	return l.End(ctx)
 }
 
