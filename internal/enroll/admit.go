@@ -25,15 +25,18 @@ type Applicant struct {
 	Key string `json:"key,omitempty"`
 	// Password is that of the key which it has, if any. It keeps that key if it is its own, and valid.
 	Password string `json:"password,omitempty"`
+	// CloneOf is the hash of the key that it has found in a copy of another machine's directory.
+	CloneOf string `json:"clone_of,omitempty"`
 	// RemoveAfter, unless it is zero, asks to be an ephemeral machine.
 	RemoveAfter time.Duration `json:"remove_after,omitempty"`
 }
 
-// A Standing says what a server thinks of the key of a machine. It is zero for a key that needs nothing.
+// A Standing says what a server thinks of the key of a machine.
 type Standing struct {
 	IsShared  bool    `json:"shared,omitempty"`  // The machine can get one of its own.
 	IsUnknown bool    `json:"unknown,omitempty"` // As after a restore of the server's keys.
 	Removal   Removal `json:"removal,omitzero"`
+	Name      string  `json:"name,omitempty"` // That of the machine. Servers of release 0.5 do not say.
 	Policy
 }
 
@@ -45,14 +48,14 @@ func (s *Service) standingOf(password string) Standing {
 	}
 	// The key of an expired machine counts as unknown, so that the machine uses its token again.
 	if m := s.State.Roster().Find(hashOf(password)); m != nil && !m.Removal.IsExpiry() {
-		return Standing{Removal: m.Removal, Policy: m.Policy}
+		return Standing{Removal: m.Removal, Name: m.Name, Policy: m.Policy}
 	}
 	isShared := isPassword(password, s.State.nodeKeys)
 	return Standing{IsShared: isShared, IsUnknown: !isShared}
 }
 
 // enrollMember answers a machine that has joined before, and shows the password of its key instead of a token. The
-// server certifies the host that the machine has dialed. A machine with the shared key can also get one of its own.
+// server certifies the host that the machine has dialed. A machine with the shared key, or a clone, can also get its own.
 func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *Grant, err error) {
 	password := bearer(r)
 	m, isShared := s.State.Roster().Find(hashOf(password)), isPassword(password, s.State.nodeKeys)
@@ -72,7 +75,10 @@ func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *G
 		}
 	}
 	g = &Grant{Info: s.info(port)}
-	if isShared && asked.Key != "" {
+	if m == nil || asked.CloneOf != m.Hash { // A clone must have the key of its original.
+		asked.CloneOf = ""
+	}
+	if (isShared || asked.CloneOf != "") && asked.Key != "" {
 		if g.NodeKey, err = s.keyFor(r, asked.Applicant, nil); err != nil {
 			return nil, err
 		}
@@ -81,7 +87,7 @@ func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *G
 }
 
 // keyFor admits a machine, tells the other servers, and returns the machine's key as the content of its file node
-// (E10). token is nil if the machine has shown the shared key instead.
+// (E10). token is nil if the machine has shown a key instead.
 func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, error) {
 	from, _, _ := net.SplitHostPort(r.RemoteAddr) // Without one, the machine has no address.
 	m, err := s.State.Admit(a, from, token)
@@ -94,6 +100,8 @@ func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, er
 	by := "the shared key"
 	if token != nil {
 		by = token.describe()
+	} else if a.CloneOf != "" {
+		by = "the key of machine " + a.CloneOf[:idDigits]
 	}
 	// Log: The machine at `peer` has got a key of its own. `id` is that of `tandem machines`, and `by` is what has let it in.
 	s.Log.Info("machine has a key", slog.String("name", m.Name), slog.String("id", m.ID()), slog.String("by", by), slog.String("peer", r.RemoteAddr))
@@ -105,7 +113,7 @@ func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, er
 
 // Admit adds a machine at the address from to the ledger, unless it is there. A refusal is a [*web.Problem]. The
 // machine gets the key that it proposes, or a new one if that cannot be used. token is nil if it has shown the shared
-// key instead.
+// key, or that of a.CloneOf, instead.
 func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err error) {
 	if err := identity.CheckName(a.Name); err != nil && a.Name != "" {
 		return m, web.Problemf(http.StatusBadRequest, "name", "the name of the machine: %v", err)
@@ -115,6 +123,9 @@ func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err er
 		return m, err
 	}
 	if known := s.Roster().Find(hashOf(a.Password)); known != nil && !known.IsRemoved() {
+		if err := s.approve(known, token); err != nil {
+			return m, err
+		}
 		return s.makeEphemeral(known, removeAfter)
 	}
 	spare := keys.NewMachineKey()
@@ -125,6 +136,9 @@ func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err er
 	m = Machine{Name: a.Name, Joined: time.Now().UTC().Truncate(time.Second), From: from, HadSharedKey: token == nil || isPassword(a.Password, s.nodeKeys)}
 	m.RemoveAfter = removeAfter
 	_, err = s.update(func(l *Ledger) error {
+		if a.CloneOf != "" {
+			m = l.asClone(m, key, a.CloneOf, token != nil)
+		}
 		var code, why string
 		switch m, code, why = l.admit(m, key, spare, token); code {
 		case "":

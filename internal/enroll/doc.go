@@ -63,5 +63,6 @@
 // server, and route.go finds the way to it. upkeep.go renews a server's certificate, and sends its ledger to the others.
 // policy.go and ephemeral.go have what operators decide about a machine.
 // ledger_servers.go, servers.go and servers_flags.go keep the list of servers.
+// clone.go gives the clones of a machine their own keys.
 // seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.
 package enroll

@@ -41,6 +41,7 @@ type Machine struct {
 	HadSharedKey bool      `json:"had_shared_key,omitempty"`
 	Removal      Removal   `json:"removal,omitzero"`
 	Policy
+	Descent
 }
 
 // A Removal says who has removed a machine.
@@ -91,12 +92,14 @@ func mergeMachines(all []Machine) []Machine {
 		known, ok := byHash[m.Hash]
 		m.Policy = m.mergedWith(known.Policy)
 		known.Policy = m.Policy
+		m.Descent = mergeDescents(m.Descent, known.Descent)
+		known.Descent = m.Descent
 		if ok && !replaces(&m, &known) {
 			m = known
 		}
 		byHash[m.Hash] = m
 	}
-	return slices.SortedFunc(maps.Values(byHash), func(a, b Machine) int { return strings.Compare(a.Hash, b.Hash) })
+	return removeClones(slices.SortedFunc(maps.Values(byHash), func(a, b Machine) int { return strings.Compare(a.Hash, b.Hash) }))
 }
 
 // replaces reports whether a wins over b, which has the same hash. All servers break a tie in the same way.

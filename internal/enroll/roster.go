@@ -15,7 +15,8 @@ type Roster struct {
 	Version  int       `json:"version"`
 	Machines []Machine `json:"machines"` // Sorted by their hashes.
 
-	keys []keys.MachineKey // For each machine. That of a removed one is zero.
+	keys   []keys.MachineKey // For each machine. That of a removed one is zero.
+	clones cloneIndex
 }
 
 // readRoster returns the roster in dir. It is empty if no machine has a key yet.
@@ -39,6 +40,7 @@ func parseRoster(text []byte) (*Roster, error) {
 		return nil, err
 	}
 	r.Machines = mergeMachines(r.Machines)
+	r.clones = indexClones(r.Machines)
 	r.keys = make([]keys.MachineKey, len(r.Machines))
 	for i, m := range r.Machines {
 		if !m.IsRemoved() {

@@ -24,7 +24,7 @@ const (
 )
 
 // member is the kind of a request that has the password of a machine's key in place of a token. It yields nothing, except
-// that a machine with the shared key can ask for one of its own.
+// that a machine with the shared key, or a clone, can ask for one of its own.
 const member Kind = "member"
 
 // passwordsOf returns what proves that a request comes from a holder of these keys. The first one is sent.

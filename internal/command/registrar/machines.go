@@ -37,7 +37,8 @@ func listMachinesCommand(name string) *cobra.Command {
 a hash of its source files, so a machine with other code stands out.
 
 STATE also says if a machine is "cordoned" or "ephemeral". With "unconfirmed", one of its
-nodes does not obey the last cordon or uncordon yet.
+nodes does not obey the last cordon or uncordon yet. A "clone" has joined with a copy of
+another machine's key and no token, and depends on that machine.
 
 KEY is "own" for a machine that can be removed. Nodes of release 0.4, and those that have
 not joined with a token, have the "shared" key, and are listed only while they run.`,
@@ -236,6 +237,9 @@ func machineState(m *machines.Machine) string {
 	}
 	if m.RemoveAfter != "" {
 		state += ",ephemeral"
+	}
+	if m.CloneOf != "" {
+		state += ",clone"
 	}
 	return state
 }

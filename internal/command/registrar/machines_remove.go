@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
 )
@@ -21,7 +23,7 @@ const hintSharedKey = "replace the shared key on the servers, as docs/security.m
 // A machineRemoval holds the flags of machines remove.
 type machineRemoval struct {
 	*asker
-	reason, absentFor string
+	reason, absentFor, clones string
 }
 
 func removeMachinesCommand() *cobra.Command {
@@ -33,6 +35,9 @@ to join again. Its runs become lost, and are retried if they allow that. A machi
 hears of its removal ends its jobs and exits. One that is cut off goes on with them, so
 they may overlap their retries. To lose no work, drain the machine first.
 
+A machine stays if clones have joined with its key and no token, unless --clones says
+what becomes of them.
+
 This needs a token with the scope admin. It exits with 5 if a server has not heard of the
 removal yet, or the runs are not settled yet. Both follow without a further command.`,
 		Example: `  tandem machines remove laptop-7 --reason stolen
@@ -41,6 +46,7 @@ removal yet, or the runs are not settled yet. Both follow without a further comm
 	r := &machineRemoval{asker: addAsker(cmd, changeTimeout)}
 	cmd.Flags().StringVar(&r.reason, "reason", "", "the reason, which the machine and the owners of its runs see")
 	cmd.Flags().StringVar(&r.absentFor, "absent-for", "", "in place of names, remove all machines that have been absent for this `duration`, like 30d")
+	cmd.Flags().StringVar(&r.clones, "clones", "", "keep or remove the clones that have joined with the key of such a machine")
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.ValidArgsFunction = completeMachines(r.asker)
 	cmd.RunE = r.run
@@ -51,6 +57,8 @@ func (r *machineRemoval) run(cmd *cobra.Command, names []string) error {
 	switch {
 	case len(r.reason) > identity.MaxName:
 		return cli.Errorf(cli.Usage, "shorten it", "--reason: more than %d bytes", identity.MaxName)
+	case !slices.Contains([]string{"", enroll.KeepClones, enroll.RemoveClones}, r.clones):
+		return cli.Errorf(cli.Usage, "give keep or remove", "--clones %.40q: no such choice", r.clones)
 	case cmd.Flags().Changed("absent-for") == (len(names) > 0):
 		return cli.Errorf(cli.Usage, hintMachines, "give either the names of machines, or --absent-for")
 	}
@@ -59,7 +67,7 @@ func (r *machineRemoval) run(cmd *cobra.Command, names []string) error {
 		return err
 	}
 	done := removedMachines{API: cli.API, Machines: []machines.Removed{}}
-	why := httpapi.MachineRemoval{Reason: r.reason, By: cli.Me()}
+	why := httpapi.MachineRemoval{Reason: r.reason, By: cli.Me(), Clones: r.clones}
 	for i := 0; i < len(chosen) && err == nil; i++ {
 		var one httpapi.RemovedMachine
 		one, err = ask(cmd.Context(), r.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.RemovedMachine, error) {
@@ -89,11 +97,19 @@ func (r *machineRemoval) choose(ctx context.Context, names []string) (chosen []m
 		if list.Doubt() != "" {
 			return nil, cli.Errorf(cli.Degraded, "try again, or give their names", "nothing was removed, because machines may only seem absent: %s", list.Doubt())
 		}
+		hasClones := make(map[string]bool)
+		for _, m := range list.Machines {
+			hasClones[m.CloneOf] = m.CloneOf != ""
+		}
 		return slices.DeleteFunc(list.Machines, func(m machines.Machine) bool {
 			if m.Key == machines.OwnKey && m.LastSeen.IsZero() {
 				r.warn("%s stays, because the store does not say when it was last seen", m.Name)
 			}
 			isLongAbsent := m.State == machines.Absent && !m.LastSeen.IsZero() && time.Since(m.LastSeen) >= age
+			if isLongAbsent && hasClones[m.ID] && r.clones == "" {
+				r.warn("%s stays, because clones depend on it: add --clones keep", m.Name)
+				return true
+			}
 			return m.Key != machines.OwnKey || !isLongAbsent
 		}), nil
 	}
@@ -119,6 +135,9 @@ func (r *machineRemoval) report(all []machines.Removed) (failure error) {
 		if m.ValidToken != "" && !slices.Contains(tokens, m.ValidToken) {
 			tokens = append(tokens, m.ValidToken)
 			r.warn("the token with which %s has joined still adds machines; if it may be stolen, run: %s %s", m.Name, cli.Named("tandem token revoke"), m.ValidToken)
+		}
+		if len(m.Clones) > 0 {
+			r.remark("--clones %s has applied to: %s", r.clones, strings.Join(m.Clones, ", "))
 		}
 		if m.HadSharedKey {
 			r.warn("%s once had the key that nodes share; if a copy from that time may be stolen, %s", m.Name, hintSharedKey)

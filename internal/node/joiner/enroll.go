@@ -67,6 +67,9 @@ func (j *Joiner) connect(ctx context.Context) (urls string, err error) {
 
 // becomeMember sets j.member from the keys in j.dir, or from the token.
 func (j *Joiner) becomeMember(ctx context.Context) (err error) {
+	if err := j.separateClone(ctx); err != nil {
+		return err
+	}
 	if j.cfg.Token != "" {
 		lock, err := j.lockKeys(ctx)
 		if err != nil {
@@ -155,7 +158,11 @@ func (j *Joiner) enrollAt(ctx context.Context, server enroll.Client) (isFinal bo
 	if err != nil {
 		return false, err
 	}
+	isNew := j.member == nil
 	j.member, err = enroll.SaveMember(j.dir, j.cfg.Token, grant, route)
+	if err == nil && isNew {
+		j.saveOrigin()
+	}
 	return true, err
 }
 

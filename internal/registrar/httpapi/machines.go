@@ -24,6 +24,7 @@ type Machines struct {
 type MachineRemoval struct {
 	Reason string `json:"reason,omitempty" maxLength:"255" doc:"The reason, which everyone can see."`
 	By     string `json:"by,omitempty" maxLength:"255" doc:"For whom the client acts, as others see it: after the name in its token and a slash. It is not checked."`
+	Clones string `json:"clones,omitempty" enum:"keep,remove" doc:"What becomes of the clones that depend on it. If it has any and this is absent, the status is 409."`
 }
 
 // RemovedMachine says which machine was removed.
@@ -35,7 +36,7 @@ type RemovedMachine struct {
 func (s *Server) registerMachines(api huma.API) {
 	huma.Register(api, readOperation("list-machines", "/v1/machines", "List the machines of a server's cluster, also absent ones", http.StatusNotFound), s.listMachines)
 	huma.Register(api, adminOperation("remove-machine", "/v1/machines/{id}/remove", "Remove a machine",
-		"Its key is no longer valid, its connections are closed, and its runs become lost. The request may be repeated.", http.StatusNotFound), s.removeMachine)
+		"Its key is no longer valid, its connections are closed, and its runs become lost. The request may be repeated.", http.StatusNotFound, http.StatusConflict), s.removeMachine)
 	s.registerCordons(api)
 }
 
@@ -78,6 +79,13 @@ func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*an
 	why := enroll.Removal{By: web.Caller(web.For(ctx, in.Body.By)), Reason: in.Body.Reason}
 	ctx, stop := context.WithTimeout(ctx, changeTimeout)
 	defer stop()
+	clones, err := s.cfg.Server.DecideClones(in.ID, in.Body.Clones, why.By)
+	if refusal, ok := errors.AsType[*web.Problem](err); ok {
+		return nil, refusal
+	}
+	if err != nil {
+		return nil, ledgerProblem(err)
+	}
 	switch removed, err := s.cfg.Machines.Remove(ctx, in.ID, why); {
 	case errors.Is(err, enroll.ErrNoMachine):
 		return nil, noMachineProblem(in.ID)
@@ -85,6 +93,7 @@ func (s *Server) removeMachine(ctx context.Context, in *removeMachineInput) (*an
 		// The server could not update its list of machines, so nothing has changed.
 		return nil, ledgerProblem(err)
 	default:
+		removed.Clones = clones
 		return &answer[RemovedMachine]{RemovedMachine{apiVersion, removed}}, nil
 	}
 }

@@ -49,7 +49,8 @@ func (t *Tracker) overdue(roster *enroll.Roster, now time.Time) (due []*enroll.M
 	t.mu.Unlock()
 	var gone []string
 	for _, m := range roster.Machines {
-		if m.RemoveAfter > 0 && !m.IsRemoved() && !isHere[m.Hash] {
+		isNeeded := isHere[m.Hash] || roster.HasClones(m.Hash) // Its clones would be removed with it.
+		if m.RemoveAfter > 0 && !m.IsRemoved() && !isNeeded {
 			gone = append(gone, m.Hash)
 		}
 	}

@@ -3,6 +3,7 @@ package machines
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,7 @@ type Machine struct {
 	Name     string               `json:"name"`
 	ID       string               `json:"id,omitempty" doc:"Only a machine with a key of its own has one, and can be removed."`
 	Key      string               `json:"key" enum:"own,shared,server"`
+	CloneOf  string               `json:"clone_of,omitempty" doc:"The id of the machine on which it depends, because it has joined with a copy of that key and no token."`
 	State    string               `json:"state" enum:"up,draining,absent,unknown"`
 	Address  string               `json:"address,omitempty" doc:"Its first address, or else the one from which it has joined."`
 	Tunneled bool                 `json:"tunneled" doc:"Whether it reaches NATS through the port of the API."`
@@ -98,6 +100,7 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 		// From is the address from which the machine joined.
 		one.Address = cmp.Or(one.Address, m.From)
 		one.Joined = m.Joined
+		one.CloneOf = fmt.Sprintf("%.8s", m.Original())
 		t.addPolicy(&one, m.Policy, live)
 		if err != nil && one.State == Absent {
 			one.State = Unknown

@@ -20,9 +20,10 @@ type Removed struct {
 	ID     string `json:"id"`
 	Untold string `json:"untold,omitempty" doc:"Which servers have not heard of it. They admit the machine until they do."`
 	// Unsettled is empty if its runs are lost, or wait for their next attempt.
-	Unsettled    string `json:"unsettled,omitempty" doc:"Why its runs are not settled yet."`
-	ValidToken   string `json:"valid_token,omitempty" doc:"The id of the token with which it has joined, if that is still valid."`
-	HadSharedKey bool   `json:"had_shared_key,omitempty" doc:"Whether it has had the shared key, of which there may be a copy."`
+	Unsettled    string   `json:"unsettled,omitempty" doc:"Why its runs are not settled yet."`
+	ValidToken   string   `json:"valid_token,omitempty" doc:"The id of the token with which it has joined, if that is still valid."`
+	HadSharedKey bool     `json:"had_shared_key,omitempty" doc:"Whether it has had the shared key, of which there may be a copy."`
+	Clones       []string `json:"clones,omitempty" doc:"The names of the clones that were kept or removed, as the request has chosen."`
 }
 
 // Remove revokes the key of the machine with that id, tells the other servers, and declares the machine's runs lost. It

@@ -3,6 +3,7 @@ package notes
 import (
 	"fmt"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,3 +34,6 @@ func locate(disk *os.File, dir string) provenance {
 
 // reserve does nothing here. On Linux, it sets aside room, so that notes can still be written when the disk is full.
 func reserve(*os.File, int64) {}
+
+// birthOf returns zero here. On Linux, it returns when a file was made on its disk.
+func birthOf(string) time.Time { return time.Time{} }

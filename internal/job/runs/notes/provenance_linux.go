@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -99,4 +100,13 @@ func locate(disk *os.File, dir string) provenance {
 // reserve sets aside room for a file to grow to size, if its disk has that.
 func reserve(disk *os.File, size int64) {
 	_ = unix.Fallocate(int(disk.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size)
+}
+
+// birthOf returns when the file at path was made on its disk, or zero if that is unknown.
+func birthOf(path string) time.Time {
+	var file unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &file) != nil || file.Mask&unix.STATX_BTIME == 0 {
+		return time.Time{}
+	}
+	return time.Unix(file.Btime.Sec, int64(file.Btime.Nsec))
 }

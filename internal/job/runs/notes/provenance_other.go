@@ -2,7 +2,10 @@
 
 package notes
 
-import "os"
+import (
+	"os"
+	"time"
+)
 
 // On these systems, a file proves only its ends and an orderly stop.
 
@@ -14,3 +17,6 @@ func locate(*os.File, string) provenance { return provenance{} }
 
 // reserve does nothing here. On Linux, it sets aside room, so that notes can still be written when the disk is full.
 func reserve(*os.File, int64) {}
+
+// birthOf returns zero here. On Linux, it returns when a file was made on its disk.
+func birthOf(string) time.Time { return time.Time{} }
