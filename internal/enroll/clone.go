@@ -136,7 +136,7 @@ func (s *Service) DecideClones(id, choice, by string) (names []string, err error
 	case "":
 		const text = "machine %s stays, because clones have joined with a copy of its key and no token (%d): %.500s"
 		return nil, web.Problemf(http.StatusConflict, CodeHasClones, text, id, len(names), strings.Join(names, ", ")).
-			WithHint("if you know them all, add --clones keep; if the key may be stolen, add --clones remove")
+			WithHint("if you know them all, set clones to keep; if the key may be stolen, to remove")
 	case KeepClones:
 		for _, m := range clones {
 			// Log: The admin in `by` has let this clone outlast the machine whose key it had.

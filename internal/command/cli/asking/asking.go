@@ -86,6 +86,8 @@ func ExplainServer(err error) error {
 		return cli.Errorf(cli.Failed, "list the nodes with: tandem nodes; for a cluster that machines can join, use tandem server; with your own keys, make a token with: tandem keys token", "%w", e)
 	case e.Type == "urn:tandem:scope":
 		return cli.Errorf(cli.Permission, "log in with a token from: tandem token login NAME --scope admin", "%w", e)
+	case e.Type == "urn:tandem:has-clones":
+		return cli.Errorf(cli.Failed, "if you know them all, add --clones keep; if the key may be stolen, add --clones remove", "%w", e)
 	case e.Status == http.StatusNotFound && e.Type != "urn:tandem:not-found":
 		return cli.Errorf(cli.Failed, "a server of release 0.4 cannot do this; update it", "%w", e)
 	case e.Status == http.StatusUnprocessableEntity:
