@@ -145,6 +145,6 @@ func (c *Client) sendLog(p outMsg) {
 		if len(batch) == 0 && !first {
 			return
 		}
-		c.send(p, &message{Kind: kindUpdate, Update: &update{Head: h, Ops: batch}, GuestAddr: guestAddr})
+		c.send(p, &message{Kind: kindUpdate, Update: &update{Head: h, Ops: batch}, GuestAddr: guestAddr, MayReconnect: mayReconnect(c.cfg.Bus)})
 	}
 }

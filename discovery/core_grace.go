@@ -20,13 +20,26 @@ const (
 // wasLate reports whether a heartbeat of the instance has come late recently.
 func (l *liveness) wasLate(now time.Time) bool { return now.Sub(l.lastLate) < lateFor }
 
-// inGracePeriod reports whether an instance that does not answer gets more time, because the network may be at fault
-// (rule 16). An instance that was replaced gets none, because the restart explains its silence.
+// isReconnecting reports whether the instance is suspect because a connection has ended that it may outlive (rule 21).
+func (l *liveness) isReconnecting() bool { return l.mayReconnect && l.isSuspect() && l.noResponders }
+
+// inGracePeriod reports whether an instance that does not answer gets more time.
 func (c *core) inGracePeriod(now time.Time, inst *instance) bool {
-	if inst.replaced || now.Sub(inst.lastHeard) >= gracePeriod {
-		return false
+	return now.Before(c.graceEnd(now, inst))
+}
+
+// graceEnd returns until when the network (rule 16) or a proxy (rule 21) may be at fault for the silence of inst, or
+// zero. An instance that was replaced gets no time, because the restart explains its silence.
+func (c *core) graceEnd(now time.Time, inst *instance) time.Time {
+	switch {
+	case inst.replaced, now.Sub(inst.lastHeard) >= gracePeriod:
+		return time.Time{}
+	case inst.wasLate(now), c.areManyLate(now):
+		return inst.lastHeard.Add(gracePeriod)
+	case inst.mayReconnect: // Its connection may have lasted until just before the next heartbeat.
+		return inst.lastHeard.Add(c.beat + nodeLease)
 	}
-	return inst.wasLate(now) || c.areManyLate(now)
+	return time.Time{}
 }
 
 // areManyLate reports whether more than 30 % of the live instances had a late heartbeat recently. The threshold

@@ -118,3 +118,36 @@ func TestCore_workMayRunOnAnEvictedNodeThatIsHeardAgain(t *testing.T) {
 		}
 	}
 }
+
+// proxiedHeartbeat delivers a heartbeat of a from behind a proxy.
+func (b *bench) proxiedHeartbeat(a *author) {
+	m := &message{Kind: kindUpdate, Update: &update{Head: a.log.Stamp(a.head)}, MayReconnect: true}
+	b.step(input{message: m, subject: b.subjects.Log(a.head.Node.UUID.String())})
+}
+
+func TestCore_instanceBehindAProxyHasTimeToReconnect(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 0), newAuthor(1)
+	b.proxiedHeartbeat(a)
+	b.reportFailure(a)
+	b.outlive(nodeLease)
+	b.wantState("within its time", a, StateSuspect)
+	b.outlive(benchBeat)
+	b.wantState("after its time", a, StateEvicted)
+	if nodes := b.mayWork(b.now); len(nodes) > 0 {
+		t.Errorf("lists still ask %v", nodes)
+	}
+}
+
+func TestCore_proxyDelaysNoEvictionOfOthers(t *testing.T) {
+	t.Parallel()
+	b, proxied, plain := newBench(t, 0), newAuthor(1), newAuthor(2)
+	b.proxiedHeartbeat(plain) // Its later heartbeats take that back.
+	b.proxiedHeartbeat(proxied)
+	b.outlive(nodeLease/2, plain)
+	b.proxiedHeartbeat(proxied)
+	b.reportFailure(plain)
+	b.outlive(2 * benchBeat)
+	b.wantState("back from behind the proxy", proxied, StateUp)
+	b.wantState("dead on a plain connection", plain, StateEvicted)
+}

@@ -93,6 +93,9 @@ func (c *core) handleUpdate(now time.Time, in input) {
 	} else if in.GuestAddr != "" {
 		inst.guestAddr = in.GuestAddr
 	}
+	if heard && in.Update.Parts == 0 { // Snapshots do not say it.
+		inst.mayReconnect = in.MayReconnect
+	}
 	if inst.isBehind() {
 		c.pull(now, inst)
 	} else if in.reply != "" {

@@ -54,7 +54,8 @@ type liveness struct {
 	absentSince  time.Time // since when it fails probes and neither of them sees it, or zero
 	poll         *poll     // the open request to other registrars to confirm the death, or nil
 
-	heldFrom time.Duration // core.soundTime at suspectSince
+	heldFrom     time.Duration // core.soundTime at suspectSince
+	mayReconnect bool          // its connection may end while it lives (rule 21)
 }
 
 // isSuspect reports whether the instance is hidden because it does not answer.
@@ -80,8 +81,8 @@ func (r *registry) isHeard(now time.Time, inst *instance) bool {
 // instance is not restored here: it must refute its tombstone first.
 func (r *registry) recordAlive(now time.Time, inst *instance) {
 	restored := inst.isSuspect() && !r.hasTombstone(inst.head.Node.UUID)
-	// A gap in the heartbeats of a live instance is a sign of a poor network (rule 16).
-	if !inst.lastHeard.IsZero() && now.Sub(inst.lastHeard) > r.beat+lateBy {
+	// A gap in the heartbeats of a live instance is a sign of a poor network (rule 16), unless a proxy explains it.
+	if !inst.lastHeard.IsZero() && now.Sub(inst.lastHeard) > r.beat+lateBy && !inst.isReconnecting() {
 		inst.lastLate = now
 	}
 	inst.lastHeard, inst.replaced = now, false
@@ -229,7 +230,7 @@ func (c *core) handleProbeResult(now time.Time, res probeResult) {
 }
 
 // probeFailed marks an instance that did not answer as suspect and schedules its next probe. It starts the
-// eviction if rules 6, 13 and 16 allow that.
+// eviction if rules 6, 13, 16 and 21 allow that.
 func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	inst.needsProbe, inst.reason = false, res.reason
 	if !inst.isSuspect() {
@@ -265,7 +266,7 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 		inst.retryAt = inst.absentSince.Add(secondRoundDelay)
 	case c.inGracePeriod(now, inst):
 		// Probe when the grace period ends, so that the backoff does not delay the eviction further.
-		if end := inst.lastHeard.Add(gracePeriod); end.Before(inst.retryAt) {
+		if end := c.graceEnd(now, inst); end.Before(inst.retryAt) {
 			inst.retryAt = end
 		}
 	case c.registrars.needsConfirmation():

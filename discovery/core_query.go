@@ -204,10 +204,10 @@ func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 }
 
 // mayHaveStalled reports whether an instance that was evicted at that time may only be paused. A crash is noticed
-// sooner than a pause. An instance whose eviction was held back has had its time to return already.
+// sooner than a pause. An instance whose eviction waited for a mass failure or a proxy has had its time to return.
 func (r *registry) mayHaveStalled(inst *instance, evicted time.Time) bool {
 	silence := evicted.Sub(inst.lastHeard)
-	return silence >= r.beat+stallTime && silence < massFailureHold
+	return silence >= r.beat+stallTime && silence < massFailureHold && !inst.isReconnecting()
 }
 
 // living returns up to maxSavedInstances instances without a tombstone, sorted. They are sorted so that saveLoop can

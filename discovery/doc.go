@@ -92,12 +92,15 @@
 //     that never had an actor, such as a command.
 //  20. Absence. When an actor goes with its node, registrars expect its name back for a minute.
 //     They do not if it has ended otherwise. Lookups fail all the same; only [Client.Expects] tells the difference.
+//  21. Proxies. An instance says in its heartbeats if its connection may end while it lives: something stands
+//     between it and its broker, or it is about to move to another. It is then evicted only after 10 s of
+//     silence, unless it was restarted. Its actors are still hidden at once.
 //
 // # How a death is noticed
 //
 // A killed process closes its sockets, but a frozen or cut-off one does not, so no single signal is enough. A dead
-// process is evicted after about a second, and a node that is cut off after up to 10 seconds. Each of these signals
-// only starts a probe:
+// process is evicted after about a second, and a node that is cut off or behind a proxy after up to 10 seconds. Each of
+// these signals only starts a probe:
 //
 //	the broker reports a closed connection    at once           registrar_probe.go
 //	three heartbeats are missing              after 1.5 s       core_liveness.go

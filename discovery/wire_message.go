@@ -102,6 +102,8 @@ type message struct {
 	Diff       *diff         `cbor:"15,keyasint,omitempty"` // in a query and its answer
 	GuestAddr  string        `cbor:"16,keyasint,omitempty"` // in a node's own updates: where it answers pings (rule 18)
 	Release    string        `cbor:"17,keyasint,omitempty"` // in kindState: the version of Tandem that the sender runs
+
+	MayReconnect bool `cbor:"18,keyasint,omitempty"` // in a node's own heartbeats and operations (rule 21)
 }
 
 // A tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).

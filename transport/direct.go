@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -72,6 +73,8 @@ type direct struct {
 	accepting  chan struct{}  // a semaphore for incoming handshakes
 	tunnels    tunneling.Ends // guarded by the port's mu
 	wg         sync.WaitGroup
+
+	isForwarded bool // see location
 }
 
 // OpenDirect enables direct connections. The port then opens a TCP connection to each node that it talks to
@@ -89,6 +92,7 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 	if listensEverywhere && !canAdvertise {
 		err = errors.New("give an address at which other nodes reach this one")
 	}
+	d.isForwarded = listensEverywhere && !isOwnAddr(cfg.Advertise)
 	d.closing, d.close = context.WithCancel(context.Background())
 	d.listen = sync.OnceValues(func() (string, error) { return d.bind(at) })
 	if err == nil && at.Port != 0 { // Bind a fixed port now, so that the caller learns if it is taken.
@@ -107,6 +111,15 @@ func (p *Port) OpenDirect(cfg DirectConfig) error {
 		return fmt.Errorf("%w on %s: %w", ErrListen, cfg.Listen, err)
 	}
 	return nil
+}
+
+// isOwnAddr reports whether an interface of this host is known to have addr.
+func isOwnAddr(addr netip.Addr) bool {
+	all, _ := net.InterfaceAddrs() // After an error, none is known.
+	return slices.ContainsFunc(all, func(a net.Addr) bool {
+		own, ok := a.(*net.IPNet)
+		return ok && own.IP.Equal(addr.AsSlice())
+	})
 }
 
 // Direct returns the nodes to which the port currently has a direct connection.
@@ -157,7 +170,7 @@ func (d *direct) ownLocation() location {
 	if err != nil { // The node can still dial its peers.
 		d.logFailure(d.port.self, err)
 	}
-	return location{addr, d.loopbackID}
+	return location{addr, d.loopbackID, d.isForwarded}
 }
 
 // logFailure logs why a direct connection was not established, unless the port is closing.
@@ -356,13 +369,14 @@ func (d *direct) detach(c *directConn) {
 // checkPeerDeath finds out whether the peer of a broken connection has died. That takes two signs: its port
 // refuses connections, and it has no subscription. Neither is enough alone, because a firewall may refuse
 // connections, and a node has no subscription while it moves to another broker. Both signs may appear with a
-// delay, so they are checked several times.
+// delay, so they are checked several times. They prove nothing if a proxy that restarts could cause both.
 func (d *direct) checkPeerDeath(c *directConn) {
 	p := d.port
 	setRefusing := func(isRefusing bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		c.peer.direct.setRefusing(c.id, isRefusing)
+		mayBeProxy := c.peerAddr.IsForwarded && c.peer.mayReconnect
+		c.peer.direct.setRefusing(c.id, isRefusing && !mayBeProxy)
 	}
 	defer setRefusing(false)
 	for wait := time.Millisecond; wait < 200*time.Millisecond; wait *= 2 {

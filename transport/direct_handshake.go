@@ -19,13 +19,22 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A signalMsg sets up or ends a direct connection. It travels over the bus on the control subject, where a
-// broker checks its sender. Like a refusal, it begins with a zero byte and the sender's uuid; JSON follows.
+// A signalMsg sets up or ends a direct connection, or describes the sender's bus. On the bus it takes the control
+// subject, where a broker checks its sender.
+// Like a refusal, it begins with a zero byte and the sender's uuid; JSON follows.
 // An empty signalMsg only tests whether the peer has a subscription.
 type signalMsg struct {
 	Proposal *proposal `json:"offer,omitempty"`
 	Closed   uint64    `json:"closed"`          // the id of a connection that the sender no longer uses
 	Reset    bool      `json:"reset,omitempty"` // see [ResetDirect]
+	// MayReconnect is the sender's [NATS.MayReconnect]. Nodes of release 0.5 ignore it.
+	MayReconnect *bool `json:"reconnects,omitempty"`
+}
+
+// encode returns n as a message of sender.
+func (n signalMsg) encode(sender identity.UUID) []byte {
+	text, _ := json.Marshal(n) // It cannot fail for these types.
+	return slices.Concat([]byte{refusal}, sender[:], text)
 }
 
 // A proposal asks a peer to connect.
@@ -40,6 +49,8 @@ type proposal struct {
 type location struct {
 	Addr       string `json:"addr"`
 	LoopbackID string `json:"place"` // the node's [address.LoopbackID]
+	// IsForwarded says that Addr is not on the node's host. What refuses connections there may be a proxy.
+	IsForwarded bool `json:"forwarded,omitempty"`
 }
 
 // newTicket returns the random secret of a proposal.
@@ -51,12 +62,11 @@ const maxSignalSize = 4 << 10
 // sendSignal publishes n for a peer. It ignores errors, because timeouts recover from a lost message. If reply is not
 // empty and the peer has no subscription, the broker reports that on reply.
 func (d *direct) sendSignal(to *peer, n signalMsg, reply string) {
-	text, _ := json.Marshal(n) // It cannot fail for these types.
-	_ = d.port.bus.Publish(to.lanes[Control].subject, reply, slices.Concat([]byte{refusal}, d.port.self[:], text))
+	_ = d.port.bus.Publish(to.lanes[Control].subject, reply, n.encode(d.port.self))
 }
 
-// receiveSignal handles data if it is a signalMsg, and reports whether it is one. Messages from unknown peers
-// are ignored.
+// receiveSignal handles data if it is a signalMsg, and reports whether it is one. Unknown peers get no direct
+// connection.
 func (p *Port) receiveSignal(sender identity.UUID, data []byte) bool {
 	var n signalMsg
 	if len(data) > maxSignalSize || json.Unmarshal(data[batchPrefix-1:], &n) != nil {
@@ -64,6 +74,9 @@ func (p *Port) receiveSignal(sender identity.UUID, data []byte) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if n.MayReconnect != nil {
+		p.table.recordNotice(time.Now(), sender, *n.MayReconnect)
+	}
 	if p.direct == nil || p.closed {
 		return true
 	}

@@ -25,7 +25,11 @@ type tapped struct {
 	transport.Bus
 	bytes  atomic.Int64
 	change func(proposal []byte) []byte
+
+	isProxied atomic.Bool
 }
+
+func (b *tapped) MayReconnect() bool { return b.isProxied.Load() }
 
 func (b *tapped) Publish(subject, reply string, data []byte) error {
 	if b.change != nil && data[0] == 0 && bytes.Contains(data, []byte(`"offer"`)) {

@@ -72,12 +72,17 @@
 //	event                           how it is noticed                       after
 //	a directly connected peer dies  closed TCP port and no subscription     milliseconds
 //	any other peer dies             its subject has no subscriber           LinkTimeout/8 + Heartbeat, < 1 s
+//	a peer behind a proxy dies      its subject has no subscriber           ResumeGrace, 10 s
 //	the peer hangs or is cut off    it does not answer heartbeats           LinkTimeout, 3 s
 //	this node has no broker         the bus stays down; all links are lost  ResumeGrace, 10 s
 //	the peer acknowledges nothing   the oldest batch times out              PortConfig.Grace, 10 s
 //
 // The port detects only the first and the last case. Package cluster decides the others, by the rules in
 // context/link.go. It reports each lost peer to the registrars.
+//
+// A proxy that restarts ends subscriptions, too. So a bus finds out whether something stands between it and its broker
+// (nats_proxy.go), and its port tells each peer (port_reconnect.go). A bus says the same before it moves to another broker.
+// The first row still holds for such a node, unless its TCP port is forwarded as well.
 //
 // # Connections to the broker
 //

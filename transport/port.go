@@ -51,6 +51,9 @@ type Receiver interface {
 	// Unreachable reports that the broker found no subscriber for a control frame sent to node. The node has
 	// ended, is cut off, or is so new that this node's broker does not know it yet. The frame is sent again
 	// until the link is lost.
+	//
+	// A receiver may also have a method Reconnecting(node identity.UUID). The port calls that instead if the node
+	// has said that it may lose its connection and live; see [NATS.MayReconnect].
 	Unreachable(node identity.UUID)
 	// Lost reports that frames between this node and another are missing for good, and why. The node has
 	// acknowledged nothing for [PortConfig.Grace], or it has dropped or forgotten what it had sent to this

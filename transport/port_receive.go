@@ -161,11 +161,12 @@ func (p *Port) handleNoResponders(subject string, via Bus) {
 		p.mu.Unlock()
 		return
 	}
+	mayReconnect := to != nil && to.mayReconnect
 	p.table.recordMiss(time.Now(), to)
 	p.wakeWriter()
 	p.mu.Unlock()
 	p.unreachable.Add(1)
-	p.receiver.Unreachable(peer)
+	p.reportMiss(peer, mayReconnect)
 	// Start the failover only now. The Receiver must learn of the miss before a backup connection finds the
 	// peer.
 	if to != nil && p.backups.dialer != nil {

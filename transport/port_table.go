@@ -105,6 +105,9 @@ type peer struct {
 	// then. The next batch from the peer clears it.
 	isAbsent bool
 
+	mayReconnect bool            // the peer has said that the end of its subscription is no sign of its death
+	notice       reconnectNotice // what this node has said about itself
+
 	direct  directState
 	in      incoming // what the peer sends to this node
 	lanes   [2]lane  // by class: what this node sends to the peer

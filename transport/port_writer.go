@@ -55,10 +55,14 @@ func (p *Port) publish(now time.Time) bool {
 		p.direct.invite(msg.peer)
 	}
 	isFollowed := len(msg.data) > batchSize/2 && len(msg.data) <= batchSize && msg.lane.isReady
+	notice := p.takeNotice(now, msg.peer)
 	p.isPublishing, p.framesInAtPublish = true, p.framesIn.Load()
 	p.updateIdle()
 	p.mu.Unlock()
 	p.sendHeld(via)
+	if notice != nil {
+		_ = p.transmit(notice, via, backup, false) // It is repeated, and msg meets the same error.
+	}
 	err := p.transmit(&msg, via, backup, isFollowed)
 	p.mu.Lock()
 	p.isPublishing, p.publishedAt = false, time.Now()

@@ -36,7 +36,12 @@ type Link struct {
 	activity chan struct{}                  // Closed at the next frame. It is nil if no goroutine waits.
 	idle     int                            // Heartbeats without a context or a request.
 	gone     bool                           // Taken out of the node's table.
+
+	mayReconnect bool // The latest refusal is no sign of the peer's death.
 }
+
+// isReconnecting reports whether the peer has no subscription, but is expected back. l.mu is held.
+func (l *Link) isReconnecting() bool { return l.mayReconnect && l.liveness.IsRefused() }
 
 // isIdle reports whether the link has no context, no pending request and no incoming value. l.mu is held.
 func (l *Link) isIdle() bool {
@@ -131,10 +136,11 @@ func (l *Link) acknowledged(at time.Time) {
 
 // refused records that a message to the peer found no subscriber. It returns a function that reports whether,
 // as of this call, the peer had answered since a given time.
-func (l *Link) refused(now time.Time) (heardSince func(time.Time) bool) {
+func (l *Link) refused(now time.Time, mayReconnect bool) (heardSince func(time.Time) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.liveness.Refused(now)
+	l.mayReconnect = mayReconnect
 	liveness := l.liveness
 	return liveness.HeardSince
 }
@@ -157,6 +163,10 @@ func (l *Link) beat(now time.Time, connected, reconnected bool, limits actorcont
 	// A peer that has been silent since this node's outage may still be reconnecting to the same broker.
 	if o := l.table.outage; now.Sub(o.began) < limits.Grace && l.lastFrame.Load() < o.lastBeat {
 		l.liveness.WasAway(o.began)
+	}
+	if l.isReconnecting() { // The peer gives itself that time, too.
+		limits.Refusal = limits.Grace
+		limits.Silence = max(limits.Silence, limits.Grace+l.table.host.Cfg.Heartbeat)
 	}
 	if why = l.liveness.Lost(now, limits); why != "" {
 		l.liveness = actorcontext.NewLink(now) // New contexts must not be lost because of the same silence.

@@ -169,21 +169,22 @@ func (t *LinkTable) broken(node identity.UUID, err error) {
 
 // unreachable is called by the port when a control message found no subscriber. If the registrars say that the
 // node is gone, contexts that are being opened there fail at once (scenario H-23). Otherwise the node may only
-// be moving to another broker, and the next heartbeats decide.
-func (t *LinkTable) unreachable(node identity.UUID) {
+// be moving to another broker, and the next heartbeats decide. A node that mayReconnect gets limits.Grace for that.
+func (t *LinkTable) unreachable(node identity.UUID, mayReconnect bool) {
 	l := t.LinkTo(node)
 	if l == nil {
 		return
 	}
-	heardSince := l.refused(time.Now())
+	isGone, lastFrame := t.registry().IsGone(node), l.lastFrame.Load()
+	heardSince := l.refused(time.Now(), mayReconnect && !isGone)
 	l.notifyActivity()
 	select {
 	case t.checkSoon <- struct{}{}:
 	default: // The token is there already.
 	}
-	isGone, lastFrame := t.registry().IsGone(node), l.lastFrame.Load()
-	// Pending requests fail at once if the node is gone or has not sent anything lately.
-	if isGone || lastFrame == 0 || t.beats.Load()-lastFrame > idleBeats {
+	// Pending requests fail at once if the node is gone, or if nothing suggests that it returns.
+	isQuiet := lastFrame == 0 || t.beats.Load()-lastFrame > idleBeats
+	if isGone || isQuiet && !mayReconnect {
 		l.resolveRequests(fault.ErrUnreachable)
 	}
 	if !isGone {
@@ -246,7 +247,7 @@ func (t *LinkTable) HasHeard(node identity.NodeID) bool {
 }
 
 // IsSilent reports whether this node shares a context with the actor's node, and that node has not answered for
-// two heartbeats. It may be gone.
+// two heartbeats or is expected to reconnect. It may be gone.
 func (t *LinkTable) IsSilent(id identity.ActorID) bool {
 	l := t.LinkTo(id.Node.UUID)
 	if l == nil {
@@ -255,7 +256,8 @@ func (t *LinkTable) IsSilent(id identity.ActorID) bool {
 	slack := t.host.Port.Slack(id.Node.UUID)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.isIdle() && !l.liveness.HeardSince(time.Now().Add(-2*t.host.Cfg.Heartbeat-slack))
+	isLate := !l.liveness.HeardSince(time.Now().Add(-2*t.host.Cfg.Heartbeat - slack))
+	return !l.isIdle() && (isLate || l.isReconnecting())
 }
 
 // HasExited reports whether the link with a node was lost because its process is gone. After any other
