@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -29,6 +30,8 @@ type Search struct {
 
 	since  time.Time // When the wait for the name has begun.
 	unlist func()    // It is nil unless the job waits for the name.
+
+	wasBack bool // isBack has returned true.
 }
 
 // Spread calls do with an actor named s.Name that has a free worker. If the actor is absent because its node has just
@@ -59,7 +62,11 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 		// before the wait begins, while unlist is still nil.
 		if s.unlist == nil {
 			// If no registrar answers, the job fails with the original error.
-			if isExpected, _ := s.Node.Expects(ctx, s.Name); !isExpected {
+			isExpected, unasked := s.Node.Expects(ctx, s.Name)
+			if !isExpected && unasked == nil && s.isBack(ctx, err) {
+				continue
+			}
+			if !isExpected {
 				return cmp.Or(context.Cause(ctx), err)
 			}
 			s.beginWait(ctx)
@@ -73,6 +80,17 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 			return fmt.Errorf("wait for %q, whose node has stopped: %w", s.Name, context.Cause(ctx))
 		}
 	}
+}
+
+// isBack reports whether the search failed with err because the actor's node was away, and that node answers again. The
+// registrars no longer expect such a name. It is true only once, so that a lasting error ends the job.
+func (s *Search) isBack(ctx context.Context, err error) bool {
+	if s.wasBack || !errors.Is(err, cluster.ErrUnreachable) {
+		return false
+	}
+	_, err = s.Node.Find(ctx, s.Name)
+	s.wasBack = err == nil
+	return s.wasBack
 }
 
 // beginWait lists the job as one that waits for the name, and tells Waits.
