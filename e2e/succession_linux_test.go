@@ -142,7 +142,7 @@ func TestLongStop_reportsTheEndOfASlowCleanup(t *testing.T) {
 	}
 	w.expect(0, `canceled`, "explain", old)
 	node.wait()
-	if files, _ := os.ReadDir(w.path("b/runs")); len(files) > 0 {
+	if files, _ := os.ReadDir(w.path("b/runs")); len(files) != 1 || files[0].Name() != "position" {
 		t.Errorf("the node has left %v", files)
 	}
 }

@@ -62,6 +62,9 @@ func Mkdir(path string) error {
 // File returns the file of that name. It need not exist.
 func (d *Dir) File(name string) *File { return &File{filepath.Join(d.path, name)} }
 
+// FileAt returns the file at path, without checking or creating its directory.
+func FileAt(path string) *File { return &File{path} }
+
 // Install moves the file at from into d, under name. Unless keep is empty, the file that has that name moves to the path
 // keep first. After it returns nil, both changes are on disk.
 func (d *Dir) Install(from, name, keep string) error {

@@ -59,7 +59,7 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 		"lasting":         {queue.Status{Queues: waiting, Lasts: true}, ""},
 		"in memory":       {queue.Status{Queues: waiting}, "--state-dir"},
 		"nearly full":     {queue.Status{Bytes: 95, MaxBytes: 100}, "warning: the queue is 95 % full"},
-		"on hold":         {queue.Status{Queues: []queue.Queue{{Held: 1}}}, "warning: restored runs"},
+		"on hold":         {queue.Status{Queues: []queue.Queue{{Held: 1}}}, "warning: runs are on hold"},
 		"failing runs":    {queue.Status{Queues: []queue.Queue{{Failing: []string{"n"}}}}, "warning: runs fail"},
 		"no dispatcher":   {web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "none"), "no registrar serves the queue"},
 		"earlier release": {web.Problemf(http.StatusNotFound, "no-operation", "none"), ""},
@@ -79,7 +79,7 @@ func TestStatus_showsQueuedRuns(t *testing.T) {
 	s := queueState{Queue: &queue.Status{Lasts: true, Bytes: 1, MaxBytes: 8 << 20, Dispatcher: "r1", Queues: []queue.Queue{
 		{Actor: "idle"}, {Actor: "model", Waiting: 7, Held: 2, Oldest: now.Add(-time.Minute)},
 	}}}
-	const want = "[[queue 7 waiting, 0 running, 1 of 8 MiB, served by r1] [queue model: 7 waiting, the oldest for 1m0s, no pool] [queue restored runs are on hold (2)"
+	const want = "[[queue 7 waiting, 0 running, 1 of 8 MiB, served by r1] [queue model: 7 waiting, the oldest for 1m0s, no pool] [queue runs are on hold (2)"
 	if got := fmt.Sprint(s.rows(now)); !strings.HasPrefix(got, want) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -275,6 +275,7 @@ func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 	for i := range status.Queues {
 		status.Queues[i].Oldest = status.Queues[i].Oldest.UTC()
 	}
+	status.Hold.Since = status.Hold.Since.UTC()
 	for i := range status.Silent {
 		n := &status.Silent[i]
 		n.Since, n.SettlesAt = n.Since.UTC(), n.SettlesAt.UTC()

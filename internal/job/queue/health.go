@@ -48,9 +48,8 @@ func (s *Status) Problems() (problems []string) {
 	if s.MaxBytes > 0 && s.Bytes*100 >= s.MaxBytes*nearlyFull {
 		problems = append(problems, fmt.Sprintf("the queue is %d %% full, and then refuses runs: add workers, cancel runs, or raise --history-size", s.Bytes*100/s.MaxBytes))
 	}
-	// Queued runs from a backup may have run since it was made, so they wait for an operator.
 	if sum.Held > 0 {
-		problems = append(problems, fmt.Sprintf("restored runs are on hold (%d): cancel those that have run already, and let the others begin with tandem queue release", sum.Held))
+		problems = append(problems, fmt.Sprintf("runs are on hold (%d), because %s: cancel those that have run already, and let the others begin with tandem queue release", sum.Held, s.Hold.Reason()))
 	}
 	var failing []string
 	for _, q := range s.Queues {

@@ -59,6 +59,7 @@ type Answer struct {
 	Assigned []Assignment `cbor:"7,keyasint,omitempty"`
 	Left     []int        `cbor:"8,keyasint,omitempty"`  // For each Want, roughly how many more runs could begin now.
 	Unbegun  []Return     `cbor:"14,keyasint,omitempty"` // As in a [Notice], if the node is unsure.
+	Position *Position    `cbor:"31,keyasint,omitempty"` // Of the commit that has Assigned.
 
 	Over      []identity.UUID `cbor:"21,keyasint,omitempty"` // The runs of Exchange.Renew that are not renewed.
 	SettlesIn []time.Duration `cbor:"22,keyasint,omitempty"` // For each run of Forecast. Negative if it is not known.
@@ -180,6 +181,8 @@ type Notice struct {
 	Cancels []journal.KeptCancel `cbor:"3,keyasint,omitempty"`
 	// StandIn asks the node for a request that stands for queued runs, so that a cancel by id or by owner finds them.
 	StandIn *Selection `cbor:"4,keyasint,omitempty"`
+	// AsksPosition asks for an [Exchange] with Seen, even if the node has nothing else to send.
+	AsksPosition bool `cbor:"10,keyasint,omitempty"`
 }
 
 // An Offer says that runs of a subqueue could begin now.
@@ -203,6 +206,8 @@ type Exchange struct {
 	Renew []identity.UUID `cbor:"6,keyasint,omitempty"`
 	// IsLate says that the runs of Renew have yet to begin, so a canceled one counts as over, too.
 	IsLate bool `cbor:"7,keyasint,omitempty"`
+	// Seen is the last position that the node or a predecessor has got, or zero. It is nil if the sender does not say.
+	Seen *Position `cbor:"20,keyasint,omitempty"`
 }
 
 // A Want asks for runs of a subqueue, for which an actor has reserved workers.
@@ -306,6 +311,8 @@ type Status struct {
 	Silent  []SilentNode `json:"silent,omitempty" cbor:"17,keyasint,omitempty" doc:"Those nodes, at most 256. The one that has been silent longest is first."`
 
 	CountsUnknown bool `json:"counts_unknown" cbor:"18,keyasint,omitempty" doc:"Whether a missing unknown, silent or behind means none. Release 0.4 does not count these."`
+
+	Hold Hold `json:"hold,omitzero" cbor:"20,keyasint,omitzero" doc:"The latest cause of a hold, while runs are on hold."`
 }
 
 // A Queue describes the queued runs of one name.
@@ -313,7 +320,7 @@ type Queue struct {
 	Actor    string    `json:"actor" cbor:"1,keyasint" doc:"The name of the actors that do the work."`
 	Waiting  int       `json:"waiting" cbor:"2,keyasint,omitempty" doc:"Runs that have not begun."`
 	Ready    int       `json:"ready" cbor:"3,keyasint,omitempty" doc:"Those among them that need only a worker. The others are on hold, are not due, or wait for their group or batch."`
-	Held     int       `json:"held" cbor:"4,keyasint,omitempty" doc:"Those that are on hold, because they were restored from a backup."`
+	Held     int       `json:"held" cbor:"4,keyasint,omitempty" doc:"Those that are on hold, because they may have run already."`
 	Running  int       `json:"running" cbor:"5,keyasint,omitempty" doc:"Runs from this queue that nodes have now."`
 	Oldest   time.Time `json:"oldest,omitzero" cbor:"6,keyasint,omitzero" doc:"When the oldest waiting run was requested, or became due. Runs that are not due do not count."`
 	Actors   int       `json:"actors" cbor:"7,keyasint,omitempty" doc:"How many actors have the name now."`

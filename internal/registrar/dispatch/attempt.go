@@ -87,7 +87,7 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	next := s.retries.nextAttempt(template, merged.Record)
 	// The retry of a run from a backup waits for an operator to release it, because it may have run or been canceled
 	// since the backup.
-	next.Restored = stored.Restored
+	next.Restored = stored.Restored || template.IsHeld
 	s.requeue(next)
 	return true
 }

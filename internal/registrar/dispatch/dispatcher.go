@@ -36,6 +36,8 @@ type Config struct {
 	Room func() (bytes int64, lasts bool)
 	// Gone carries out the word that a node has ended, and then calls answer, unless it has failed. It must not block.
 	Gone func(g queue.Gone, answer func(queue.Answer))
+
+	started time.Time // When Start was called.
 }
 
 // Limits of the requests that wait for their round. Their senders repeat further ones.
@@ -87,6 +89,7 @@ func callsOf[R queue.Request](calls []*call) iter.Seq2[*call, R] {
 
 // Start starts a dispatcher. The caller must close it.
 func Start(cfg Config) (_ *Dispatcher, err error) {
+	cfg.started = time.Now()
 	d := &Dispatcher{cfg: cfg}
 	// There is no queue group: every registrar gets each request, and only the leader answers.
 	if d.unsubscribe, err = cfg.Bus.Subscribe(queue.Subject(cfg.Realm), "", d.receive); err != nil {

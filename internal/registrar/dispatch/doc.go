@@ -29,7 +29,8 @@
 //
 // Only its node or that node's successor returns an assigned run, and only if the work has not begun. So no attempt
 // begins twice. After a restore, some failovers of a database or the loss of most files, a waiting run may have run
-// already. It then goes on hold.
+// already. It then goes on hold. A store cannot tell that it has returned to a snapshot. So each assignment has the
+// position of its commit, which the node remembers and shows to later dispatchers.
 //
 // A lease counts on the node from the sending of a renewal, and here from its arrival. So the job is dead before its
 // run is lost, and no two clocks are compared.
@@ -81,6 +82,10 @@
 //	    include their trees, but its cancel spares them. That never causes a deadlock
 //	    of waiting runs, or of jobs that wait for trees: in a cycle, one of them goes on
 //	    when all else has ended.
+//	Q23 If a node has seen a position that the store has lost, all open runs go on hold
+//	    before another is assigned. No position from before a hold causes a second one.
+//	Q24 After a start of all registrars, no run is assigned until the nodes have shown
+//	    their positions, or have had some seconds to do so.
 //
 // Schedules have these rules:
 //
@@ -92,6 +97,8 @@
 //	    pause is made up.
 //	S5  A declared schedule stays as it is while a live node declares it so, or no
 //	    node has its pool.
+//	S6  The run for a tick from before a hold is on hold. It does not make the next tick
+//	    be skipped.
 //
 // # Inside
 //
@@ -99,8 +106,9 @@
 // maintenance.go the periodic work.
 //
 // queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go
-// gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them, and hold.go
-// releases them. status.go and why.go describe the queue. Each other subject has a type that owns its state:
+// gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them.
+// hold_begin.go puts them on hold, and hold.go releases them. status.go and why.go describe the queue.
+// Each other subject has a type that owns its state:
 //
 //	keyTable         keys.go        idempotency keys, and repeats of a start
 //	uniques          unique.go      the open run of each unique text
@@ -120,6 +128,8 @@
 //	scheduleTable    schedule*.go   schedules, their ticks, and the pools that declare them
 //	bulkTable        bulk.go        changes of more runs than fit into a round
 //	prefetchCache    prefetch.go    the runs that nodes will take next
+//	timeline         timeline.go    which commits the store has, and its latest hold
+//	witnessTable     witnesses.go   which nodes have shown their positions
 //
 // [Start] starts one goroutine, for which [Dispatcher.Close] waits.
 package dispatch

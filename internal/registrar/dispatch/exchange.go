@@ -33,7 +33,10 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 			subqueue := order.Subqueue(w.Subqueue)
 			// Include the runs with special requirements, such as a lease, that this actor meets.
 			s.addNeeds(&w)
-			n, isFree := s.health.Allow(s.round.now, subqueue, w.Actor.Node, w.Workers)
+			n, isFree := 0, false
+			if !s.witnesses.isWaiting() {
+				n, isFree = s.health.Allow(s.round.now, subqueue, w.Actor.Node, w.Workers)
+			}
 			for ; n > 0 && roomInAnswer > 0 && len(taken) < roundAssigned; n, roomInAnswer = n-1, roomInAnswer-1 {
 				id, ok := s.takeFor(&w, isFree)
 				if !ok {
@@ -152,6 +155,7 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		s.round.write(e)
 		// Watch the run, so that it is given up if its node stays silent.
 		s.track(e)
+		picked.call.answer.Position = s.timeline.advance(x.Node.UUID)
 		// publicRun omits the summary of the arguments, which only the owner may read.
 		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{Want: picked.want, Run: *publicRun(e), Waiting: waiting})
 	}

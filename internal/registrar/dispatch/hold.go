@@ -33,6 +33,14 @@ func (s *queueState) release(of queue.Selection) queue.Answer {
 	return queue.Answer{}
 }
 
+// isHeld reports whether e is a waiting run that is on hold.
+func isHeld(e *store.Entry) bool { return e.IsWaiting() && e.Restored }
+
+// awaitsRelease reports whether e is on hold, or waits in a group whose first run is.
+func (s *queueState) awaitsRelease(e *store.Entry) bool {
+	return isHeld(e) || e.IsWaiting() && s.order.IsGroupHeld(e.ID())
+}
+
 // matches reports whether the runs of k have the batch, the actor and the owner of a selection, as far as these are
 // set.
 func matches(of queue.Selection, k *order.Kind) bool {

@@ -79,6 +79,9 @@ func (s *queueState) needsRound() <-chan struct{} {
 // queries that tolerate a stale answer, need no such proof.
 func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
 	s.round.begin(time.Now())
+	if err := s.checkPositions(ctx, calls); err != nil {
+		return err
+	}
 	// The detector decides when the runs of silent nodes count as lost.
 	s.detector.Advance(s.round.now)
 	var named []identity.UUID
@@ -128,6 +131,10 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	for c, t := range callsOf[*queue.Tree](calls) {
 		c.answer.Tree = s.describeTree(t, c.roots, c.shared)
 	}
+	// The store needs its id before a snapshot can have work. Otherwise that would pass for another store.
+	if s.timeline.isEmpty() && s.hasWork() {
+		s.timeline.begin(0, queue.Hold{})
+	}
 	if err := s.round.commit(ctx, needsProof); err != nil {
 		return err
 	}
@@ -150,6 +157,9 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 	}
 	if err := s.waits.resolveDue(ctx); err != nil {
 		return err
+	}
+	if isMaintenanceDue && !s.timeline.isEmpty() {
+		s.witnesses.poll()
 	}
 	if isMaintenanceDue {
 		if err := s.maintain(ctx); err != nil {
@@ -281,7 +291,9 @@ func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
 	}
 	s.readers.wake(isMaintenanceDue)
 	// This adds offers of ready runs to the notices, so it must precede their sending.
-	s.offers.announce(isMaintenanceDue)
+	if !s.witnesses.isWaiting() {
+		s.offers.announce(isMaintenanceDue)
+	}
 	for node, n := range s.round.notices {
 		// A lost notice does no harm, because maintenance repeats whatever still applies.
 		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n))

@@ -30,6 +30,7 @@ type retryTemplate struct {
 	Waiting *queue.Waiting      `cbor:"2,keyasint,omitempty"` // Nil if release 0.5.0 has stored only the ancestors of the run.
 	Policy  queue.Policy        `cbor:"3,keyasint"`
 	Cancel  *journal.KeptCancel `cbor:"4,keyasint,omitempty"`
+	IsHeld  bool                `cbor:"16,keyasint,omitempty"` // The next attempt goes on hold.
 
 	note *store.Note
 }
@@ -163,6 +164,14 @@ func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
 	rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
 	// The canceller contacts the node itself, so the dispatcher's copy is only a delayed fallback.
 	rt.assigned.cancelLater(run, t.Cancel)
+}
+
+// hold makes the next attempt of an assigned run wait for an operator, if it has a retry left.
+func (rt *retryTable) hold(run identity.UUID) {
+	if t := rt.templates[run]; t.mayRetry() && !t.IsHeld {
+		t.IsHeld = true
+		rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
+	}
 }
 
 // wantsRetry reports whether a run should be retried after the attempt whose final record is end. It does not check

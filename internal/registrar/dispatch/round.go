@@ -101,6 +101,13 @@ func (rd *round) commit(ctx context.Context, hasAnswers bool) error {
 	return rd.store.Commit(ctx, slices.Collect(maps.Values(rd.writes)))
 }
 
+// flush commits the writes so far, and begins another round. It is for work that answers no request.
+func (rd *round) flush(ctx context.Context) error {
+	err := rd.commit(ctx, false)
+	rd.begin(time.Now())
+	return err
+}
+
 // noticeFor returns the message that is sent to node after this round commits, for the caller to add to. It creates the
 // message on first use.
 func (rd *round) noticeFor(node identity.NodeID) *queue.Notice {

@@ -17,13 +17,14 @@ import (
 // is briefly far behind queues no runs.
 const trustClockAfter = time.Minute
 
-// A scheduleTable has the stored schedules, and what nodes have declared in this term. At each tick, it queues a run
-// with addRun. That happens in the same round as the change of the schedule, so a tick fires exactly once.
+// A scheduleTable has the stored schedules, and what nodes have declared in this term. At each tick, it queues a run.
+// That happens in the same round as the change of the schedule, so a tick fires exactly once.
 type scheduleTable struct {
-	cfg    *Config
-	round  *round
-	pools  *poolTable
-	addRun func(*queue.Add) queue.Answer
+	cfg      *Config
+	round    *round
+	pools    *poolTable
+	timeline *timeline
+	runs     runAdder
 
 	all                map[queue.ScheduleKey]*schedule
 	declared           map[identity.NodeID]*declaration
@@ -32,9 +33,16 @@ type scheduleTable struct {
 	replaced           []*store.Note   // Older notes of the same schedules. There are some only after stores were merged.
 }
 
-func newScheduleTable(cfg *Config, rd *round, pools *poolTable, addRun func(*queue.Add) queue.Answer) *scheduleTable {
+// A runAdder queues the runs of schedules, and puts them on hold. [queueState] implements it.
+type runAdder interface {
+	add(*queue.Add) queue.Answer
+	holdRun(identity.UUID)
+	awaitsRelease(*store.Entry) bool
+}
+
+func newScheduleTable(cfg *Config, rd *round, pools *poolTable, tl *timeline, runs runAdder) *scheduleTable {
 	return &scheduleTable{
-		cfg: cfg, round: rd, pools: pools, addRun: addRun,
+		cfg: cfg, round: rd, pools: pools, timeline: tl, runs: runs,
 		all:      make(map[queue.ScheduleKey]*schedule),
 		declared: make(map[identity.NodeID]*declaration),
 	}
@@ -249,6 +257,10 @@ func (st *scheduleTable) lastRuns(ctx context.Context, of ...*schedule) ([]*stor
 
 // skipsTick reports whether the overlap policy of c forbids a new run beside last, its previous one.
 func (c *schedule) skipsTick(last *store.Entry) bool {
+	// A run on hold may have run long ago, so it does not stand for this tick.
+	if isHeld(last) {
+		return false
+	}
 	switch c.Overlap {
 	case cron.Skip:
 		return last.IsOpen()
@@ -260,15 +272,23 @@ func (c *schedule) skipsTick(last *store.Entry) bool {
 
 // tick handles a tick of c, a scheduled time that has come. It queues a run, or skips the tick if the overlap policy
 // forbids a run beside last, the previous one. If the queue refuses the run, the tick stays due and is tried again.
+//
+// A tick from before the latest hold may have fired in commits that are lost, so its run goes on hold.
 func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
+	id := identity.New()
 	if c.skipsTick(last) {
 		c.Skipped++
-	} else if refused := st.queueRun(c, identity.New(), c.next); refused.Refusal != 0 {
+	} else if refused := st.queueRun(c, id, c.next); refused.Refusal != 0 {
 		c.problem = refused.Why
 		return
 	}
 	// Mark all ticks up to now as handled, so that those missed while the registrars were down cause only one run.
-	c.Past = c.Past.Tick(c.next, st.round.now)
+	handledUntil := st.round.now
+	if heldAt := st.timeline.latest().Hold.Since; st.round.hasCome(heldAt) && !c.next.After(heldAt) {
+		st.runs.holdRun(id)
+		handledUntil = heldAt // Later ticks cannot have fired, so one of them is made up, too.
+	}
+	c.Past = c.Past.Tick(c.next, handledUntil)
 	st.save(c)
 }
 
@@ -284,7 +304,7 @@ func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time)
 	r := &a.Record.Run
 	r.ID, r.Since = id, st.round.now.UTC()
 	r.Schedule, r.Tick = c.Name, tick
-	answer := st.addRun(&a)
+	answer := st.runs.add(&a)
 	if answer.Refusal == 0 {
 		c.LastRun, c.LastAt = id, st.round.now
 		// Skipped counts the scheduled times that were skipped since the latest run.

@@ -222,6 +222,9 @@ func (st *scheduleTable) describe(ctx context.Context, some ...*schedule) (a que
 		if last[i].Record != nil {
 			state.LastState = last[i].State()
 		}
+		if state.Reason == "" && st.runs.awaitsRelease(last[i]) {
+			state.Reason = "a run of it is on hold; cancel that if it has run already, or let it begin with: tandem queue release"
+		}
 		a.Schedules = append(a.Schedules, state)
 	}
 	return a, nil

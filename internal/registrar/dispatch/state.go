@@ -32,7 +32,8 @@ type queueState struct {
 	usage       usage
 	uniques     uniques
 	maintenance maintenance
-	warned      bool // The log has said that the queue is in temporary storage.
+	warned      bool          // The log has said that the queue is in temporary storage.
+	holdNotes   []*store.Note // The holds that the store had for this term to finish.
 
 	keys      *keyTable        // Idempotency keys.
 	pools     *poolTable       // Which actors take which runs.
@@ -49,6 +50,8 @@ type queueState struct {
 	trees     *treeTable       // Where new runs belong.
 	waits     *waitTable       // Runs that wait for other work.
 	bulk      *bulkTable       // Changes that take several rounds.
+	timeline  *timeline        // Which commits the store has.
+	witnesses *witnessTable    // Which nodes have said what they have seen.
 }
 
 // newQueueState returns the empty state for a new term, the period in which this registrar leads the queue. The caller
@@ -65,7 +68,9 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.offers = newOfferTable(s.round, s.order, &s.health, s.pools)
 	s.batches = newBatchTable(s.round, s.order)
 	s.parts = newPartTable(s.round)
-	s.schedules = newScheduleTable(cfg, s.round, s.pools, s.add)
+	s.timeline = &timeline{round: s.round}
+	s.witnesses = newWitnessTable(cfg, s.round)
+	s.schedules = newScheduleTable(cfg, s.round, s.pools, s.timeline, s)
 	s.readers = newReaderTable(cfg, s.round)
 	s.alarms = newAlarmTable(s.round)
 	s.assigned = newAssignmentTable(s.round)
@@ -84,6 +89,13 @@ func (s *queueState) load(ctx context.Context) error {
 	err := s.readOpen(ctx, s.adopt)
 	// The runs arrived unsorted. After an error, the caller discards the whole state.
 	s.order.Loaded()
+	if err == nil {
+		err = s.beginHolds(ctx)
+	}
+	// The store may be from a snapshot, unless it has been in use since this registrar started.
+	if s.hasWork() && !s.timeline.isEmpty() && !s.timeline.hasChangedSince(s.cfg.started) {
+		s.witnesses.await()
+	}
 	// A stored checkpoint says how long nodes were already silent under the previous leader.
 	s.losses.loadCheckpoint()
 	// Restore the cancels and ancestors of runs on nodes from the copies that are kept for their retries. Then continue
@@ -173,6 +185,10 @@ func (s *queueState) adoptNote(e *store.Entry) {
 		s.pools.adopt(n)
 	case store.NoteBatch:
 		s.batches.adopt(n)
+	case store.NoteSegment:
+		s.timeline.adopt(n)
+	case store.NoteHold:
+		s.holdNotes = append(s.holdNotes, n)
 	default: // The other kinds are read when a request needs them.
 	}
 }

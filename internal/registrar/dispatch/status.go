@@ -37,6 +37,9 @@ func (s *queueState) status(isSample bool) *queue.Status {
 			Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
 		})
 	}
+	if status.Total().Held > 0 {
+		status.Hold = s.timeline.latest().Hold
+	}
 	// Unknown runs are those whose nodes do not answer.
 	s.losses.addUnknown(status)
 	return status

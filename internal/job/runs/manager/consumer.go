@@ -54,6 +54,7 @@ type consumer struct {
 	actors     *actorCatalog
 	leases     *leaseTable
 	outbox     *outbox
+	position   *positionKeeper
 	now        func() process.Instant
 	maxArgs    int             // A run with larger arguments can never start on this node.
 	working    *sync.WaitGroup // Waits for the goroutine of each reserver.
@@ -71,6 +72,7 @@ type consumer struct {
 	ended        []ended
 	returned     []queue.Return
 	unbegun      map[identity.UUID]int // The runs that the dispatcher has asked about, and their versions.
+	owesPosition bool                  // The dispatcher has asked for it.
 
 	held          map[identity.UUID]bool // The runs whose end or return the dispatcher has not confirmed.
 	busy          map[*pool.Pool]int     // How many of them each pool has.
@@ -92,6 +94,10 @@ type ended struct {
 func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	for _, o := range n.Offers {
 		c.takeOffer(ctx, o)
+	}
+	if n.AsksPosition {
+		c.owesPosition = true
+		chans.Signal(c.wake)
 	}
 	for _, r := range n.Unbegun {
 		c.unbegun[r.Run] = r.Version
@@ -171,6 +177,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	// Watch reports the progress of a large transfer, so that a stopping node keeps waiting for it.
 	a, err := q.Try(lag.Watch(ctx, work.Transfers(c.node.Journal()).Moved), &req.Exchange)
 	if err == nil {
+		c.position.advance(a.Position)
 		c.mu.Lock()
 		c.lastRoundTrip = time.Since(sent)
 		// Forget what the dispatcher has now stored, and apply its decisions about retries.
@@ -273,9 +280,10 @@ func (c *consumer) nextRequest(room int) *request {
 		req.Wants = append(req.Wants, w)
 	}
 	clear(c.declined)
-	if len(req.Wants)+len(req.Ended)+len(req.Returned) == 0 && !req.IsUnsure {
+	if len(req.Wants)+len(req.Ended)+len(req.Returned) == 0 && !req.IsUnsure && !c.owesPosition {
 		return nil
 	}
+	req.Seen, c.owesPosition = c.position.latest.Load(), false
 	if len(req.reservations) > 0 {
 		// The answer may bring runs. Cancels and readers of runs that are still unknown wait on this channel.
 		c.pending = make(chan struct{})

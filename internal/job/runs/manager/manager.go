@@ -155,6 +155,7 @@ func (m *Manager) createParts() {
 		maxArgs: min(limits.Memory, cmp.Or(limits.OwnerArgs, limits.Memory)), working: &m.working, wake: make(chan struct{}, 1),
 		mu: &m.mu, reservers: make(map[offerKey]*reserver), declined: make(map[offerKey]queue.Want),
 		unbegun: make(map[identity.UUID]int), held: make(map[identity.UUID]bool), busy: make(map[*pool.Pool]int),
+		position: newPositionKeeper(m.outbox.notes),
 	}
 }
 
@@ -185,6 +186,7 @@ func (m *Manager) serve() error {
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
 	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
+	m.working.Go(func() { m.consumer.position.saveAll(exchanging, m.log) })
 	// With a state directory, report what became of the runs of earlier instances of this node.
 	if m.successor != nil {
 		m.working.Go(func() { m.successor.Run(exchanging, q, n.ID().Node) })

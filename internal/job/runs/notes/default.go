@@ -38,7 +38,7 @@ func prune(dir string) {
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		// Contains also matches the temporary files of interrupted writes, whose names go on after the suffix.
-		isNotes := e.Type().IsRegular() && strings.Contains(e.Name(), suffix)
+		isNotes := e.Type().IsRegular() && (strings.Contains(e.Name(), suffix) || strings.Contains(e.Name(), positionName))
 		if isNotes && isOld(e) && isFree(path) {
 			_ = os.Remove(path)
 		}

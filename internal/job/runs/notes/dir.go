@@ -34,7 +34,7 @@ type Config struct {
 	// same.
 	Cluster string
 	// IsDefault says that Path is from [DefaultPath]. No room is reserved there, and the last node removes the
-	// directory.
+	// directory if that is empty.
 	IsDefault bool
 	// IsTemporary says that the cluster ends with this machine's power. Then nothing waits for a sync.
 	IsTemporary bool

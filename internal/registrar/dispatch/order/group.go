@@ -44,6 +44,12 @@ func (g *group) indexOf(id identity.UUID) int {
 	return slices.IndexFunc(g.members, func(x member) bool { return x.id == id })
 }
 
+// IsGroupHeld reports whether the run id waits in a group whose first waiting run is on hold.
+func (m *Machine) IsGroupHeld(id identity.UUID) bool {
+	g := m.grouped[id]
+	return g != nil && len(g.members) > 0 && g.members[0].lane.Held
+}
+
 // GroupOf returns the group of a waiting run, or "".
 func (m *Machine) GroupOf(id identity.UUID) string {
 	if g := m.grouped[id]; g != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -201,10 +202,32 @@ func (t *leaderTerm) runOrEnd(ctx context.Context, timeout time.Duration, statem
 
 // Open calls yield for each unfinished run and each note that the queue still needs, as the rows arrive. Notes are the
 // queue's other records, such as schedules, and have the state keptState while they are needed.
+//
+// A hold only raises the epoch of the tables. Open yields a note for it until a dispatcher has written a segment in
+// that epoch.
 func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
 	const sql = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE state IN ('` + keptState + `', 'queued', 'running', 'unknown') ORDER BY state, id`
 	return t.runOrEnd(ctx, maintenanceTimeout, func(ctx context.Context) error {
-		return eachEntry(t.work.Query(ctx, sql), yield)
+		var row stored
+		var needsNote, isHoldKnown bool
+		err := t.work.Query(ctx, sql).each(row.targets(), func() error {
+			e, err := row.entry()
+			if err == nil {
+				needsNote = needsNote || row.isRestored && e.NeedsHoldNote()
+				isHoldKnown = isHoldKnown || !row.isRestored && e.IsNote(store.NoteSegment)
+				yield(e)
+			}
+			return err
+		})
+		if err != nil || !needsNote || isHoldKnown {
+			return err
+		}
+		var since time.Time
+		if err := t.work.Query(ctx, `SELECT since FROM tandem_meta`).Scan(&since); err != nil {
+			return err
+		}
+		yield(store.HoldNote(queue.HoldDatabase, since))
+		return nil
 	})
 }
 

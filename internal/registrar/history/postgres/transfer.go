@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
@@ -163,6 +164,7 @@ func (a *Address) transact(ctx context.Context, change func(executor) error) err
 // which is the namespace of its cluster. It fails if they have another.
 func copyFrom(ctx context.Context, to saver, from Source) (b store.Backup, hasQueue bool, err error) {
 	entries, size := make(batch), 0
+	needsNote := false
 	flush := func() error {
 		defer clear(entries)
 		size = 0
@@ -170,6 +172,7 @@ func copyFrom(ctx context.Context, to saver, from Source) (b store.Backup, hasQu
 	}
 	b, err = from(func(e *store.Entry) error {
 		hasQueue = hasQueue || e.IsUnbegun()
+		needsNote = needsNote || e.NeedsHoldNote()
 		// Entries are saved in batches. Merge adds e to the batch, and returns by how many bytes that grew.
 		if size += outbox.Merge(entries, e); len(entries) < maxWrites && size < maxBytes {
 			return nil
@@ -184,6 +187,9 @@ func copyFrom(ctx context.Context, to saver, from Source) (b store.Backup, hasQu
 	}
 	if err != nil {
 		return b, false, err
+	}
+	if needsNote && to.holdsQueued {
+		outbox.Merge(entries, store.HoldNote(queue.HoldImport, time.Now()))
 	}
 	return b, hasQueue, flush()
 }

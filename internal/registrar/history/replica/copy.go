@@ -6,8 +6,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -107,6 +109,10 @@ func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.En
 		if s.file.Has(e.ID(), released.Version()) {
 			continue
 		}
+		// A lone file was another store. While only some of its segments had arrived, its nodes would show a rollback.
+		if isSolo && e.IsNote(store.NoteSegment) {
+			continue
+		}
 		if e.IsUnbegun() && !isSolo {
 			e = e.Held()
 			held++
@@ -114,6 +120,10 @@ func (s *Store) admit(entries []*store.Entry, isSolo bool) (admitted []*store.En
 		admitted = append(admitted, e)
 	}
 	s.logHeld(held)
+	hasSchedule := slices.ContainsFunc(admitted, func(e *store.Entry) bool { return e.IsNote(store.NoteSchedule) })
+	if held > 0 || hasSchedule && !isSolo {
+		admitted = append(admitted, store.HoldNote(queue.HoldImport, time.Now()))
+	}
 	return admitted
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -41,7 +42,7 @@ func (s *Store) foundGroup(v *view) error {
 		decisions, isSure = nil, v.hasAllCommits()
 	}
 	if !isSure {
-		if err := s.file.Queued(s.hold); err != nil {
+		if err := s.holdQueue(generation); err != nil {
 			return err
 		}
 	}
@@ -82,6 +83,18 @@ func (s *Store) gather(self, other hello) (lastRound, error) {
 	// The file now reaches back as far as the other. false says that the other may be incomplete, so if this file lost
 	// entries through damage, it stays marked as incomplete.
 	return a.Past, s.file.Copied(s.life, other.Reach, false)
+}
+
+// holdQueue puts all queued runs and the missed ticks of schedules on hold, before a group follows that generation.
+func (s *Store) holdQueue(generation int) error {
+	if err := s.file.Queued(s.hold); err != nil {
+		return err
+	}
+	// Restored files have had no group. Their note has the true cause and time.
+	if has, err := s.file.HasHoldNote(s.life); err != nil || has && generation == 0 {
+		return err
+	}
+	return s.file.AddHoldNote(s.life, queue.HoldLostMajority)
 }
 
 func (s *Store) hold(ids []identity.UUID) error {

@@ -31,6 +31,8 @@ const (
 	NoteCancelMarker                      // The cancel of a tree, a batch or an owner.
 	NoteSchedule                          // A schedule.
 	NoteMachine                           // The record of a machine. Registrars write it, and the dispatcher ignores it.
+	NoteSegment                           // A series of commits that have assigned runs.
+	NoteHold                              // A hold that the next dispatcher must finish.
 )
 
 // ages reports whether notes of this kind are removed by the limits of the history, and never released.

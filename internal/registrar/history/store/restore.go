@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 // configWithoutEviction returns the configuration of a store in dir that removes nothing. The limits apply when a
@@ -37,6 +38,9 @@ func Restore(ctx context.Context, r io.Reader, dir string) (b Backup, err error)
 		}
 		return s.stageThrottled(ctx, e)
 	})
+	if err == nil {
+		err = s.AddHoldNote(ctx, queue.HoldRestore)
+	}
 	if err == nil {
 		// Flush the entries. IsRestored makes the next Open take its own time as the start of the history.
 		err = s.writeAndApply(ctx, nil, func(t *txn) error { t.state.IsRestored = true; return nil })
@@ -78,6 +82,9 @@ func HoldDir(ctx context.Context, dir string) (err error) {
 	s := Open(configWithoutEviction(dir))
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if err := s.Leave(ctx); err != nil {
+		return err
+	}
+	if err := s.AddHoldNote(ctx, queue.HoldHandover); err != nil {
 		return err
 	}
 	return s.Queued(func(ids []identity.UUID) error {

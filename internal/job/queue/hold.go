@@ -1,0 +1,67 @@
+package queue
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A Position names a commit that has given runs to a node. The node remembers its latest one, and shows it to each
+// dispatcher. A store that lacks it has gone back in time. Nodes keep it on disk, so its fields must stay.
+type Position struct {
+	Segment Segment       `cbor:"1,keyasint,omitzero"`
+	Commit  uint32        `cbor:"2,keyasint,omitempty"` // Its number in the segment, from 1.
+	Node    identity.UUID `cbor:"3,keyasint,omitzero"`  // The instance that has got the runs.
+}
+
+// A Segment names a series of commits by one dispatcher. No later dispatcher continues it, so a store that has gone
+// back never reaches its lost positions again.
+type Segment struct {
+	ID     identity.UUID `cbor:"1,keyasint"`
+	Store  identity.UUID `cbor:"2,keyasint"`           // The same for all segments of a store, and of its copies.
+	Epoch  int64         `cbor:"3,keyasint,omitempty"` // It rises whenever all waiting runs go on hold.
+	Number int64         `cbor:"4,keyasint,omitempty"` // One more than that of the segment before.
+}
+
+// A HoldCause says why waiting runs may have run already.
+type HoldCause string
+
+// The causes of a hold.
+const (
+	HoldRestore      HoldCause = "restore"
+	HoldRollback     HoldCause = "rollback"
+	HoldDatabase     HoldCause = "database"
+	HoldLostMajority HoldCause = "lost-majority"
+	HoldHandover     HoldCause = "handover"
+	HoldImport       HoldCause = "import" // It is the only cause that holds just some of the waiting runs.
+	HoldUnknown      HoldCause = "unknown"
+)
+
+// A Hold is an event after which waiting runs, and the ticks of schedules up to its time, need an operator's release.
+// Stores keep it, so its fields must stay.
+type Hold struct {
+	Cause HoldCause `json:"cause" cbor:"1,keyasint" doc:"One of restore, rollback, database, lost-majority, handover, import and unknown."`
+	Since time.Time `json:"since,omitzero" cbor:"2,keyasint,omitzero" doc:"When the hold began."`
+	Node  string    `json:"node,omitempty" cbor:"3,keyasint,omitempty" doc:"After a rollback, the node that has seen a later state."`
+}
+
+// Reason describes the cause, to follow the word "because".
+func (h Hold) Reason() string {
+	switch h.Cause {
+	case HoldRestore:
+		return "the store was restored from a backup"
+	case HoldRollback:
+		return fmt.Sprintf("the store has gone back in time, and node %s has seen a later state", h.Node)
+	case HoldDatabase:
+		return "the database was restored, or may have lost commits"
+	case HoldLostMajority:
+		return "most copies of the store were lost or damaged"
+	case HoldHandover:
+		return "the handover pod may have had a copy of the queue"
+	case HoldImport:
+		return "a history that may be out of date was merged into the store"
+	default:
+		return "the store was restored, or has lost a part"
+	}
+}
