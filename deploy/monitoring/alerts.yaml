@@ -171,13 +171,17 @@ groups:
           summary: "{{ $value }} runs wait for {{ $labels.tandem_pool }}, but no node has that pool."
 
       - alert: TandemQueueOnHold
-        # When: Runs from a backup are on hold.
-        # Do: Cancel those that have run since, and then [release the others](history.md#runs-on-hold) with `tandem queue release`.
-        expr: max without (instance, pod) (tandem_queue_runs_held) > 0
+        # When: Runs are on hold, and wait for an operator. The label `cause` says why.
+        # Do: Cancel those that have run already, and then [release the others](history.md#runs-on-hold) with `tandem queue release`.
+        expr: >-
+          max without (instance, pod) (
+            tandem_queue_runs_held * ignoring (tandem_pool, cause) group_left (cause) tandem_queue_hold
+            or ignoring (cause) tandem_queue_runs_held
+          ) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} runs of {{ $labels.tandem_pool }} are on hold after a restore. Cancel or release them."
+          summary: "{{ $value }} runs of {{ $labels.tandem_pool }} are on hold{{ with $labels.cause }} ({{ . }}){{ end }}. Cancel or release them."
 
       - alert: TandemQueueNodesFail
         # When: Queued runs fail on a node, but not on others.

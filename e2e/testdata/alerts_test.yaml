@@ -120,6 +120,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="TandemQueueNotServed"}', value: 1}
 
+  - name: a hold with its cause
+    interval: 1m
+    input_series:
+      - {series: 'tandem_queue_runs_held{job="t", instance="a", tandem_pool="m"}', values: 4x5}
+      - {series: 'tandem_queue_runs_held{job="t", instance="a", tandem_pool="idle"}', values: 0x5}
+      - {series: 'tandem_queue_hold{job="t", instance="a", cause="rollback"}', values: 1x5}
+    alert_rule_test:
+      - alertname: TandemQueueOnHold
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: t, tandem_pool: m, cause: rollback, severity: warning}
+            exp_annotations: {summary: "4 runs of m are on hold (rollback). Cancel or release them."}
+
   - name: a silent node, and one that is back within a minute
     interval: 1m
     input_series:

@@ -15,10 +15,11 @@ func releaseCommand() *cobra.Command {
 	var r batches.Release
 	cmd := &cobra.Command{
 		Use:   "release",
-		Short: "Let runs begin that are on hold after a restore",
-		Long: `Let runs begin that are on hold. A restore puts all queued runs of its backup on hold,
-because they may have run since the backup was made. First cancel those that must not run
-twice, with "tandem cancel".
+		Short: "Let runs begin that are on hold",
+		Long: `Let runs begin that are on hold. After a restore, a return to a snapshot or the loss of
+most servers, queued runs and the missed ticks of schedules may have run already.
+"tandem queue" names the cause. First cancel the runs that must not run twice,
+with "tandem cancel".
 
 Without a flag, all are released. With several, only the runs for which all of them hold.
 Through a gateway, the token needs the scope admin.`,

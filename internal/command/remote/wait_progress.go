@@ -121,8 +121,8 @@ func (w *waiter) noteChanges(b *batches.Batch) {
 		w.note(fmt.Sprintf("batch %s is no longer paused\n", id))
 	}
 	if b.Held > 0 && !w.watch.isHeld {
-		w.note(fmt.Sprintf("batch %s has runs that are on hold after a restore: %d; still waiting\n", id, b.Held))
-		w.note(cli.Named("if they have not run since the backup, an admin lets them go with: tandem queue release --batch ") + id + "\n")
+		w.note(fmt.Sprintf("batch %s has runs that are on hold: %d; still waiting\n", id, b.Held))
+		w.note(cli.Named("if they have not run already, an admin lets them go with: tandem queue release --batch ") + id + "\n")
 	}
 	w.watch.isPaused, w.watch.isHeld = b.Paused, b.Held > 0
 }

@@ -22,6 +22,7 @@ type Pools struct {
 	Head
 	Pools      []NamedPool       `json:"pools" doc:"Sorted by name."`
 	QueueError string            `json:"queue_error,omitempty" doc:"Why queued runs are not counted."`
+	QueueHold  string            `json:"queue_hold,omitempty" doc:"Why runs are on hold. Absent if none is."`
 	QueueLasts *bool             `json:"queue_lasts,omitempty" doc:"Whether the queue is on a disk or in a database. Absent if there is a queue_error."`
 	Silent     []identity.NodeID `json:"silent,omitempty" doc:"Nodes that may have pools, and did not answer in time."`
 
@@ -105,6 +106,9 @@ func (s *Server) describePools(name string) Pools {
 	} else {
 		// Lasts says that the queue survives a restart.
 		list.QueueLasts = new(found.queue.Lasts)
+		if found.queue.Total().Held > 0 {
+			list.QueueHold = found.queue.Hold.Reason()
+		}
 		list.QueueBytes = found.queue.Bytes
 		list.QueueMaxBytes = found.queue.MaxBytes
 		// list.Silent has the nodes that missed this poll. These are the ones that the queue has lost contact with, so

@@ -34,11 +34,14 @@ var (
 	metricQueueMaxBytes = gauge("tandem_queue_max_bytes", "The size at which further runs are refused.")
 	metricQueueOmitted  = gauge("tandem_queue_names_omitted", "Names that have no series, because there are too many.")
 
+	// Metric: 1 while runs are [on hold](history.md#runs-on-hold), with the latest cause. Otherwise it is missing.
+	metricQueueHold = gauge("tandem_queue_hold", "1 while runs are on hold, with the latest cause.", "cause")
+
 	metricQueueWaiting = gauge("tandem_queue_runs_waiting", "Queued runs that have not begun.", labelPool)
 	// Metric: Waiting runs that need only a worker. The others are on hold, are not due, or wait for their group or batch.
 	metricQueueReady   = gauge("tandem_queue_runs_ready", "Waiting runs that need only a worker.", labelPool)
 	metricQueueLater   = gauge("tandem_queue_runs_later", "Waiting runs that are not due: they wait for a time, or for the end of other runs.", labelPool)
-	metricQueueHeld    = gauge("tandem_queue_runs_held", "Waiting runs that are on hold after a restore.", labelPool)
+	metricQueueHeld    = gauge("tandem_queue_runs_held", "Waiting runs that are on hold, because they may have run already.", labelPool)
 	metricQueueRunning = gauge("tandem_queue_runs_running", "Runs from the queue that nodes have now.", labelPool)
 	// Metric: How long the oldest run has waited since it became due, even if it is not ready; 0 if none is due.
 	metricQueueAge = gauge("tandem_queue_oldest_age_seconds", "How long the oldest run has waited; 0 if none waits.", labelPool)
@@ -72,6 +75,9 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 	send(metricQueueLasts, oneIf(s.Lasts))
 	send(metricQueueBytes, float64(s.Bytes))
 	send(metricQueueMaxBytes, float64(s.MaxBytes))
+	if s.Total().Held > 0 {
+		send(metricQueueHold, 1, string(cmp.Or(s.Hold.Cause, queue.HoldUnknown)))
+	}
 	labeled := labeledQueues(s.Queues)
 	send(metricQueueOmitted, float64(len(s.Queues)-len(labeled)))
 	for _, q := range labeled {

@@ -40,14 +40,14 @@ func TestQueueMetrics_countRunsAlsoWithoutAPool(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		got := queueSeries(func(context.Context) (queue.Status, error) {
-			return queue.Status{Bytes: 5, MaxBytes: 50, Lasts: true, Queues: []queue.Queue{
+			return queue.Status{Bytes: 5, MaxBytes: 50, Lasts: true, Hold: queue.Hold{Cause: queue.HoldRollback}, Queues: []queue.Queue{
 				{Actor: "empty"},
 				{Actor: "skewed", Waiting: 1, Oldest: time.Now().Add(time.Hour)},
 				{Actor: "m", Waiting: 9, Ready: 6, Held: 2, Later: 1, Running: 3, Oldest: time.Now().Add(-time.Minute), Failing: []string{"a"}},
 			}}, nil
 		})
 		for _, want := range []string{
-			"dispatcher[] 1", "lasts[] 1", "size_bytes[] 5", "max_bytes[] 50", "names_omitted[] 0",
+			"dispatcher[] 1", "lasts[] 1", "size_bytes[] 5", "max_bytes[] 50", "names_omitted[] 0", "hold[rollback] 1",
 			"runs_waiting[m] 9", "runs_ready[m] 6", "runs_held[m] 2", "runs_running[m] 3", "oldest_age_seconds[m] 60", "actors[m] 0", "failing_nodes[m] 1",
 			"runs_later[m] 1", "runs_waiting[empty] 0", "oldest_age_seconds[empty] 0", "oldest_age_seconds[skewed] 0",
 		} {

@@ -29,12 +29,13 @@ func TestPage_showsQueuedRunsOrThatTheyAreUnknown(t *testing.T) {
 		if isGone.Load() {
 			return httpapi.Pools{Pools: []httpapi.NamedPool{}, QueueError: "no registrar serves the queue"}
 		}
-		return httpapi.Pools{QueueBytes: 95, QueueMaxBytes: 100, Pools: []httpapi.NamedPool{model, {Name: "transcode", Waiting: 1, Queue: &queue.Queue{Waiting: 1}}}}
+		return httpapi.Pools{QueueHold: "<b>gpu has seen more", QueueBytes: 95, QueueMaxBytes: 100, Pools: []httpapi.NamedPool{model, {Name: "transcode", Waiting: 1, Queue: &queue.Queue{Waiting: 1}}}}
 	})+"/pools")
 	p.Shows("#pools tr", "<b>model", "2 on hold, failing on <i>gpu-2", "8 running", "1,992 waiting", "2 h 30 min")
 	p.Shows("#pools tr", "transcode no pool")
 	p.Shows(".warning", "95 % full")
 	p.Shows(".warning", "Queued runs end with the last registrar")
+	p.Shows(".warning", "Runs are on hold, because <b>gpu has seen more.", "tandem queue release")
 	p.Keep("_list")
 	p.Click("#pools td a")
 	p.Shows("#blocked", "10 queued runs wait for their group or batch.")

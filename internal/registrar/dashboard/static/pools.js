@@ -27,6 +27,8 @@ export function warnings(answer) {
   const percent = answer.queue_max_bytes ? Math.floor((100 * (answer.queue_bytes ?? 0)) / answer.queue_max_bytes) : 0;
   return [
     warning(answer.queue_error, 'The number of queued runs is unknown. '),
+    answer.queue_hold && el('p', { className: 'warning' }, `Runs are on hold, because ${clean(answer.queue_hold)}. `,
+      'Cancel those that have run already. An admin lets the others begin with ', el('code', {}, 'tandem queue release')),
     warning(percent >= 90 && `The queue is ${percent} % full`),
     warning(!answer.queue_lasts && answer.pools.some((p) => p.queue?.waiting) && 'Queued runs end with the last registrar, because the queue has no lasting storage'),
     warning(answer.silent?.length > 0 && `The figures lack ${count(answer.silent.length, 'silent node')}, such as ${answer.silent[0].name}`),
