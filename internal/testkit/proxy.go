@@ -12,7 +12,7 @@ import (
 type Proxy struct {
 	Addr string // host:port, where it listens
 
-	to       string
+	dial     func() (net.Conn, error)
 	listener net.Listener
 	serving  sync.WaitGroup
 
@@ -31,7 +31,13 @@ func NewProxy(t *testing.T, to string) *Proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Proxy{Addr: l.Addr().String(), to: strings.TrimPrefix(to, "nats://"), listener: l}
+	return ServeProxy(t, l, func() (net.Conn, error) { return net.Dial("tcp", strings.TrimPrefix(to, "nats://")) })
+}
+
+// ServeProxy starts a proxy that calls dial for each client of l. It ends with the test.
+func ServeProxy(t *testing.T, l net.Listener, dial func() (net.Conn, error)) *Proxy {
+	t.Helper()
+	p := &Proxy{Addr: l.Addr().String(), dial: dial, listener: l}
 	p.serving.Go(p.serve)
 	t.Cleanup(p.Close)
 	return p
@@ -53,20 +59,25 @@ func (p *Proxy) serve() {
 		if err != nil {
 			return // Closed.
 		}
-		server, err := net.Dial("tcp", p.to)
-		if err != nil {
-			_ = client.Close()
-			continue
-		}
-		p.mu.Lock()
-		p.conns = append(p.conns, client, server) // Before any data flows, so that Cut cannot miss them.
-		done := p.done
-		p.mu.Unlock()
-		p.serving.Go(func() { p.copy(server, client, true) })
-		p.serving.Go(func() { p.copy(client, server, false) })
-		if done { // Close may have missed them.
-			p.Cut()
-		}
+		p.serving.Go(func() { p.forward(client) })
+	}
+}
+
+// forward connects a client to the server.
+func (p *Proxy) forward(client net.Conn) {
+	server, err := p.dial()
+	if err != nil {
+		_ = client.Close()
+		return
+	}
+	p.mu.Lock()
+	p.conns = append(p.conns, client, server) // Before any data flows, so that Cut cannot miss them.
+	done := p.done
+	p.mu.Unlock()
+	p.serving.Go(func() { p.copy(server, client, true) })
+	p.serving.Go(func() { p.copy(client, server, false) })
+	if done { // Close may have missed them.
+		p.Cut()
 	}
 }
 
