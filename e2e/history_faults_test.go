@@ -20,11 +20,12 @@ const settleTime = 4 * time.Second
 type historyFault struct {
 	faultSpan
 	machine *historyMachine
-	others  []*historyMachine // for a split: those that it cannot reach
+	others  []*historyMachine // for a split or a link: those that it cannot reach
 	lasts   time.Duration
 	ahead   time.Duration // for a wrong clock
 	isSure  bool          // It is one of those that every history has.
 	frozen  []int         // the processes that it has stopped
+	resume  func()        // for a disk that hangs
 
 	healAt  time.Time // zero: it is healed
 	readyAt time.Time // since when the machine is ready again, or zero
@@ -36,12 +37,15 @@ const maxOvertime = 10 * time.Minute
 // injectFaults causes random faults for the duration of the history, and returns when all are healed.
 func (h *history) injectFaults(random *rand.Rand) {
 	h.Helper()
-	end := h.began.Add(*historyDuration)
+	end := time.Now().Add(*historyDuration)
 	pause := func() time.Time {
 		return time.Now().Add(time.Second + time.Duration(random.Int64N(int64(2*time.Second))))
 	}
 	var active []*historyFault
-	kinds := h.faultKinds()
+	kinds := slices.DeleteFunc(h.faultKinds(), func(kind string) bool { return kind == "half" }) // It only comes as a lasting fault.
+	if len(kinds) == 0 {
+		return
+	}
 	plan, due := h.faultPlanner(random, kinds), len(kinds)
 	sure := h.planSureFaults(random, kinds)
 	isSure := func(f *historyFault) bool { return f.isSure }
@@ -87,7 +91,7 @@ func (h *history) injectFaults(random *rand.Rand) {
 
 func (f *historyFault) String() string {
 	what := f.kind + " " + f.machine.name
-	if f.kind == "split" {
+	if f.kind == "split" || f.kind == "link" {
 		for _, other := range f.others {
 			what += " -" + other.name
 		}
@@ -108,13 +112,13 @@ func (f *historyFault) excludes(other *historyFault) bool {
 }
 
 // registrarFaults are the kinds of faults that only registrars get.
-var registrarFaults = []string{"stall", "clock", "clock-at-start", "full", "all-full"}
+var registrarFaults = []string{"stall", "clock", "clock-at-start", "full", "all-full", "link", "disk-fail", "disk-hang"}
 
 // machineFaults are the kinds of faults that need tandem server and tandem join.
 var machineFaults = []string{"sleep", "vanish", "power", "kill-shims", "slow"}
 
 // workerFaults are the kinds of faults that only workers get.
-var workerFaults = []string{"vanish", "kill-shims"}
+var workerFaults = []string{"vanish", "kill-shims", "proxy", "half"}
 
 func isDatabaseFault(kind string) bool { return strings.HasPrefix(kind, "db-") }
 
@@ -126,7 +130,11 @@ func (h *history) faultKinds() []string {
 			h.Logf("the fault %s is left out: it needs amd64", kind)
 			return true
 		}
-		if slices.Contains(machineFaults, kind) && !h.hasServers || slices.Contains(workerFaults, kind) && !strings.Contains(*historyRoles, "w") {
+		if strings.HasPrefix(kind, "disk-") && !h.hasLoopDisks {
+			return true
+		}
+		needsServers := slices.Contains(machineFaults, kind) || slices.Contains(slices.Concat(lastingFaults...), kind)
+		if needsServers && !h.hasServers || slices.Contains(workerFaults, kind) && !strings.Contains(*historyRoles, "w") {
 			return true
 		}
 		if isDatabaseFault(kind) {
@@ -184,12 +192,21 @@ func (h *history) planFault(random *rand.Rand, kind string) *historyFault {
 	if slices.Contains(workerFaults, kind) { // Until its machine starts again, nothing can end a job that has lost its shim.
 		f.lasts = min(f.lasts, 4*time.Second)
 	}
+	if kind == "link" {
+		f.others = []*historyMachine{h.otherThan(random, f.machine, "r,w,d")}
+		return f
+	}
 	for _, m := range h.withRoles("r,g,w,d") {
 		if f.kind != "split" || random.IntN(2) == 0 {
 			f.others = append(f.others, m)
 		}
 	}
 	return f
+}
+
+// otherThan chooses a machine with one of these roles, but not m.
+func (h *history) otherThan(random *rand.Rand, m *historyMachine, roles string) *historyMachine {
+	return oneOf(random, slices.DeleteFunc(h.withRoles(roles), func(other *historyMachine) bool { return other == m })...)
 }
 
 func oneOf[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
@@ -244,10 +261,17 @@ func (h *history) inject(f *historyFault) {
 		h.database.Stop()
 	case "db-crash":
 		h.database.Crash()
-	case "isolate", "split", "db-cut":
-		m.drop(from, to)
+	case "disk-fail":
+		h.failDisk(m.loop)
+	case "disk-hang":
+		f.resume = h.hangDisk(m.loop)
+	case "proxy":
+		m.balancer.isDown.Store(true)
+		m.balancer.Cut()
+	case "isolate", "split", "link", "db-cut":
+		m.edge().drop(from, to)
 	case "deaf":
-		m.drop(from, nil)
+		m.edge().drop(from, nil)
 	case "drop": // As a firewall that loses its state. New connections work.
 		m.drop(h.openConnections(m))
 	default:
@@ -345,8 +369,19 @@ func (h *history) heal(f *historyFault) bool {
 		}
 	case "db-stop", "db-crash":
 		h.on(m, func() { h.database.Restart(h.T) })
-	default:
+	case "disk-fail":
+		_ = m.process.cmd.Process.Kill() // If it was starting, it has ended.
+		m.process.wait()
+		h.remountDisk(m.loop)
+		h.boot(m)
+	case "disk-hang":
+		f.resume()
+	case "proxy":
+		m.balancer.isDown.Store(false)
+	case "drop":
 		m.heal()
+	default:
+		m.edge().heal()
 	}
 	return true
 }

@@ -39,13 +39,13 @@ func (h *history) mountDisk(m *historyMachine) {
 		h.Fatal(err)
 	}
 	h.Cleanup(func() { _ = root.Close() })
-	m.disk = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), root.Fd())
+	m.disk = pathOfOpen(root)
 }
 
 // fillDisk takes all free space on the disk of m.
 func (h *history) fillDisk(m *historyMachine) {
 	h.Helper()
-	if err := os.WriteFile(filepath.Join(m.disk, "filler"), make([]byte, diskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
+	if err := os.WriteFile(filepath.Join(m.disk, "filler"), make([]byte, 2*diskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		h.Fatalf("fill the disk of %s: %v, want %v", m.name, err, syscall.ENOSPC)
 	}
 }

@@ -24,14 +24,15 @@ const historyLease = 10 * time.Second
 
 // joinedWorkers are the machines that run tandem join. Only its own notes can settle the runs of one without a lease.
 var joinedWorkers = []struct {
-	name     string
-	router   string // The host that does its NAT, if any.
-	hasLease bool
+	name       string
+	router     string // The host that does its NAT, if any.
+	hasLease   bool
+	isBalanced bool // Its router is a load balancer instead.
 }{
-	{"w1", "nat1", false},
-	{"w2", "nat2", true},
-	{"w3", "", true},
-	{"w4", "", false},
+	{name: "w1", router: "nat1", isBalanced: true},
+	{name: "w2", router: "nat2", hasLease: true},
+	{name: "w3", hasLease: true},
+	{name: "w4"},
 }
 
 // hostsFor returns the names of the hosts of a history with so many servers.
@@ -48,7 +49,7 @@ func hostsFor(servers int) (names []string) {
 			names = append(names, w.router)
 		}
 	}
-	return names
+	return append(names, "s1", "s2", "s3") // Spot machines.
 }
 
 // foundCluster sets up the cluster as the README does: a first server, and tokens for all others.
@@ -70,13 +71,18 @@ func (h *history) foundCluster() {
 		m.process.prints(1, `^Tandem server`)
 	}
 	h.awaitReady("r")
-	for _, w := range joinedWorkers {
+	for i, w := range joinedWorkers {
 		m := h.machine(w.name)
+		m.entrance = servers[i%len(servers)].ip
 		m.hasLease = w.hasLease
 		if w.router != "" {
 			m.router = h.machine(w.router).host
 			m.putBehind(m.router)
 			m.ip = m.router.ip
+		}
+		if w.isBalanced {
+			h.putBehindBalancer(m)
+			m.entrance = balancerAddr
 		}
 		h.boot(m)
 	}
@@ -103,7 +109,7 @@ func (h *history) startServer(m *historyMachine, binary string) *program {
 // startJoin starts tandem join, with the same arguments each time, as a service would.
 func (h *history) startJoin(m *historyMachine) *program {
 	h.Helper()
-	args := []string{"join", h.withRoles("r")[0].ip, "--token", h.joinToken, "--config", h.path("pools.yaml")}
+	args := []string{"join", m.entrance, "--token", h.joinToken, "--config", h.path("pools.yaml"), "--pool", probePool + m.name + "=true"}
 	if m.hasLease {
 		args = append(args, "--lost-after", historyLease.String())
 	}
@@ -134,12 +140,17 @@ func (h *history) startOn(m *historyMachine, binary string, args []string) *prog
 		args = append(args, "--direct", "off")
 	}
 	wrapper := []string{"netns", "exec", m.ns(), "unshare", "--uts", "sh", "-ec", ownMachine, "sh", m.name, filepath.Join(bin, binary)}
-	env := []string{"HOME=" + m.home, "TMPDIR=" + m.home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME=", "HTTPS_PROXY=", "https_proxy=", "TANDEM_JOIN_TIMEOUT=10m"}
+	env := append(ownHome(m.home), "TANDEM_JOIN_TIMEOUT=10m")
 	cmd := exec.Command("ip", append(wrapper, args...)...)
 	if m.name[0] == 'r' { // Linux shares the processors among sessions, so the jobs cannot starve the servers.
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	}
 	return launch(h.T, env, cmd)
+}
+
+// ownHome returns the variables of a command that keeps all its files in home, and uses no proxy of the tester.
+func ownHome(home string) []string {
+	return []string{"HOME=" + home, "TMPDIR=" + home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME=", "HTTPS_PROXY=", "https_proxy="}
 }
 
 // newDir returns an empty directory that outlasts the processes of the history.

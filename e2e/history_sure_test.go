@@ -67,9 +67,10 @@ func (h *history) nextSure(s *sureFaults, active []*historyFault) *historyFault 
 // awaitLongJobs waits until each worker has a long job. On an overloaded machine, the faults begin without that.
 func (h *history) awaitLongJobs() {
 	h.Helper()
+	began := time.Now()
 	for _, m := range h.withRoles("w") {
 		for !h.hasLongJob(m) {
-			if time.Since(h.began) > testTimeout {
+			if time.Since(began) > testTimeout {
 				h.Logf("%s has no long job when the faults begin; %s", m.name, loadavg())
 				break
 			}
@@ -95,7 +96,9 @@ func (m *historyMachine) hasFault(active []*historyFault) bool {
 // workersFor returns the workers that can have a fault of that kind. Without a lease, the runs of a machine that has
 // vanished would be unknown until their timeout.
 func (h *history) workersFor(kind string) []*historyMachine {
-	return slices.DeleteFunc(h.withRoles("w"), func(m *historyMachine) bool { return kind == "vanish" && !m.hasLease })
+	return slices.DeleteFunc(h.withRoles("w"), func(m *historyMachine) bool {
+		return kind == "vanish" && !m.hasLease || kind == "proxy" && m.balancer == nil
+	})
 }
 
 // divert moves f to another worker if its own has a fault. Otherwise f might wait for most of a short history.

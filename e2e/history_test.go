@@ -33,7 +33,7 @@ var (
 	historyWhole    = flag.Bool("history.whole", false, "let the faults go on until each kind has come, and all of -history.runs are accepted")
 	historyStores   = flag.String("history.stores", embeddedStore, "the stores with which each seed runs: embedded, postgres or both, with a comma")
 	historyServers  = flag.String("history.servers", "3", "the numbers of servers with which each seed runs, with commas; 0 runs three registrars and three gateways on hosts of their own")
-	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop,stall,clock,clock-at-start,full,all-full,db-stop,db-crash,db-cut,power,sleep,vanish,kill-shims,slow", "the kinds of faults")
+	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop,stall,clock,clock-at-start,full,all-full,db-stop,db-crash,db-cut,power,sleep,vanish,kill-shims,slow,link,disk-fail,disk-hang,proxy,half", "the kinds of faults")
 	historyRoles    = flag.String("history.roles", "r,g,w,d", "which hosts get faults: r for servers or registrars, g for gateways, w for workers, d for the database")
 	historyAtOnce   = flag.Int("history.at-once", 2, "how many faults there are at a time; with 1, -history.roles r and -history.servers 0, no request may fail and no running job die")
 	historyDirect   = flag.Bool("history.direct", true, "let nodes connect directly")
@@ -54,6 +54,8 @@ const (
 //
 // Other clients queue tasks: runs with retries, which may be unique, form trees, wait for others, or come from a schedule.
 //
+// Before the random faults, a few stay until work has gone on in spite of them. In the end, tandem check must pass.
+//
 // The seed fixes the order of the faults and what each client tries. It does not fix the timing.
 func TestLongHistory(t *testing.T) {
 	seeds := testkit.Long(t)
@@ -72,6 +74,9 @@ func TestLongHistory(t *testing.T) {
 			h.awaitService()
 			lists := h.record(seed)
 			h.verify(lists)
+			if h.hasServers {
+				h.awaitCheck()
+			}
 			testkit.Eventually(t, "the end of all processes of jobs", func() bool { return h.processes(h.mark) == 0 })
 		})
 	}
@@ -89,13 +94,16 @@ type history struct {
 
 	hasServers             bool // It runs tandem server and tandem join, and not "registrar serve" and "node run".
 	joinToken, serverToken string
+	hasLoopDisks           bool   // The disks of its servers can fail and hang.
+	userHome               string // It has the login for commands.
 
 	spans       faultLog       // The faults that are healed. Only the goroutine of the test uses it.
 	workers     []*program     // All that have run. Only the goroutine of the test uses it.
 	database    *pgtest.Server // Nil with the embedded store.
 	databaseURL string
-	deaths      map[string]int // How many nodes of each name have ended. Only the goroutine of the test uses it.
-	bulkLeft    atomic.Int64   // How many runs the bulk clients have yet to queue.
+	deaths      map[string]int            // How many nodes of each name have ended. Only the goroutine of the test uses it.
+	bulkLeft    atomic.Int64              // How many runs the bulk clients have yet to queue.
+	bulkBegan   atomic.Pointer[time.Time] // Nil until they may begin.
 
 	// startNode, if not nil, starts a node that has no HTTP API, in place of "node run".
 	startNode func(m *historyMachine, name, join string) *program
@@ -115,8 +123,11 @@ type historyMachine struct {
 	disk    string       // Its state directory.
 	node    string       // The name of its last "node run".
 
-	home     string // It has the ids of the computer and of its boot.
-	router   *host  // Not nil if it is behind NAT. Its ip is then that of the router.
+	home     string           // It has the ids of the computer and of its boot.
+	router   *host            // Not nil if it is behind NAT. Its ip is then that of the router.
+	balancer *historyBalancer // Not nil if it reaches the servers only through that.
+	loop     *loopDisk        // Not nil if disk is one.
+	entrance string           // The address with which it joins.
 	hasLease bool
 	bootedAt time.Time
 }
@@ -176,7 +187,7 @@ var historyWorkers = map[string]int{"job": 3, "func": 2, "queued-job": 1, "queue
 // newHistory starts the cluster. Its clients have a host of their own, which reaches every server that has power and is awake.
 func newHistory(t *testing.T, store string, servers int) *history {
 	t.Helper()
-	for _, tool := range []string{"bash", "setsid", "flock", "python3", "ss", "tc", "unshare", "mount"} {
+	for _, tool := range []string{"bash", "setsid", "flock", "python3", "ss", "tc", "unshare", "mount", "fsfreeze"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("the history needs %s: %v", tool, err)
 		}
@@ -196,6 +207,7 @@ func newHistory(t *testing.T, store string, servers int) *history {
 	}
 	h.hasServers = servers > 0
 	if h.hasServers {
+		h.mountLoopDisks()
 		h.foundCluster()
 	} else {
 		h.bootAll()
@@ -456,6 +468,9 @@ func (h *history) record(seed uint64) map[string]historyList {
 		})
 	}
 	schedule := h.addSchedule([]string{"wait", "skip", "replace"}[seed%3])
+	h.awaitLongJobs()
+	h.injectLastingFaults(rand.New(rand.NewPCG(seed, 0)))
+	h.bulkBegan.Store(new(time.Now()))
 	h.awaitLongJobs()
 	h.injectFaults(rand.New(rand.NewPCG(seed, uint64(len(h.machines))<<32))) // Each kind of cluster gets other faults.
 	healed := time.Now()

@@ -181,7 +181,7 @@ func (h *history) evidence(lists map[string]historyList) map[string]*runEvidence
 		}
 	}
 	for id, seen := range h.sightings {
-		if seen[0].isTask() {
+		if seen[0].isTask() || seen[0].isProbe() {
 			continue
 		}
 		i := slices.IndexFunc(seen, func(s sighting) bool { return all[s.Label] != nil })
