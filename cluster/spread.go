@@ -37,7 +37,7 @@ func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error
 	defer func() { end(err) }()
 	if route := entity.Parse(name); route != nil {
 		isFound := false // After that, a NoHost may be the failure of do, which must not run again.
-		err := n.follower(route).follow(ctx, func(p *Portal) error {
+		err := n.follower(route).follow(notifyOfCordon(ctx, name), func(p *Portal) error {
 			isFound = true
 			if p.attempt.sent != nil { // do may hand p to others, who do not say when they have called it.
 				defer time.AfterFunc(sendTime, p.attempt.sent).Stop()

@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -95,4 +97,13 @@ func (s *search) notifyWaiting(p spread.Position) {
 		s.notified = true
 		f(s.dispatch.waiting(1, p))
 	}
+}
+
+// notifyOfCordon returns a ctx that calls the function of [OnWaiting] once if the entity name has only cordoned hosts.
+func notifyOfCordon(ctx context.Context, name string) context.Context {
+	f, ok := ctx.Value(waitingKey{}).(func(Waiting))
+	if !ok {
+		return ctx
+	}
+	return context.WithValue(ctx, entity.OnCordonKey{}, sync.OnceFunc(func() { f(Waiting{Name: name, Jobs: 1}) }))
 }

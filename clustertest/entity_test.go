@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	hooks "github.com/tandem-actors/tandem/internal/base/work"
 )
 
 const (
@@ -225,6 +226,27 @@ func TestEntity_movesOnlyIfItsKindAsks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestEntity_staysOnACordonedNodeButDoesNotStartThere(t *testing.T) {
+	t.Parallel()
+	inRooms(t, func(r *rooms) {
+		r.kind.Idle = time.Hour
+		host, caller := r.host("a"), r.Node("caller")
+		r.visit(caller.Entity("room", "old"))
+		hooks.SetCordoned(host, true)
+		if got := r.visit(caller.Entity("room", "old")).Visits; got != 2 {
+			r.Errorf("the entity counts %d visits", got)
+		}
+		hasWaited := false
+		ctx := cluster.OnWaiting(context.Background(), func(cluster.Waiting) {
+			hasWaited = true
+			hooks.SetCordoned(host, false)
+		})
+		if err := caller.Spread(ctx, "entity:room:new", func(*cluster.Portal) error { return nil }); err != nil || !hasWaited {
+			r.Errorf("a new entity starts with %v; it has waited: %t", err, hasWaited)
+		}
+	})
 }
 
 func TestEntity_endsWhenIdle(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -64,7 +65,17 @@ func (r *Router) Follow(ctx context.Context, route *Route, try Try) error {
 		}
 		if ctx.Err() == nil {
 			obstacle = err
+			reportCordon(ctx, obstacle)
 		}
+	}
+}
+
+// An OnCordonKey is the context key for a func(), which [Router.Follow] calls while a cordon keeps the entity from starting.
+type OnCordonKey struct{}
+
+func reportCordon(ctx context.Context, obstacle error) {
+	if f, ok := ctx.Value(OnCordonKey{}).(func()); ok && obstacle != nil && strings.HasSuffix(obstacle.Error(), isCordoned) {
+		f()
 	}
 }
 

@@ -23,6 +23,9 @@ import (
 // Limit (go): Entities on a node: {}. Further ones start on other nodes, or their calls wait.
 const maxEntities = 250_000
 
+// isCordoned ends the reason of a cordoned host. Routers of release 0.5.0 would not ask another host after a new verdict.
+const isCordoned = " is cordoned"
+
 // A request asks a host for the actor of an entity.
 type request struct {
 	Key []byte `cbor:"1,keyasint"` // Not a string, which must be UTF-8.
@@ -184,7 +187,7 @@ func (h *Host) add(k *hosted, r *Route, isNeeded bool) (_ *entity, isNew bool, _
 	case h.refusesStarts(isNeeded) || h.kinds[k.Name] != k:
 		return nil, false, fmt.Errorf("node %v drains", h.node.ID)
 	case h.node.IsCordoned.Load() && !isNeeded:
-		return nil, false, fmt.Errorf("the machine of node %v is cordoned", h.node.ID)
+		return nil, false, fmt.Errorf("the machine of node %v"+isCordoned, h.node.ID)
 	case len(h.entities) >= maxEntities:
 		return nil, false, fmt.Errorf("node %v has %d entities", h.node.ID, maxEntities)
 	}
