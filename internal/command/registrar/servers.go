@@ -26,7 +26,7 @@ The leader serves the queue. LAG is the number of commits by which a server's co
 history is behind. With PostgreSQL, servers have no copies.`,
 		Args: cli.Args(),
 	}
-	a := addAsker(cmd, changeTimeout) // Servers that are down may be tried first.
+	a := addAsker(cmd, serversTimeout)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := askFresh(cmd.Context(), a, askServers)
 		if err != nil {
