@@ -45,7 +45,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
-	r := &registrar{cfg: cfg, failed: make(chan error, 1), storeMeter: httpapi.NewStoreMeter()}
+	r := &registrar{cfg: cfg, failed: make(chan error, 1)}
 	// This runs last, because the history must be closed before it is uploaded for a successor.
 	defer r.handOver(ctx)
 	defer func() {
@@ -272,6 +272,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err := r.dialData(ctx, url, natsapi.Name+" "+r.cfg.Name); err != nil {
 		return err
 	}
+	r.storeMeter = httpapi.NewStoreMeter()
 	if err := r.startHistory(); err != nil {
 		return err
 	}
