@@ -29,8 +29,6 @@ const (
 type UnreachableError struct {
 	URL string
 	Err error
-
-	dialing bool // The request was not sent.
 }
 
 // Error names the address and the reason.

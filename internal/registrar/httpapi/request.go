@@ -11,8 +11,10 @@ import (
 	"mime"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -90,7 +92,7 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 		r.mayLeave = try.MayLeave
 		from = redactedURL(c.bases[try.Server])
 		tried = append(tried, from)
-		body, err = c.try(ctx, c.bases[try.Server], r, time.Until(deadline)/time.Duration(try.Left))
+		body, err = c.try(ctx, c.bases[try.Server], r, deadline, try.Left)
 		outcome = outcomeOf(r.method, err)
 		if outcome == web.Refused && try.MayLeave {
 			c.http.CloseIdleConnections() // They may lead to the same server.
@@ -103,37 +105,45 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 		return body, from, err
 	}
 	if unreachable, ok := errors.AsType[*UnreachableError](err); ok && slowOrBusy == nil {
-		return nil, "", &UnreachableError{URL: strings.Join(tried, ", "), Err: unreachable.Err, dialing: unreachable.dialing}
+		return nil, "", &UnreachableError{URL: strings.Join(tried, ", "), Err: unreachable.Err}
 	}
 	return nil, "", cmp.Or(slowOrBusy, err)
 }
 
 // outcomeOf says whether a request with that method may go to another registrar after err, which may be nil.
 func outcomeOf(method string, err error) web.Outcome {
-	unreachable, isUnreachable := errors.AsType[*UnreachableError](err)
 	status, isStatus := errors.AsType[*StatusError](err)
 	switch {
 	case err == nil, isStatus && status.Status != http.StatusServiceUnavailable:
 		return web.Final
 	case isStatus && status.Type == "urn:tandem:"+web.CodeCannotServe:
 		return web.Refused
-	case method == http.MethodGet, isUnreachable && unreachable.dialing:
+	case method == http.MethodGet, errors.As(err, new(unsentError)):
 		return web.Unreached
 	}
 	return web.Final
 }
 
-// try sends r to the registrar at base, and returns the body of a successful answer of the expected type. The timeout
+// try sends r to the registrar at base, and returns the body of a successful answer of the expected type. The deadline
 // applies only until the answer begins, so streams can last longer. Closing the body ends the request.
-func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time.Duration) (body io.ReadCloser, err error) {
+//
+// The time is divided among the registrars that are left. A change that was sent goes to no other, so it gets all of it.
+func (c *Client) try(ctx context.Context, base *url.URL, r request, deadline time.Time, left int) (body io.ReadCloser, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer func() {
 		if err != nil {
 			stop(nil)
 		}
 	}()
-	timer := time.AfterFunc(timeout, func() { stop(context.DeadlineExceeded) })
+	timer := time.AfterFunc(time.Until(deadline)/time.Duration(left), func() { stop(context.DeadlineExceeded) })
 	defer timer.Stop()
+	var isConnected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
+		isConnected.Store(true)
+		if r.method != http.MethodGet {
+			timer.Reset(time.Until(deadline))
+		}
+	}})
 	u := base.JoinPath(r.path)
 	u.RawQuery = r.query.Encode()
 	req, err := http.NewRequestWithContext(ctx, r.method, u.String(), bytes.NewReader(r.body))
@@ -156,7 +166,11 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, transportError(ctx, base, err)
+		err = transportError(ctx, base, err)
+		if !isConnected.Load() {
+			err = unsentError{err}
+		}
+		return nil, err
 	}
 	// Remember the address of the dashboard, if the response names it.
 	c.links.Note(resp)
@@ -167,6 +181,12 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, timeout time
 	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
 	return nil, responseError(base, resp, mediaType)
 }
+
+// An unsentError says that a request has got no connection.
+type unsentError struct{ error }
+
+// Unwrap returns why there was none.
+func (e unsentError) Unwrap() error { return e.error }
 
 // An answerBody ends its request when it is closed.
 type answerBody struct {
@@ -210,7 +230,7 @@ func transportError(ctx context.Context, base *url.URL, err error) error {
 	}
 	op, ok := errors.AsType[*net.OpError](err)
 	if dialing := ok && op.Op == "dial"; dialing || ctx.Err() == nil {
-		return &UnreachableError{URL: redactedURL(base), Err: err, dialing: dialing}
+		return &UnreachableError{URL: redactedURL(base), Err: err}
 	}
 	return fmt.Errorf("ask %s: %w", redactedURL(base), context.Cause(ctx))
 }
