@@ -132,7 +132,11 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 	if err != nil {
 		return "", c, enroll.Explain(err, enroll.Login)
 	}
-	return addressOf(grant.Servers[0]), reachedAt(server.Addr, &grant.Info, token), nil
+	name = addressOf(grant.Servers[0])
+	if proxy, _, hasPath := strings.Cut(server.Addr, "/"); hasPath { // As for its URL.
+		name = strings.TrimSuffix(proxy, ":443")
+	}
+	return name, reachedAt(server.Addr, &grant.Info, token), nil
 }
 
 // reachedAt returns what to save for the cluster of the server that has sent info. addr replaces the advertised address
