@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"sync"
 	"time"
@@ -48,12 +49,15 @@ func unchecked(why error) *Problem {
 
 func mayLeave(r *http.Request) bool { return r.Header.Get(HeaderFailover) == "true" }
 
-// unreadable returns why the server can check no token, or nil.
+// unreadable returns why the server can check no token, or nil. If the file is missing and the server is otherwise well,
+// its operator has revoked all tokens.
 func (g *Guard) unreadable() error {
-	if err := g.Tokens.Unreadable(); err != nil {
-		return fmt.Errorf("it cannot read its file of tokens: %w", err)
+	err := g.Tokens.Unreadable()
+	isDeleted := errors.Is(err, fs.ErrNotExist) && (g.Trouble == nil || g.Trouble() == nil)
+	if err == nil || isDeleted {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("it cannot read its file of tokens: %w", err)
 }
 
 // trouble returns why clients should prefer another server, or nil.
