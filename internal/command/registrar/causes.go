@@ -40,6 +40,8 @@ var findingKinds = sync.OnceValue(func() []findingKind {
 		kind("no majority", `the history has no majority`),
 		kind("database", `the history, keys and the queue wait for it`),
 		kind("no queue", `^no registrar serves the queue`, "no majority", "database"),
+		kind("cannot serve", `cannot serve: it (?:shares its history with no majority|reaches no registrar)`, "no majority", "database"),
+		kind("cut link", `cannot serve: its (?:link to|NATS server is not linked)`, "split"),
 		kind("few registrars", `^(?:it sees only|isolated: it sees) \d`, kindDown, "gossip port"),
 		kind("few voters", `^\d+ of \d+ voters are alive`, kindDown, "gossip port"),
 		kind("no vote", `^(registrar \S+) does not vote: its NATS`, kindDown, "split"),
@@ -86,6 +88,21 @@ func (f finding) isEffectOf(other finding) bool {
 	return !other.isWarning && isSameSubject && slices.Contains(f.kind.causes, other.kind.name)
 }
 
+// withoutEffects returns the findings of one registrar that no other explains. If only an effect says what to do about
+// registrars that stay down, their finding gets that advice.
+func withoutEffects(found []finding) []finding {
+	const mark = "if they are gone for good"
+	hasAdvice := func(f finding) bool { return strings.Contains(f.text, mark) }
+	kept := slices.DeleteFunc(slices.Clone(found), func(f finding) bool { return slices.ContainsFunc(found, f.isEffectOf) })
+	from := slices.IndexFunc(found, hasAdvice)
+	to := slices.IndexFunc(kept, func(f finding) bool { return f.kind.name == kindDown })
+	if from >= 0 && to >= 0 && !slices.ContainsFunc(kept, hasAdvice) {
+		_, advice, _ := strings.Cut(found[from].text, mark)
+		kept[to].text += "; " + mark + advice
+	}
+	return kept
+}
+
 // A cause is a finding, together with all others of its kind.
 type cause struct {
 	finding
@@ -96,10 +113,7 @@ type cause struct {
 // causes returns the findings of all registrars without their effects, and those of one kind as one.
 func (c checkResult) causes() (all []*cause) {
 	for row, s := range c.Registrars {
-		for _, f := range s.found {
-			if slices.ContainsFunc(s.found, f.isEffectOf) {
-				continue
-			}
+		for _, f := range withoutEffects(s.found) {
 			i := slices.IndexFunc(all, func(known *cause) bool { return known.kind.name == f.kind.name && known.isWarning == f.isWarning })
 			if i < 0 {
 				i, all = len(all), append(all, &cause{finding: f})

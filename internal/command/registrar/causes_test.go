@@ -49,6 +49,10 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 		"an effect alone":        {[]registrarHealth{row("a", effects[:1])}, []string{"warning: " + copyOf("c")}},
 		"no majority":            {[]registrarHealth{row("a", nil, noMajority, "write: "+noMajority, queue.ErrNoDispatcher.Error())}, []string{noMajority}},
 		"a warning and a fault":  {[]registrarHealth{row("a", []string{"x"}), row("b", nil, "x")}, []string{"warning: x", "x"}},
+		"the advice of an effect": {
+			[]registrarHealth{row("a", nil, down, "1 of 2 voters are alive; start the others, or if they are gone for good, run: x")},
+			[]string{down + "; if they are gone for good, run: x"},
+		},
 		"many nodes": {
 			[]registrarHealth{row("a", nil, many[:5]...), row("b", nil, many[3:]...)},
 			[]string{deaf(0) + "; likewise node 1, node 2, node 3, node 4, node 5, node 6, node 7, node 8 and 2 more; also found by b", "see a"},
