@@ -98,3 +98,18 @@ func TestRun_waitsOnlyForExpectedNamesAndNotForEver(t *testing.T) {
 		}
 	})
 }
+
+func TestSearch_triesOnceMoreIfTheNodeIsBack(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		w.spawn("calc")
+		search, tries := job.Search{Node: w.near, Name: "calc"}, 0
+		err := search.Spread(w.Context(), func(*cluster.Portal) (bool, error) {
+			tries++
+			return false, cluster.ErrUnreachable
+		})
+		if err == nil || tries != 2 {
+			w.Errorf("%v after %d tries, want the error of the second", err, tries)
+		}
+	})
+}
