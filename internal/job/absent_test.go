@@ -100,7 +100,6 @@ func TestRun_waitsOnlyForExpectedNamesAndNotForEver(t *testing.T) {
 }
 
 func TestSearch_triesOnceMoreIfTheNodeIsBack(t *testing.T) {
-	t.Parallel()
 	inWorld(t, func(w *world) {
 		w.spawn("calc")
 		search, tries := job.Search{Node: w.near, Name: "calc"}, 0
