@@ -30,7 +30,7 @@ type proxyWorld struct {
 }
 
 func newProxyWorld(t *testing.T, isProxied bool, farKinds ...cluster.Kind) proxyWorld {
-	f, err := fabric.Open(t.Context(), fabric.Config{})
+	f, err := fabric.Open(t.Context(), fabric.Config{Realm: identity.DefaultRealm})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,8 @@ func TestProxy_restartKeepsAnEntityAndItsCall(t *testing.T) {
 				t.Errorf("call %d returned %d, %v", want, got, err)
 			}
 		}
-		time.AfterFunc(time.Second, func() { w.restartProxy(8 * time.Second) })
+		// It begins just before a renewal of the lease, and ends after the last regular one.
+		time.AfterFunc(900*time.Millisecond, func() { w.restartProxy(8900 * time.Millisecond) })
 		call(1)
 		w.restartProxy(8 * time.Second)
 		time.Sleep(2 * time.Second) // The node is suspect by now.

@@ -214,6 +214,10 @@ func (c *Client) start() (err error) {
 	if c.stop, err = c.cfg.Bus.Subscribe(inbox(c.cfg.Node.UUID), "", c.receive); err != nil {
 		return fmt.Errorf("listen to the registrars: %w", err)
 	}
+	if bus, ok := c.cfg.Bus.(interface{ OnRestore(f func()) (stop func()) }); ok {
+		unsubscribe, unwatch := c.stop, bus.OnRestore(func() { c.do(c.holder.repeat) })
+		c.stop = func() { unsubscribe(); unwatch() }
+	}
 	c.timer = time.AfterFunc(never, func() { c.do(c.holder.tick) })
 	c.wg.Go(c.send) // A publish may block, and must not delay the end of a term.
 	return nil

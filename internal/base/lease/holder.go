@@ -230,6 +230,16 @@ func (h *holder) tick(now time.Duration) {
 	}
 }
 
+// repeat sends the unanswered requests again, because the connection is back. The next round may be too late.
+func (h *holder) repeat(now time.Duration) {
+	h.expire(now)
+	for _, p := range h.peers {
+		if p.seq != 0 {
+			h.requests = append(h.requests, p.send(h, now))
+		}
+	}
+}
+
 // lacksVoters reports whether the node needs voters, and does not hear all of them.
 func (h *holder) lacksVoters() bool {
 	heard, size := 0, 1
