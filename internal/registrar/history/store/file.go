@@ -113,7 +113,9 @@ func (f *file) recoverDamage(do func() error) (err error) {
 // openFile opens or creates the file in dir. If dir is empty, the file is temporary.
 func (s *Store) openFile(dir string) (_ *file, err error) {
 	f := &file{path: filepath.Join(dir, FileName), temporary: dir == "", cfg: &s.cfg, missing: &s.missing, wake: s.wake, ticked: time.Now()}
-	if !f.temporary && isEmptied(f.path) {
+	// An empty file beside a damaged one is its unfinished replacement, and must not overwrite it.
+	damaged := filepath.Join(dir, damagedName)
+	if !f.temporary && isEmptied(f.path) && !mayHaveData(damaged) {
 		return nil, &brokenError{"it is empty"}
 	}
 	if f.temporary {
@@ -132,7 +134,6 @@ func (s *Store) openFile(dir string) (_ *file, err error) {
 	info, err := f.handle.Stat()
 	if err == nil {
 		// If a damaged file was set aside in dir, a new file must salvage its entries.
-		damaged := filepath.Join(dir, damagedName)
 		err = f.recoverDamage(func() error { return f.open(info, !f.temporary && (mayHaveData(damaged) || isEmptied(damaged))) })
 	}
 	if err == nil {
