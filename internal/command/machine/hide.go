@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
 const (
@@ -108,12 +109,16 @@ func (f *hideFlag) otherSecrets(own string) []string {
 // isOfUnit reports whether dir is the state directory of a unit of systemd.
 func isOfUnit(dir string) bool { return dir == systemJoinState || dir == systemState }
 
-// markIfNew gives a state directory that is missing or empty the marker, and reports whether dir has it. Any other is of an
-// earlier release, or has files that jobs may need.
+// markIfNew gives the marker to a state directory that is missing, is empty, or has only a restored backup. It reports
+// whether dir has it. Any other is of an earlier release, or has files that jobs may need.
 func markIfNew(dir string) bool {
 	marker := filepath.Join(dir, hideMarkerFile)
 	entries, _ := os.ReadDir(dir) // The command reports a directory that it cannot use.
-	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
+	expected := []string{"lost+found"}
+	if _, isRestored := enroll.RestoredFrom(dir); isRestored {
+		expected = append(expected, "restored", "keys", "history.db", "registrar.lock")
+	}
+	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !slices.Contains(expected, e.Name()) }) {
 		_, err := os.Stat(marker)
 		return err == nil
 	}
