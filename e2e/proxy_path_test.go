@@ -17,7 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-func TestServer_worksBelowThePathOfAProxy_andWithOnlyAGateway(t *testing.T) {
+func TestLongServer_worksBelowThePathOfAProxy_andWithOnlyAGateway(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	plain := testkit.FreeAddr(t)
 	proxy := httptest.NewTLSServer(http.StripPrefix("/tools/tandem", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: plain})))
@@ -46,7 +47,7 @@ func TestServer_worksBelowThePathOfAProxy_andWithOnlyAGateway(t *testing.T) {
 	for _, l := range []*loneTandem{loggedIn(front), withGateway(front)} {
 		tryAllCommands(l, front)
 	}
-	gatewayPort := server.prints(1, `msg=http .*url=(\S+)`)[1]
+	gatewayPort := server.prints(1, `"msg":"http","url":"([^"]+)"`)[1]
 	for _, l := range []*loneTandem{loggedIn(strings.TrimPrefix(front, "https://")), withGateway(front + "/gateway/"), withGateway(gatewayPort)} {
 		l.expect(0, `a-server`, "nodes")
 		l.expect(0, `hi`, "exec", "say", "--", "hi")
@@ -76,10 +77,11 @@ func tryAllCommands(l *loneTandem, front string) {
 		{"runs", `say`},
 		{"ps", ``},
 		{"queue", ``},
-		{"batch list", ``},
+		{"batch", ``},
 		{"schedule list", ``},
 		{"nodes", `a-server`},
-		{"machines", `m +up`},
+		{"machines", `(?m)^m .*up`},
+		{"servers", `(?m)^a `},
 		{"top", `say`},
 		{"status", ``},
 		{"check", ``},
@@ -91,6 +93,6 @@ func tryAllCommands(l *loneTandem, front string) {
 	} {
 		l.expect(0, c[1], strings.Fields(words.Replace(c[0]))...)
 	}
-	l.expect(1, `409`, "evict", "m")
+	l.expect(1, `409`, "evict", "m", "--reason=test")
 	l.start("watch").prints(1, `say`)
 }
