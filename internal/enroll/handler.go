@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -132,6 +133,9 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 		answer, err = s.share(r)
 	default:
 		err = web.Problemf(http.StatusNotFound, "not-found", "no such route")
+	}
+	if errors.Is(err, statedir.ErrInUse) { // As when many machines join at once. They try again.
+		err = web.Problemf(http.StatusServiceUnavailable, "busy", "the server is busy with other changes of its tokens and machines").WithRetry(1)
 	}
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		p.Write(w)

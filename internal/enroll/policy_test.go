@@ -1,9 +1,14 @@
 package enroll
 
 import (
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -57,4 +62,31 @@ func TestLedger_E15_forgetsOnlyExpiredMachines(t *testing.T) {
 	if got := mergedBothWays(t, later, stolen, expired); !slices.Equal(got, []Machine{stolen}) {
 		t.Errorf("an operator's removal becomes %+v", got)
 	}
+}
+
+func TestService_asksAMachineToTryAgainWhileTheLedgerIsLocked(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		state, err := Create(t.TempDir(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := &Service{State: state, Log: slog.New(slog.DiscardHandler)}
+		token, _, err := s.State.Mint(Token{Kind: Join})
+		if err := errors.Join(err, s.Announce(Server{Name: "a", Host: "localhost"})); err != nil {
+			t.Fatal(err)
+		}
+		lock, err := state.lock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer lock.Close()
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, pathEnroll, strings.NewReader(`{"kind": "join", "host": "localhost"}`))
+		r.Header.Set("Authorization", "Bearer "+token)
+		w := httptest.NewRecorder()
+		s.At(PortAll).Handler.ServeHTTP(w, r)
+		if w.Code != http.StatusServiceUnavailable {
+			t.Errorf("the answer is %d: %s", w.Code, w.Body)
+		}
+	})
 }
