@@ -156,12 +156,12 @@ type footprint struct {
 }
 
 // exceeds reports whether f is more than the footprint of a fresh server, or of a warm one where use adds to it. The
-// history keeps each run, so the heap gets some room.
-func (f footprint) exceeds(fresh, warm footprint) bool {
+// tail of the Raft log and the buffers of events fill up to their limits, which takes about 16 KB for each machine.
+func (f footprint) exceeds(fresh, warm footprint, machines int) bool {
 	const slack = 10
 	hasMoreEntries := f.lists != fresh.lists || f.files > warm.files || f.series > warm.series+slack
 	hasMoreOpen := f.goroutines > fresh.goroutines+slack || f.descriptors > fresh.descriptors+slack
-	return hasMoreEntries || hasMoreOpen || f.heapInBytes > 1.25*warm.heapInBytes
+	return hasMoreEntries || hasMoreOpen || f.heapInBytes > warm.heapInBytes+float64(machines)*24e3
 }
 
 // footprint measures the server. Each figure is the least of several, which leaves out passing work and garbage.
@@ -269,7 +269,7 @@ func TestLongEphemeral_machinesComeAndGoInWaves(t *testing.T) {
 	awaitSlowly(t, func() error {
 		last = s.footprint(token)
 		// Evicted nodes are listed for five minutes, for which only a longer trial waits.
-		if last.exceeds(fresh, warm) || waves > 10 && last.evicted > 0 {
+		if last.exceeds(fresh, warm, waves*size) || waves > 10 && last.evicted > 0 {
 			return fmt.Errorf("the server still holds %+v", last)
 		}
 		return nil
