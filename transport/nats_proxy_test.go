@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tandem-actors/tandem/identity"
 )
 
 func TestEndsDiffer(t *testing.T) {
@@ -51,4 +53,19 @@ func TestAnnounceMove_isToldAndTakenBack(t *testing.T) {
 		time.Sleep(moveWindow)
 		want("afterwards", true, false)
 	})
+}
+
+// Otherwise each new call to a node that has long been dead would wait for its return.
+func TestTable_lossOfALinkEndsTheWaitForAReconnect(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(*table, *peer){
+		"forget": (*table).forget,
+		"giveUp": func(tab *table, p *peer) { tab.giveUp(p, ErrGone) },
+	} {
+		tab, node := newTable("r", identity.UUID{1}, time.Hour), identity.UUID{2}
+		tab.recordNotice(time.Now(), node, true)
+		if lose(tab, tab.peers[node]); tab.peers[node].mayReconnect {
+			t.Errorf("after %s, the peer is still expected back", name)
+		}
+	}
 }

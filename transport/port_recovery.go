@@ -217,6 +217,7 @@ func (t *table) drop(p *peer) (frames int) {
 	}
 	t.stats.FramesLost += uint64(frames)
 	p.epoch, p.needsReset = 0, true
+	p.mayReconnect = false // It has had its time. If it lives, it repeats its notice.
 	return frames
 }
 
