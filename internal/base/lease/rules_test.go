@@ -26,6 +26,23 @@ func TestRule3_aLeaseCountsFromTheRequest(t *testing.T) {
 	}
 }
 
+func TestRule3_aRepeatedRequestNeedsItsOwnAnswer(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	n, v := b.node(), b.voters["a"]
+	x := b.hold(n, "x")
+	before, repeated := n.extend(x), b.now+n.round()*3/2
+	n.tick(b.now + n.round())
+	n.repeat(repeated)
+	for i, want := range []time.Duration{before, repeated + Default} {
+		v.handle(b.moment(v), &n.requests[i])
+		n.receive(repeated, &v.letters()[0].answer)
+		if got := n.extend(x); got != want {
+			t.Errorf("after answer %d, the lease lasts until %v, want %v", i, got, want)
+		}
+	}
+}
+
 func TestRule3_aVoterWaitsForTheMarginAndSlowClocks(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, "a")
