@@ -44,7 +44,8 @@
 //
 // If a peer crashed, froze or was cut off, its contexts end with a [*LinkLost] within LinkTimeout,
 // never with a clean end. If a broker restarts or a connection is reset, and all is back within
-// ResumeGrace, contexts go on as if nothing had happened.
+// ResumeGrace, contexts go on as if nothing had happened. The crash of a peer behind a proxy or NAT
+// looks like such a reset, so it may take ResumeGrace to be noticed.
 //
 // Messages arrive in order and once, or the context ends with an error. The [Buffer] says what
 // happens to a receiver that falls behind.
