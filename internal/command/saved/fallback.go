@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -76,6 +77,9 @@ func wrap(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 	}
 	run, complete := cmd.RunE, cmd.ValidArgsFunction
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if cmd.Name() == "check" { // It asks each saved server, and would fail for one that was removed.
+			renewNow(cmd, choose)
+		}
 		c, err := prepare(cmd)
 		if err != nil {
 			return err
@@ -84,6 +88,9 @@ func wrap(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 		c.rememberGateway(cli.BearerOf(cmd))
 		if err != nil {
 			return c.mention(cmd, err)
+		}
+		if cmd.HasParent() && cmd.Parent().Name() == "servers" { // The command has changed the list.
+			c.AskedAt = time.Time{}
 		}
 		c.learnGateways(cmd.Context())
 		return nil
@@ -96,6 +103,14 @@ func wrap(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return complete(cmd, args, typed)
+	}
+}
+
+// renewNow saves the servers that the cluster of cmd has now, however recently a command has asked for them.
+func renewNow(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
+	if c, err := choose(cmd); err == nil && c.AnyName { // The command itself reports the error.
+		c.AskedAt = time.Time{}
+		c.learnGateways(cmd.Context())
 	}
 }
 

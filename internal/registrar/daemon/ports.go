@@ -105,7 +105,7 @@ func (r *registrar) probe(ctx context.Context) []string {
 			case err == nil:
 				r.probePorts(ctx, &f, m, p)
 			case slices.Contains(s.Missing, m):
-				f.addf("registrar %s at %s answers neither by gossip nor by NATS: start it, or check its network%s", m.Name, m.Addr, r.adviceOnLoss(ctx))
+				f.addf("registrar %s at %s answers neither by gossip nor by NATS: start it, or check its network", m.Name, m.Addr)
 			case r.broker != nil && (errors.Is(err, context.DeadlineExceeded) || !r.broker.IsLinked(server)):
 				// With embedded NATS (r.broker), the request would have used this route, so probe it. Other errors than
 				// a timeout do not point to the route, unless the two NATS servers are not linked.

@@ -83,19 +83,6 @@ func (r *registrar) answeringMembers(ctx context.Context) (up []discovery.Member
 	return up
 }
 
-// adviceOnLoss returns the end of the finding that a registrar is down. It is empty if the history gives the advice,
-// and for plain registrars with a majority, which need only a replacement.
-func (r *registrar) adviceOnLoss(ctx context.Context) string {
-	list, up := r.servers(), memberNames(r.answeringMembers(ctx))
-	switch hasMajority := 2*len(up) > list.Size; {
-	case hasMajority && len(list.Down(up)) > 0:
-		return "; if " + list.Down(up)[0] + " is gone for good, " + list.Advice(up)
-	case !hasMajority && r.cfg.Database != nil:
-		return "; singletons and entities have no majority; if the others are gone for good, " + list.Advice(up)
-	}
-	return ""
-}
-
 func memberNames(members []discovery.Member) (names []string) {
 	for _, m := range members {
 		names = append(names, m.Name)
