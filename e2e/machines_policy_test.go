@@ -155,13 +155,16 @@ type footprint struct {
 	goroutines, descriptors, heapInBytes float64
 }
 
-// exceeds reports whether f is more than the footprint of a fresh server, or of a warm one where use adds to it. The
-// tail of the Raft log and the buffers of events fill up to their limits, which takes about 16 KB for each machine.
+// exceeds reports whether f is more than the footprint of a fresh server, or of a warm one where use adds to it.
 func (f footprint) exceeds(fresh, warm footprint, machines int) bool {
-	const slack = 10
+	const (
+		slack      = 10
+		buffers    = 2.5e6 // The tail of the Raft log and the recent cancels fill up to about 1 MB each.
+		perMachine = 8e3   // Its events, and its entries in bounded caches, take about half of this.
+	)
 	hasMoreEntries := f.lists != fresh.lists || f.files > warm.files || f.series > warm.series+slack
 	hasMoreOpen := f.goroutines > fresh.goroutines+slack || f.descriptors > fresh.descriptors+slack
-	return hasMoreEntries || hasMoreOpen || f.heapInBytes > warm.heapInBytes+float64(machines)*24e3
+	return hasMoreEntries || hasMoreOpen || f.heapInBytes > warm.heapInBytes+buffers+float64(machines)*perMachine
 }
 
 // footprint measures the server. Each figure is the least of several, which leaves out passing work and garbage.
@@ -170,7 +173,8 @@ func (s *soleServer) footprint(token string) (f footprint) {
 		names, _, _ := s.run(list, "-o", "name")
 		f.lists += fmt.Sprint(list, strings.Fields(names), " ")
 	}
-	f.lists += fmt.Sprint("pools: ", strings.Count(s.get(token, "/v1/pools"), `"workers"`), " ")
+	// The names of pools stay listed, because the queue goes on accepting runs for them.
+	f.lists += fmt.Sprint("pools of machines: ", strings.Count(s.get(token, "/v1/pools"), "spot-"), " ")
 	nodes, _, _ := s.run("nodes", "-o", "jsonl")
 	f.evicted = strings.Count(nodes, `"state":"evicted"`)
 	f.lists += fmt.Sprint("nodes: ", strings.Count(nodes, `"state":`)-f.evicted)
@@ -235,11 +239,11 @@ func (s *soleServer) wave(join []string, number, size int) {
 		begun, _ := filepath.Glob(filepath.Join(dir, "*.begun"))
 		return len(begun) == size
 	})
+	s.await(`^called`, "exec", "sh", "--", "echo called") // Calls leave other state in a server than runs.
 	for _, m := range machines[:size/5] {
 		m.stop(syscall.SIGKILL)
 	}
 	succeed(s.T, gate.Close())
-	s.await(`^$`, "exec", "sh", "--", "true")
 	for _, m := range machines[size/5:] {
 		m.signal(syscall.SIGTERM)
 	}
@@ -262,7 +266,12 @@ func TestLongEphemeral_machinesComeAndGoInWaves(t *testing.T) {
 		s.wave(join, number, size)
 	}
 	awaitSlowly(t, s.checkNoMachines)
-	s.await(``, "check")
+	awaitSlowly(t, func() error {
+		if out, errOut, code := s.run("check"); code != 0 {
+			return fmt.Errorf("check exits with %d: %s%s", code, out, errOut)
+		}
+		return nil
+	})
 	t.Logf("at the start: %+v", fresh)
 	t.Logf("after one wave: %+v", warm)
 	var last footprint
