@@ -85,8 +85,11 @@ func (m *Machine) IsForgotten(now time.Time) bool {
 func (s *State) Expire(gone []*Machine) error {
 	r := Removal{At: time.Now().UTC().Truncate(time.Second), By: byExpiry, Reason: "it is ephemeral, and was gone for too long"}
 	_, err := s.update(func(l *Ledger) error {
+		clones := indexClones(l.Machines)
 		for _, m := range gone {
-			l.remove(m.Hash, r)
+			if len(clones[m.Hash]) == 0 { // One may just have joined, and would be removed with it.
+				l.remove(m.Hash, r)
+			}
 		}
 		return nil
 	})

@@ -64,6 +64,29 @@ func TestLedger_E15_forgetsOnlyExpiredMachines(t *testing.T) {
 	}
 }
 
+func TestExpire_sparesAMachineWhoseCloneHasJustJoined(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	builder := must(f.join(f.mint(Join), Applicant{Name: "builder", RemoveAfter: time.Minute}))
+	due := f.State.Roster().Find(HashIn(builder.dir))
+	clone := must(f.clone(builder, "spot", ""))
+	must(0, f.State.Expire([]*Machine{due}))
+	if got := f.identifies(clone); got != "spot" {
+		t.Errorf("the server takes the clone for %q", got)
+	}
+}
+
+func TestClone_joinsWithATokenAfterItsOriginalHasExpired(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	token := f.mint(Join)
+	builder := must(f.join(token, Applicant{Name: "builder", RemoveAfter: time.Minute}))
+	must(0, f.State.Expire([]*Machine{f.State.Roster().Find(HashIn(builder.dir))}))
+	if got := f.identifies(builder) + f.identifies(must(f.clone(builder, "spot", token))); got != "spot" {
+		t.Errorf("the server admits %q", got)
+	}
+}
+
 func TestService_asksAMachineToTryAgainWhileTheLedgerIsLocked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
