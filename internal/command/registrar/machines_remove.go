@@ -35,6 +35,9 @@ to join again. Its runs become lost, and are retried if they allow that. A machi
 hears of its removal ends its jobs and exits. One that is cut off goes on with them, so
 they may overlap their retries. To lose no work, drain the machine first.
 
+If several machines have the name, it means the one that is up. To remove an absent one,
+give its id from "tandem machines -o wide".
+
 A machine stays if clones have joined with its key and no token, unless --clones says
 what becomes of them.
 
