@@ -66,7 +66,8 @@ func (l Lineage) endProcesses(ctx context.Context) (killed int, err error) {
 	if l.EndsNamespace {
 		return 0, nil
 	}
-	if l.Lock.Inode != 0 {
+	// If the container is seen to live on, so may a process that has closed the lock.
+	if l.Lock.Inode != 0 && !slices.ContainsFunc(allPIDs(), l.isOlderNeighbor) {
 		return 0, l.Lock.checkFree()
 	}
 	return 0, err
@@ -81,12 +82,22 @@ func (l Lineage) isHost(pid int) bool {
 	return p.isAlive && p.start == l.Start && ownPID(pid) == l.PID
 }
 
+// isOlderNeighbor reports whether pid runs in the namespace of l, and did before l began. The time matters, because a new
+// namespace may get the number of one that has ended.
+func (l Lineage) isOlderNeighbor(pid int) bool {
+	p, err := readMember(pid)
+	isOlder := err == nil && p.isAlive && p.start <= l.Start
+	return isOlder && namespaceOf(pid) == l.Namespace
+}
+
+// namespaceOf returns the PID namespace of a process, or "" if that is unknown.
+func namespaceOf(pid int) string {
+	name, _ := os.Readlink(procPath(pid, "ns/pid"))
+	return name
+}
+
 // isVisible reports whether /proc lists the processes of l's namespace.
 func (l Lineage) isVisible() bool {
-	namespaceOf := func(pid int) string {
-		name, _ := os.Readlink(procPath(pid, "ns/pid"))
-		return name
-	}
 	own := namespaceOf(os.Getpid())
 	isInside := func(pid int) bool { return l.Namespace != "" && namespaceOf(pid) == l.Namespace }
 	return own == l.Namespace || own == rootNamespace || slices.ContainsFunc(allPIDs(), isInside)

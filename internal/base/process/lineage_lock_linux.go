@@ -16,8 +16,12 @@ import (
 // tag, and all its shims and programs inherit that lock. A shim outlasts its tree, and so also stands for the processes
 // that close their descriptors, unless it is killed.
 
-// lineageLock is the file that this process has locked, or nil. It is never closed.
-var lineageLock atomic.Pointer[os.File]
+// lockFiles holds the lock twice. A program can release the lock that it has inherited for all who share it, so shims also
+// get one that they do not pass on.
+type lockFiles struct{ ofPrograms, ofShims *os.File }
+
+// lineageLock is nil unless this process has taken its lock. The files are never closed.
+var lineageLock atomic.Pointer[lockFiles]
 
 var errLockHeld = errors.New("some still run in another container; stop that")
 
@@ -41,23 +45,36 @@ func lockLineage(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, shim.LockFile), os.O_RDONLY|os.O_CREATE|unix.O_NOFOLLOW, 0o444)
+	ofPrograms, err := openLocked(dir)
 	if err != nil {
 		return err
 	}
+	ofShims, err := openLocked(dir)
+	if err != nil || !lineageLock.CompareAndSwap(nil, &lockFiles{ofPrograms, ofShims}) {
+		closeAll(ofPrograms, ofShims)
+	}
+	return err
+}
+
+// openLocked opens the file in dir, and locks the byte of this process.
+func openLocked(dir string) (*os.File, error) {
+	f, err := os.OpenFile(filepath.Join(dir, shim.LockFile), os.O_RDONLY|os.O_CREATE|unix.O_NOFOLLOW, 0o444)
+	if err != nil {
+		return nil, err
+	}
 	// Earlier helpers for Python open each file anew in a forked worker, which may have another user.
 	_ = f.Chmod(0o444) // If another user has made the file, it has that mode already.
-	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: int64(baseTag), Len: 1})
-	if err != nil || !lineageLock.CompareAndSwap(nil, f) {
+	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: int64(baseTag), Len: 1}); err != nil {
 		closeAll(f)
+		return nil, os.NewSyscallError("lock "+f.Name(), err)
 	}
-	return os.NewSyscallError("lock "+f.Name(), err)
+	return f, nil
 }
 
 // ownLock describes the lock of this process. It is zero if there is none.
 func ownLock() Lock {
 	var info unix.Stat_t
-	if f := lineageLock.Load(); f == nil || unix.Fstat(int(f.Fd()), &info) != nil {
+	if f := lineageLock.Load(); f == nil || unix.Fstat(int(f.ofShims.Fd()), &info) != nil {
 		return Lock{}
 	}
 	return Lock{Inode: info.Ino, Offset: int64(baseTag)}
@@ -70,9 +87,9 @@ func withLock(files []*os.File) []*os.File {
 	if lock == nil || len(files) > index {
 		return files
 	}
-	all := make([]*os.File, index+1)
+	all := make([]*os.File, index+2)
 	copy(all, files)
-	all[index] = lock
+	all[index], all[index+1] = lock.ofPrograms, lock.ofShims
 	return all
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -61,4 +62,36 @@ func TestLineage_endsInAnotherContainerOnlyWithItsLastProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "the proof of their end", func() bool { return strings.Contains(end(dir), "<nil>") })
+}
+
+func TestLineage_keepsTheLockThatAProgramReleases(t *testing.T) {
+	t.Parallel()
+	if exec.Command("/usr/bin/python3", "-c", "from fcntl import F_OFD_SETLK").Run() != nil {
+		t.Skip("needs /usr/bin/python3")
+	}
+	const unlock = `/usr/bin/python3 -c 'import struct; from fcntl import *; fcntl(47, F_OFD_SETLK, struct.pack("h62x", F_UNLCK))'`
+	dir := t.TempDir()
+	_, l, _ := startHost(t, "USE_GROUPS=", "SCRIPT="+unlock+" && test ! -e /proc/self/fd/48 && echo up; sleep 1000", "LOCK_DIR="+dir)
+	l.Lock.Dir = dir
+	if err := l.Lock.checkFree(); !errors.Is(err, errLockHeld) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestLineage_doesNotEndByItsLockWhileItsContainerRuns(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var file syscall.Stat_t
+	path := filepath.Join(dir, shim.LockFile)
+	if err := errors.Join(os.WriteFile(path, nil, 0o444), syscall.Stat(path, &file)); err != nil {
+		t.Fatal(err)
+	}
+	own := OwnLineage()
+	const beforeAll = -1 // The namespace is then a new one with the same number.
+	for start, want := range map[int64]error{own.Start: ErrCannotTell, beforeAll: nil} {
+		untagged := Lineage{Namespace: own.Namespace, PID: -1, Start: start, Lock: Lock{Inode: file.Ino, Dir: dir}}
+		if _, err := untagged.endProcesses(t.Context()); !errors.Is(err, want) {
+			t.Errorf("start %d: got %v, want %v", start, err, want)
+		}
+	}
 }
