@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode"
 )
 
 // This file reduces what all registrars have found to its causes, so that check prints each once. It goes by the texts,
@@ -24,8 +25,11 @@ type findingKind struct {
 	causes  []string       // The kinds of which it is only an effect.
 }
 
-// kindDown is the kind of the finding that another registrar is down.
-const kindDown = "down"
+const (
+	kindDown       = "down" // Another registrar is down.
+	kindDatabase   = "database"
+	kindNoMajority = "no majority"
+)
 
 var findingKinds = sync.OnceValue(func() []findingKind {
 	kind := func(name, pattern string, causes ...string) findingKind {
@@ -37,10 +41,11 @@ var findingKinds = sync.OnceValue(func() []findingKind {
 		kind("route port", `^registrar \S+ does not answer at (\S+ \(TCP, links.*\)):`, "split"),
 		kind("gossip port", `^registrar \S+ does not answer at (\S+ \(\w+, gossip\)):`),
 		kind("port", `^registrar \S+ does not answer at (\S+ \(.*\)):`),
-		kind("no majority", `the history has no majority`),
-		kind("database", `the history, keys and the queue wait for it`),
-		kind("no queue", `^no registrar serves the queue`, "no majority", "database"),
-		kind("cannot serve", `cannot serve: it (?:shares its history with no majority|reaches no registrar)`, "no majority", "database"),
+		kind(kindNoMajority, `the history has no majority`),
+		kind(kindDatabase, `the history, keys and the queue wait for it`),
+		kind("no queue", `^no registrar serves the queue`, kindNoMajority, kindDatabase, "cannot serve"),
+		kind("cannot serve", `cannot serve: it (?:shares its history with no majority|reaches no registrar)`, kindNoMajority, kindDatabase),
+		kind("without database", `cannot serve: it cannot use the database`, kindDatabase),
 		kind("cut link", `cannot serve: its (?:link to|NATS server is not linked)`, "split"),
 		kind("few registrars", `^(?:it sees only|isolated: it sees) \d`, kindDown, "gossip port"),
 		kind("few voters", `^\d+ of \d+ voters are alive`, kindDown, "gossip port"),
@@ -62,10 +67,14 @@ type finding struct {
 	isWarning bool
 }
 
-// parseFindings returns the findings in texts. The history joins several in one text.
+// parseFindings returns the findings in texts. The history and the voters join several in one text.
 func parseFindings(texts []string, isWarning bool) (all []finding) {
 	for _, joined := range texts {
-		for text := range strings.SplitSeq(joined, "; also, ") {
+		separator := "; also, "
+		if strings.Contains(joined, " does not vote: ") || strings.Contains(joined, " voters are alive") {
+			separator = ". "
+		}
+		for text := range strings.SplitSeq(joined, separator) {
 			f := finding{text: text, kind: findingKind{name: text}, isWarning: isWarning}
 			for _, kind := range findingKinds() {
 				if match := kind.pattern.FindStringSubmatch(text); match != nil {
@@ -82,21 +91,53 @@ func parseFindings(texts []string, isWarning bool) (all []finding) {
 // isEffectOf reports whether other explains f. A warning explains nothing, and the trouble of one registrar does not
 // explain that of another.
 func (f finding) isEffectOf(other finding) bool {
-	subject, _, _ := strings.Cut(strings.TrimPrefix(f.subject, "registrar "), " ") // A name or an address.
+	subject := registrarIn(f.subject)
 	words := strings.Fields(strings.ReplaceAll(other.text, ",", " "))
 	isSameSubject := subject == "" || slices.Contains(words, subject)
 	return !other.isWarning && isSameSubject && slices.Contains(f.kind.causes, other.kind.name)
 }
 
+// isExplainedBy reports whether f is only an effect of found. Missing voters are that only if each has a finding.
+func (f finding) isExplainedBy(found []finding) bool {
+	var alive, voters int
+	if _, err := fmt.Sscanf(f.text, "%d of %d voters", &alive, &voters); err != nil {
+		return slices.ContainsFunc(found, f.isEffectOf)
+	}
+	var names []string
+	for _, other := range found {
+		if f.isEffectOf(other) {
+			names = appendNew(names, registrarIn(other.text))
+		}
+	}
+	return len(names) >= max(1, voters-alive)
+}
+
+// registrarIn returns the name or address with which text begins.
+func registrarIn(text string) string {
+	name, _, _ := strings.Cut(strings.TrimPrefix(text, "registrar "), " ")
+	return name
+}
+
+// isLike reports whether f and other may be printed as one. Each registrar may have its own trouble with the database, so
+// such texts may differ only in their numbers.
+func (f finding) isLike(other finding) bool {
+	if f.kind.name != other.kind.name || f.isWarning != other.isWarning {
+		return false
+	}
+	return f.kind.name != kindDatabase || slices.Equal(strings.FieldsFunc(f.text, unicode.IsDigit), strings.FieldsFunc(other.text, unicode.IsDigit))
+}
+
+// hasAdvice reports whether f says what to do about registrars that stay down.
+func (f finding) hasAdvice() bool { return strings.Contains(f.text, " gone for good") }
+
 // withoutEffects returns the findings of one registrar that no other explains. If only an effect says what to do about
 // registrars that stay down, their finding gets that advice.
 func withoutEffects(found []finding) []finding {
 	const mark = "if they are gone for good"
-	hasAdvice := func(f finding) bool { return strings.Contains(f.text, mark) }
-	kept := slices.DeleteFunc(slices.Clone(found), func(f finding) bool { return slices.ContainsFunc(found, f.isEffectOf) })
-	from := slices.IndexFunc(found, hasAdvice)
+	kept := slices.DeleteFunc(slices.Clone(found), func(f finding) bool { return f.isExplainedBy(found) })
+	from := slices.IndexFunc(found, func(f finding) bool { return strings.Contains(f.text, mark) })
 	to := slices.IndexFunc(kept, func(f finding) bool { return f.kind.name == kindDown })
-	if from >= 0 && to >= 0 && !slices.ContainsFunc(kept, hasAdvice) {
+	if from >= 0 && to >= 0 && !slices.ContainsFunc(kept, finding.hasAdvice) {
 		_, advice, _ := strings.Cut(found[from].text, mark)
 		kept[to].text += "; " + mark + advice
 	}
@@ -114,9 +155,12 @@ type cause struct {
 func (c checkResult) causes() (all []*cause) {
 	for row, s := range c.Registrars {
 		for _, f := range withoutEffects(s.found) {
-			i := slices.IndexFunc(all, func(known *cause) bool { return known.kind.name == f.kind.name && known.isWarning == f.isWarning })
+			i := slices.IndexFunc(all, func(known *cause) bool { return known.isLike(f) })
 			if i < 0 {
 				i, all = len(all), append(all, &cause{finding: f})
+			}
+			if f.kind.name == kindNoMajority && f.hasAdvice() && !all[i].hasAdvice() {
+				all[i].text = f.text
 			}
 			all[i].subjects = appendNew(all[i].subjects, f.subject)
 			all[i].rows = appendNew(all[i].rows, row)

@@ -15,6 +15,8 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 	t.Parallel()
 	const down = "registrar c at c.example:7946 answers neither by gossip nor by NATS: start it"
 	const noMajority = "the history has no majority: start the others"
+	const waits = "; the history, keys and the queue wait for it"
+	const advice = "; if they are gone for good, run: x"
 	copyOf := func(name string) string {
 		return "registrar " + name + " has a copy of the history, and does not answer"
 	}
@@ -53,6 +55,21 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 			[]registrarHealth{row("a", nil, down, "1 of 2 voters are alive; start the others, or if they are gone for good, run: x")},
 			[]string{down + "; if they are gone for good, run: x"},
 		},
+		"advice only once": {
+			[]registrarHealth{row("a", nil, down+"; if c is gone for good, run: x", effects[1]+advice)},
+			[]string{down + "; if c is gone for good, run: x"},
+		},
+		"the advice of a later registrar": {
+			[]registrarHealth{row("a", nil, noMajority), row("b", nil, noMajority+advice)},
+			[]string{noMajority + advice + "; also found by b", "see a"},
+		},
+		"a cause after an effect": {[]registrarHealth{row("a", nil, down, "registrar c does not vote: its NATS. x")}, []string{down + "; x"}},
+		"a further missing voter": {[]registrarHealth{row("a", nil, down, "3 of 5 voters are alive")}, []string{down + "; 3 of 5 voters are alive"}},
+		"two troubles with a database": {
+			[]registrarHealth{row("a", nil, "port 1 is reset"+waits), row("b", nil, "port 22 is reset"+waits), row("c", nil, "wrong password"+waits)},
+			[]string{"port 1 is reset" + waits + "; also found by b", "see a", "wrong password" + waits},
+		},
+		"a lost database": {[]registrarHealth{row("a", nil, "registrar a cannot serve: it cannot use the database", "x"+waits)}, []string{"x" + waits}},
 		"many nodes": {
 			[]registrarHealth{row("a", nil, many[:5]...), row("b", nil, many[3:]...)},
 			[]string{deaf(0) + "; likewise node 1, node 2, node 3, node 4, node 5, node 6, node 7, node 8 and 2 more; also found by b", "see a"},
