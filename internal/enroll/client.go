@@ -127,7 +127,7 @@ func (c Client) do(ctx context.Context, method, path, token string, body, answer
 	for left := web.MaxRefusals; left >= 0; left-- {
 		c.mayLeave = c.MayBeFronted && method == http.MethodPost && left > 0 // Only a POST needs the disk.
 		chain, err = c.doOnce(ctx, method, path, token, body, answer)
-		if !c.MayBeFronted || !web.IsCannotServe(err) {
+		if !c.MayBeFronted || !IsServerFault(err) {
 			break
 		}
 	}

@@ -165,7 +165,7 @@ func (m *Member) ReplaceCopiedKey(ctx context.Context, addrs []string, token str
 	if addrs != nil {
 		if c, err := Choose(ctx, Clients(addrs, m.Pin)); err == nil {
 			c.Applicant = a
-			if g, err = c.Enroll(ctx, kind, secret); err != nil && !errors.Is(err, ErrUnreachable) {
+			if g, err = c.Enroll(ctx, kind, secret); err != nil && !errors.Is(err, ErrUnreachable) && !IsServerFault(err) {
 				return err
 			}
 		}

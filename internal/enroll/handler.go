@@ -144,7 +144,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 	if err != nil {
 		// Log: The server cannot use its state directory. The error says why.
 		s.Log.Error("request of a machine failed", slog.String("peer", r.RemoteAddr), slog.String("error", err.Error()))
-		web.Problemf(http.StatusInternalServerError, "state", "the server cannot use its state directory").WithHint("its log says why").Write(w)
+		web.Problemf(http.StatusInternalServerError, codeState, "the server cannot use its state directory").WithHint("its log says why").Write(w)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -155,6 +155,11 @@ func (j *Joiner) enrollAt(ctx context.Context, server enroll.Client) (isFinal bo
 		return !isAway(failure), err
 	}
 	grant, err := server.Enroll(ctx, enroll.Join, j.cfg.Token)
+	if isAway(err) {
+		if grant, route = server.JoinAnother(ctx, &info, j.cfg.Token); grant != nil {
+			err = nil
+		}
+	}
 	if err != nil {
 		return false, err
 	}
@@ -188,10 +193,11 @@ func (j *Joiner) awaitServer(ctx context.Context, try func(context.Context) (isF
 	}
 }
 
-// isAway reports whether err says that a server does not answer, or is starting.
+// isAway reports whether err says that a server does not answer, is starting, or cannot serve.
 func isAway(err error) bool {
 	p, ok := errors.AsType[*web.Problem](err)
-	return errors.Is(err, enroll.ErrUnreachable) || ok && p.Status == http.StatusServiceUnavailable
+	isUnavailable := ok && p.Status == http.StatusServiceUnavailable
+	return isUnavailable || errors.Is(err, enroll.ErrUnreachable) || enroll.IsServerFault(err)
 }
 
 func (j *Joiner) warnOfWait(url string, err error) {
