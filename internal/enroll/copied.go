@@ -63,6 +63,12 @@ func (s *State) Self() (Server, error) {
 	return s.storedSelf()
 }
 
+// LastName returns the name of the server that has last started with these keys, here or elsewhere, or "".
+func (s *State) LastName() string {
+	self, _ := s.storedSelf() // It is zero then.
+	return self.Name
+}
+
 // SaveSelf records that self runs with these keys in this state directory.
 func (s *State) SaveSelf(self Server) error {
 	if err := writeFile(s.dir, selfFile, encodeJSON(self)); err != nil {
@@ -80,6 +86,7 @@ func (s *State) SaveSelf(self Server) error {
 func (s *State) Detach() error {
 	_, err := s.update(func(l *Ledger) error {
 		l.Servers = nil
+		l.Removals = nil // With one, --voters would not count the servers that have yet to join.
 		return nil
 	})
 	if err != nil {

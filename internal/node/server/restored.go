@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -18,7 +19,8 @@ import (
 )
 
 // This file decides which server a restored state directory is. At the address of a server that its keys name, it is
-// that one. Anywhere else it forgets those servers, which may still run, and is a new one.
+// that one. Anywhere else it forgets those servers, which may still run, and is a new one. Keys that are put back
+// without a restore also replace a stopped server at another address.
 
 // askTimeout is how long a start waits for one name to resolve, or for one server that is probably gone.
 const askTimeout = 3 * time.Second
@@ -37,6 +39,7 @@ const (
 // [Server.Configure].
 func (s *Server) Identify(ctx context.Context) (Origin, error) {
 	dir := s.cfg.StateDir
+	s.service.Backup, _ = enroll.RestoredFrom(dir)
 	state, err := enroll.OpenWhole(dir)
 	if errors.Is(err, enroll.ErrNoState) {
 		makesKeys := s.cfg.Join == "" && s.cfg.Fleet.KeysFrom == ""
@@ -56,11 +59,14 @@ func (s *Server) Identify(ctx context.Context) (Origin, error) {
 	if err := s.cfg.Complete(); err != nil {
 		return Usual, err
 	}
-	backup, isRestored := enroll.RestoredFrom(dir)
-	s.service.Backup = backup
-	switch _, err := state.Self(); {
-	case !isRestored || !errors.Is(err, enroll.ErrNeverReady):
+	if _, isRestored := enroll.RestoredFrom(dir); !isRestored {
 		return Usual, nil
+	}
+	_, err = state.Self()
+	isFirstStart := errors.Is(err, enroll.ErrNeverReady)
+	switch err := s.checkAddresses(ctx, state, isFirstStart); {
+	case err != nil || !isFirstStart:
+		return Usual, err
 	case s.cfg.Join != "":
 		return Restored, s.joinRestored(ctx, state)
 	}
@@ -82,25 +88,50 @@ func explainDamagedKeys(err error, stateDir string) error {
 
 // claimKeys makes copied keys those of this server.
 func (s *Server) claimKeys(ctx context.Context, state *enroll.State) error {
-	if !state.IsCopy() {
-		// A copy of a whole state directory looks like its original. But this server does not listen yet.
-		_, isRestored := enroll.RestoredFrom(s.cfg.StateDir)
-		if self, err := state.Self(); err == nil && isRestored && isRunning(ctx, self, state.Pin()) {
-			return s.detach(state)
+	_, isRestored := enroll.RestoredFrom(s.cfg.StateDir)
+	if state.IsCopy() {
+		if err := s.claimCopy(ctx, state, isRestored); err != nil {
+			return err
 		}
-		return nil
 	}
-	last := enroll.LastStartIn(s.cfg.StateDir)
-	if _, isRestored := enroll.RestoredFrom(s.cfg.StateDir); !isRestored && last.Pin == state.Pin() {
-		return state.SaveSelf(last.Server) // It has only got the keys of another server of its cluster.
+	// A copy of a whole state directory looks like its original. But this server does not listen yet.
+	if self, err := state.Self(); err == nil && isRestored && isRunning(ctx, self, state.Pin()) {
+		return s.detach(state)
 	}
+	return nil
+}
+
+// claimCopy decides which server this is, when its keys were last used in another state directory.
+func (s *Server) claimCopy(ctx context.Context, state *enroll.State, isRestored bool) error {
 	ledger, err := state.Ledger()
 	if err != nil {
 		return err
 	}
-	for _, listed := range ledger.Others("") {
+	servers, last := ledger.Others(""), enroll.LastStartIn(s.cfg.StateDir)
+	if last.Pin == state.Pin() { // It stays who it was, and has only got other keys of its cluster.
+		isListed := slices.ContainsFunc(servers, func(listed enroll.Server) bool {
+			return listed.IsAt(last.Server) || listed.ID != "" && listed.ID == last.Server.ID
+		})
+		if isRestored && !isListed { // They are from before the restore, and name the original servers.
+			if err := state.Detach(); err != nil {
+				return err
+			}
+		}
+		return state.SaveSelf(last.Server)
+	}
+	for _, listed := range servers {
 		if listed.IsAt(last.Server) || s.hasAddressOf(ctx, listed) {
 			return state.SaveSelf(listed)
+		}
+	}
+	// Without a restore, the copy replaces a stopped server, at a new address or behind NAT. Alone, it would be a second
+	// majority. With --join it is not alone, and a database may have been restored without a trace in the directory.
+	if !isRestored && s.cfg.Join == "" && s.cfg.Registrar.Database == nil {
+		name := cmp.Or(s.cfg.given.name, state.LastName())
+		for _, listed := range servers {
+			if listed.Name == name && !isRunning(ctx, listed, state.Pin()) {
+				return state.SaveSelf(listed)
+			}
 		}
 	}
 	return s.detach(state)
@@ -132,9 +163,8 @@ func isRunning(ctx context.Context, server enroll.Server, pin enroll.Pin) bool {
 
 // detach removes all that would lead this server to those of the original cluster.
 func (s *Server) detach(state *enroll.State) error {
-	backup, _ := enroll.RestoredFrom(s.cfg.StateDir)
 	gossipPeers := filepath.Join(s.cfg.StateDir, daemon.StateFile)
-	if err := errors.Join(enroll.MarkRestored(s.cfg.StateDir, backup), os.RemoveAll(gossipPeers)); err != nil {
+	if err := errors.Join(enroll.MarkRestored(s.cfg.StateDir, s.service.Backup), os.RemoveAll(gossipPeers)); err != nil {
 		return err
 	}
 	return state.Detach()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,13 +17,66 @@ import (
 )
 
 // This file has the first start of a new server with restored keys. Its flags may be copied from the original cluster,
-// so neither --join nor --database may lead there.
+// so none of them may lead there.
 
 const (
 	firstServerTimeout = 30 * time.Second // How long the server of --join may take to listen.
 	leaderTimeout      = 15 * time.Second // How long a database may still show a dead server as its leader.
 	restoredPause      = 500 * time.Millisecond
 )
+
+// checkAddresses returns an error if a flag of a restored server leads to the original cluster. That would accept the
+// server, its node and its users, because the keys are the same. Later starts are checked until another server has joined.
+func (s *Server) checkAddresses(ctx context.Context, state *enroll.State, isFirstStart bool) error {
+	ledger, err := state.Ledger()
+	if err != nil {
+		return err
+	}
+	fleet := s.cfg.Fleet
+	if !isFirstStart && (len(ledger.Servers) > 1 || fleet.Peers != "") {
+		return nil
+	}
+	resolved := s.cfg // The server of --join may not listen yet, so the start resolves it again.
+	if err := resolved.resolveJoin(ctx); err != nil {
+		return err
+	}
+	isAlone := s.cfg.Join == "" && fleet.Peers == ""
+	port := strconv.Itoa(portOf(s.cfg.Registrar.HTTP))
+	for _, flag := range []struct{ name, value, addr string }{
+		{"--advertise", s.cfg.given.host, net.JoinHostPort(s.cfg.given.host, port)},
+		{"--peers", fleet.Peers, net.JoinHostPort(fleet.Peers, port)},
+		{"--front", fleet.Front, fleet.Front},
+		{"--join", resolved.Join, resolved.Join},
+	} {
+		if flag.value == "" {
+			continue
+		}
+		limited, stop := context.WithTimeout(ctx, askTimeout)
+		info, err := enroll.Client{Addr: flag.addr, Pin: state.Pin(), MayBeFronted: true}.Info(limited)
+		stop()
+		switch {
+		case err != nil:
+			continue
+		case s.isOfOtherBackup(info):
+			return otherBackupError(flag.name, flag.addr)
+		case isAlone:
+			hint := "to try a backup, leave out " + flag.name + "; to become a further server of that cluster, give --join"
+			return usererr.Errorf(usererr.Usage, hint, "this server has a copy of the keys, but %s leads to a server that runs already, at %s", flag.name, flag.addr)
+		}
+	}
+	return nil
+}
+
+// isOfOtherBackup reports whether this server was restored from a known backup, and that of info was not.
+func (s *Server) isOfOtherBackup(info enroll.Info) bool {
+	return s.service.Backup != "" && s.service.Backup != info.Backup
+}
+
+// otherBackupError refuses a flag that leads to such a server at addr.
+func otherBackupError(flag, addr string) error {
+	hint := "to try the backup, leave out " + flag + "; to add this machine to that cluster, empty its state directory, and run on a server: tandem token server"
+	return usererr.Errorf(usererr.Usage, hint, "the server at %s was not restored from the same backup as this one", addr)
+}
 
 // joinRestored gets the list of servers from that of --join, and gives this one a name that no running one has.
 func (s *Server) joinRestored(ctx context.Context, state *enroll.State) error {
@@ -41,9 +95,8 @@ func (s *Server) joinRestored(ctx context.Context, state *enroll.State) error {
 		return s.otherCluster()
 	case err != nil:
 		return usererr.Errorf(usererr.Unreachable, "start the first restored server without --join, and give the others its address", "%w", err)
-	case s.service.Backup != "" && s.service.Backup != info.Backup:
-		const hint = "to try the backup, leave out --join; to add this machine to that cluster, empty its state directory, and run on a server: tandem token server"
-		return usererr.Errorf(usererr.Usage, hint, "the server at %s was not restored from the same backup as this one", s.cfg.Join)
+	case s.isOfOtherBackup(info):
+		return otherBackupError("--join", s.cfg.Join)
 	}
 	ledger, err := state.Ledger()
 	if err != nil {
