@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"log/slog"
 	"slices"
+
+	"github.com/tandem-actors/tandem/internal/base/serverlist"
 )
 
 // flagsFile has the listFlags of the last start.
@@ -22,22 +24,28 @@ type listFlags struct {
 // With isScaled, something like Kubernetes sets --voters, and may start those servers again.
 //
 // A value acts only at the first start that has it (E17). It tends to stay in a unit file, and after a power failure,
-// it would remove the servers that boot more slowly.
+// it would remove the servers that boot more slowly. If the flags of the last start are unknown, none is removed for good.
 func (s *Service) ApplyFlags(forget, running []string, isScaled bool) error {
 	last, err := readFile(s.State.dir, flagsFile, func(text []byte) (f listFlags, err error) {
 		err = json.Unmarshal(text, &f)
 		return f, err
 	})
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
+	isDamaged := err != nil && !errors.Is(err, fs.ErrNotExist)
 	stopped := slices.DeleteFunc(slices.Clone(forget), func(name string) bool {
 		return slices.Contains(last.Forget, name) || slices.Contains(running, name)
 	})
-	if err := s.RemoveServers(stopped, Removal{By: "server " + s.Name, Reason: "it was started with --forget"}); err != nil {
+	// Without an id, the server is new or has last run release 0.5, which kept no record of its flags.
+	self, _ := s.State.Self()
+	mayBeLeftOver := self.ID == "" || isDamaged
+	if mayBeLeftOver {
+		err = s.forgetWithMajority(stopped, running)
+	} else {
+		err = s.RemoveServers(stopped, Removal{By: "server " + s.Name, Reason: "it was started with --forget"})
+	}
+	if err != nil {
 		return fmt.Errorf("--forget: %w", err)
 	}
-	if s.Voters != last.Voters && s.Voters == len(running) {
+	if !mayBeLeftOver && s.Voters != last.Voters && s.Voters == len(running) {
 		if err := s.shrinkTo(running, isScaled); err != nil {
 			return err
 		}
@@ -49,10 +57,24 @@ func (s *Service) ApplyFlags(forget, running []string, isScaled bool) error {
 		// use `tandem servers remove` or `tandem servers recover`.
 		s.Log.Warn("more servers count than --voters or --forget says", slog.Any("servers", list.Names))
 	}
-	if s.Voters == last.Voters && slices.Equal(forget, last.Forget) {
+	if !isDamaged && s.Voters == last.Voters && slices.Equal(forget, last.Forget) {
 		return nil
 	}
 	return writeFile(s.State.dir, flagsFile, encodeJSON(listFlags{Voters: s.Voters, Forget: forget}))
+}
+
+// forgetWithMajority takes the stopped servers off the list until they start again, if the running ones are a majority.
+func (s *Service) forgetWithMajority(stopped, running []string) error {
+	list := s.List()
+	for _, name := range stopped {
+		if err := list.CheckRemoval(name, running, running); errors.Is(err, serverlist.ErrUnknown) {
+			return err
+		}
+	}
+	if !list.HasMajority(running) {
+		return nil
+	}
+	return s.ForgetServers(stopped)
 }
 
 // shrinkTo takes all but the running servers off the list. If the others could form a majority, they must not come back.

@@ -117,3 +117,24 @@ func TestApplyFlags_E17_actsOnceAndOnStoppedServers(t *testing.T) {
 		}
 	}
 }
+
+func TestApplyFlags_E17_removesNobodyIfTheFlagsMayBeLeftOver(t *testing.T) {
+	t.Parallel()
+	// Release 0.5 has written the first file, and the second is damaged.
+	for file, text := range map[string]string{selfFile: `{"name":"a"}`, flagsFile: "{"} {
+		for running, want := range map[string]string{"a": "[a b c] []", "ab": "[a b] []"} {
+			a := newServer(t, "a", nil)
+			self := *a.self.Load()
+			a.Voters = 1
+			must(0, a.change(func(l *Ledger) error { l.Servers = append(l.Servers, serversNamed("bc")...); return nil }))
+			must(0, writeFile(a.State.dir, file, []byte(text)))
+			for start := range 2 {
+				must(0, a.ApplyFlags([]string{"b", "c"}, strings.Split(running, ""), false))
+				if got := fmt.Sprint(a.List().Names, a.Recent().Removals); got != want {
+					t.Errorf("%s, start %d, %s running: got %s, want %s", file, start, running, got, want)
+				}
+				must(0, a.Announce(self))
+			}
+		}
+	}
+}
