@@ -228,6 +228,9 @@ func (n *node) receive(data []byte) {
 			n.quietTicks = 0
 		}
 		switch kind := m.GetType(); {
+		case kind == raftpb.MsgApp && n.hasDivergedFrom(m):
+			n.stop(fmt.Errorf("%w: it has commits that the leader lacks", errUnfit))
+			return
 		// Only a snapshot beyond the commit index needs a copy.
 		case n.snapshot == nil && kind == raftpb.MsgSnap && m.GetSnapshot().GetMetadata().GetIndex() > n.Commit:
 			// Entries that are applied later could bring back what the copy removes. So until all are applied, the
@@ -246,6 +249,18 @@ func (n *node) receive(data []byte) {
 		// Step refuses responses from removed members, which no longer matter.
 		_ = n.raft.Step(m)
 	})
+}
+
+// hasDivergedFrom reports whether the append m shows that the leader has other entries in place of applied ones. That
+// happens if a majority has returned to older copies of its disks. Raft never compares committed entries, so it would
+// confirm the leader's without having them, and then refuse all later ones.
+func (s nodeState) hasDivergedFrom(m *raftpb.Message) bool {
+	if m.GetTerm() < s.Term { // A deposed leader may have entries that were never committed.
+		return false
+	}
+	differs := func(index, term uint64) bool { return index <= s.Applied && term > s.AppliedTerm }
+	return differs(m.GetIndex(), m.GetLogTerm()) ||
+		slices.ContainsFunc(m.GetEntries(), func(e *raftpb.Entry) bool { return differs(e.GetIndex(), e.GetTerm()) })
 }
 
 // apply applies a committed entry: a change of the members, or a command, whose entries become visible to readers now

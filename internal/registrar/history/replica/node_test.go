@@ -47,6 +47,28 @@ func TestNode_L4_beginsNoCopyWhileCommittedEntriesAreUnapplied(t *testing.T) {
 	})
 }
 
+func TestNode_L3_joinsAnewIfTheOthersHaveGoneFurtherBack(t *testing.T) {
+	inGroup(t, 3, func(w *world, all []*registrar) {
+		run := waitingRun()
+		w.commit(run)
+		w.pass(time.Second)
+		first, second := w.copyOf(all[0]), w.copyOf(all[1])
+		w.commit(moved(run, "a"))
+		w.pass(time.Second)
+		later := w.copyOf(all[2])
+		for _, r := range all {
+			r.stop()
+		}
+		w.start("r0", first)
+		w.start("r1", second)
+		next := waitingRun()
+		w.commit(next)
+		w.start("r2", later)
+		w.want(next, "waiting")
+		w.want(run, "a")
+	})
+}
+
 func TestNode_ignoresDamagedMessagesAndAllAfterItsStop(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
 		n := w.commit()[2].runningNode()
