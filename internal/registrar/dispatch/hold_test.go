@@ -181,6 +181,21 @@ func TestRollback_Q24FreshNodeWaitsForTheOthers(t *testing.T) {
 	})
 }
 
+func TestRollback_Q24SlowLoadLeavesTimeToAnswer(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.add()
+		w.restart()
+		w.queueState = newQueueState(&w.cfg, &w.memoryStore)
+		time.Sleep(reconnectWithin + answerWithin)
+		w.check(w.queueState.load(w.Context()))
+		w.pass(0)
+		w.takes(a)
+		w.pass(answerWithin)
+		w.works(a)
+	})
+}
+
 func TestRollback_Q24WaitEndsByItself(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")

@@ -37,14 +37,14 @@ func newWitnessTable(cfg *Config, rd *round) *witnessTable {
 	return &witnessTable{cfg: cfg, round: rd, nodes: make(map[identity.NodeID]witness)}
 }
 
-// await begins the wait for answers.
+// await begins the wait for answers. It reads the clock, because the round's time is from before the queue was loaded.
 func (wt *witnessTable) await() {
-	wt.deadline = wt.round.now.Add(wt.timeToReconnect() + answerWithin)
+	wt.deadline = time.Now().Add(wt.timeToReconnect() + answerWithin)
 }
 
 // timeToReconnect returns how much longer nodes may need to find this registrar after its start.
 func (wt *witnessTable) timeToReconnect() time.Duration {
-	return max(0, reconnectWithin-wt.round.now.Sub(wt.cfg.started))
+	return max(0, reconnectWithin-time.Since(wt.cfg.started))
 }
 
 // isWaiting reports whether no run may be assigned yet.
