@@ -158,7 +158,7 @@ func (c *Client) Evict(ctx context.Context, node identity.UUID, how Eviction) (E
 // Drain prepares to stop the registrar. If it is the only running server that machines can join, no job could start
 // afterwards. Without force, it then answers with a [*StatusError] of status 409.
 func (c *Client) Drain(ctx context.Context, force bool) (Drained, error) {
-	r := request{method: http.MethodPost, path: "v1/drain"}
+	r := request{method: http.MethodPost, path: "v1/drain", mustStay: true}
 	if force {
 		r.query = url.Values{"force": {"true"}}
 	}

@@ -35,6 +35,7 @@ type request struct {
 	accept   string // If empty, JSON.
 	fresh    bool   // ask for an answer that is not cached
 	mayLeave bool   // see [web.HeaderFailover]
+	mustStay bool   // it is about the registrar that gets it, so no healthy one may take its place
 	// timeout is how long the answer may take to begin, if ctx has no deadline.
 	timeout time.Duration
 }
@@ -89,11 +90,14 @@ func (c *Client) open(ctx context.Context, r request) (body io.ReadCloser, from 
 	}
 	var outcome web.Outcome
 	c.failover.Do(ctx, c.http.Transport, urls, func(try web.Try) web.Outcome {
-		r.mayLeave = try.MayLeave
+		r.mayLeave = try.MayLeave && !r.mustStay
 		from = redactedURL(c.bases[try.Server])
 		tried = append(tried, from)
 		body, err = c.try(ctx, c.bases[try.Server], r, deadline, try.Left)
 		outcome = outcomeOf(r.method, err)
+		if outcome == web.Refused && r.mustStay {
+			outcome = web.Final
+		}
 		if outcome == web.Refused && try.MayLeave {
 			c.http.CloseIdleConnections() // They may lead to the same server.
 		} else if !errors.As(err, new(*UnreachableError)) {

@@ -55,9 +55,22 @@ func TestClient_makesAChangeOnceAtARegistrarThatCanServe(t *testing.T) {
 			c.http.Transport = all
 			ctx, stop := context.WithTimeout(t.Context(), 15*time.Second)
 			defer stop()
-			if got, err := c.Drain(ctx, false); got.Registrar != want || all.changes != 1 {
+			if got, err := submit[Drained](ctx, c, "v1/change", struct{}{}); got.Registrar != want || all.changes != 1 {
 				t.Errorf("%v: %q answers after %d changes: %v", hosts, got.Registrar, all.changes, err)
 			}
 		})
 	}
+}
+
+func TestClient_drainsTheRegistrarInTroubleAndNoOther(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := NewClient("troubled", "other")
+		c.http.Transport = new(namedRegistrars)
+		ctx, stop := context.WithTimeout(t.Context(), 15*time.Second)
+		defer stop()
+		if got, err := c.Drain(ctx, false); got.Registrar != "troubled" {
+			t.Errorf("%q was drained: %v", got.Registrar, err)
+		}
+	})
 }
