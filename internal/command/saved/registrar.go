@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // This file finds the registrar for a command that knows only a gateway.
@@ -73,11 +74,25 @@ func registrarOf(ctx context.Context, gateway string, bearer *cli.Bearer) (strin
 		return url, nil
 	}
 	dashboard := strings.TrimRight(string(gw.Links()), "/")
-	exposesToken := hasTLS && !strings.HasPrefix(dashboard, "https://")
+	exposesToken := gw.HasToken() && !isAsPrivate(dashboard, gateway)
 	if dashboard == "" || exposesToken || hasLocalRegistrar(ctx) {
 		return "", nil
 	}
 	return dashboard, nil
+}
+
+// isAsPrivate reports whether a token for gateway may also go to dashboard, which the user has not named. Without TLS,
+// it goes only to a host that already gets it that way.
+func isAsPrivate(dashboard, gateway string) bool {
+	to, err := web.ParseBaseURL(dashboard)
+	if err != nil {
+		return false
+	}
+	named, err := web.ParseBaseURL(gateway)
+	if err != nil {
+		return false
+	}
+	return to.Scheme == "https" || named.Scheme == "http" && to.Hostname() == named.Hostname()
 }
 
 // hasLocalRegistrar reports whether the default address of registrars takes connections.

@@ -87,6 +87,9 @@ func (c *Client) IsInProcess() bool { return c.inProcess != nil }
 // IsAt reports whether c is a client of the gateway with that URL, which must not end with a slash.
 func (c *Client) IsAt(base string) bool { return c.base == base }
 
+// HasToken reports whether the client sends a token.
+func (c *Client) HasToken() bool { return c.token != "" }
+
 // Authorize sets the token that the client sends. It drops a claim that only repeats the token's name. A token begins
 // with its name and a tilde, and such a claim would make the canceller alice/alice.
 func (c *Client) Authorize(token string) {
