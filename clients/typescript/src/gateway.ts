@@ -47,6 +47,8 @@ export class Gateway {
   #latest: Server;
   /** The gateway that has got the work. Input and cancels for work that is no run go only there. */
   #holder: Server | undefined;
+  /** The gateway where a call with the same key still runs. Any other would run it again. */
+  #keyHolder: Server | undefined;
 
   constructor(route: Route, onBehalfOf: User | undefined) {
     this.#route = this.#latest = route;
@@ -164,7 +166,7 @@ export class Gateway {
   async #send(request: Request, connection: RequestConnection): Promise<Response> {
     const isFollowUp = request.path[0] === "contexts";
     const { silence } = connection;
-    const search = new Search(this.#route, isFollowUp ? this.#holder : undefined);
+    const search = new Search(this.#route, isFollowUp ? this.#holder : this.#keyHolder);
     let failure: unknown;
     let refusal: unknown;
     for (let server = search.next(); server; server = search.next()) {
@@ -176,6 +178,8 @@ export class Gateway {
         if (!isFollowUp && request.method === "POST") this.#holder = server;
         return response;
       } catch (error) {
+        const isRun = request.headers?.["Prefer"] ?? request.query?.call; // Its key holds at every gateway.
+        if (error instanceof Unavailable && error.code === "key-running" && !isRun) this.#keyHolder = server;
         if (error instanceof Unavailable && error.code === "cannot-serve") {
           refusal = error;
           connection.sentAt = undefined;

@@ -277,6 +277,10 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
         response.writeHead(503, { "Content-Type": "application/problem+json" });
         return response.end(JSON.stringify({ status: 503, code: "cannot-serve", begun: false }));
       }
+      if (request.headers["idempotency-key"] && paths.length === 1) {
+        response.writeHead(409, { "Content-Type": "application/problem+json" });
+        return response.end(JSON.stringify({ status: 409, code: "key-running" }));
+      }
       if (request.url.includes("/contexts/")) return response.end("{}");
       if (!request.url.endsWith("/stream")) return mock(request, response);
       response.writeHead(200, ndjson).write('{"type":"started","context":"id"}\n');
@@ -310,6 +314,12 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     const client = new Client({ retry: 0 });
     for (const n of [1, 2]) await client.call(`x/${n}`);
     assert.deepEqual(paths, ["/a/gateway/v1/actors/x/1", "/b/livez", "/b/v1/actors/x/1", "/b/v1/actors/x/2"]);
+  });
+
+  test("a call stays with the gateway where its key runs", async (t) => {
+    const { paths } = await servingTwo(t, (path) => paths.length > 1 && path.startsWith("/a/"));
+    await new Client().call("x/y", 1, { key: "k" });
+    assert.deepEqual(paths, Array(2).fill("/a/gateway/v1/actors/x/y"));
   });
 
   test("behind one address, a client connects again", async (t) => {
