@@ -141,7 +141,8 @@ func TestCore_instanceBehindAProxyHasTimeToReconnect(t *testing.T) {
 
 func TestCore_proxyDelaysNoEvictionOfOthers(t *testing.T) {
 	t.Parallel()
-	b, proxied, plain := newBench(t, 0), newAuthor(1), newAuthor(2)
+	b := newBench(t, 0)
+	proxied, plain := newAuthor(1), newAuthor(2)
 	b.proxiedHeartbeat(plain) // Its later heartbeats take that back.
 	b.proxiedHeartbeat(proxied)
 	b.outlive(nodeLease/2, plain)

@@ -52,7 +52,8 @@ func (l *loneTandem) eventually(args ...string) (out string) {
 	l.Helper()
 	askUntil(l.T, strings.Join(args, " "), func() bool {
 		stdout, errOut, code := l.run(args...)
-		if out = strings.TrimSpace(stdout); code != 0 {
+		out = strings.TrimSpace(stdout)
+		if code != 0 {
 			l.Log(out, errOut)
 		}
 		return code == 0
@@ -171,7 +172,8 @@ func TestLongRestore_ofThreeServersWithCopiedKeys(t *testing.T) {
 		h := first.newServerHome()
 		h.copyFrom(first, "keys")
 		h.expect(0, ``, "restore", file, "--state-dir", h.state)
-		if banner := h.serve(append(command, "--pool=later=true")...); i == 0 {
+		banner := h.serve(append(command, "--pool=later=true")...)
+		if i == 0 {
 			command = advised(t, banner, "server --join")
 			first.expect(0, ``, advised(t, banner, "login")...)
 		}
@@ -197,7 +199,8 @@ func TestLongRestore_ofThreeServersIntoADatabase(t *testing.T) {
 		if i == 0 {
 			h.expect(2, `would start a second cluster`, h.complete("server", "--database-file", used)...)
 		}
-		if banner := h.serve(append(command, "--database-file", empty, "--pool=later=true")...); i == 0 {
+		banner := h.serve(append(command, "--database-file", empty, "--pool=later=true")...)
+		if i == 0 {
 			command = advised(t, banner, "server --join")
 			old.expect(0, ``, advised(t, banner, "login")...)
 		}

@@ -64,7 +64,8 @@ func TestTable_lossOfALinkEndsTheWaitForAReconnect(t *testing.T) {
 	} {
 		tab, node := newTable("r", identity.UUID{1}, time.Hour), identity.UUID{2}
 		tab.recordNotice(time.Now(), node, true)
-		if lose(tab, tab.peers[node]); tab.peers[node].mayReconnect {
+		lose(tab, tab.peers[node])
+		if tab.peers[node].mayReconnect {
 			t.Errorf("after %s, the peer is still expected back", name)
 		}
 	}

@@ -32,7 +32,8 @@ func TestDirect_closedPortOfAProxyIsNoDeath(t *testing.T) {
 		c := newPortPair(t)
 		c.buses[0].isProxied.Store(true)
 		proxy := c.openBehindProxy(time.Hour)
-		if redirect := c.buses[0].change; isForwarded {
+		redirect := c.buses[0].change
+		if isForwarded {
 			c.buses[0].change = func(proposal []byte) []byte {
 				return bytes.Replace(redirect(proposal), []byte(`"addr"`), []byte(`"forwarded":true,"addr"`), 1)
 			}

@@ -54,7 +54,8 @@ func restoreDir(ctx context.Context, in io.Reader, to restoreTarget) (r restored
 		err = enroll.MarkRestored(to.dir, hex.EncodeToString(sum.Sum(nil)[:8]))
 	}
 	// The keys come first. After a crash, the same command then keeps them, and adds the history.
-	if draft := enroll.KeysIn(work); err == nil && r.hasKeys {
+	draft := enroll.KeysIn(work)
+	if err == nil && r.hasKeys {
 		err = dir.Install(draft, filepath.Base(draft), r.keptKeys)
 	}
 	if err == nil && r.hasHistory {

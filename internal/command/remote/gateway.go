@@ -178,7 +178,8 @@ func (e *execution) runMatchesRequest() bool {
 func (c viaGateway) askAnywhere(ctx context.Context, e *execution) (err error) {
 	for range web.MaxRefusals {
 		moves := e.moves
-		if err = c.ask(ctx, e); e.moves == moves {
+		err = c.ask(ctx, e)
+		if e.moves == moves {
 			break
 		}
 	}
