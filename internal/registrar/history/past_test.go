@@ -27,6 +27,7 @@ func (s subject) serve() served {
 	d := sure[*dispatch.Dispatcher](s.T)(dispatch.Start(dispatch.Config{
 		Store: s.Store, Past: past{s.Store}, Bus: bus, Logger: slog.New(slog.DiscardHandler), QueueFor: []string{"farm"},
 		Actors: func(func(identity.ActorID) bool) []identity.ActorID { return nil },
+		Nodes:  func() (map[identity.NodeID]bool, error) { return nil, nil },
 		Takers: func() map[identity.NodeID]bool { return nil },
 		Room:   func() (int64, bool) { return 1 << 40, true },
 	}))
