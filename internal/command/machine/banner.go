@@ -33,7 +33,7 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 	if len(ledger.Others(self.Name)) == 1 && s.Fleet.Peers == "" {
 		b.WriteString("The cluster has two servers, and needs both until a third has joined.\n\n")
 	}
-	b.WriteString(cli.Named(s.describeOrigin(self)))
+	b.WriteString(s.describeOrigin(self))
 	isNewCluster := len(ledger.Tokens) == 0 && s.Fleet.KeysFrom == ""
 	if !isNewCluster || !s.printsTokens || isJournal(w) {
 		b.WriteString("These print the commands that add a machine, and that log in:\n\n")
@@ -49,18 +49,18 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 func (s *serverFlags) describeOrigin(self enroll.Server) string {
 	if s.origin == server.Lost {
 		return "This server has lost its keys, so it is a new cluster, which earlier machines and logins refuse.\n" +
-			"To undo that, stop it; then " + enroll.HintRestoreKeys(s.StateDir) + "\n\n"
+			"To undo that, stop it; then " + cli.Named(enroll.HintRestoreKeys(s.StateDir)) + "\n\n"
 	}
 	if s.origin != server.Restored || s.Join != "" || s.Fleet.Peers != "" {
 		return ""
 	}
-	const text = `This server is restored, and does not contact the earlier servers. If those are gone for good, go on with:
+	text := cli.Named(`This server is restored, and does not contact the earlier servers. If those are gone for good, go on with:
 
   tandem server --join %s   # on each further server, after the same restore
   tandem join %s   # on each machine, with its pools
   tandem login %[2]s   # for each saved login
 
-`
+`)
 	return fmt.Sprintf(text, cli.Quote(addressOf(self)), cli.Quote(cmp.Or(s.Fleet.Front, addressOf(self))))
 }
 

@@ -43,7 +43,8 @@ func (c *choice) findRegistrar(cmd *cobra.Command) error {
 // without an address are for the registrar of this machine, and so is "registrar drain".
 func followGateway(cmd *cobra.Command) error {
 	gateway := os.Getenv(gatewayVar)
-	isForThisMachine := hasKeys(cmd) || strings.HasSuffix(cmd.CommandPath(), " registrar drain")
+	drainsRegistrar := cmd.Name() == "drain" && cmd.Parent().Name() == "registrar"
+	isForThisMachine := hasKeys(cmd) || drainsRegistrar
 	hasRegistrar := isForThisMachine || cmd.Flags().Changed("registrar") || os.Getenv(asking.AddrVar) != ""
 	if gateway == "" || hasRegistrar || !needsRegistrar(cmd) {
 		return nil
