@@ -3,6 +3,7 @@ package saved
 import (
 	"cmp"
 	"fmt"
+	"slices"
 )
 
 // UnusedName returns name, with a number if a saved cluster has it.
@@ -15,12 +16,20 @@ func UnusedName(name string) string {
 	}
 }
 
-// TokenOf returns the token of the saved cluster with that name, or else that of the current one. It is empty if there
-// is none, and in a job, which may not use the logins of its machine.
-func TokenOf(name string) string {
+// TokenForMove returns the token of the saved cluster with that name, or else that of the current one, for a login at the
+// registrar with that URL. It is empty if the cluster has that registrar already, because the user then wants another
+// token. It is also empty in a job, which may not use the logins of its machine.
+func TokenForMove(name, registrar string) string {
 	all, err := load()
 	if err != nil || hasNoLogin() {
 		return ""
 	}
-	return cmp.Or(all.Clusters[name].Token, all.Clusters[cmp.Or(usedName(), all.Current)].Token)
+	c, isSaved := all.Clusters[name]
+	if !isSaved {
+		c = all.Clusters[cmp.Or(usedName(), all.Current)]
+	}
+	if slices.Contains(c.Registrars, registrar) {
+		return ""
+	}
+	return c.Token
 }
