@@ -101,12 +101,8 @@ const maxBulk = 40
 // runBulk queues a batch of short runs without keys, and does not wait for them. It may cancel the batch or one run. The
 // clients that call it spread their runs over the time of the random faults.
 func (h *history) runBulk(ctx context.Context, prefix string, random *rand.Rand) {
+	notDue := int64(float64(*historyRuns) * max(0, 1-time.Since(h.bulkBegan).Seconds()/historyDuration.Seconds()))
 	<-time.After(rand.N(retryPause))
-	began := h.bulkBegan.Load()
-	if began == nil {
-		return
-	}
-	notDue := int64(float64(*historyRuns) * max(0, 1-time.Since(*began).Seconds()/historyDuration.Seconds()))
 	if h.bulkLeft.Load() <= notDue {
 		return
 	}

@@ -22,6 +22,8 @@ const (
 	maxPause = 30 * time.Second
 	// minLasting is how long a lasting fault stays even if work goes on at once. Its harm may begin with a timeout.
 	minLasting = 12 * time.Second
+	// probePause is the time between two probes of a machine, each of which takes three commands.
+	probePause = 2 * time.Second
 	// probePool and the name of a machine are the name of a pool that only this machine has.
 	probePool = "probe-"
 )
@@ -91,10 +93,7 @@ func (h *history) workDuring(faults []*historyFault) {
 	workers := h.withRoles("w")
 	for _, f := range faults {
 		h.inject(f)
-	}
-	for _, f := range faults {
 		if f.kind == "vanish" {
-			h.cutPower(f)
 			workers = slices.DeleteFunc(workers, func(m *historyMachine) bool { return m == f.machine })
 		}
 	}
@@ -105,7 +104,10 @@ func (h *history) workDuring(faults []*historyFault) {
 		users.Go(func() { pauses[i] = h.longestPause(m, what) })
 	}
 	for _, f := range faults {
-		if f.kind == "proxy" { // It is the only way to its machine, so it must come back.
+		switch f.kind {
+		case "vanish":
+			h.cutPower(f)
+		case "proxy": // It is the only way to its machine, so it must come back.
 			<-time.After(f.lasts)
 			h.advance(f, true)
 		}
@@ -121,7 +123,7 @@ func (h *history) workDuring(faults []*historyFault) {
 
 // longestPause probes m again and again for minLasting, and returns the longest time until a probe succeeded.
 func (h *history) longestPause(m *historyMachine, faults string) (longest time.Duration) {
-	for end := time.Now().Add(minLasting); time.Now().Before(end); <-time.After(2 * retryPause) {
+	for end := time.Now().Add(minLasting); time.Now().Before(end); <-time.After(probePause) {
 		began := time.Now()
 		ctx, stop := context.WithTimeout(h.Context(), maxPause)
 		var failures []string

@@ -101,9 +101,9 @@ type history struct {
 	workers     []*program     // All that have run. Only the goroutine of the test uses it.
 	database    *pgtest.Server // Nil with the embedded store.
 	databaseURL string
-	deaths      map[string]int            // How many nodes of each name have ended. Only the goroutine of the test uses it.
-	bulkLeft    atomic.Int64              // How many runs the bulk clients have yet to queue.
-	bulkBegan   atomic.Pointer[time.Time] // Nil until they may begin.
+	deaths      map[string]int // How many nodes of each name have ended. Only the goroutine of the test uses it.
+	bulkLeft    atomic.Int64   // How many runs the bulk clients have yet to queue.
+	bulkBegan   time.Time      // When they began.
 
 	// startNode, if not nil, starts a node that has no HTTP API, in place of "node run".
 	startNode func(m *historyMachine, name, join string) *program
@@ -455,22 +455,31 @@ func (h *history) record(seed uint64) map[string]historyList {
 	defer stop()
 	h.bulkLeft.Store(int64(*historyRuns))
 	type step = func(ctx context.Context, id string, random *rand.Rand)
-	for i, next := range slices.Concat(
-		slices.Repeat([]step{h.runJob}, jobClients), slices.Repeat([]step{h.runBatch}, batchClients),
-		slices.Repeat([]step{h.runInGroup}, groupClients), slices.Repeat([]step{h.runBulk}, bulkClients), []step{h.runLong},
-		[]step{h.runRetried, h.runRetried, h.runTree, h.runLongTasks, h.runUnique},
-	) {
-		random := rand.New(rand.NewPCG(seed, uint64(i+1)))
-		clients.Go(func() {
-			for n := 0; ctx.Err() == nil; n++ {
-				next(ctx, fmt.Sprintf("%s%d-%d.", h.mark, i, n), random)
-			}
-		})
+	started := 0
+	startClients := func(steps ...step) {
+		for _, next := range steps {
+			i := started
+			started++
+			random := rand.New(rand.NewPCG(seed, uint64(i+1)))
+			clients.Go(func() {
+				for n := 0; ctx.Err() == nil; n++ {
+					next(ctx, fmt.Sprintf("%s%d-%d.", h.mark, i, n), random)
+				}
+			})
+		}
 	}
-	schedule := h.addSchedule([]string{"wait", "skip", "replace"}[seed%3])
+	// All clients together saturate a small machine, and the lasting faults would measure that. So most begin later.
+	startClients(h.runJob, h.runBatch, h.runInGroup, h.runLong, h.runRetried)
 	h.awaitLongJobs()
 	h.injectLastingFaults(rand.New(rand.NewPCG(seed, 0)))
-	h.bulkBegan.Store(new(time.Now()))
+
+	h.bulkBegan = time.Now()
+	startClients(slices.Concat(
+		slices.Repeat([]step{h.runJob}, jobClients-1), slices.Repeat([]step{h.runBatch}, batchClients-1),
+		slices.Repeat([]step{h.runInGroup}, groupClients-1), slices.Repeat([]step{h.runBulk}, bulkClients),
+		[]step{h.runRetried, h.runTree, h.runLongTasks, h.runUnique},
+	)...)
+	schedule := h.addSchedule([]string{"wait", "skip", "replace"}[seed%3])
 	h.awaitLongJobs()
 	h.injectFaults(rand.New(rand.NewPCG(seed, uint64(len(h.machines))<<32))) // Each kind of cluster gets other faults.
 	healed := time.Now()
