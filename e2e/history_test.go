@@ -469,7 +469,8 @@ func (h *history) record(seed uint64) map[string]historyList {
 		}
 	}
 	// All clients together saturate a small machine, and the lasting faults would measure that. So most begin later.
-	startClients(h.runJob, h.runBatch, h.runInGroup, h.runLong, h.runRetried)
+	startClients(h.runJob, h.runBatch, h.runInGroup, h.runLong, h.runRetried, h.runTree, h.runUnique)
+	schedule := h.addSchedule([]string{"wait", "skip", "replace"}[seed%3])
 	h.awaitLongJobs()
 	h.injectLastingFaults(rand.New(rand.NewPCG(seed, 0)))
 
@@ -477,9 +478,8 @@ func (h *history) record(seed uint64) map[string]historyList {
 	startClients(slices.Concat(
 		slices.Repeat([]step{h.runJob}, jobClients-1), slices.Repeat([]step{h.runBatch}, batchClients-1),
 		slices.Repeat([]step{h.runInGroup}, groupClients-1), slices.Repeat([]step{h.runBulk}, bulkClients),
-		[]step{h.runRetried, h.runTree, h.runLongTasks, h.runUnique},
+		[]step{h.runRetried, h.runLongTasks},
 	)...)
-	schedule := h.addSchedule([]string{"wait", "skip", "replace"}[seed%3])
 	h.awaitLongJobs()
 	h.injectFaults(rand.New(rand.NewPCG(seed, uint64(len(h.machines))<<32))) // Each kind of cluster gets other faults.
 	healed := time.Now()
