@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/chans"
@@ -231,7 +232,7 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	writes := s.queue[from:to]
 	s.mu.Unlock()
 	if len(writes) == 0 {
-		return false, nil
+		return false, s.probeFailedDisk(f)
 	}
 	if err := f.update(func(t *txn) error { return t.apply(writes) }); err != nil {
 		return false, err
@@ -243,6 +244,15 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	}
 	s.queue = slices.Delete(s.queue, from, to)
 	return true, nil
+}
+
+// probeFailedDisk commits an empty transaction if the last write has met a failed or read-only disk. Otherwise a round
+// without writes would count as a recovery.
+func (s *Store) probeFailedDisk(f *file) error {
+	if err := s.Failure(); !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) {
+		return nil
+	}
+	return f.update(func(*txn) error { return nil })
 }
 
 // apply carries out writes in order. It returns errUnchanged if none changed anything, so that the commit can be
