@@ -16,7 +16,8 @@ import (
 
 const (
 	listEvery     = 500 * time.Millisecond // How often the list is compared with gossip.
-	exchangeEvery = 5 * time.Second        // How often the ledger is exchanged while a listed server is down.
+	exchangeEvery = 5 * time.Second        // How often the ledger is exchanged while a listed server is down, or this one has trouble.
+	refreshEvery  = time.Minute            // How often it is exchanged otherwise.
 	// Limit (failures): Time after which a server that is down no longer counts, if another has replaced it: {}. It
 	// counts again if it starts.
 	replaceAfter = 15 * time.Second
@@ -34,7 +35,8 @@ func (r *registrar) servers() serverlist.List {
 func (r *registrar) hasSeeds() bool { return len(r.cfg.Join) > 0 || len(r.servers().Seeds) > 0 }
 
 // followServers stops the registrar if its server was removed, and takes replaced servers off the list, until ctx is
-// done. Nobody sends a ledger to a server that is off the list, so it asks whenever it misses or meets another.
+// done. Nobody sends a ledger to a server that is off the list, so it asks whenever it misses or meets another. It
+// also asks at intervals, because after a freeze its gossip may show no change.
 func (r *registrar) followServers(ctx context.Context) {
 	var up []string
 	var changed, exchanged time.Time
@@ -42,8 +44,11 @@ func (r *registrar) followServers(ctx context.Context) {
 		if now := memberNames(r.discovery.Status().Members); !slices.Equal(now, up) {
 			up, changed = now, time.Now()
 		}
-		isDue := len(r.servers().Down(up)) > 0 && time.Since(exchanged) >= exchangeEvery
-		if isDue || exchanged.Before(changed) {
+		interval := refreshEvery
+		if len(r.servers().Down(up)) > 0 || r.cfg.Fitness.Trouble() != nil {
+			interval = exchangeEvery
+		}
+		if time.Since(exchanged) >= interval || exchanged.Before(changed) {
 			// The upkeep of the server reports a ledger that cannot be used.
 			if running, err := r.cfg.Server.Exchange(ctx); err == nil && time.Since(changed) >= replaceAfter {
 				r.forgetReplaced(up, running)
