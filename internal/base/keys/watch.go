@@ -87,12 +87,16 @@ func (w *Watch) Err() error {
 	return nil
 }
 
+// HadScope reports whether the token had the scope need when the watch began. It may be called concurrently with Err.
+func (w *Watch) HadScope(need Scope) bool { return anyAllows(w.first, need, w.began) }
+
+func anyAllows(lines []grant, need Scope, at time.Time) bool {
+	return slices.ContainsFunc(lines, func(g grant) bool { return !g.hasExpired(at) && g.allows(need) })
+}
+
 // isKeptBy reports whether lines allow now all that the token allowed at first.
 func (w *Watch) isKeptBy(lines []grant, now time.Time) bool {
-	allow := func(all []grant, need Scope, at time.Time) bool {
-		return slices.ContainsFunc(all, func(g grant) bool { return !g.hasExpired(at) && g.allows(need) })
-	}
-	isLost := func(need Scope) bool { return allow(w.first, need, w.began) && !allow(lines, need, now) }
+	isLost := func(need Scope) bool { return w.HadScope(need) && !anyAllows(lines, need, now) }
 	isValid := slices.ContainsFunc(lines, func(g grant) bool { return !g.hasExpired(now) })
 	return isValid && len(w.first) > 0 && !slices.ContainsFunc(Scopes, isLost)
 }

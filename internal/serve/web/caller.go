@@ -67,9 +67,18 @@ func Owner(ctx context.Context) string {
 }
 
 // Require returns an error unless the request of ctx has the scope need. The request must have passed a [Guard].
+//
+// While the tokens cannot be read, an open request keeps its scopes until [WhileValid] ends it. Handlers would take a
+// refusal for a lack of rights, and leave out parts of their answer.
 func Require(ctx context.Context, need keys.Scope) *Problem {
 	a := admissionOf(ctx)
-	return a.guard.require(a.request, need)
+	refusal := a.guard.require(a.request, need)
+	if refusal != nil && refusal.Status == http.StatusServiceUnavailable {
+		if w := tokenWatchOf(ctx); w != nil && w.HadScope(need) {
+			return nil
+		}
+	}
+	return refusal
 }
 
 // RequireOwner returns an error unless the request may act on work that the caller named by has started. If the

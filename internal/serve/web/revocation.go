@@ -60,12 +60,18 @@ func WhileValid(h http.Handler) http.Handler {
 // TokenOf returns the token of the request of ctx, or the one that has opened its session. ok is false for a delegate, and
 // without tokens. The request must be behind [WhileValid].
 func TokenOf(ctx context.Context) (_ keys.Ref, ok bool) {
-	if v, isWatched := ctx.Value(revocationKey{}).(*revocation); isWatched {
-		if w, isToken := v.watch.(*keys.Watch); isToken {
-			return w.Ref(), true
-		}
+	if w := tokenWatchOf(ctx); w != nil {
+		return w.Ref(), true
 	}
 	return keys.Ref{}, false
+}
+
+// tokenWatchOf returns the watch of the token or session of the request of ctx, or nil.
+func tokenWatchOf(ctx context.Context) (w *keys.Watch) {
+	if v, isWatched := ctx.Value(revocationKey{}).(*revocation); isWatched {
+		w, _ = v.watch.(*keys.Watch)
+	}
+	return w
 }
 
 // A watcher tells why a request must end, or nil.

@@ -2,6 +2,7 @@ package web
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -20,12 +21,14 @@ import (
 // pinned is a token as servers make them.
 const pinned = "ann~tdm_AAAAAAAAAAAAAAAAAAAAAAAAAA.BBBBBBBBBBBBBBBBBBBBBBBBBB"
 
-// breakable returns a guard that takes the tokens calls and pinned, and a function that makes each read of its file fail.
+const observer = "bob~CCCCCCCCCCCCCCCCCCCCCCCCCCCCCCCC"
+
+// breakable returns a guard that takes the tokens calls, pinned and observer, and a function that makes each read of its file fail.
 func breakable(t *testing.T) (g *Guard, fail func()) {
 	t.Helper()
 	g, _ = revocable(t)
 	path := filepath.Join(t.TempDir(), keys.Tokens)
-	err := os.WriteFile(path, []byte("admin "+calls+"\nadmin "+pinned), 0o600)
+	err := os.WriteFile(path, []byte("admin "+calls+"\nadmin "+pinned+"\nobserve "+observer), 0o600)
 	if err == nil {
 		g.Tokens, err = keys.OpenTokens(filepath.Dir(path))
 	}
@@ -69,6 +72,23 @@ func TestGuard_blamesNoTokenThatItCannotRead(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRequire_keepsTheScopesOfAnOpenRequestWhileTokensAreUnreadable(t *testing.T) {
+	t.Parallel()
+	for token, isAdmin := range map[string]bool{calls: true, observer: false} {
+		synctest.Test(t, func(t *testing.T) {
+			g, fail := breakable(t)
+			w, _ := record(g, withToken("GET", "/v1/x", token, ""), func(w http.ResponseWriter, r *http.Request) {
+				fail()
+				time.Sleep(2 * keys.ReloadInterval)
+				fmt.Fprint(w, Require(r.Context(), keys.Observe) == nil, Require(r.Context(), keys.Admin) == nil)
+			})
+			if want := fmt.Sprint(true, isAdmin); w.Body.String() != want {
+				t.Errorf("observe and admin are allowed: %s, want %s", w.Body, want)
+			}
+		})
+	}
 }
 
 // serveAs serves g with a handler that answers with name and the body.
