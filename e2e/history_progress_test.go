@@ -36,6 +36,8 @@ var lastingFaults = [][]string{{"disk-fail", "half"}, {"disk-hang", "proxy"}, {"
 // server that gets the fault.
 func (h *history) injectLastingFaults(random *rand.Rand) {
 	h.Helper()
+	h.isProbing.Store(true)
+	defer h.isProbing.Store(false)
 	enabled := h.faultKinds()
 	for _, kinds := range lastingFaults {
 		server := oneOf(random, h.withRoles("r")...)

@@ -104,6 +104,7 @@ type history struct {
 	deaths      map[string]int // How many nodes of each name have ended. Only the goroutine of the test uses it.
 	bulkLeft    atomic.Int64   // How many runs the bulk clients have yet to queue.
 	bulkBegan   time.Time      // When they began.
+	isProbing   atomic.Bool    // The lasting faults are on. Lists are then rarer, because they cost servers more than the work.
 
 	// startNode, if not nil, starts a node that has no HTTP API, in place of "node run".
 	startNode func(m *historyMachine, name, join string) *program

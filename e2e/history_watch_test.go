@@ -47,6 +47,9 @@ func (h *history) see(source string, asked time.Time, hasDoubt bool, runs ...his
 // is cheap and shows each run that comes back.
 func (h *history) watch(ctx context.Context, m historyAPI) {
 	for i := 0; ctx.Err() == nil; i++ {
+		if h.isProbing.Load() {
+			<-time.After(probePause)
+		}
 		asked := time.Now()
 		list, err := h.list(m, []string{"limit=100", "limit=1000&state=queued,running,unknown,lost"}[i%2])
 		if err == nil && i%2 == 1 && !list.More && m.name[0] == 'r' { // m may have a fault.
