@@ -43,7 +43,7 @@ func TestLongServer_worksBelowThePathOfAProxy_andWithOnlyAGateway(t *testing.T) 
 		l.expect(0, `current cluster`, "login", addr, "--token", token)
 		return l
 	}
-	withGateway := func(url string) *loneTandem { return user("TANDEM_GATEWAY="+url, "TANDEM_TOKEN="+token) }
+	withGateway := func(gateway string) *loneTandem { return user("TANDEM_GATEWAY="+gateway, "TANDEM_TOKEN="+token) }
 	for _, l := range []*loneTandem{loggedIn(front), withGateway(front)} {
 		tryAllCommands(l, front)
 	}

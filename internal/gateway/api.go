@@ -238,7 +238,7 @@ func (g *Gateway) readyz(context.Context, *struct{}) (*output[web.Health], error
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(n.Ready(), g.cfg.Fitness.Ready()); err != nil {
+	if err := cmp.Or(n.Ready(), g.cfg.Fitness.Ready()); err != nil { //nolint:staticcheck // cmp.Or returns nil if all are nil.
 		return nil, web.Problemf(http.StatusServiceUnavailable, "not-ready", "%v", err)
 	}
 	return &output[web.Health]{web.Healthy}, nil

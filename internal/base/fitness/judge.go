@@ -103,8 +103,8 @@ func (j *Judge) Decide(o Observation) Decision {
 	j.round++
 	p := j.peers(o)
 	self := Summary{ID: o.ID, Name: o.Name, Links: len(p.heard) + p.unknown, Leads: o.Leads, HasBadDisk: o.Disk != nil}
-	fault := cmp.Or(o.Disk, o.Fault, p.checkDispatcher(self))
-	self.CanServe = fault == nil
+	fault := cmp.Or(o.Disk, o.Fault, p.checkDispatcher(self)) //nolint:staticcheck // cmp.Or returns nil if all are nil.
+	self.CanServe = fault == nil                              //nolint:staticcheck // cmp.Or returns nil if all are nil.
 	fault = cmp.Or(fault, p.checkLinks(self))
 	if o.Size < 2 { // There is nowhere else to go.
 		fault = nil

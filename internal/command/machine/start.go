@@ -213,7 +213,7 @@ func (s *starter) runLocal(cmd *cobra.Command, local saved.Local) error {
 
 // runPlain runs the node in a cluster without a server.
 func (s *starter) runPlain(cmd *cobra.Command) error {
-	if err := cmp.Or(s.hide.refuse(), s.ephemeral.refuse()); err != nil {
+	if err := cmp.Or(s.hide.refuse(), s.ephemeral.refuse()); err != nil { //nolint:staticcheck // cmp.Or returns nil if all are nil.
 		return err
 	}
 	if cmd.Flags().Changed("nats") || cmd.Flags().Changed("join") {

@@ -43,7 +43,8 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 		"a dead registrar": {
 			[]registrarHealth{
 				row("a", effects, down, "it sees only 2 of 3 registrars"), row("b", effects, down),
-				{Addr: "https://c.example:8400", Reason: "refused"}, {Addr: "https://d.example:8400", Reason: "no such host"},
+				{Addr: "https://c.example:8400", Reason: "refused"},
+				{Addr: "https://d.example:8400", Reason: "no such host"},
 			},
 			[]string{down + "; also found by b", "see a", "see a", "no such host"},
 		},

@@ -188,6 +188,11 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.startFitness(); err != nil {
 		return err
 	}
+	return r.startAPIs(ctx, url)
+}
+
+// startAPIs starts what answers clients, over HTTP and over the NATS at url. The other parts must be running.
+func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 	// Only nodes can call actors and cancel work, so the HTTP API starts one whenever it needs to do that.
 	r.node = &sharedNode{start: r.nodeStarter(url), log: r.cfg.Logger}
 	links := r.cfg.dashboardAddress(r.listener.Addr().String(), r.discovery.GossipAddr(), r.keys.tlsFiles().Server() != nil)

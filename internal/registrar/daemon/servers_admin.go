@@ -114,7 +114,7 @@ func (a serverAdmin) Recover(ctx context.Context, survivors []string, why enroll
 func (a serverAdmin) remove(ctx context.Context, why enroll.Removal, choose func(list serverlist.List, up, running []string) ([]string, error)) (done httpapi.ServerChange, _ error) {
 	service := a.r.cfg.Server
 	running, err := service.Exchange(ctx)
-	if err = cmp.Or(err, service.CheckRemoved()); err != nil {
+	if err = cmp.Or(err, service.CheckRemoved()); err != nil { //nolint:staticcheck // cmp.Or returns nil if all are nil.
 		return done, removalProblem(http.StatusServiceUnavailable, "state", err)
 	}
 	up := memberNames(a.r.answeringMembers(ctx))

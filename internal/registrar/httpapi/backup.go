@@ -29,8 +29,8 @@ const (
 type Backups interface {
 	// CheckComplete returns why a backup may lack what other registrars have, or nil.
 	CheckComplete() error
-	// Backup writes one, and notes incomplete in it. keys may be nil.
-	Backup(ctx context.Context, w io.Writer, incomplete error, keys map[string][]byte) error
+	// Backup writes one, and notes incomplete in it. keyFiles may be nil.
+	Backup(ctx context.Context, w io.Writer, incomplete error, keyFiles map[string][]byte) error
 }
 
 // backupOperation describes GET /v1/backup for OpenAPI.

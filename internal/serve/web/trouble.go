@@ -14,7 +14,7 @@ import (
 // This file is the server's side of leaving a server that cannot serve. failover.go is the client's.
 
 const (
-	// With HeaderFailover set to true, a client says that it can go elsewhere, so that a server in trouble refuses it.
+	// HeaderFailover is true if a client can go elsewhere. A server in trouble then refuses its request.
 	HeaderFailover = "X-Tandem-Failover"
 	// CodeCannotServe is the code of that refusal. Nothing has begun, so the request can be sent to any server.
 	CodeCannotServe = "cannot-serve"
