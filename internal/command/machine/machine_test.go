@@ -40,7 +40,7 @@ func TestCommands_sayWhatToDoAboutWrongInput(t *testing.T) {
 		"server --peers a.example":               "needs --keys-from and --voters",
 		"server --keys-from /missing":            "/missing/node",
 		"server --keys-from k --join a.example":  "neither --join nor a token",
-		"server --front a/b":                     "neither HOST nor HOST:PORT",
+		"server --front a:x":                     "neither HOST nor HOST:PORT",
 		"server --certificate-names *.example":   "not a name or an address",
 		"token join":                             "run this on the machine of a server",
 		"token join --expires yesterday":         "neither a duration nor a date",
