@@ -65,7 +65,7 @@ func TestNode_L3_joinsAnewIfTheOthersHaveGoneFurtherBack(t *testing.T) {
 		w.commit(next)
 		w.start("r2", later)
 		w.want(next, "waiting")
-		w.want(run, "a")
+		w.want(run, "held") // The others have lost its assignment, so it must not begin again unasked (L6).
 	})
 }
 
