@@ -68,7 +68,7 @@ func (c *trial) dispatch(ctx context.Context, leaderTerm dispatch.LeaderTerm) {
 	var runs []*store.Entry
 	err := leaderTerm.Open(ctx, func(e *store.Entry) {
 		has[e.ID()] = e
-		if !e.Restored {
+		if e.Record != nil && !e.Restored { // The note of a hold has no record.
 			runs = append(runs, e)
 		}
 	})
