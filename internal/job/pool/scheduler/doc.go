@@ -11,7 +11,8 @@
 //  5. No two live workers share a slot. The only exception is a reload of a pool whose slots have no variables:
 //     a new worker then starts beside the old one of its slot.
 //
-// The files divide the subject: machine.go handles events, dispatch.go assigns jobs, cancel.go decides whether a
+// The files divide the subject: machine.go handles events, worker.go those of one worker, deadlines.go acts when time
+// has passed, stats.go reports the state, dispatch.go assigns jobs, cancel.go decides whether a
 // worker survives a cancel, damage.go finds those that a cancel has broken, slots.go starts workers, health.go finds
 // those that keep failing, storage.go handles a full disk, reload.go changes the rules, and loans.go finds workers for
 // the work that jobs of the pool wait for.
