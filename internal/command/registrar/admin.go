@@ -103,7 +103,7 @@ func addEviction(cmd *cobra.Command) *eviction {
 func (e *eviction) run(ctx context.Context) error {
 	e.how.By = operator()
 	result, err := ask(ctx, e.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.Evicted, error) {
-		id, err := nodeOf(ctx, c, e.node, false)
+		id, err := nodeOf(ctx, c, e.node)
 		if err != nil {
 			return httpapi.Evicted{}, err
 		}
@@ -125,8 +125,8 @@ func operator() string {
 }
 
 // nodeOf returns the uuid of the node that text identifies. A name must match exactly one node that is not evicted.
-// With prefersUp, suspect nodes do not count if one of that name is up.
-func nodeOf(ctx context.Context, c *httpapi.Client, text string, prefersUp bool) (identity.UUID, error) {
+// Suspect nodes do not count if one of that name is up.
+func nodeOf(ctx context.Context, c *httpapi.Client, text string) (identity.UUID, error) {
 	if id, ok := parseUUID(text); ok {
 		return id, nil
 	}
@@ -136,7 +136,7 @@ func nodeOf(ctx context.Context, c *httpapi.Client, text string, prefersUp bool)
 	}
 	var matches []identity.UUID
 	var names, uuids []string
-	isOnlyUp := prefersUp && slices.ContainsFunc(list.Nodes, func(n discovery.NodeRecord) bool {
+	isOnlyUp := slices.ContainsFunc(list.Nodes, func(n discovery.NodeRecord) bool {
 		return n.Node.Name == text && n.State == discovery.StateUp
 	})
 	for _, n := range list.Nodes {

@@ -186,7 +186,7 @@ func (d *nodeDrain) run(cmd *cobra.Command) error {
 		return err
 	}
 	result, err := ask(cmd.Context(), d.asker, func(ctx context.Context, c *httpapi.Client) (httpapi.DrainingNode, error) {
-		id, err := nodeOf(ctx, c, d.node, true)
+		id, err := nodeOf(ctx, c, d.node)
 		if err != nil {
 			return httpapi.DrainingNode{}, err
 		}
