@@ -84,7 +84,11 @@ func (l *Ledger) asClone(m Machine, key keys.MachineKey, original string, hasTok
 		const maxKept = 200 // bytes, so that the name stays valid
 		m.Name = strings.ToValidUTF8(m.Name[:min(len(m.Name), maxKept)], "") + "-" + hashOfKey(key)[:idDigits]
 	}
-	if from := findMachine(l.Machines, original); from != nil && !hasToken {
+	from := findMachine(l.Machines, original)
+	if from != nil && from.Cordon.IsOn && !from.IsRemoved() {
+		m.Cordon = from.Cordon // It may be the original itself, whose hardware was replaced during the cordon.
+	}
+	if from != nil && !hasToken {
 		m.CloneOf = from.Hash
 		m.Token, m.HadSharedKey = from.Token, from.HadSharedKey
 		m.RemoveAfter = cmp.Or(from.RemoveAfter, m.RemoveAfter)

@@ -73,3 +73,22 @@ func TestClone_ofARemovedKeyEndsWhenTheServersMeet(t *testing.T) {
 		t.Errorf("the servers admit %q", got)
 	}
 }
+
+func TestClone_beginsWithTheCordonOfItsOriginal(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	token := f.mint(Join)
+	gpu := must(f.join(token, Applicant{Name: "gpu"}))
+	isCordoned := func(token string) bool {
+		clone := must(f.clone(gpu, "gpu", token))
+		return f.State.Roster().Find(HashIn(clone.dir)).Cordon.IsOn
+	}
+	must(f.State.SetCordon(HashIn(gpu.dir), Cordon{IsOn: true}))
+	if !isCordoned(token) || !isCordoned("") {
+		t.Error("a clone is open to new work")
+	}
+	must(f.Remove(HashIn(gpu.dir), Removal{By: "ann"}))
+	if isCordoned(token) {
+		t.Error("a clone has the cordon of a removed machine")
+	}
+}
