@@ -29,7 +29,8 @@
 //	E12 A machine that still has the shared key exchanges it for its own.
 //	E13 A machine that ran when it was removed cannot use its token again.
 //	E14 Servers agree on the latest cordon of a machine, and on whether it is ephemeral.
-//	E15 The ledger forgets a machine that has expired, but none that an operator removed.
+//	E15 The ledger forgets a machine that has expired once all servers know that, but
+//	    none that an operator removed.
 //	E16 The removal of a server is never undone. That server stops when it hears of
 //	    it, and cannot change the list of servers.
 //	E17 --forget and a lower --voters act once, and never on a server that answers.

@@ -14,7 +14,7 @@ import (
 )
 
 // An ephemeral machine expires when it has been gone for a while. That only tidies up, and is no defense against the
-// machine. So the ledger can forget it: if a server that was away brings it back, it expires again.
+// machine. So the ledger can forget it, once no server is left that would bring it back.
 
 const (
 	// DefaultRemoveAfter is how long an ephemeral machine may be gone, unless another time is set.
@@ -23,6 +23,9 @@ const (
 	// Limit (runs): Lease of a run on an ephemeral machine: {}, or its `--remove-after` if that is shorter.
 	// `--lost-after` changes it.
 	ephemeralLease = 5 * time.Minute
+	// Limit (cluster): Time for which servers keep an expired machine for a server that is away: {}. If that returns
+	// later, the machine is valid until it expires again.
+	keepUntold = 7 * 24 * time.Hour
 
 	minRemoveAfter = 10 * time.Second // No lease may be shorter.
 	maxRemoveAfter = 365 * 24 * time.Hour
@@ -61,9 +64,9 @@ func removeAfterFor(a Applicant, token *Token) (time.Duration, error) {
 	return cmp.Or(token.RemoveAfter, a.RemoveAfter), nil
 }
 
-// tidyEphemeral drops the machines that expired a further RemoveAfter ago, which is time for all servers to hear of it.
+// tidyEphemeral drops the machines that may be forgotten, except those in untold, which wait for [State.ForgetExpired].
 // It also marks those that a server of release 0.5.0 has admitted with an ephemeral token. It modifies all.
-func tidyEphemeral(all []Machine, tokens map[string]Token, now time.Time) []Machine {
+func tidyEphemeral(all, untold []Machine, tokens map[string]Token, now time.Time) []Machine {
 	byToken := make(map[string]time.Duration)
 	for _, t := range tokens {
 		if t.RemoveAfter > 0 {
@@ -73,15 +76,39 @@ func tidyEphemeral(all []Machine, tokens map[string]Token, now time.Time) []Mach
 	for i, m := range all {
 		all[i].RemoveAfter = cmp.Or(m.RemoveAfter, byToken[m.Token])
 	}
-	return slices.DeleteFunc(all, func(m Machine) bool { return m.IsForgotten(now) })
+	return slices.DeleteFunc(all, func(m Machine) bool {
+		if findMachine(untold, m.Hash) != nil {
+			return m.MayBeForgotten(now.Add(-keepUntold))
+		}
+		return m.MayBeForgotten(now)
+	})
 }
 
-// IsForgotten reports whether m has expired so long ago that the next change of the ledger drops it.
-func (m *Machine) IsForgotten(now time.Time) bool {
+// MayBeForgotten reports whether m expired a further RemoveAfter ago.
+func (m *Machine) MayBeForgotten(now time.Time) bool {
 	return m.Removal.IsExpiry() && now.Sub(m.Removal.At) > m.RemoveAfter
 }
 
-// Expire removes ephemeral machines that have gone, and drops those that are forgotten.
+// ForgetExpired drops the machines that may be forgotten. It first tells all servers, and drops none if that fails.
+func (s *State) ForgetExpired(ctx context.Context) error {
+	told, err := s.Ledger()
+	if err != nil || len(told.Others("")) <= 1 { // The only server has just dropped them.
+		return err
+	}
+	if err := s.Tell(ctx); err != nil {
+		return err
+	}
+	_, err = s.update(func(l *Ledger) error {
+		l.Machines = slices.DeleteFunc(l.Machines, func(m Machine) bool {
+			sent := findMachine(told.Machines, m.Hash)
+			return sent != nil && sent.IsRemoved() && m.MayBeForgotten(time.Now())
+		})
+		return nil
+	})
+	return err
+}
+
+// Expire removes ephemeral machines that have gone.
 func (s *State) Expire(gone []*Machine) error {
 	r := Removal{At: time.Now().UTC().Truncate(time.Second), By: byExpiry, Reason: "it is ephemeral, and was gone for too long"}
 	_, err := s.update(func(l *Ledger) error {

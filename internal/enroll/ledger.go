@@ -88,12 +88,17 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 		}
 	}
 	removals := mergeRemovals(slices.Concat(l.Removals, other.Removals))
+	// Old expiries that only other has are not taken, or servers would hand them back and forth.
+	var untold []Machine
+	if len(l.Others("")) > 1 {
+		untold = l.Machines
+	}
 	return Ledger{
 		Version: formatVersion,
 		Tokens:  slices.SortedFunc(maps.Values(tokens), func(a, b Token) int { return strings.Compare(a.Hash, b.Hash) }),
 		Servers: newestServers(slices.Concat(l.Servers, other.Servers), removals),
 
-		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), tokens, now),
+		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), untold, tokens, now),
 		Removals: removals,
 	}
 }

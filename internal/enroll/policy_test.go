@@ -113,3 +113,31 @@ func TestService_asksAMachineToTryAgainWhileTheLedgerIsLocked(t *testing.T) {
 		}
 	})
 }
+
+func TestForgetExpired_E15_waitsForAllServers(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	stale := f.addServer("b")
+	spot := must(f.join(f.mint(Join), Applicant{Name: "spot", RemoveAfter: time.Minute}))
+	away := stale.self.Swap(nil)
+	l := must(f.State.update(func(l *Ledger) error {
+		l.remove(HashIn(spot.dir), Removal{At: time.Now().UTC().Add(-time.Hour), By: byExpiry})
+		return nil
+	}))
+	if err := f.State.ForgetExpired(t.Context()); err == nil || len(f.State.Roster().Machines) != 1 {
+		t.Errorf("the expiry is not kept for a server that is away: %v", err)
+	}
+	if got := l.merge(new(Ledger), time.Now().Add(keepUntold)).Machines; len(got) != 0 {
+		t.Errorf("the wait has no end: %+v", got)
+	}
+	stale.self.Store(away)
+	must(0, stale.State.Tell(t.Context()))
+	if got := f.identifies(spot) + stale.identifies(spot); got != "" {
+		t.Errorf("the servers admit %q", got)
+	}
+	must(0, f.State.ForgetExpired(t.Context()))
+	must(0, stale.State.ForgetExpired(t.Context()))
+	if got := slices.Concat(f.State.Roster().Machines, stale.State.Roster().Machines); len(got) != 0 {
+		t.Errorf("the servers keep %+v", got)
+	}
+}

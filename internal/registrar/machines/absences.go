@@ -22,15 +22,16 @@ type absences struct {
 	now          time.Time
 	soundSince   time.Time // Since when this server has seen all others without a gap.
 	missingSince time.Time // Since when a server is missing, or zero.
+	lastMissing  time.Time // When a server was last missing.
 	goneSince    map[string]time.Time
 }
 
 // advance notes the hashes of the machines that are gone at now. If lacksServer is set, they may be connected there.
 func (a *absences) advance(now time.Time, gone []string, lacksServer bool) {
-	if !lacksServer {
+	if lacksServer {
+		a.missingSince, a.lastMissing = cmp.Or(a.missingSince, now), now
+	} else {
 		a.missingSince = time.Time{}
-	} else if a.missingSince.IsZero() {
-		a.missingSince = now
 	}
 	if now.Sub(a.now) > maxGap || lacksServer && now.Sub(a.missingSince) < maxServerWait {
 		a.soundSince, a.goneSince = now, nil
@@ -47,3 +48,6 @@ func (a *absences) hasLasted(hash string, d time.Duration) bool {
 	since, isGone := a.goneSince[hash]
 	return isGone && a.now.Sub(since) >= d && a.now.Sub(a.soundSince) >= returnGrace
 }
+
+// areServersBack reports whether all servers have been up for so long that no stale ledger is still on its way.
+func (a *absences) areServersBack() bool { return a.now.Sub(a.lastMissing) >= returnGrace }

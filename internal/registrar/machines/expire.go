@@ -23,9 +23,12 @@ func (t *Tracker) expire(ctx context.Context, now time.Time) {
 	ctx, stop := context.WithTimeout(ctx, storeTimeout)
 	defer stop()
 	gone, err := t.releaseRecords(ctx, t.overdue(roster, now), now)
-	hasForgotten := slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.IsForgotten(now) })
-	if err == nil && (len(gone) > 0 || hasForgotten) {
+	if err == nil && len(gone) > 0 {
 		err = state.Expire(gone)
+	}
+	hasOld := slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.MayBeForgotten(now) })
+	if err == nil && hasOld && t.absences.areServersBack() {
+		err = state.ForgetExpired(ctx)
 	}
 	if err != nil {
 		t.cfg.Logger.Debug("ephemeral machines not removed", slog.String("error", err.Error()))
