@@ -27,6 +27,8 @@ type Applicant struct {
 	Password string `json:"password,omitempty"`
 	// CloneOf is the hash of the key that it has found in a copy of another machine's directory.
 	CloneOf string `json:"clone_of,omitempty"`
+	// Boot, the id of the boot of its system, asks for [Grant].IsUsedElsewhere.
+	Boot string `json:"boot,omitempty"`
 	// RemoveAfter, unless it is zero, asks to be an ephemeral machine.
 	RemoveAfter time.Duration `json:"remove_after,omitempty"`
 }
@@ -75,6 +77,9 @@ func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *G
 		}
 	}
 	g = &Grant{Info: s.info(port)}
+	if check := s.checkUse.Load(); check != nil && m != nil && asked.Boot != "" {
+		g.IsUsedElsewhere = (*check)(m.Hash, asked.Boot)
+	}
 	if m == nil || asked.CloneOf != m.Hash { // A clone must have the key of its original.
 		asked.CloneOf = ""
 	}

@@ -184,3 +184,19 @@ func (m *Member) ReplaceCopiedKey(ctx context.Context, addrs []string, token str
 	}
 	return writeFile(m.dir, keys.Node, []byte(g.NodeKey))
 }
+
+// A UseCheck reports whether a node answers that has the key with that hash, and runs in another boot of a system.
+type UseCheck func(hash, boot string) bool
+
+// SetUseCheck sets the function that answers [Member.IsUsedElsewhere].
+func (s *Service) SetUseCheck(check UseCheck) { s.checkUse.Store(&check) }
+
+// IsUsedElsewhere asks whether the key is in use outside the boot with that id. Servers of release 0.5.0 say no.
+func (m *Member) IsUsedElsewhere(ctx context.Context, boot string) (bool, error) {
+	password, err := m.password()
+	if err != nil {
+		return false, err
+	}
+	g, err := m.enrollAtAny(ctx, member, password, Applicant{Boot: boot})
+	return err == nil && g.IsUsedElsewhere, err
+}

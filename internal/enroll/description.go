@@ -20,6 +20,8 @@ type Description struct {
 	Address    string        `json:"address,omitempty"`
 	IsTunneled bool          `json:"tunneled,omitempty"`
 	Pools      []MachinePool `json:"pools,omitempty"` // Sorted by their names.
+	// Boot is the id of the boot of its system. It tells clones apart that have one key.
+	Boot string `json:"boot,omitempty"`
 	// Cordon is the one that the node obeys. It is nil for a node that cannot, as one of release 0.5.0.
 	Cordon *Cordon `json:"cordon,omitempty"`
 }

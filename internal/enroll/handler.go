@@ -67,6 +67,8 @@ type Grant struct {
 	RegistrarKey string  `json:"registrar_key,omitempty"`
 	AuthorityKey string  `json:"authority_key,omitempty"`
 	Ledger       *Ledger `json:"ledger,omitempty"`
+	// IsUsedElsewhere says that a node with the key of the request runs on another system.
+	IsUsedElsewhere bool `json:"used_elsewhere,omitempty"`
 }
 
 // A Service answers the routes for a server. Until [Service.Announce], it asks clients to try again.
@@ -84,6 +86,8 @@ type Service struct {
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
 	refused atomic.Int64           // The second in which a refusal was last logged.
 	expel   atomic.Pointer[func()] // See [Service.OnRemoval].
+
+	checkUse atomic.Pointer[UseCheck]
 }
 
 // Announce adds the server to the ledger, once all of its parts listen.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
@@ -28,6 +29,9 @@ const (
 	// steadyFile is written only once, when the machine joins.
 	steadyFile = "ca.crt"
 )
+
+// useCheckTimeout is how long the first start after a boot waits to hear whether its key is in use elsewhere.
+const useCheckTimeout = 10 * time.Second
 
 func (j *Joiner) keyFile(name string) string { return filepath.Join(enroll.KeysIn(j.dir), name) }
 
@@ -68,6 +72,11 @@ func (j *Joiner) isClone(ctx context.Context) (isClone bool) {
 	var was notes.Origin
 	if text, _ := os.ReadFile(j.keyFile(originFile)); json.Unmarshal(text, &was) == nil {
 		isClone = now.IsCloneOf(was)
+		if !isClone && now.IsOtherBootThan(was) {
+			if isClone, err = j.isKeyUsedElsewhere(ctx); err != nil {
+				return false // The next start asks again.
+			}
+		}
 	} else if now.IsNewerThan(j.keyFile(steadyFile)) { // Release 0.5 saves no origin.
 		name := j.askName(ctx)
 		if name == "" {
@@ -79,6 +88,18 @@ func (j *Joiner) isClone(ctx context.Context) (isClone bool) {
 		j.saveOrigin()
 	}
 	return isClone
+}
+
+// isKeyUsedElsewhere asks the servers whether another system runs with the key. Only that tells a reboot from a clone of
+// the disk that has the same ids.
+func (j *Joiner) isKeyUsedElsewhere(ctx context.Context) (bool, error) {
+	m, err := enroll.OpenMember(j.dir)
+	if err != nil {
+		return false, err
+	}
+	ctx, stop := context.WithTimeout(ctx, useCheckTimeout)
+	defer stop()
+	return m.IsUsedElsewhere(ctx, process.BootID())
 }
 
 // askName returns the name under which the key has joined, or "" if no server says so.

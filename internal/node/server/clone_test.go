@@ -1,15 +1,18 @@
 package server
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/internal/node/joiner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
@@ -77,4 +80,25 @@ func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 	_, err = s.service.State.Revoke(token, "ann")
 	succeed(err)
 	boot(clone(""), "late", token, "late", true)
+
+	member, err := enroll.OpenMember(first)
+	succeed(err)
+	testkit.Eventually(t, "the use of the key in another boot", func() bool {
+		isUsed, _ := member.IsUsedElsewhere(t.Context(), "other")
+		return isUsed
+	})
+	if o, _ := notes.OriginOf(file, ""); o.Provenance.Machine.Name == "" || o.Provenance.Machine.Boot == "" {
+		t.Skip("the rest needs an id of the boot, outside a container")
+	}
+	reboot := func() {
+		origin := filepath.Join(enroll.KeysIn(first), "origin.json")
+		text, err := os.ReadFile(origin)
+		succeed(err)
+		succeed(os.WriteFile(origin, bytes.ReplaceAll(text, []byte(process.BootID()), []byte("earlier")), 0o600))
+	}
+	reboot()
+	boot(first, "rebooted", "", "first", false)
+	reboot()
+	s.service.SetUseCheck(func(string, string) bool { return true })
+	boot(first, "twin", "", "twin", true)
 }

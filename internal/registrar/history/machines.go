@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -66,4 +67,15 @@ func (h *History) ReleaseNode(ctx context.Context, node identity.UUID) (isReleas
 	}
 	h.dropCancels(node)
 	return true, nil
+}
+
+// AnyAnswers pings nodes, and reports whether one of them replies in time.
+func (h *History) AnyAnswers(nodes []identity.NodeID) bool {
+	var hasAnswer atomic.Bool
+	forEachParallel(nodes, func(n identity.NodeID) {
+		if h.answers(n) {
+			hasAnswer.Store(true)
+		}
+	})
+	return hasAnswer.Load()
 }

@@ -40,6 +40,7 @@ type Registry interface {
 type Store interface {
 	MachineNotes(ctx context.Context, ids []identity.UUID) ([]history.MachineNote, error)
 	WriteMachineNotes(ctx context.Context, notes []history.MachineNote) error
+	AnyAnswers(nodes []identity.NodeID) bool
 	LoseRunsOf(node identity.UUID, how string) error
 	ReleaseNode(ctx context.Context, node identity.UUID) (isReleased bool, err error)
 }
@@ -92,6 +93,7 @@ func Start(cfg Config) (*Tracker, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	t.stop = func() { cancel(); unsubscribe(); stopAnswering() }
 	cfg.Service.OnRemoval(t.disconnectRemoved)
+	cfg.Service.SetUseCheck(t.isUsedElsewhere)
 	t.running.Go(func() { repeat(ctx, func() { t.scanClients(time.Now()); t.disconnectRemoved(); t.sendCordons() }) })
 	// Saving has its own goroutine, so that a slow store cannot delay the disconnecting of removed machines.
 	t.running.Go(func() { repeat(ctx, func() { t.store(ctx); t.expire(ctx, time.Now()) }) })
@@ -155,6 +157,20 @@ func (t *Tracker) liveNodes() map[identity.UUID]discovery.NodeRecord {
 	return live
 }
 
+// isUsedElsewhere is an [enroll.UseCheck]. It pings the nodes, because one from before a reboot may still be listed.
+func (t *Tracker) isUsedElsewhere(hash, boot string) bool {
+	live := t.liveNodes()
+	var others []identity.NodeID
+	t.mu.Lock()
+	for id, n := range live {
+		if d := t.descriptions[id]; d.KeyHash == hash && d.Boot != "" && d.Boot != boot {
+			others = append(others, n.Node)
+		}
+	}
+	t.mu.Unlock()
+	return t.cfg.Store.AnyAnswers(others)
+}
+
 // observe returns a snapshot of the node id, from its registry record n, which may be zero, and its own description. If
 // the node sent no description, the names of its actors stand in for its pools. The caller holds t.mu.
 func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Time) observation {
@@ -162,6 +178,7 @@ func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Ti
 	d, isDescribed := t.descriptions[id]
 	s.Description = d.Description
 	s.Cordon = nil // The ledger has it, so the record need not.
+	s.Boot = ""    // It matters only while the node runs.
 	// Nodes of release 0.4 and users' own programs send no description.
 	if !isDescribed && n.Actors > 0 {
 		for _, r := range t.cfg.Registry.List(discovery.Query{Node: id.String()}) {

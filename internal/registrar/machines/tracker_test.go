@@ -80,6 +80,8 @@ func (w *world) WriteMachineNotes(_ context.Context, notes []history.MachineNote
 	return nil
 }
 
+func (*world) AnyAnswers([]identity.NodeID) bool { return false }
+
 func (w *world) LoseRunsOf(node identity.UUID, how string) error {
 	w.lost[node] = how
 	return nil

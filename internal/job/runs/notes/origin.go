@@ -43,8 +43,18 @@ func (o Origin) IsCloneOf(was Origin) bool {
 		return false
 	case a.Name == "" || b.Name == "": // A container has the id of its image, and its volume may follow it to another host.
 		return isRenamed && isOtherHardware
+	case equal(a.Boot, b.Boot) && isRenamed: // It is on a second disk of one system.
+		return true
 	}
 	return isOtherHardware || differ(a.ID, b.ID) // A clone of a whole disk has the same inodes.
+}
+
+// IsOtherBootThan reports whether a system has booted with the local disk of was, or with a copy of it. Containers do not
+// count, because those that share a volume may each have an id of the boot.
+func (o Origin) IsOtherBootThan(was Origin) bool {
+	a, b := was.Provenance.Machine, o.Provenance.Machine
+	isContainer := a.Name == "" || b.Name == ""
+	return o.Provenance.IsLocal && !isContainer && differ(a.Boot, b.Boot)
 }
 
 // IsNewerThan reports whether the file at path was written before it came to this disk, or before this machine got its id.

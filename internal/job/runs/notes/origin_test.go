@@ -24,6 +24,8 @@ func TestOrigin_tellsAClone(t *testing.T) {
 		"file host container":            true,
 		"file name":                      true,
 		"boot id":                        true,
+		"device host":                    true,
+		"device host container":          false,
 		"device id":                      true,
 		"boot board cards":               true,
 		"boot board host container":      true,
