@@ -82,6 +82,7 @@ func (n *Node) awaitPolicy(ctx context.Context, notices <-chan enroll.PolicyNoti
 		case notice := <-notices:
 			return notice
 		case <-time.After(policyPause):
+		case <-ctx.Done():
 		}
 		if policy, err := n.uplink.Policy(ctx); err == nil || ctx.Err() != nil {
 			return enroll.PolicyNotice{Hash: hash, Policy: policy}

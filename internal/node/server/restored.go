@@ -129,10 +129,13 @@ func (s *Server) claimCopy(ctx context.Context, state *enroll.State, isRestored 
 	if !isRestored && s.cfg.Join == "" && s.cfg.Registrar.Database == nil {
 		name := cmp.Or(s.cfg.given.name, state.LastName())
 		for _, listed := range servers {
-			if listed.Name == name && !isRunning(ctx, listed, state.Pin()) {
+			if listed.Name == name && !isRunning(ctx, listed, state.Pin()) && ctx.Err() == nil {
 				return state.SaveSelf(listed)
 			}
 		}
+	}
+	if err := context.Cause(ctx); err != nil { // The questions were interrupted, so their silence means nothing.
+		return err
 	}
 	return s.detach(state)
 }

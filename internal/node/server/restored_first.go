@@ -148,7 +148,10 @@ func (s *Server) checkDatabaseUnused(ctx context.Context) error {
 func retryWhile(ctx context.Context, passing error, timeout time.Duration, try func() error) error {
 	for deadline := time.Now().Add(timeout); ; {
 		err := try()
-		if !errors.Is(err, passing) || time.Now().After(deadline) || sleep.For(ctx, restoredPause) != nil {
+		if !errors.Is(err, passing) || time.Now().After(deadline) {
+			return err
+		}
+		if err := sleep.For(ctx, restoredPause); err != nil {
 			return err
 		}
 	}
