@@ -111,6 +111,8 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 		return "", c, err
 	case l.ca != "" || len(l.registrars) > 0:
 		return "", c, cli.Errorf(cli.Usage, hintGateway, "a server needs neither --ca nor --registrar")
+	case ctx.Err() != nil: // It may have ended the search for a saved token.
+		return "", c, context.Cause(ctx)
 	case token == "":
 		return "", c, cli.Errorf(cli.Usage, enroll.TokenHint(enroll.Login)+"; "+hintGateway, "missing --token")
 	}
