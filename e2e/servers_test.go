@@ -207,7 +207,7 @@ func TestServers_showsTheLeaderOfPlainRegistrarsAsMetricsDo(t *testing.T) {
 			})
 		}
 		c.registrars[1].stop(syscall.SIGKILL)
-		l.expect(0, `(?s)r1 +down .*restart with --voters 1`, "servers")
+		l.expect(0, `(?s)r1 +down .*restart with --voters 1 and without --peers`, "servers")
 		l.expect(1, `lower --voters`, "servers", "remove", "r1")
 	})
 }

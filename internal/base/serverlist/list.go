@@ -56,6 +56,8 @@ func (l List) Replaced(up []string) []string {
 // Advice says what to do if the servers that are not in up never return. It follows the words "gone for good, ".
 func (l List) Advice(up []string) string {
 	switch down := l.Down(up); {
+	case len(l.Names) == 0 && len(up) == 1: // A plain registrar with peers waits for one of them.
+		return "restart with --voters 1 and without --peers"
 	case len(down) == 0:
 		return fmt.Sprintf("restart with --voters %d", len(up))
 	case l.HasMajority(up):

@@ -107,8 +107,8 @@ func (r *registrar) group() history.Group {
 // Without addresses to join, it may serve alone if the user named no state directory (hasDefaultDir). It does so at
 // once if no runs were waiting, and otherwise gives the registrars of its last start returnTimeout to come back.
 //
-// With addresses to join, it counts as one of at least two, and so has no majority. But if it is
-// configured as the only voter, it waits for the others only until joinTimeout.
+// With addresses to join, it counts as one of at least two, and so has no majority. But if it uses the default
+// directory and is configured as the only voter, it waits for the others only until joinTimeout.
 func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 	switch {
 	case len(r.cfg.Join) == 0:
@@ -117,8 +117,8 @@ func (r *registrar) alone(g history.Group, age time.Duration) history.Group {
 			// Zero voters means that the number is not configured. One lets this registrar be its own majority.
 			g.Voters = max(g.Voters, 1)
 		}
-	// The only voter skips this case after joinTimeout, and so may serve alone.
-	case r.cfg.Voters != 1 || age < joinTimeout:
+	// With a state directory, --voters 1 is not enough: it may be left from before the cluster has grown.
+	case !r.hasDefaultDir || r.cfg.Voters != 1 || age < joinTimeout:
 		// The registrars that it should join may be a majority on the other side of a split.
 		g.Size = max(g.Size, 2)
 	}

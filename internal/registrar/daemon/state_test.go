@@ -62,6 +62,7 @@ func TestAlone_endsItsDoubt(t *testing.T) {
 		"nobody has returned": {Config{}, returnTimeout, true},
 		"joins":               {Config{Join: join}, time.Hour, false},
 		"one voter, joining":  {Config{Join: join, Voters: 1}, 0, false},
+		"one voter, no peers": {Config{Voters: 1}, 0, true},
 		"one voter":           {Config{Join: join, Voters: 1}, joinTimeout, true},
 	} {
 		r := &registrar{cfg: c.cfg, hasDefaultDir: true}
@@ -71,7 +72,7 @@ func TestAlone_endsItsDoubt(t *testing.T) {
 		}
 		r.hasDefaultDir = false
 		g = r.alone(history.Group{Size: 1, Voters: c.cfg.Voters}, c.age)
-		if got, want := g.Voters > 0 && g.Size == 1, c.want && c.cfg.Voters == 1; got != want {
+		if got, want := g.Voters > 0 && g.Size == 1, c.cfg.Join == nil && c.cfg.Voters == 1; got != want {
 			t.Errorf("%s: it goes on alone with --state-dir: %v, want %v", name, got, want)
 		}
 	}
