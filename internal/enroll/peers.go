@@ -44,7 +44,7 @@ func (s *Service) meet(ctx context.Context, p *Peers) error {
 		}
 	}
 	if len(strangers) == 0 {
-		return s.forgetSurplus(p)
+		return s.forgetSurplus(ctx, p)
 	}
 	l, err := s.State.Ledger()
 	if err != nil {
@@ -62,7 +62,10 @@ func (s *Service) meet(ctx context.Context, p *Peers) error {
 
 // forgetSurplus removes the servers that are left over after their number was lowered. All of p must have answered. A
 // server that is only away must stay, so that a revocation reports that it has not heard.
-func (s *Service) forgetSurplus(p *Peers) error {
+//
+// That takes a majority, except once after a start with a lower number. While a cluster grows, its first server still
+// has the old number, and the new ones may be a majority on the other side of a split.
+func (s *Service) forgetSurplus(ctx context.Context, p *Peers) error {
 	var present []string
 	for _, other := range s.Recent().Others("") {
 		if slices.Contains(p.met, other.Host) {
@@ -72,5 +75,26 @@ func (s *Service) forgetSurplus(p *Peers) error {
 	if len(present) < p.Count {
 		return nil
 	}
-	return s.ForgetServers(s.List().Down(append(present, s.Name)))
+	present = append(present, s.Name)
+	if flags, err := s.State.readFlags(); err == nil && flags.IsShrinking {
+		return s.finishShrinking(ctx, present, flags)
+	}
+	if list := s.List(); list.HasMajority(present) {
+		return s.ForgetServers(list.Down(present))
+	}
+	return nil
+}
+
+// finishShrinking forgets the servers that are neither present nor running, and records when no surplus is left. One that
+// has left the name of the peers but still runs would put itself back on the list.
+func (s *Service) finishShrinking(ctx context.Context, present []string, flags listFlags) error {
+	running, err := s.Exchange(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.ForgetServers(s.List().Down(append(running, present...))); err != nil {
+		return err
+	}
+	flags.IsShrinking = len(s.List().Names) > flags.Voters
+	return s.State.saveFlags(flags)
 }

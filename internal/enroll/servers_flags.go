@@ -18,7 +18,18 @@ const flagsFile = "flags.json"
 type listFlags struct {
 	Voters int      `json:"voters,omitempty"`
 	Forget []string `json:"forget,omitempty"`
+	// IsShrinking says that the servers were scaled down, and the surplus ones are still on the list.
+	IsShrinking bool `json:"shrinking,omitempty"`
 }
+
+func (s *State) readFlags() (listFlags, error) {
+	return readFile(s.dir, flagsFile, func(text []byte) (f listFlags, err error) {
+		err = json.Unmarshal(text, &f)
+		return f, err
+	})
+}
+
+func (s *State) saveFlags(f listFlags) error { return writeFile(s.dir, flagsFile, encodeJSON(f)) }
 
 // ApplyFlags takes the servers of --forget off the list, and those beyond a lower --voters, unless they are running.
 // With isScaled, something like Kubernetes sets --voters, and may start those servers again.
@@ -26,10 +37,7 @@ type listFlags struct {
 // A value acts only at the first start that has it (E17). It tends to stay in a unit file, and after a power failure,
 // it would remove the servers that boot more slowly. If the flags of the last start are unknown, none is removed for good.
 func (s *Service) ApplyFlags(forget, running []string, isScaled bool) error {
-	last, err := readFile(s.State.dir, flagsFile, func(text []byte) (f listFlags, err error) {
-		err = json.Unmarshal(text, &f)
-		return f, err
-	})
+	last, err := s.State.readFlags()
 	isDamaged := err != nil && !errors.Is(err, fs.ErrNotExist)
 	stopped := slices.DeleteFunc(slices.Clone(forget), func(name string) bool {
 		return slices.Contains(last.Forget, name) || slices.Contains(running, name)
@@ -60,7 +68,9 @@ func (s *Service) ApplyFlags(forget, running []string, isScaled bool) error {
 	if !isDamaged && s.Voters == last.Voters && slices.Equal(forget, last.Forget) {
 		return nil
 	}
-	return writeFile(s.State.dir, flagsFile, encodeJSON(listFlags{Voters: s.Voters, Forget: forget}))
+	mayBeLowered := last.Voters == 0 || s.Voters < last.Voters || last.IsShrinking
+	next := listFlags{Voters: s.Voters, Forget: forget, IsShrinking: isScaled && isTooLong && mayBeLowered}
+	return s.State.saveFlags(next)
 }
 
 // forgetWithMajority takes the stopped servers off the list until they start again, if the running ones are a majority.

@@ -138,3 +138,39 @@ func TestApplyFlags_E17_removesNobodyIfTheFlagsMayBeLeftOver(t *testing.T) {
 		}
 	}
 }
+
+func TestPeers_E17_forgetAMajorityOnlyOnceAfterScalingDown(t *testing.T) {
+	t.Parallel()
+	a := newServer(t, "a", nil)
+	start := func(voters int, running ...string) {
+		a.Voters = voters
+		must(0, a.ApplyFlags(nil, running, true))
+	}
+	grow := func() { // Neither is at its address.
+		must(0, a.change(func(l *Ledger) error {
+			for _, s := range serversNamed("bc") {
+				s.Host, s.API = "localhost", a.self.Load().API
+				l.setServer(s)
+			}
+			return nil
+		}))
+	}
+	expect := func(when string, want int) {
+		t.Helper()
+		must(0, a.forgetSurplus(t.Context(), &Peers{Count: 1, met: []string{"127.0.0.1"}}))
+		if got := a.List().Size; got != want {
+			t.Errorf("%s, %d servers count, want %d", when, got, want)
+		}
+	}
+	start(1, "a")
+	grow()
+	expect("while the cluster grows", 3)
+	start(1, "a")
+	expect("after a restart with the old number", 3)
+	start(3, "a", "b", "c")
+	start(1, "a", "b", "c")
+	start(1, "a")
+	expect("after scaling down", 1)
+	grow()
+	expect("while it grows again", 3)
+}
