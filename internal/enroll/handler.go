@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -88,11 +89,40 @@ type Service struct {
 	expel   atomic.Pointer[func()] // See [Service.OnRemoval].
 
 	checkUse atomic.Pointer[UseCheck]
+
+	unsavedFlags *listFlags // What ApplyFlags could not write. It must be on disk before the server's id.
 }
 
-// Announce adds the server to the ledger, once all of its parts listen.
+// Announce adds the server to the ledger, once all of its parts listen. If the disk is full at the first start
+// after an upgrade, the server goes on with its entry that has no id, and [Service.Keep] adds the id later.
 func (s *Service) Announce(self Server) error {
 	self.KnowsMachines = true
+	failure := s.register(self)
+	if failure == nil {
+		return nil
+	}
+	self.ID = ""
+	l, err := s.State.Ledger()
+	isListed := slices.ContainsFunc(l.Servers, func(listed Server) bool {
+		listed.Serial = self.Serial
+		return listed == self
+	})
+	if err != nil || !isListed {
+		return failure
+	}
+	s.ledger.Store(&l)
+	s.self.Store(&self)
+	return nil
+}
+
+// register gives self its id, and writes it to the state directory and the ledger.
+func (s *Service) register(self Server) error {
+	if s.unsavedFlags != nil {
+		if err := s.State.saveFlags(*s.unsavedFlags); err != nil {
+			return err
+		}
+		s.unsavedFlags = nil
+	}
 	self.ID = s.State.idFor(self.Name)
 	if err := s.State.SaveSelf(self); err != nil {
 		return err

@@ -70,7 +70,12 @@ func (s *Service) ApplyFlags(forget, running []string, isScaled bool) error {
 	}
 	mayBeLowered := last.Voters == 0 || s.Voters < last.Voters || last.IsShrinking
 	next := listFlags{Voters: s.Voters, Forget: forget, IsShrinking: isScaled && isTooLong && mayBeLowered}
-	return s.State.saveFlags(next)
+	err = s.State.saveFlags(next)
+	if err != nil && self.ID == "" { // The disk may be full. Until the server has an id, its flags count as left over.
+		s.unsavedFlags = &next
+		return nil
+	}
+	return err
 }
 
 // forgetWithMajority takes the stopped servers off the list until they start again, if the running ones are a majority.

@@ -3,6 +3,8 @@ package enroll
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -173,4 +175,33 @@ func TestPeers_E17_forgetAMajorityOnlyOnceAfterScalingDown(t *testing.T) {
 	expect("after scaling down", 1)
 	grow()
 	expect("while it grows again", 3)
+}
+
+func TestAnnounce_putsOffTheIDOfAnUpgradedServerThatCannotWrite(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{flagsFile, selfFile} {
+		a := newServer(t, "a", nil)
+		a.Voters = 1
+		old := *a.self.Load()
+		old.ID = ""
+		must(0, errors.Join(a.State.SaveSelf(old), a.change(func(l *Ledger) error { l.setServer(old); return nil })))
+		path := filepath.Join(a.State.dir, file)
+		must(0, errors.Join(os.RemoveAll(path), os.Mkdir(path, 0o700))) // No file can replace a directory.
+		if err := errors.Join(a.ApplyFlags(nil, []string{"a"}, false), a.Announce(old)); err != nil {
+			t.Fatalf("the start fails on %s: %v", file, err)
+		}
+		if a.ensureID() == nil || a.Recent().Servers[0].ID != "" {
+			t.Errorf("the server has an id before %s is saved", file)
+		}
+		moved := old
+		moved.NATS++
+		if a.Announce(moved) == nil {
+			t.Errorf("without %s, it starts at an address that the ledger lacks", file)
+		}
+		must(0, errors.Join(os.Remove(path), a.ensureID()))
+		id, flags := must(a.State.Self()).ID, must(a.State.readFlags())
+		if id == "" || a.Recent().Servers[0].ID != id || flags.Voters != 1 {
+			t.Errorf("once it can write %s, it has the id %q, %+v and %+v", file, id, flags, a.Recent().Servers)
+		}
+	}
 }

@@ -89,8 +89,16 @@ func (s *Service) Keep(ctx context.Context) {
 				done = stamp
 			}
 		}
-		return err
+		return errors.Join(err, s.ensureID())
 	})
+}
+
+// ensureID saves the id of a server that had to start without one.
+func (s *Service) ensureID() error {
+	if self := *s.self.Load(); self.ID == "" {
+		return s.register(self)
+	}
+	return nil
 }
 
 // everyByWallClock returns a function that calls chore if the time of day has changed by interval since its last call,
