@@ -41,6 +41,12 @@ func (s *Server) Identify(ctx context.Context) (Origin, error) {
 	dir := s.cfg.StateDir
 	s.service.Backup, _ = enroll.RestoredFrom(dir)
 	state, err := enroll.OpenWhole(dir)
+	if errors.Is(err, enroll.ErrNoState) && s.service.Backup != "" && s.cfg.Fleet.KeysFrom != "" {
+		// These may be the keys of the original cluster, so they need the same checks as restored ones.
+		if state, err = s.openSeeded(); err != nil {
+			return Usual, enroll.Explain(err, enroll.JoinServer)
+		}
+	}
 	if errors.Is(err, enroll.ErrNoState) {
 		makesKeys := s.cfg.Join == "" && s.cfg.Fleet.KeysFrom == ""
 		if makesKeys && enroll.LastStartIn(dir).Pin != "" {

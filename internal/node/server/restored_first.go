@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -55,6 +56,8 @@ func (s *Server) checkAddresses(ctx context.Context, state *enroll.State, isFirs
 		info, err := enroll.Client{Addr: flag.addr, Pin: state.Pin(), MayBeFronted: true}.Info(limited)
 		stop()
 		switch {
+		case err != nil && flag.name == "--join" && !isFirstStart:
+			s.cfg.Join = "" // It may be the original, and answer the next request. A first start waits for it instead.
 		case err != nil:
 			continue
 		case s.isOfOtherBackup(info):
@@ -70,6 +73,18 @@ func (s *Server) checkAddresses(ctx context.Context, state *enroll.State, isFirs
 // isOfOtherBackup reports whether this server was restored from a known backup, and that of info was not.
 func (s *Server) isOfOtherBackup(info enroll.Info) bool {
 	return s.service.Backup != "" && s.service.Backup != info.Backup
+}
+
+// checkSameBackup returns an error if a token would bring a restored history into a cluster that has another one.
+func (s *Server) checkSameBackup(ctx context.Context, pin enroll.Pin) error {
+	if s.service.Backup == "" {
+		return nil
+	}
+	info, err := enroll.Client{Addr: s.cfg.Join, Pin: pin}.AwaitInfo(ctx)
+	if err == nil && s.isOfOtherBackup(info) {
+		return otherBackupError("--join and the token", s.cfg.Join)
+	}
+	return err
 }
 
 // otherBackupError refuses a flag that leads to such a server at addr.
@@ -97,6 +112,9 @@ func (s *Server) joinRestored(ctx context.Context, state *enroll.State) error {
 		return usererr.Errorf(usererr.Unreachable, "start the first restored server without --join, and give the others its address", "%w", err)
 	case s.isOfOtherBackup(info):
 		return otherBackupError("--join", s.cfg.Join)
+	}
+	if err := s.checkDatabaseShared(ctx); err != nil {
+		return err
 	}
 	ledger, err := state.Ledger()
 	if err != nil {
@@ -142,6 +160,25 @@ func (s *Server) checkDatabaseUnused(ctx context.Context) error {
 		return usererr.Errorf(usererr.Unreachable, "a restored server needs its database at its first start", "%w", err)
 	}
 	return nil
+}
+
+var errDatabaseUnused = errors.New("no running server uses its database")
+
+// checkDatabaseShared returns an error if a server with copied keys would join a cluster that does not use its database.
+// A restore into a database leaves no id of the backup in the state directory, so only this tells a spare apart.
+func (s *Server) checkDatabaseShared(ctx context.Context) error {
+	database := s.cfg.Registrar.Database
+	if database == nil || s.service.Backup != "" {
+		return nil
+	}
+	err := retryWhile(ctx, errDatabaseUnused, firstServerTimeout, func() error {
+		return cmp.Or(postgres.CheckUnused(ctx, database), errDatabaseUnused)
+	})
+	if errors.Is(err, postgres.ErrInUse) {
+		return nil
+	}
+	const hint = "to try a backup, leave out --join; to become a further server of that cluster, give its database"
+	return usererr.Errorf(usererr.Failed, hint, "this server has a copy of the keys, and cannot join %s: %w", s.cfg.Join, err)
 }
 
 // retryWhile repeats try for up to timeout, while its error matches passing.

@@ -3,15 +3,19 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
 
 func noError(t *testing.T, errs ...error) {
@@ -90,8 +94,9 @@ func TestIdentify_forgetsStoppedServersOnlyAfterARestore(t *testing.T) {
 	expect(cfg, "new", 0, 0)
 }
 
-func TestIdentify_refusesFlagsThatLeadASpareToItsOriginal(t *testing.T) {
-	t.Parallel()
+// startOriginal runs a server until the test ends.
+func startOriginal(t *testing.T) (*Server, enroll.Server) {
+	t.Helper()
 	node := NodeDefaults()
 	node.Direct = anyPort
 	live, err := Open(localConfig(t))
@@ -101,6 +106,12 @@ func TestIdentify_refusesFlagsThatLeadASpareToItsOriginal(t *testing.T) {
 	start(t, node, live.Run)
 	self, err := live.service.State.Self()
 	noError(t, err)
+	return live, self
+}
+
+func TestIdentify_refusesFlagsThatLeadASpareToItsOriginal(t *testing.T) {
+	t.Parallel()
+	live, self := startOriginal(t)
 	addr := self.At(self.API)
 	for flag, set := range map[string]func(*Config){
 		"--advertise": func(c *Config) { c.Registrar.Advertise = self.Host },
@@ -123,5 +134,63 @@ func TestIdentify_refusesFlagsThatLeadASpareToItsOriginal(t *testing.T) {
 		if _, err := identify(t, cfg); (err == nil) != (flag == "--peers") {
 			t.Errorf("a later start with %s: %v", flag, err)
 		}
+	}
+}
+
+func TestSpare_withOnlyAHistoryIsKeptFromItsOriginal(t *testing.T) {
+	t.Parallel()
+	live, self := startOriginal(t)
+	cfg := localConfig(t)
+	noError(t, enroll.MarkRestored(cfg.StateDir, "backup"))
+	token, _, err := live.service.State.Mint(enroll.Token{Kind: enroll.JoinServer})
+	noError(t, err)
+	cfg.Join, cfg.Token = self.At(self.API), token
+	s, err := Open(cfg)
+	noError(t, err)
+	_, err = s.Identify(t.Context())
+	noError(t, err)
+	if _, err := s.openState(t.Context()); err == nil || !strings.Contains(err.Error(), "same backup") {
+		t.Errorf("with a token: %v", err)
+	}
+	s.Close()
+
+	cfg.Join, cfg.Token = "", ""
+	cfg.Registrar.HTTP, cfg.Registrar.Voters = self.At(self.API), 3
+	cfg.Fleet = Fleet{Peers: self.Host, KeysFrom: enroll.KeysIn(live.cfg.StateDir)}
+	if _, err := identify(t, cfg); err == nil || !strings.Contains(err.Error(), "same backup") {
+		t.Errorf("with --keys-from: %v", err)
+	}
+}
+
+func TestSpare_joinsNoServerThatHasMissedItsCheck(t *testing.T) {
+	t.Parallel()
+	cfg := localConfig(t)
+	cfg.Join = testkit.FreeAddr(t)
+	state, err := enroll.Create(cfg.StateDir, nil)
+	noError(t, err)
+	noError(t, enroll.MarkRestored(cfg.StateDir, "backup"), state.SaveSelf(stoppedServer(t, "spare")))
+	s, err := Open(cfg)
+	noError(t, err)
+	defer s.Close()
+	if _, err := s.Identify(t.Context()); err != nil || s.cfg.Join != "" {
+		t.Errorf("it goes on to join %q: %v", s.cfg.Join, err)
+	}
+}
+
+func TestSpare_withCopiedKeysAndItsOwnDatabaseCannotJoin(t *testing.T) {
+	t.Parallel()
+	database, err := postgres.ParseAddress(pgtest.URL(t))
+	noError(t, err)
+	live, self := startOriginal(t)
+	cfg := localConfig(t)
+	cfg.Join, cfg.Registrar.Database = self.At(self.API), database
+	copyKeys(t, live.service.State, cfg.StateDir)
+	s, err := Open(cfg)
+	noError(t, err)
+	defer s.Close()
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Second) // It cuts the wait for a leader short.
+	defer stop()
+	if _, err := s.Identify(ctx); err == nil || !strings.Contains(err.Error(), "cannot join") {
+		t.Errorf("got %v", err)
 	}
 }

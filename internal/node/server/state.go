@@ -84,6 +84,9 @@ func (s *Server) openState(ctx context.Context) (*enroll.State, error) {
 	if _, err := enroll.RequirePin(s.cfg.Token, enroll.JoinServer); err != nil {
 		return nil, err
 	}
+	if err := s.checkSameBackup(ctx, pin); err != nil {
+		return nil, err
+	}
 	grant, err := enroll.Client{Addr: s.cfg.Join, Pin: pin}.Enroll(ctx, enroll.JoinServer, s.cfg.Token)
 	if err != nil {
 		return nil, err
