@@ -201,7 +201,10 @@ func isAway(err error) bool {
 }
 
 func (j *Joiner) warnOfWait(url string, err error) {
+	hint := "if it has a new address, restart this machine's node with: tandem join SERVER"
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code != "" { // A proxy's own answer has no code.
+		hint = "the server answers, and this machine tries again; if that lasts, run: tandem check"
+	}
 	// Log: No server answers at the start of `tandem join` or `tandem start`. Start one, or give its new address.
-	j.log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()),
-		slog.String("hint", "if it has a new address, restart this machine's node with: tandem join SERVER"))
+	j.log.Warn("waiting for a server", slog.String("url", url), slog.String("error", err.Error()), slog.String("hint", hint))
 }
