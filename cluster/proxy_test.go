@@ -11,16 +11,15 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/cluster/internal/fabric"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/reconnect"
 	"github.com/tandem-actors/tandem/transport"
 )
 
 // A proxiedBus says whether a proxy stands between it and its broker.
 type proxiedBus struct {
 	*transport.MemoryBus
-	isProxied bool
+	reconnect.Causes
 }
-
-func (b proxiedBus) MayReconnect() bool { return b.isProxied }
 
 // A proxyWorld has two nodes. The connection of far may have a proxy.
 type proxyWorld struct {
@@ -43,8 +42,9 @@ func newProxyWorld(t *testing.T, isProxied bool, farKinds ...cluster.Kind) proxy
 		t.Cleanup(func() { _ = n.Close() })
 		return n
 	}
-	bus := f.Memory.Attach()
-	return proxyWorld{f, start("near", f.Memory.Attach()), start("far", proxiedBus{bus, isProxied}, farKinds...), bus}
+	bus := &proxiedBus{MemoryBus: f.Memory.Attach()}
+	reconnect.SetProxied(&bus.Causes, isProxied)
+	return proxyWorld{f, start("near", f.Memory.Attach()), start("far", bus, farKinds...), bus.MemoryBus}
 }
 
 // restartProxy takes the connection of far away for that time. It does not wait.

@@ -28,13 +28,6 @@ func payloadLimit(size int, bus Bus) int {
 	return size
 }
 
-// mayReconnect reports whether the connection of bus may end while its process lives (rule 21). A bus says so by a
-// MayReconnect method.
-func mayReconnect(bus Bus) bool {
-	b, ok := bus.(interface{ MayReconnect() bool })
-	return ok && b.MayReconnect()
-}
-
 // A Store persists the few bytes that a process needs after a restart. Actors are not stored, because nodes
 // report them again.
 type Store interface {

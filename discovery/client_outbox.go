@@ -3,6 +3,8 @@ package discovery
 import (
 	"runtime"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/reconnect"
 )
 
 // maxOutbox limits the entries that wait for a stalled bus. Further ones are dropped. That is safe: the next
@@ -145,6 +147,6 @@ func (c *Client) sendLog(p outMsg) {
 		if len(batch) == 0 && !first {
 			return
 		}
-		c.send(p, &message{Kind: kindUpdate, Update: &update{Head: h, Ops: batch}, GuestAddr: guestAddr, MayReconnect: mayReconnect(c.cfg.Bus)})
+		c.send(p, &message{Kind: kindUpdate, Update: &update{Head: h, Ops: batch}, GuestAddr: guestAddr, MayReconnect: reconnect.IsExpected(c.cfg.Bus)})
 	}
 }

@@ -27,7 +27,7 @@ type signalMsg struct {
 	Proposal *proposal `json:"offer,omitempty"`
 	Closed   uint64    `json:"closed"`          // the id of a connection that the sender no longer uses
 	Reset    bool      `json:"reset,omitempty"` // see [ResetDirect]
-	// MayReconnect is the sender's [NATS.MayReconnect]. Nodes up to release 0.5 ignore it.
+	// MayReconnect says that the sender may lose its connection and live. Nodes up to release 0.5 ignore it.
 	MayReconnect *bool `json:"reconnects,omitempty"`
 }
 

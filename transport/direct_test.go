@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/reconnect"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
@@ -23,13 +24,10 @@ import (
 // A tapped bus counts the bytes that are published, and lets a test change the proposals of direct connections.
 type tapped struct {
 	transport.Bus
+	reconnect.Causes
 	bytes  atomic.Int64
 	change func(proposal []byte) []byte
-
-	isProxied atomic.Bool
 }
-
-func (b *tapped) MayReconnect() bool { return b.isProxied.Load() }
 
 func (b *tapped) Publish(subject, reply string, data []byte) error {
 	if b.change != nil && data[0] == 0 && bytes.Contains(data, []byte(`"offer"`)) {

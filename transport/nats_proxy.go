@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/tandem-actors/tandem/internal/base/reconnect"
 )
 
 const (
@@ -19,24 +20,13 @@ const (
 	maxGreeting = 32 << 10
 )
 
-// reconnectCauses are the reasons why a connection may end although both its process and its broker live.
-type reconnectCauses struct {
-	isProxied   atomic.Bool               // of the latest connection
-	announcedAt atomic.Pointer[time.Time] // of the latest move; nil if there was none
-}
-
-// MayReconnect reports whether the connection may end although this process and its broker live: it passes a proxy, a
-// tunnel or address translation, or the bus is about to move to another broker. Peers and registrars then wait for the
-// node to return. A [Bus] of your own may have this method, too. It never blocks.
-func (n *NATS) MayReconnect() bool {
-	at := n.causes.announcedAt.Load()
-	return n.causes.isProxied.Load() || at != nil && time.Since(*at) < moveWindow
-}
+// reconnectCauses lets [NATS] embed the causes without exporting a field.
+type reconnectCauses = reconnect.Causes
 
 // announceMove keeps peers and registrars from taking the next end of the connection for a death. The caller must end
 // it after the returned delay, and within moveWindow from now.
 func (n *NATS) announceMove() time.Duration {
-	n.causes.announcedAt.Store(new(time.Now()))
+	reconnect.ExpectMove(&n.reconnectCauses, moveWindow)
 	return moveNotice
 }
 
@@ -49,7 +39,7 @@ func (n *NATS) detectProxy(nc *nats.Conn) {
 	socket.mu.Unlock()
 	clientIP, _ := nc.GetClientIP() // It is nil if the broker does not say.
 	isWebSocket := n.brokers.hasScheme("ws") || n.brokers.hasScheme("wss")
-	n.causes.isProxied.Store(isWebSocket || endsDiffer(socket.LocalAddr(), socket.RemoteAddr(), clientIP, port))
+	reconnect.SetProxied(&n.reconnectCauses, isWebSocket || endsDiffer(socket.LocalAddr(), socket.RemoteAddr(), clientIP, port))
 }
 
 // endsDiffer reports whether a broker sees another connection than its client, whose socket has the addresses local and

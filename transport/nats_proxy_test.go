@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/reconnect"
 )
 
 func TestEndsDiffer(t *testing.T) {
@@ -40,7 +41,7 @@ func TestAnnounceMove_isToldAndTakenBack(t *testing.T) {
 		var bus NATS
 		var notice reconnectNotice
 		want := func(when string, isSent, says bool) {
-			if got := notice.update(time.Now(), bus.MayReconnect()); got != isSent || notice.mayReconnect != says {
+			if got := notice.update(time.Now(), reconnect.IsExpected(&bus)); got != isSent || notice.mayReconnect != says {
 				t.Errorf("%s: sent %v and told %v, want %v and %v", when, got, notice.mayReconnect, isSent, says)
 			}
 		}

@@ -53,7 +53,7 @@ type Receiver interface {
 	// until the link is lost.
 	//
 	// A receiver may also have a method Reconnecting(node identity.UUID). The port calls that instead if the node
-	// has said that it may lose its connection and live; see [NATS.MayReconnect].
+	// has said that it may lose its connection and live, as it does behind a proxy.
 	Unreachable(node identity.UUID)
 	// Lost reports that frames between this node and another are missing for good, and why. The node has
 	// acknowledged nothing for [PortConfig.Grace], or it has dropped or forgotten what it had sent to this

@@ -4,13 +4,11 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/reconnect"
 )
 
 // noticeInterval is how often a port repeats to an active peer whether its bus may reconnect. A notice can get lost.
 const noticeInterval = 2 * time.Second
-
-// A reconnecter is a bus whose connection may end while its process lives; see [NATS.MayReconnect].
-type reconnecter interface{ MayReconnect() bool }
 
 // A reconnectNotice is what a peer was last told about whether this node's bus may reconnect.
 type reconnectNotice struct {
@@ -32,8 +30,7 @@ func (n *reconnectNotice) update(now time.Time, mayReconnect bool) bool {
 // takeNotice returns the notice to send ahead of the next message to a peer, or nil. So the peer knows from the first
 // message of a call what the end of this node's subscription means. p.mu must be held.
 func (p *Port) takeNotice(now time.Time, to *peer) *outMsg {
-	bus, ok := p.bus.(reconnecter)
-	if !ok || !to.notice.update(now, bus.MayReconnect()) {
+	if !to.notice.update(now, reconnect.IsExpected(p.bus)) {
 		return nil
 	}
 	return &outMsg{subject: to.lanes[Control].subject, data: signalMsg{MayReconnect: &to.notice.mayReconnect}.encode(p.self)}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/reconnect"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
@@ -17,8 +18,8 @@ func TestNATS_noticesAProxy(t *testing.T) {
 		server := bustest.StartBroker(t, broker.Config{Advertise: advertise})
 		for addr, want := range map[string]bool{server.Addr(): false, testkit.NewProxy(t, server.Addr()).Addr: true} {
 			bus := bustest.Dial(t, "nats://"+addr)
-			if got := bus.MayReconnect(); got != want {
-				t.Errorf("advertised as %q, behind a proxy %v: MayReconnect() = %v", advertise, want, got)
+			if got := reconnect.IsExpected(bus); got != want {
+				t.Errorf("advertised as %q, behind a proxy %v: IsExpected() = %v", advertise, want, got)
 			}
 			_ = bus.Close()
 		}
@@ -30,7 +31,7 @@ func TestDirect_closedPortOfAProxyIsNoDeath(t *testing.T) {
 	t.Parallel()
 	for _, isForwarded := range []bool{true, false} {
 		c := newPortPair(t)
-		c.buses[0].isProxied.Store(true)
+		reconnect.SetProxied(&c.buses[0].Causes, true)
 		proxy := c.openBehindProxy(time.Hour)
 		redirect := c.buses[0].change
 		if isForwarded {
