@@ -78,10 +78,8 @@ func (c Client) beginQueueCancel(ctx context.Context, cancel journal.KeptCancel)
 // ids. A search for running work misses those that have left the queue but have not started yet.
 func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids []identity.UUID, err error) {
 	list, err := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunQueued + "," + journal.RunRunning, Limit: math.MaxInt32})
-	// A failed list is ignored unless ctx is done. StopOwner lists the runs again later, and reports it then.
-	// CancelQueued does not.
 	if err != nil {
-		return nil, context.Cause(ctx)
+		return nil, fmt.Errorf("runs that have left the queue may go on: %w", err)
 	}
 	for _, run := range list.Runs {
 		// Stored says that the run was queued at the registrars.

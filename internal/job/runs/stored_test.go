@@ -478,23 +478,39 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 	})
 }
 
+// answerOnlyTheQueue replaces the history with a dispatcher whose answers are empty.
+func (f *farm) answerOnlyTheQueue() (stop func()) {
+	f.cluster.stopHistory()
+	bus := f.cluster.bus(nil)
+	stop, err := bus.Subscribe(queue.Subject(""), "", func(_, reply string, _ []byte) {
+		_ = bus.Publish(reply, "", queue.Marshal(queue.Answer{Level: queue.Level}))
+	})
+	f.cluster.check(err)
+	return stop
+}
+
 func TestClient_failsIfAnAnswerLacksItsRun(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
-		f.cluster.stopHistory()
-		bus := f.cluster.bus(nil)
-		stop, err := bus.Subscribe(queue.Subject(""), "", func(_, reply string, _ []byte) {
-			_ = bus.Publish(reply, "", queue.Marshal(queue.Answer{Level: queue.Level}))
-		})
-		f.cluster.check(err)
-		defer stop()
-		_, err = f.Starter().Queue(f.as("alice"), "farm", jobSpec(0))
+		defer f.answerOnlyTheQueue()()
+		_, err := f.Starter().Queue(f.as("alice"), "farm", jobSpec(0))
 		if !errors.As(err, new(*runs.UnconfirmedError)) || !strings.Contains(err.Error(), "lacks the run") {
 			f.Errorf("a start gets %v, want to learn that the run may exist", err)
 		}
 		_, err = f.Cancel(f.as("alice"), journal.Run{ID: identity.New(), State: journal.RunQueued, Stored: true}, "")
 		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "lacks the run") {
 			f.Errorf("a cancel gets %v, want to learn that the run may go on", err)
+		}
+	})
+}
+
+func TestCancelQueued_byOwnerFailsWithoutAList(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		defer f.answerOnlyTheQueue()()
+		err := f.CancelQueued(f.Context(), queue.Selection{Owner: "alice"}, runs.Cancellation{By: f.Node.ID()})
+		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "have left the queue") {
+			f.Errorf("got %v, want to learn that runs may go on", err)
 		}
 	})
 }
