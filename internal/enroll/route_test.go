@@ -237,3 +237,12 @@ func TestEnroll_staysWithAServerInTroubleIfItFindsNoOther(t *testing.T) {
 		t.Errorf("got %v after %d refusals", err, refusals.Load())
 	}
 }
+
+func TestFindPeer_triesEachAddress(t *testing.T) {
+	t.Parallel()
+	f, other := newServer(t, "a", nil), newServer(t, "b", nil)
+	addrs := []string{testkit.FreeAddr(t), other.client.Addr, f.client.Addr}
+	if got, err := FindPeer(t.Context(), addrs, f.State.Pin()); err != nil || got != f.client.Addr {
+		t.Errorf("got %s, %v, want the last of %v", got, err, addrs)
+	}
+}

@@ -31,6 +31,8 @@ type login struct {
 	flags      *tokenFlags
 	name, ca   string
 	registrars []string
+
+	movedTo string // If the token is that of an earlier login, the only address that may get it.
 }
 
 func loginCommand() *cobra.Command {
@@ -69,8 +71,8 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if token == "" {
-		token = l.savedTokenFor(cmd.Context(), args[0])
+	if addrs, err := enroll.ParseAddresses(args[0]); err == nil && token == "" {
+		token, l.movedTo = l.savedTokenFor(cmd.Context(), addrs)
 	}
 	find := l.atGateway
 	// Without --ca, only the token can verify a server. A URL with a path may lead to any gateway; commands find out
@@ -120,13 +122,10 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 	if err != nil {
 		return "", c, cli.WithHint(err, hintGateway)
 	}
-	var clients []enroll.Client
-	for _, addr := range addrs { // Clients take the proxy if there is one, so the login must work in that way.
-		proxied := enroll.ClientAt(addr, pin)
-		proxied.Proxy = http.ProxyFromEnvironment
-		clients = append(clients, proxied)
+	if l.movedTo != "" {
+		addrs = []string{l.movedTo}
 	}
-	server, err := enroll.Choose(ctx, clients)
+	server, err := enroll.Choose(ctx, loginClients(addrs, pin))
 	if err != nil {
 		return "", c, enroll.Explain(err, enroll.Login)
 	}
@@ -139,6 +138,17 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 		name = strings.TrimSuffix(proxy, ":443")
 	}
 	return name, reachedAt(server.Addr, &grant.Info, token), nil
+}
+
+// loginClients returns a client for each of addrs. Commands take the proxy of $HTTPS_PROXY if there is one, so the login
+// must work in that way.
+func loginClients(addrs []string, pin enroll.Pin) (all []enroll.Client) {
+	for _, addr := range addrs {
+		c := enroll.ClientAt(addr, pin)
+		c.Proxy = http.ProxyFromEnvironment
+		all = append(all, c)
+	}
+	return all
 }
 
 // reachedAt returns what to save for the cluster of the server that has sent info. addr replaces the advertised address

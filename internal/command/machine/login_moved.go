@@ -2,26 +2,30 @@ package machine
 
 import (
 	"context"
-	"net/http"
+	"slices"
 
 	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
-// savedTokenFor returns the token of an earlier login, if the server at the address text proves by its own certificate
-// that it is of the same cluster. A proxy cannot prove that. Otherwise the result is empty.
-func (l *login) savedTokenFor(ctx context.Context, text string) string {
-	addrs, err := enroll.ParseAddresses(text)
-	if err != nil {
-		return ""
-	}
-	token := saved.TokenForMove(l.name, "https://"+addrs[0])
+// savedTokenFor returns the token of an earlier login, if the server at one of addrs proves by its own certificate that it
+// is of the same cluster. A proxy cannot prove that. It also returns that address. Otherwise both are empty.
+func (l *login) savedTokenFor(ctx context.Context, addrs []string) (token, addr string) {
+	token, known := saved.TokenForMove(l.name)
 	pin, hasPin := enroll.PinIn(token)
 	if !hasPin {
-		return ""
+		return "", ""
 	}
-	if _, err := (enroll.Client{Addr: addrs[0], Pin: pin, Proxy: http.ProxyFromEnvironment}).AwaitInfo(ctx); err != nil {
-		return ""
+	clients := loginClients(addrs, pin)
+	for i := range clients {
+		clients[i].MayBeFronted = false
 	}
-	return token
+	server, err := enroll.Choose(ctx, clients)
+	if err != nil || slices.Contains(known, "https://"+server.Addr) { // At a known address, the user wants another token.
+		return "", ""
+	}
+	if _, err := server.AwaitInfo(ctx); err != nil {
+		return "", ""
+	}
+	return token, server.Addr
 }

@@ -3,7 +3,6 @@ package saved
 import (
 	"cmp"
 	"fmt"
-	"slices"
 )
 
 // UnusedName returns name, with a number if a saved cluster has it.
@@ -16,20 +15,16 @@ func UnusedName(name string) string {
 	}
 }
 
-// TokenForMove returns the token of the saved cluster with that name, or else that of the current one, for a login at the
-// registrar with that URL. It is empty if the cluster has that registrar already, because the user then wants another
-// token. It is also empty in a job, which may not use the logins of its machine.
-func TokenForMove(name, registrar string) string {
+// TokenForMove returns the token and the registrars of the saved cluster with that name, or else of the current one, for a
+// login at a new address. They are empty in a job, which may not use the logins of its machine.
+func TokenForMove(name string) (token string, registrars []string) {
 	all, err := load()
 	if err != nil || hasNoLogin() {
-		return ""
+		return "", nil
 	}
 	c, isSaved := all.Clusters[name]
 	if !isSaved {
 		c = all.Clusters[cmp.Or(usedName(), all.Current)]
 	}
-	if slices.Contains(c.Registrars, registrar) {
-		return ""
-	}
-	return c.Token
+	return c.Token, c.Registrars
 }
