@@ -25,6 +25,15 @@ func (h *serverHome) addMachine(flags ...string) (*loneTandem, *program) {
 	return machine, node
 }
 
+// serveWithDatabase starts a server with an empty database. file holds the url of that.
+func serveWithDatabase(t *testing.T) (h *serverHome, file, url string) {
+	t.Helper()
+	file, url = newDatabaseFile(t)
+	h = newLoneTandem(t, "").newServerHome()
+	h.serve("server", "--database-file", file)
+	return h, file, url
+}
+
 func TestDisaster_allServersAreLost(t *testing.T) {
 	t.Parallel()
 	old := newLoneTandem(t, "").newServerHome()
@@ -114,13 +123,11 @@ func TestDisaster_theHistoryIsDamaged(t *testing.T) {
 func TestLongDisaster_theDatabaseIsEmptiedOrOutlivesTheKeys(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	database, _ := newDatabaseFile(t)
-	h := newLoneTandem(t, "").newServerHome()
-	h.serve("server", "--database-file", database)
+	h, _, _ := serveWithDatabase(t)
 	file, run := h.backUp()
 	h.server.stop(syscall.SIGTERM)
 
-	database, _ = newDatabaseFile(t)
+	database, _ := newDatabaseFile(t)
 	h.serve("server", "--database-file", database)
 	advice := h.awaitAdvice("restore", "check")
 	h.server.stop(syscall.SIGTERM)
@@ -138,9 +145,7 @@ func TestLongDisaster_theDatabaseIsEmptiedOrOutlivesTheKeys(t *testing.T) {
 func TestLongDisaster_theDatabaseIsRestoredFromADump(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	database, url := newDatabaseFile(t)
-	h := newLoneTandem(t, "").newServerHome()
-	h.serve("server", "--database-file", database)
+	h, database, url := serveWithDatabase(t)
 	run := h.eventually("exec", "--queue", "later")
 	h.server.stop(syscall.SIGTERM)
 	const script = `dump=$("$0" --clean --schema "$1" "$2") && printf %s "$dump" | "$3" -v ON_ERROR_STOP=1 "$2"`
