@@ -96,15 +96,16 @@ func TestTake_needsALeaderTermThatIsOverOrCutOff(t *testing.T) {
 	freeze(lead(t, open(t, url, Config{ID: holder})))
 	pgtest.Exec(t, url, `UPDATE tandem_term SET renewed = 'infinity'`)
 	for _, c := range []struct {
-		others []identity.UUID
+		linked []identity.UUID
 		takes  bool
 	}{{nil, false}, {[]identity.UUID{holder, identity.New()}, false}, {[]identity.UUID{identity.New()}, true}} {
-		rival := &leaderTerm{store: open(t, url, Config{Others: func() []identity.UUID { return c.others }}), id: identity.New()}
+		cfg := Config{Others: func() []identity.UUID { return []identity.UUID{holder} }, Linked: func() []identity.UUID { return c.linked }}
+		rival := &leaderTerm{store: open(t, url, cfg), id: identity.New()}
 		var err error
 		rival.lease.conn, err = pgx.Connect(t.Context(), url)
 		check(t, err)
 		if takes, err := rival.tryTakeLease(t.Context()); err != nil || takes != c.takes {
-			t.Errorf("a registrar that sees %v takes the tenure: %v, error %v", c.others, takes, err)
+			t.Errorf("a registrar that sees %v takes the tenure: %v, error %v", c.linked, takes, err)
 		}
 		rival.closeConns()
 	}

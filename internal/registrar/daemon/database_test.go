@@ -1,0 +1,36 @@
+package daemon
+
+import (
+	"context"
+	"testing"
+
+	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
+)
+
+// A leader that counted all registrars that gossip hears would keep its term while few nodes can reach it.
+func TestDatabase_leaderCountsOnlyLinkedRegistrars(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	url := pgtest.URL(t)
+	database, err := postgres.ParseAddress(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := startParts(t, Config{Gossip: anyPort, Database: database})
+	testkit.Eventually(t, "it leads", r.history.Leads)
+	// A registrar without a route shares the NATS of r.
+	for name, route := range map[string]string{"linked": "", "apart": testkit.FreeAddr(t) + " nobody"} {
+		gossip := &discovery.GossipConfig{Bind: anyPort, Seeds: []string{r.discovery.GossipAddr()}, Route: route}
+		other, err := discovery.NewRegistrar(t.Context(), discovery.RegistrarConfig{Name: name, Bus: dial(t, r.broker.URL()), Gossip: gossip})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = other.Close(context.Background()) })
+	}
+	testkit.Eventually(t, "gossip hears both", func() bool { return len(r.group().Others) == 2 })
+	pgtest.Exec(t, url, "UPDATE tandem_term SET sees = 0") // It may have counted while only one had joined.
+	testkit.Eventually(t, "its term counts one", func() bool { return pgtest.Exec(t, url, "SELECT sees FROM tandem_term") == "1" })
+}
