@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -28,6 +29,21 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 		return s
 	}
 	effects := []string{copyOf("c"), "2 of 3 voters are alive, and names need 2"}
+	const eio, failedDisk = ": input/output error", "registrar c cannot serve: its disk has failed: input/output error"
+	const hangs, tooFew = "registrar b cannot serve: its disk does not answer", "the history has no majority: too few registrars have caught up"
+	const oneOfThree, isolated = "the history has no majority: only 1 of 3 registrars answer" + advice, "isolated: it sees 1 of 3 registrars"
+	const split = "split: its NATS server is not linked to that of registrar c at c:6222, so"
+	noQueue, behind := queue.ErrNoDispatcher.Error(), []string{"the history of registrar c is behind"}
+	files := []string{"save state: x" + eio, "the history cannot be written: x" + eio, "keys: tokens" + eio, noQueue}
+	downAt := func(name string) string { return "registrar " + name + " at " + name + ":7946 answers neither" }
+	closed := func(name, port string) string {
+		return "registrar " + name + " does not answer at " + name + port + ": open it"
+	}
+	const gossip, route = ":7946 (UDP, gossip)", ":6222 (TCP, links between NATS servers)"
+	sick := row("c", nil, append(files, failedDisk)...)
+	refused := checkResult{Registrars: []registrarHealth{row("a", behind), {Reason: "503", cannotServe: true}}}
+	sick.id = identity.New()
+	refused.addOthers([][]registrarHealth{{sick}, nil})
 	var many []string
 	for i := range 11 {
 		many = append(many, deaf(i))
@@ -70,7 +86,28 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 			[]registrarHealth{row("a", nil, "port 1 is reset"+waits), row("b", nil, "port 22 is reset"+waits), row("c", nil, "wrong password"+waits)},
 			[]string{"port 1 is reset" + waits + "; also found by b", "see a", "wrong password" + waits},
 		},
-		"a lost database": {[]registrarHealth{row("a", nil, "registrar a cannot serve: it cannot use the database", "x"+waits)}, []string{"x" + waits}},
+		"a lost database":                  {[]registrarHealth{row("a", nil, "registrar a cannot serve: it cannot use the database", "x"+waits)}, []string{"x" + waits}},
+		"a failed disk":                    {[]registrarHealth{row("a", behind), sick}, []string{"see c", failedDisk}},
+		"a failed disk at a named address": {refused.Registrars, []string{"see c", failedDisk}},
+		"the disk of a lone registrar":     {[]registrarHealth{row("a", nil, files...)}, files[:1]},
+		"two troubles with disks":          {[]registrarHealth{row("b", nil, hangs, tooFew), sick}, []string{hangs, failedDisk}},
+		"behind with a sound disk":         {[]registrarHealth{row("a", behind), row("c", nil)}, []string{"warning: " + behind[0], ""}},
+		"a dead majority": {
+			[]registrarHealth{row("a", nil, down, downAt("b"), isolated, oneOfThree, noQueue)},
+			[]string{down + "; likewise registrar b at b:7946; so the history has no majority" + advice},
+		},
+		"too few dead for the lost majority": {[]registrarHealth{row("a", nil, down, oneOfThree)}, []string{down + "; " + oneOfThree}},
+		"a cut link": {
+			[]registrarHealth{row("a", effects[:1], closed("b", gossip), closed("c", route), closed("c", gossip), split, tooFew, noQueue)},
+			[]string{closed("b", gossip) + "; " + split + "; likewise c" + gossip},
+		},
+		"a registrar that is cut off": {
+			[]registrarHealth{
+				row("a", nil, down), row("b", nil, down),
+				row("c", nil, downAt("a"), downAt("b"), isolated, oneOfThree, "x: registrar a dispatches its queue, and this registrar does not know it"),
+			},
+			[]string{down + "; also found by b", "see a", "see a; see b"},
+		},
 		"many nodes": {
 			[]registrarHealth{row("a", nil, many[:5]...), row("b", nil, many[3:]...)},
 			[]string{deaf(0) + "; likewise node 1, node 2, node 3, node 4, node 5, node 6, node 7, node 8 and 2 more; also found by b", "see a"},

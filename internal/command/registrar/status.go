@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 func statusCommand() *cobra.Command {
@@ -136,6 +137,7 @@ type registrarHealth struct {
 
 	id          identity.UUID // Zero if nothing answers at Addr.
 	isUnchecked bool          // Via cannot ask it, or need not.
+	cannotServe bool          // It runs, but has refused the check.
 	found       []finding     // What Reason and Warnings consist of, if the registrar has answered.
 }
 
@@ -208,6 +210,7 @@ func (a *asker) checkAll(ctx context.Context) (checkResult, error) {
 func (c *checkResult) addOthers(others [][]registrarHealth) {
 	hasAll := !slices.ContainsFunc(others, func(found []registrarHealth) bool { return len(found) >= len(others) })
 	if hasAll && slices.ContainsFunc(c.Registrars, func(s registrarHealth) bool { return s.Name == "" }) {
+		c.explainRefusal(slices.Concat(others...))
 		return // A registrar that is named and does not answer would be listed twice.
 	}
 	for _, other := range slices.Concat(others...) {
@@ -219,6 +222,18 @@ func (c *checkResult) addOthers(others [][]registrarHealth) {
 		if !c.has(other.id) && !slices.Contains(c.Unchecked, other.Name) {
 			c.Unchecked = append(c.Unchecked, other.Name)
 		}
+	}
+}
+
+// explainRefusal gives a named registrar that cannot serve the findings that it has sent through the others: with a failed
+// disk, it cannot check a token. Which one it is, is certain only if all other named ones have answered.
+func (c *checkResult) explainRefusal(others []registrarHealth) {
+	isUnknown := func(s registrarHealth) bool { return s.Name == "" }
+	to := slices.IndexFunc(c.Registrars, isUnknown)
+	from := slices.IndexFunc(others, func(s registrarHealth) bool { return !c.has(s.id) && hasKind(s.found, kindDisk, kindFile) })
+	if s := &c.Registrars[to]; s.cannotServe && from >= 0 && !slices.ContainsFunc(c.Registrars[to+1:], isUnknown) {
+		s.Name, s.found = others[from].Name, others[from].found
+		s.Reason += "; " + others[from].Reason
 	}
 }
 
@@ -246,6 +261,10 @@ func (a *asker) checkOne(ctx context.Context, addr string, list *checklist) (s r
 	}
 	if e, ok := errors.AsType[*cli.Error](asking.Explain(err)); ok && e.Code == cli.Permission {
 		return s, nil, fmt.Errorf("check %s: %w", s.Addr, e)
+	}
+	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && strings.HasSuffix(refusal.Type, ":"+web.CodeCannotServe) {
+		s.Reason, s.cannotServe = err.Error(), true
+		return s, nil, nil
 	}
 	if err != nil {
 		s.Reason = err.Error() + "; is it running, and is that port open?"
