@@ -81,6 +81,10 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 			[]string{noMajority + advice + "; also found by b", "see a"},
 		},
 		"a cause after an effect": {[]registrarHealth{row("a", nil, down, "registrar c does not vote: its NATS. x")}, []string{down + "; x"}},
+		"how to replace a voter": {
+			[]registrarHealth{row("a", nil, down, "2 of 3 voters are alive; start c again, or a replacement with the same --name")},
+			[]string{down + "; start c again, or a replacement with the same --name"},
+		},
 		"a further missing voter": {[]registrarHealth{row("a", nil, down, "3 of 5 voters are alive")}, []string{down + "; 3 of 5 voters are alive"}},
 		"two troubles with a database": {
 			[]registrarHealth{row("a", nil, "port 1 is reset"+waits), row("b", nil, "port 22 is reset"+waits), row("c", nil, "wrong password"+waits)},

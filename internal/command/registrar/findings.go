@@ -169,11 +169,26 @@ func withoutEffects(found []finding) []finding {
 	if slices.ContainsFunc(found, func(f finding) bool { return f.isMajorityLostTo(found) }) {
 		kept[to].advice = "; so the history has no majority"
 	}
+	if to >= 0 {
+		restart, _, _ := strings.Cut(restartAdviceIn(found), "; "+mark)
+		kept[to].advice += restart
+	}
 	if from >= 0 && to >= 0 && !slices.ContainsFunc(kept, finding.hasAdvice) {
 		_, advice, _ := strings.Cut(found[from].text, mark)
 		kept[to].advice += "; " + mark + advice
 	}
 	return kept
+}
+
+// restartAdviceIn returns what the effects among found say about starting or replacing a registrar, or "".
+func restartAdviceIn(found []finding) string {
+	for _, f := range found {
+		_, advice, _ := strings.Cut(f.text, "; start ")
+		if strings.Contains(advice, " or a replacement ") && f.isExplainedBy(found) {
+			return "; start " + advice
+		}
+	}
+	return ""
 }
 
 // withPortsAtSplit turns the closed gossip ports of registrars beyond a split into further subjects of that split. A cut
