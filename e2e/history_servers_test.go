@@ -49,7 +49,8 @@ func hostsFor(servers int) (names []string) {
 			names = append(names, w.router)
 		}
 	}
-	return append(names, "s1", "s2", "s3") // Spot machines.
+	// These spot machines never return. Four are a mass failure even after the other machines are back.
+	return append(names, "s1", "s2", "s3", "s4")
 }
 
 // foundCluster sets up the cluster as the README does: a first server, and tokens for all others.
