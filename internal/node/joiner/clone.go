@@ -90,6 +90,16 @@ func (j *Joiner) isClone(ctx context.Context) (isClone bool) {
 	return isClone
 }
 
+// bootWithKey returns the id of this boot if the key is on a local disk, and otherwise "". A host that shares the home of
+// another one must not make that one's reboot look like a clone.
+func (j *Joiner) bootWithKey() string {
+	o, err := notes.OriginOf(j.keyFile(steadyFile), j.cfg.Name)
+	if err != nil || !o.Provenance.IsLocal {
+		return ""
+	}
+	return process.BootID()
+}
+
 // isKeyUsedElsewhere asks the servers whether another system runs with the key. Only that tells a reboot from a clone of
 // the disk that has the same ids.
 func (j *Joiner) isKeyUsedElsewhere(ctx context.Context) (bool, error) {

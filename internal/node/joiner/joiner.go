@@ -139,6 +139,7 @@ func (j *Joiner) Run(ctx context.Context, cfg runner.Config) error {
 		URLs:       urls,
 		IsTunneled: j.member.Route.IsTunneled,
 		Keys:       enroll.KeysIn(j.dir), // A host that shares its home may just have got keys of its own.
+		Boot:       j.bootWithKey(),
 		Removed:    removed,
 		Policy:     j.askPolicy,
 		Joined: func(isConnected func() bool) {

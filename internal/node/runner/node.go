@@ -52,6 +52,8 @@ type Uplink struct {
 	IsTunneled bool
 	// Keys replaces the directory of the [Config], unless it is empty.
 	Keys string
+	// Boot identifies this boot of the system, so that the servers can tell a clone of its disk. It may be empty.
+	Boot string
 	// Joined is called when the node has joined. isConnected reports whether it has a connection to NATS. It may be nil.
 	Joined func(isConnected func() bool)
 	// Policy asks the servers for the policy of the machine without NATS. After an error, it returns the last one known. It

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
@@ -85,7 +84,7 @@ func (n *Node) describe() {
 	if n.cfg.Keys == "" || n.cfg.Credentials != "" { // It is not in the cluster of a server.
 		return
 	}
-	d := enroll.Description{IsTunneled: n.uplink.IsTunneled, Boot: process.BootID()}
+	d := enroll.Description{IsTunneled: n.uplink.IsTunneled, Boot: n.uplink.Boot}
 	d.KeyHash = enroll.HashIn(n.cfg.Keys)
 	if own := enroll.OwnAddresses(); len(own) > 0 {
 		d.Address = own[0].String()
