@@ -68,6 +68,8 @@ func startDjango(t *testing.T, l *loneTandem) (*program, *djangoSite) {
 	command := func(name string, args ...string) *program {
 		cmd := exec.Command(name, args...)
 		cmd.Dir = dir
+		// Linux shares the processors between sessions first. In that of all tests, Django can take too long to start.
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		return launch(t, l.env, cmd)
 	}
 	if code := command(python, "manage.py", "migrate", "--run-syncdb").wait(); code != 0 {
