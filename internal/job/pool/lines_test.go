@@ -184,13 +184,14 @@ func TestPool_aPlainCommandsBadArgument(t *testing.T) {
 func TestPool_aSlowReaderGetsEveryLine(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)
-	s := open(t, Config{Command: []string{"seq"}, Protocol: Lines})
+	s := open(t, Config{Command: []string{"seq", "-f", "%099g"}, Protocol: Lines})
 	to := s.to.WithBuffer(cluster.Buffer{Size: 1, Overrun: cluster.OverrunBlocks})
-	const last = 10_000
+	// The 50 kB fit into the pipe, so the program ends at once. The lines are long, because each costs a round trip.
+	const last = 500
 	n := 0
 	_, err := shell.Open(s.ctx(), to, Run{Args: []string{strconv.Itoa(last)}}, func(ctx context.Context, c *cluster.Parent[cluster.None, string, any], _ any) error {
 		for line, err := range c.All(ctx) {
-			if n++; err != nil || line != strconv.Itoa(n) {
+			if n++; err != nil || line != fmt.Sprintf("%099d", n) {
 				return fmt.Errorf("line %d is %q, %w", n, line, err)
 			}
 			if n == 1 {
