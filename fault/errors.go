@@ -35,6 +35,8 @@ var (
 	ErrRestarts = errors.New("too many restarts")
 	// ErrMisuse: the program made calls in an order that is never legal.
 	ErrMisuse = errors.New("misuse")
+	// ErrDenied: a token or a key is refused, or lacks a right.
+	ErrDenied = errors.New("permission denied")
 )
 
 // A Canceled says that a task was canceled: by whom, and why. It is the [context.Cause] of a

@@ -217,6 +217,7 @@ var own = must.Get(newTypes(nil,
 	Value(draining, ErrDraining),
 	Value("restarts", ErrRestarts),
 	Value("misuse", ErrMisuse),
+	Value("tandem_denied", ErrDenied), // Released programs may have registered "denied" themselves.
 	Value("deadline", context.DeadlineExceeded),
 	ours[*LinkLost](),
 	ours[*Overrun](),
