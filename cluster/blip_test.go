@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -107,7 +107,7 @@ func spawnOn(t *testing.T, a, b *cluster.Node, endpoints ...cluster.Endpoint) *c
 func TestBlip_H18_shorterThanTheGrace(t *testing.T) {
 	for _, away := range []time.Duration{0, 100 * time.Millisecond, 3 * time.Second, 9500 * time.Millisecond} {
 		t.Run(away.String(), func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 				a, b := c.Node("a"), c.Node("b")
 				answer := make(chan struct{})
 				quiet := cluster.Task[int, int, string, int, string]("quiet")
@@ -160,7 +160,7 @@ func TestBlip_H18_shorterThanTheGrace(t *testing.T) {
 // when the grace is over; afterwards everything works again by itself.
 func TestBlip_H18_longerThanTheGrace(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		ends := make(chan lostEnd, 2)
 		spawnReporter(t, a, ends)
@@ -190,7 +190,7 @@ func TestBlip_H18_longerThanTheGrace(t *testing.T) {
 // H-18: and that says who had no connection, also if the peer owes an answer.
 func TestBlip_H18_busySendersBlameNoPeer(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		p := spawnOn(t, a, b, serveExchange())
 		err := exchange(t.Context(), p, 1_000_000, func(i int) {
@@ -208,7 +208,7 @@ func TestBlip_H18_busySendersBlameNoPeer(t *testing.T) {
 // H-18: what is opened while the broker is away is opened when it is back.
 func TestBlip_H18_opensMeanwhile(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		p := spawnOn(t, a, b, serveDouble(), serveExchange())
 		c.Blip(5 * time.Second)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -185,7 +185,7 @@ func TestCancel_C26_C37_scopeEnds(t *testing.T) {
 // acknowledges in time.
 func TestCancel_C32_whatTheActorCancelReturns(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, cl *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, cl *simcluster.Cluster) {
 		a, b := cl.Node("a"), cl.Start(cluster.Config{Name: "b", CancelGrace: time.Second})
 		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -35,7 +35,7 @@ func TestDriver_endpointClosesItsNode(t *testing.T) {
 // nothing else; there are none.
 func TestDriver_closeWhileAPeerIsStalled(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		give := cluster.Func[int, []byte]("give")
 		p := spawnOn(t, a, b, give.Serve(func(context.Context, int) ([]byte, error) {
@@ -90,7 +90,7 @@ func TestDriver_discardedIsCounted(t *testing.T) {
 
 // Cancel does not wait, as it says, though the peer takes nothing.
 func TestDriver_cancelDoesNotWait(t *testing.T) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		sink := cluster.Func[[]byte, cluster.None]("sink")
 		a, b := c.Node("a"), c.Node("b")
 		p := spawnOn(t, a, b, stream.Serve(started), sink.Serve(func(context.Context, []byte) (cluster.None, error) { return cluster.None{}, nil }))
@@ -129,7 +129,7 @@ func chaos(t *testing.T, drawn []uint64) {
 	for _, seed := range drawn {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			clustertest.Test(t, clustertest.Options{Seed: seed}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{Seed: seed}, func(t *testing.T, c *simcluster.Cluster) {
 				r := rand.New(rand.NewPCG(seed, 1))
 				nodes := []*cluster.Node{c.Node("a"), c.Node("b"), c.Node("c")}
 				var portals []*cluster.Portal
@@ -223,7 +223,7 @@ func chaos(t *testing.T, drawn []uint64) {
 							x.LoseLink(y)
 						}
 					case 5:
-						c.FaultAll(clustertest.Fault{Drop: 0.1 * r.Float64(), Duplicate: 0.1, Reorder: 0.2, Jitter: 20 * time.Millisecond})
+						c.FaultAll(simcluster.Fault{Drop: 0.1 * r.Float64(), Duplicate: 0.1, Reorder: 0.2, Jitter: 20 * time.Millisecond})
 					case 6:
 						c.Stall(x)
 						time.Sleep(time.Duration(r.IntN(2000)) * time.Millisecond)
@@ -232,7 +232,7 @@ func chaos(t *testing.T, drawn []uint64) {
 					time.Sleep(time.Duration(r.IntN(1500)) * time.Millisecond)
 				}
 				c.Heal()
-				c.FaultAll(clustertest.Fault{})
+				c.FaultAll(simcluster.Fault{})
 				wg.Wait()
 				close(slow)
 				for s := range slow {

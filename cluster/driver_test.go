@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -80,7 +80,7 @@ func TestDriver_askingForStateKeepsGrants(t *testing.T) {
 // A task that outlives the loss of its link poisons the healed link.
 func TestDriver_lostTaskDoesNotSpoilTheHealedLink(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		ctx := t.Context()
 		up, release := make(chan struct{}), make(chan struct{})
@@ -168,14 +168,14 @@ func TestLongDriver_refusedOpeningsLeaveNothing(t *testing.T) {
 // Cancel promises that the body's ctx is done when the child has ended.
 func TestDriver_cancelThatCrossesTheResult(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		p := spawnOn(t, a, b, stream.Serve(func(ctx context.Context, c *child, _ int) (string, error) {
 			err := c.Started(ctx, 1)
 			time.Sleep(time.Second)
 			return "yo", err
 		}))
-		c.FaultAll(clustertest.Fault{Delay: 50 * time.Millisecond})
+		c.FaultAll(simcluster.Fault{Delay: 50 * time.Millisecond})
 		_, err := stream.Open(t.Context(), p, 1, func(ctx context.Context, c *parent, _ int) error {
 			time.Sleep(time.Second - 25*time.Millisecond) // It has returned; I do not know yet.
 			c.Cancel(ctx, nil)
@@ -233,7 +233,7 @@ func TestDriver_shortestLinkTimeoutHolds(t *testing.T) {
 	} else if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	clustertest.Test(t, clustertest.Options{Config: cfg}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{Config: cfg}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		p := spawnOn(t, a, b, stream.Serve(started))
 		_, err := stream.Open(t.Context(), p, 1, func(ctx context.Context, c *parent, _ int) error {
@@ -248,7 +248,7 @@ func TestDriver_shortestLinkTimeoutHolds(t *testing.T) {
 }
 
 // quiet opens a context, lets it be idle, and acts; nothing may come of it.
-func quiet(t *testing.T, c *clustertest.Cluster, act func(a, b *cluster.Node)) {
+func quiet(t *testing.T, c *simcluster.Cluster, act func(a, b *cluster.Node)) {
 	t.Helper()
 	a, b := c.Node("a"), c.Node("b")
 	p := spawnOn(t, a, b, stream.Serve(started))
@@ -270,7 +270,7 @@ func TestDriver_blipBetweenTwoHeartbeats(t *testing.T) {
 	t.Parallel()
 	for _, away := range []time.Duration{100 * time.Millisecond, 600 * time.Millisecond} { // Of the quicker one.
 		t.Run(away.String(), func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 				quiet(t, c, func(a, b *cluster.Node) {
 					time.Sleep(50 * time.Millisecond) // Behind a heartbeat.
 					c.Blip(away)
@@ -287,7 +287,7 @@ func TestDriver_blipBetweenTwoHeartbeats(t *testing.T) {
 // Too many small calls to a peer that does not read for a second are
 // refused; what is open lives on.
 func TestDriver_smallCallsLeaveRoomForControl(t *testing.T) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		sink := cluster.Func[[]byte, cluster.None]("sink")
 		quiet(t, c, func(a, b *cluster.Node) {
 			if _, err := a.Spawn(t.Context(), "sink", sink.Serve(func(context.Context, []byte) (cluster.None, error) { return cluster.None{}, nil })); err != nil {

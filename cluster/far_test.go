@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // With default settings, actors are found and calls work at 400 ms of round trip, at 10 % loss, and
@@ -15,9 +15,9 @@ import (
 func TestCall_overLongAndLossyLinks(t *testing.T) {
 	t.Parallel()
 	const measure = cluster.Func[[]byte, int]("measure")
-	for _, f := range []clustertest.Fault{{Delay: 200 * time.Millisecond}, {Delay: time.Millisecond, Drop: 0.1}, {Delay: 200 * time.Millisecond, Drop: 0.1}} {
+	for _, f := range []simcluster.Fault{{Delay: 200 * time.Millisecond}, {Delay: time.Millisecond, Drop: 0.1}, {Delay: 200 * time.Millisecond, Drop: 0.1}} {
 		t.Run(fmt.Sprint(f.Delay, ",", f.Drop), func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 				c.FaultAll(f)
 				defer c.Heal()
 				a, b := c.Node("a"), c.Node("b")

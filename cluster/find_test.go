@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // Find, WaitFor and Query choose the newest, FindAll has each
@@ -64,7 +64,7 @@ func chooses(w *world, n *cluster.Node, uuid string) error {
 // message takes 10 ms here.
 func TestFind_A17_A36_takesNoNetwork(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		if _, err := b.Spawn(t.Context(), "bob", stream.Serve(started)); err != nil {
 			t.Fatal(err)
@@ -73,7 +73,7 @@ func TestFind_A17_A36_takesNoNetwork(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second) // The news of its arrival causes another lookup, a second later.
-		c.FaultAll(clustertest.Fault{Delay: 10 * time.Millisecond})
+		c.FaultAll(simcluster.Fault{Delay: 10 * time.Millisecond})
 		takes := func(what string, want time.Duration, look func(context.Context, string) (*cluster.Portal, error)) {
 			t.Helper()
 			start := time.Now()
@@ -110,7 +110,7 @@ func TestFind_A17_A36_takesNoNetwork(t *testing.T) {
 // A loss of the link takes nobody out of sight who is there again: 5 seconds it was.
 func TestFind_findsAtOnceAfterALoss(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		if _, err := b.Spawn(t.Context(), "bob", stream.Serve(started)); err != nil {
 			t.Fatal(err)
@@ -185,7 +185,7 @@ func TestNode_watch(t *testing.T) {
 // nobody who is gone.
 func TestFind_A13_whileTheNodeCloses(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		if _, err := b.Spawn(t.Context(), "bob"); err != nil {
 			t.Fatal(err)
@@ -193,7 +193,7 @@ func TestFind_A13_whileTheNodeCloses(t *testing.T) {
 		if _, err := a.Find(t.Context(), "bob"); err != nil {
 			t.Fatal(err)
 		}
-		c.FaultAll(clustertest.Fault{Delay: 20 * time.Millisecond, Jitter: 50 * time.Millisecond})
+		c.FaultAll(simcluster.Fault{Delay: 20 * time.Millisecond, Jitter: 50 * time.Millisecond})
 		var wg sync.WaitGroup
 		closed := make(chan struct{})
 		for i := range 20 {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -90,7 +90,7 @@ func TestHandshake_B11_B12_neverStartsInTime(t *testing.T) {
 // and no record here, whenever it is read.
 func TestHandshake_B12_givesUpBeforeItIsRead(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		causes := make(chan error, 1)
 		p := spawnOn(t, a, b, silent(causes))
@@ -359,7 +359,7 @@ func TestHandshake_B28_manyContexts(t *testing.T) {
 // B-30: what takes long to start has more time than a silent peer.
 func TestHandshake_B30_slowStart(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		p := spawnOn(t, a, b, stream.Serve(func(ctx context.Context, c *child, seconds int) (string, error) {
 			time.Sleep(time.Duration(seconds) * time.Second)

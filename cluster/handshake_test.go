@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // B-01: the first value enters the block, the result is the outcome, and
@@ -92,12 +92,12 @@ func TestHandshake_B02_B03_nullsAreValues(t *testing.T) {
 // failure came first: the block finds ctx done with it.
 func TestHandshake_B06_startedIsEnteredBehindAFailure(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{Seed: 7}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{Seed: 7}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		p := spawnOn(t, a, b, stream.Serve(func(ctx context.Context, c *child, arg int) (string, error) {
 			return "", errors.Join(c.Started(ctx, arg), errOwn)
 		}))
-		c.FaultAll(clustertest.Fault{Delay: time.Millisecond, Reorder: 0.5}) // Jitter alone would keep the order.
+		c.FaultAll(simcluster.Fault{Delay: time.Millisecond, Reorder: 0.5}) // Jitter alone would keep the order.
 		behind := 0
 		for i := range 50 {
 			entered := false

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 const cleanUp = cluster.Func[int, int]("clean up")
@@ -36,7 +36,7 @@ func slowCleaner(running chan<- identity.UUID, killed chan<- bool) cluster.Endpo
 func TestKill_travelsDownAChainWithItsReason(t *testing.T) {
 	t.Parallel()
 	for _, cause := range []error{nil, errOwn} {
-		clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 			a := c.Node("a")
 			b := c.Node("b")
 			far := c.Node("far")
@@ -143,7 +143,7 @@ func TestLateMessages_arriveOnlyIfAskedFor(t *testing.T) {
 	const talk = cluster.Task[int, cluster.None, cluster.None, int, cluster.None]("talk")
 	for _, tt := range []struct{ asks, local bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
 		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 				a, b := c.Node("a"), c.Node("b")
 				if tt.local {
 					b = a
@@ -187,7 +187,7 @@ func TestLateMessages_arriveOnlyIfAskedFor(t *testing.T) {
 func TestLateMessages_arriveIfTheCancelCrossesTheStart(t *testing.T) {
 	t.Parallel()
 	const talk = cluster.Task[bool, cluster.None, cluster.None, string, cluster.None]("talk")
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		p := b.Portal(spawnID(t, a, "talker", talk.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, string], starts bool) (none cluster.None, err error) {
 			if starts {
@@ -199,7 +199,7 @@ func TestLateMessages_arriveIfTheCancelCrossesTheStart(t *testing.T) {
 			}
 			return none, cmp.Or(err, context.Cause(ctx))
 		}))).WithLateMessages()
-		c.Fault(a, b, clustertest.Fault{Delay: 200 * time.Millisecond})
+		c.Fault(a, b, simcluster.Fault{Delay: 200 * time.Millisecond})
 		for starts, want := range map[bool][]string{true: {"first", "last"}, false: nil} {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			time.AfterFunc(100*time.Millisecond, func() { cancel(errOwn) })
@@ -223,7 +223,7 @@ func TestSpread_findsTheActorThatHasTheEndpoint(t *testing.T) {
 	t.Parallel()
 	const old, fresh = cluster.Func[int, int]("old"), cluster.Func[int, int]("new")
 	same := func(_ context.Context, n int) (int, error) { return n, nil }
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		caller, late := c.Node("caller"), c.Node("late")
 		call := func(p *cluster.Portal) error { _, err := fresh.Call(t.Context(), p, 1); return err }
 		wants := func(when string, is error, isStarting bool) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -285,7 +285,7 @@ func TestLarge_manySenders(t *testing.T) {
 // Whatever happens to a value on its way, its sender learns it, and its room comes back.
 func TestLarge_interrupted(t *testing.T) {
 	const limit = 4 << 20
-	clustertest.Test(t, clustertest.Options{Config: cluster.Config{MaxMessage: limit}}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{Config: cluster.Config{MaxMessage: limit}}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		if _, err := a.Spawn(t.Context(), "actor", echo.Serve(func(_ context.Context, b []byte) ([]byte, error) { return b, nil })); err != nil {
 			t.Fatal(err)
@@ -295,7 +295,7 @@ func TestLarge_interrupted(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 5 { // More than there is room for.
-			c.Fault(b, a, clustertest.Fault{Delay: 100 * time.Millisecond})
+			c.Fault(b, a, simcluster.Fault{Delay: 100 * time.Millisecond})
 			soon, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
 			if _, err := echo.Call(soon, p, make([]byte, limit)); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("got %v, want the end of its time", err)
@@ -306,7 +306,7 @@ func TestLarge_interrupted(t *testing.T) {
 		if got, err := echo.Call(t.Context(), p, make([]byte, limit-100)); len(got) != limit-100 || err != nil {
 			t.Errorf("afterwards %d bytes, %v", len(got), err)
 		}
-		c.Fault(b, a, clustertest.Fault{Delay: 100 * time.Millisecond})
+		c.Fault(b, a, simcluster.Fault{Delay: 100 * time.Millisecond})
 		time.AfterFunc(700*time.Millisecond, func() { c.Partition(a) })
 		if _, err := echo.Call(t.Context(), p, make([]byte, limit)); !errors.As(err, new(*cluster.LinkLost)) {
 			t.Errorf("got %v, want a LinkLost", err)
@@ -398,9 +398,9 @@ func TestLarge_R12_resultsDoNotWaitForReaders(t *testing.T) {
 // slowly runs test with two nodes and their limit. Answers take 50 ms, so parts of a value are on
 // their way for a while.
 func slowly(t *testing.T, limit int, test func(t *testing.T, a, b *cluster.Node)) {
-	clustertest.Test(t, clustertest.Options{Config: cluster.Config{MaxMessage: limit}}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{Config: cluster.Config{MaxMessage: limit}}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
-		c.Fault(a, b, clustertest.Fault{Delay: 50 * time.Millisecond})
+		c.Fault(a, b, simcluster.Fault{Delay: 50 * time.Millisecond})
 		test(t, a, b)
 	})
 }
@@ -507,7 +507,7 @@ func TestLarge_noCreditHalfWay(t *testing.T) {
 // one. One that is gone cannot be reached.
 func TestLarge_H18_firstCallDuringAMove(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		if _, err := b.Spawn(t.Context(), "actor", echo.Serve(func(_ context.Context, b []byte) ([]byte, error) { return b, nil })); err != nil {
 			t.Fatal(err)

@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // A node that reads nothing for a while begins only the calls and tasks whose openers still wait.
 func TestCall_lateOpeningsNeedAWaitingOpener(t *testing.T) {
 	for _, freeze := range []time.Duration{1500 * time.Millisecond, 5 * time.Second, time.Minute} {
 		for _, warm := range []bool{false, true} {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 				a, b := c.Node("a"), c.Node("b")
 				var begun [2]atomic.Int32 // By argument.
 				local, err := b.Spawn(t.Context(), "actor",
@@ -119,7 +119,7 @@ func TestConfig_longestTimeouts(t *testing.T) {
 		}).WithCancelGrace(never)}, nil
 	}}
 	config := cluster.Config{CancelGrace: never, OpenTimeout: never, LinkTimeout: never, ResumeGrace: never, MaxSpan: never, Kinds: []cluster.Kind{kind}}
-	clustertest.Test(t, clustertest.Options{Config: config}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{Config: config}, func(t *testing.T, c *simcluster.Cluster) {
 		a, _ := c.Node("a"), c.Node("b")
 		s := cluster.Supervision{Within: never, Backoff: never, MaxBackoff: never, PlaceTimeout: never}
 		err := a.Supervise(t.Context(), s, func(ctx context.Context, nursery *cluster.Nursery) error {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -59,7 +59,7 @@ func TestLinks_H20_lostContextThatLingers(t *testing.T) {
 // H-18: the first call to a node that is moving to another broker just then waits for it.
 func TestLinks_H18_firstCallDuringAMove(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		if _, err := b.Spawn(t.Context(), "actor", serveDouble()); err != nil {
 			t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -312,7 +312,7 @@ func TestLongMaxTasks_answersThatWaitCount(t *testing.T) {
 	ask := cluster.Func[cluster.None, string]("ask")
 	for name, failure := range map[string]error{"results": nil, "errors": errors.New(text)} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{Config: cluster.Config{MaxTasks: most}}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{Config: cluster.Config{MaxTasks: most}}, func(t *testing.T, c *simcluster.Cluster) {
 				a, b := c.Node("a"), c.Node("b")
 				p := spawnOn(t, a, b, ask.Serve(func(context.Context, cluster.None) (string, error) { return text, failure }))
 				c.Stall(b)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -21,18 +21,18 @@ import (
 func TestLoss_H00_everyContextInTime(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		lose  func(c *clustertest.Cluster, a, b *cluster.Node)
+		lose  func(c *simcluster.Cluster, a, b *cluster.Node)
 		bound time.Duration
 		gone  bool // b, and so its sides tell nothing.
 	}{
-		"killed": {func(c *clustertest.Cluster, _, b *cluster.Node) { c.Kill(b) }, 900 * time.Millisecond, true},
-		"frozen": {func(c *clustertest.Cluster, a, b *cluster.Node) { c.Stall(b); c.Cut(b, a) }, 5 * time.Second, false},
-		"cut":    {func(c *clustertest.Cluster, a, b *cluster.Node) { c.Cut(a, b); c.Cut(b, a) }, 5 * time.Second, false},
-		"deaf":   {func(c *clustertest.Cluster, a, b *cluster.Node) { c.Cut(a, b) }, 5 * time.Second, false},
-		"mute":   {func(c *clustertest.Cluster, a, b *cluster.Node) { c.Cut(b, a) }, 5 * time.Second, false},
+		"killed": {func(c *simcluster.Cluster, _, b *cluster.Node) { c.Kill(b) }, 900 * time.Millisecond, true},
+		"frozen": {func(c *simcluster.Cluster, a, b *cluster.Node) { c.Stall(b); c.Cut(b, a) }, 5 * time.Second, false},
+		"cut":    {func(c *simcluster.Cluster, a, b *cluster.Node) { c.Cut(a, b); c.Cut(b, a) }, 5 * time.Second, false},
+		"deaf":   {func(c *simcluster.Cluster, a, b *cluster.Node) { c.Cut(a, b) }, 5 * time.Second, false},
+		"mute":   {func(c *simcluster.Cluster, a, b *cluster.Node) { c.Cut(b, a) }, 5 * time.Second, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 				a := c.Node("a")
 				b := c.Node("b")
 				other := c.Node("other")

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -276,7 +276,7 @@ func TestOpenList_K05_cancelIsBounded(t *testing.T) {
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{Config: cluster.Config{CancelGrace: time.Second}}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{Config: cluster.Config{CancelGrace: time.Second}}, func(t *testing.T, c *simcluster.Cluster) {
 				a, b := c.Node("a"), c.Node("b")
 				p := spawnOn(t, a, b, stream.Serve(started))
 				done, cancel := context.WithCancel(t.Context())

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // A node starts only what it declares, for whom it allows it.
@@ -79,9 +79,9 @@ func TestStart_placement(t *testing.T) {
 // Who gives up before a host has been chosen hears why, not that there is none.
 func TestStart_canceledWhileChoosing(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, cl *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, cl *simcluster.Cluster) {
 		n, host := cl.Node("a"), cl.Start(cluster.Config{Name: "b", Kinds: []cluster.Kind{doubler}})
-		cl.Fault(n, host, clustertest.Fault{Delay: 10 * time.Millisecond})
+		cl.Fault(n, host, simcluster.Fault{Delay: 10 * time.Millisecond})
 		for after := 5 * time.Millisecond; ; after += 10 * time.Millisecond {
 			err := n.Nursery(t.Context(), func(ctx context.Context, nursery *cluster.Nursery) error {
 				defer nursery.Cancel(nil)

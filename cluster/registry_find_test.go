@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // who is who is decided by the uuid, on every node and after every wire.
@@ -65,7 +65,7 @@ func TestRegistry_A03_A04_spawnedIsRegistered(t *testing.T) {
 // actor is found at once.
 func TestRegistry_A04_spawnWaitsForARegistrar(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		const away = 2 * time.Second
 		c.Stall(nil)

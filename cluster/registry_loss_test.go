@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -17,7 +17,7 @@ import (
 // CancelGrace. When its node is reachable again, so is the actor.
 func TestRegistry_A18_livingButUnreachable(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		spawned := spawnOn(t, a, b, serveDouble())
 		c.Partition(a)
@@ -78,8 +78,8 @@ func TestRegistry_A22_nextRunOwnsTheName(t *testing.T) {
 func TestRegistry_A45_slowIsNotDead(t *testing.T) {
 	t.Parallel()
 	var log testkit.Log
-	o := clustertest.Options{Config: cluster.Config{LinkTimeout: 6 * time.Second}, Logger: log.Logger()}
-	clustertest.Test(t, o, func(t *testing.T, c *clustertest.Cluster) {
+	o := simcluster.Options{Config: cluster.Config{LinkTimeout: 6 * time.Second}, Logger: log.Logger()}
+	simcluster.Test(t, o, func(t *testing.T, c *simcluster.Cluster) {
 		a, b := c.Node("a"), c.Node("b")
 		p := spawnOn(t, a, b, serveDouble(), stream.Serve(started))
 		_, err := stream.Open(t.Context(), p, 0, func(ctx context.Context, _ *parent, _ int) error {
@@ -113,7 +113,7 @@ func TestRegistry_A45_slowIsNotDead(t *testing.T) {
 // does not say that they ignored its cancel.
 func TestRegistry_A47_actorsEndWithoutRegistrar(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		n := c.Node("a")
 		if err := n.Nursery(t.Context(), func(ctx context.Context, nursery *cluster.Nursery) error {
 			_, err := nursery.Spawn(ctx, "spawned", serveDouble())

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -22,7 +22,7 @@ func TestCall_waitsForRoom(t *testing.T) {
 		take    = cluster.Task[[]byte, int, int, int, int]("take")
 	)
 	type scene struct {
-		*clustertest.Cluster
+		*simcluster.Cluster
 		a, b   *cluster.Node
 		cancel context.CancelCauseFunc
 	}
@@ -37,7 +37,7 @@ func TestCall_waitsForRoom(t *testing.T) {
 		"close":  {[]int{60_000}, func(s scene) { _ = s.a.Close() }, func(err error) bool { return errors.Is(err, cluster.ErrClosed) }},
 	} {
 		for _, size := range c.sizes {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, in *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, in *simcluster.Cluster) {
 				ctx, cancel := context.WithCancelCause(t.Context())
 				defer cancel(nil)
 				s := scene{in, in.Node("a"), in.Node("b"), cancel}

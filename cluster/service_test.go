@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 func TestOffer_aServiceBelongsToItsNode(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		const ask = cluster.Func[int, int]("ask")
 		a := c.Start(cluster.Config{Name: "a", MaxTasks: 1})
 		b := c.Node("b")

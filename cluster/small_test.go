@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -21,7 +21,7 @@ func (smallBus) MaxPayload() int { return 8 << 10 }
 // costs neither the context its end nor the link its life.
 func TestSmallFrames_H22_errorThatDoesNotFit(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, _ *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, _ *simcluster.Cluster) {
 		fabric := transport.NewMemory()
 		r, err := discovery.NewRegistrar(t.Context(), discovery.RegistrarConfig{Name: "r", Bus: fabric.Attach()})
 		if err != nil {

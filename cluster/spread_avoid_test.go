@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 func TestSpread_givesNothingToAvoidedActors(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		count := &tally{served: make(map[string]int), last: make(map[string]time.Time)}
 		a := c.Node("a")
 		count.spawn(t, a)

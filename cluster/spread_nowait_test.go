@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // The pool invites every job, and is so far away that each is revoked before its refusal arrives.
@@ -20,7 +20,7 @@ func TestSpread_aJobThatMustNotWaitGetsTheRefusalOfAFarPool(t *testing.T) {
 	})
 	for _, want := range []error{cluster.ErrNoEndpoint, cluster.ErrDraining, cluster.ErrBusy} {
 		t.Run(want.Error(), func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 				near, far := c.Node("near"), c.Node("far")
 				refuses := serve.Serve(func(context.Context, time.Duration) (string, error) { return "", want })
 				if _, err := far.Spawn(t.Context(), "shop", invitesAll, refuses); err != nil {
@@ -30,7 +30,7 @@ func TestSpread_aJobThatMustNotWaitGetsTheRefusalOfAFarPool(t *testing.T) {
 				if errors.Is(want, cluster.ErrNoEndpoint) {
 					endpoint = "missing"
 				}
-				c.FaultAll(clustertest.Fault{Delay: 150 * time.Millisecond})
+				c.FaultAll(simcluster.Fault{Delay: 150 * time.Millisecond})
 				ctx, stop := context.WithTimeout(context.WithValue(t.Context(), spread.NoWaitKey{}, true), time.Minute)
 				defer stop()
 				attempts := 0

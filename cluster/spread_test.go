@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // tally counts what each node has served.
@@ -47,8 +47,8 @@ func (c *tally) spawn(t *testing.T, n *cluster.Node) {
 func TestSpread_sharesCalls(t *testing.T) {
 	for _, frozen := range []bool{false, true} {
 		t.Run(fmt.Sprintf("frozen=%v", frozen), func(t *testing.T) {
-			clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-				c.FaultAll(clustertest.Fault{Delay: time.Millisecond})
+			simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
+				c.FaultAll(simcluster.Fault{Delay: time.Millisecond})
 				count := &tally{served: make(map[string]int), last: make(map[string]time.Time)}
 				nodes := []*cluster.Node{c.Node("a"), c.Node("b"), c.Node("c")}
 				for _, n := range nodes {
@@ -102,7 +102,7 @@ func TestSpread_sharesCalls(t *testing.T) {
 // Long jobs that begin at once are shared evenly, whoever had more short ones before.
 func TestSpread_sharesJobs(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		count := &tally{served: make(map[string]int), last: make(map[string]time.Time)}
 		client := c.Node("client")
 		for _, name := range []string{"a", "b", "c"} {

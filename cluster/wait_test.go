@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
-type testCluster = clustertest.Cluster
+type testCluster = simcluster.Cluster
 
 // clusterTest runs test in a cluster that can be broken, with the helpers of a world.
 func clusterTest(t *testing.T, test func(w *world, c *testCluster)) {
 	t.Helper()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *testCluster) { test(&world{T: t, isBubble: true}, c) })
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *testCluster) { test(&world{T: t, isBubble: true}, c) })
 }
 
 func awaitEnd(w *world, p *cluster.Portal) <-chan error {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -187,7 +187,7 @@ func TestKeys_onlyARefusalFreesTheKey(t *testing.T) {
 
 // The work may have been done before the link was lost.
 func TestKeys_aLostLinkKeepsTheKey(t *testing.T) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		far, runs := c.Node("far"), 0
 		_, err := far.Spawn(t.Context(), "bank", cluster.Func[int, int]("pay").Serve(func(context.Context, int) (int, error) {
 			if runs++; runs == 1 {

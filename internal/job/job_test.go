@@ -11,24 +11,24 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // A world has a node with a table of jobs, and a node for actors.
 type world struct {
 	*testing.T
-	cluster   *clustertest.Cluster
+	cluster   *simcluster.Cluster
 	near, far *cluster.Node
 	table     job.Table
 }
 
 func inWorld(t *testing.T, test func(w *world)) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		test(&world{T: t, cluster: c, near: c.Node("near"), far: c.Node("far")})
 	})
 }
@@ -185,7 +185,7 @@ func TestRun_timeoutThatCrossesTheRefusalOfAnotherActorIsATimeout(t *testing.T) 
 		other := w.near.Portal(w.spawn("other").ID())
 		work := call("slow", "run", "1")
 		work.Start = func(ctx context.Context, _ *cluster.Portal, _ job.Spec) error {
-			w.cluster.Fault(w.far, w.near, clustertest.Fault{Delay: 100 * time.Millisecond})
+			w.cluster.Fault(w.far, w.near, simcluster.Fault{Delay: 100 * time.Millisecond})
 			ctx, stop := context.WithTimeout(ctx, 50*time.Millisecond)
 			defer stop()
 			_, err := double.Call(ctx, other, 1)
@@ -215,7 +215,7 @@ func TestRun_endThatCrossesARefusalKeepsItsCause(t *testing.T) {
 				defer stop(nil)
 				work := call("slow", "run", "1")
 				work.Prepare = func(ctx context.Context, _ job.Attempt) (context.Context, func(), error) {
-					w.cluster.Fault(w.far, w.near, clustertest.Fault{Delay: 100 * time.Millisecond})
+					w.cluster.Fault(w.far, w.near, simcluster.Fault{Delay: 100 * time.Millisecond})
 					timer := time.AfterFunc(50*time.Millisecond, func() { stop(cause) })
 					return ctx, func() { timer.Stop() }, nil
 				}

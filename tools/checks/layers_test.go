@@ -26,7 +26,7 @@ var uses = map[string][]string{
 	"discovery":     {"internal/base", "identity", "fault"},
 	"journal":       {"internal/base", "identity", "fault"},
 	"cluster":       library,
-	"clustertest":   library,
+	"clustertest":   libraryAnd("internal/simcluster", "internal/job", "internal/gateway", "internal/registrar"),
 	"builtin":       library,
 
 	"internal/serve":     library,
@@ -43,7 +43,10 @@ var uses = map[string][]string{
 	"examples":         libraryAnd("builtin", "internal/command"),
 	"e2e":              libraryAnd("builtin", "internal/command"),
 	"internal/testkit": nil,
-	"tools":            nil,
+
+	"internal/simcluster": library,
+
+	"tools": nil,
 }
 
 func libraryAnd(folders ...string) []string { return slices.Concat(library, folders) }

@@ -12,16 +12,16 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // A world is a cluster in virtual time, with a Watcher on one node.
 type world struct {
 	*testing.T
-	cluster *clustertest.Cluster
+	cluster *simcluster.Cluster
 	node    *cluster.Node
 	watcher *Watcher
 
@@ -32,7 +32,7 @@ type world struct {
 
 func inWorld(t *testing.T, test func(w *world)) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		w := &world{T: t, cluster: c}
 		w.node = w.cluster.Node("gateway")
 		w.watcher = NewWatcher(slog.New(slog.NewTextHandler(w, nil)), func(tools, absent mcptool.Set) {

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // A fullPool has one job, and grants no loan.
@@ -25,7 +25,7 @@ func (p *fullPool) Lend(ctx context.Context, _ Loan, _ func(Hold)) bool {
 
 func TestWaiter_pollsAreBoundedAndLeaveNoLoan(t *testing.T) {
 	t.Parallel()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		n, p := c.Node("near"), new(fullPool)
 		table, err := Provide(n, nil)
 		if err != nil {

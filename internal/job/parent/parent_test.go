@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // A scene has a node with jobs, and a gateway's node.
 type scene struct {
 	*testing.T
-	network *clustertest.Cluster
+	network *simcluster.Cluster
 	gate    *cluster.Node
 	far     *cluster.Node
 	watcher Watcher
@@ -28,7 +28,7 @@ type scene struct {
 
 func inScene(t *testing.T, test func(s *scene)) {
 	t.Helper()
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		n, s := c.Node("far"), &scene{T: t, gate: c.Node("gate")}
 		s.network, s.far = c, n
 		s.watcher.remember(n.ID().Node)

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 // A keyFixture is a cluster whose nodes may have a pool with PerKey that is called "s".
 type keyFixture struct {
 	*testing.T
-	*clustertest.Cluster
+	*simcluster.Cluster
 	ctx context.Context
 }
 
@@ -38,7 +38,7 @@ func openKeys(t *testing.T) *keyFixture {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	cfg := cluster.Config{CancelGrace: patience, LinkTimeout: patience}
-	return &keyFixture{t, clustertest.New(t, clustertest.Options{Config: cfg}), ctx}
+	return &keyFixture{t, simcluster.New(t, simcluster.Options{Config: cfg}), ctx}
 }
 
 // host gives n the pool.

@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 const work = cluster.Func[time.Duration, cluster.None]("work")
 
 // busy returns a node with a drainer, which works for d, and another node.
-func busy(t *testing.T, c *clustertest.Cluster, d time.Duration) (drainer *drain.Drainer, n, operator *cluster.Node) {
+func busy(t *testing.T, c *simcluster.Cluster, d time.Duration) (drainer *drain.Drainer, n, operator *cluster.Node) {
 	t.Helper()
 	n, operator = c.Node("worker"), c.Node("operator")
 	drainer, err := drain.Provide(n, time.Minute, func(drain.Request) {})
@@ -43,7 +43,7 @@ func busy(t *testing.T, c *clustertest.Cluster, d time.Duration) (drainer *drain
 }
 
 func TestWait_returnsWhenTheWorkHasEnded(t *testing.T) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		d, n, operator := busy(t, c, 90*time.Second)
 		if begun, _ := d.State(); begun {
 			t.Error("the drain has begun by itself")
@@ -60,7 +60,7 @@ func TestWait_returnsWhenTheWorkHasEnded(t *testing.T) {
 }
 
 func TestWait_keepsTheEarliestDeadline(t *testing.T) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		d, n, operator := busy(t, c, time.Hour)
 		d.Begin()
 		start := time.Now()
@@ -83,7 +83,7 @@ func TestWait_keepsTheEarliestDeadline(t *testing.T) {
 }
 
 func TestAsk_nodeWithoutDrainer(t *testing.T) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		if _, err := drain.Ask(t.Context(), c.Node("a"), c.Node("b").ID().Node, drain.Request{By: "alice"}); !errors.Is(err, cluster.ErrNotFound) {
 			t.Errorf("Ask() = %v, want ErrNotFound", err)
 		}

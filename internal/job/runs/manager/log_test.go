@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -43,7 +43,7 @@ func (w *world) withLogs(dir string, limits Limits) (stop func()) {
 }
 
 func inEmptyWorld(t *testing.T, f func(w *world)) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		f(&world{T: t, Client: runs.Client{Node: c.Node("near")}, cluster: c})
 	})
 }

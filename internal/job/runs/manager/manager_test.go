@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -27,7 +27,7 @@ type world struct {
 	*testing.T
 	runs.Client
 	room    runs.Room // For the reader of transcript. It may be nil.
-	cluster *clustertest.Cluster
+	cluster *simcluster.Cluster
 	far     *cluster.Node
 	manager *Manager
 	actor   *cluster.Portal
@@ -80,7 +80,7 @@ var endpoints = []cluster.Endpoint{
 }
 
 func inWorld(t *testing.T, limits Limits, f func(w *world), options ...Option) {
-	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		w := &world{T: t, Client: runs.Client{Node: c.Node("near")}, cluster: c, far: c.Node("far")}
 		var err error
 		if w.manager, err = New(w.far, limits, slog.New(slog.DiscardHandler), options...); err != nil {

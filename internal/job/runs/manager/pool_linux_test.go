@@ -8,18 +8,18 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // withPool is inWorld in real time, for an actor that is a pool of cat. There is one node, so no link can time out.
 func withPool(t *testing.T, f func(w *world)) {
-	c := clustertest.New(t, clustertest.Options{Config: cluster.Config{LinkTimeout: testkit.Timeout, OpenTimeout: testkit.Timeout}})
+	c := simcluster.New(t, simcluster.Options{Config: cluster.Config{LinkTimeout: testkit.Timeout, OpenTimeout: testkit.Timeout}})
 	n := c.Node("far")
 	w := &world{T: t, Client: runs.Client{Node: n}, cluster: c, far: n}
 	p, err := pool.Start(t.Context(), pool.Config{Command: []string{"cat"}, Protocol: pool.Lines, Workers: 1}, nil)

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
 // inviteAfter returns the queue of an actor that has a free worker for each caller after that time.
@@ -105,7 +105,7 @@ func TestSeek_needsNoRoundTripPerRunForAnActorWithoutAQueue(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		w.spawn(w.Node, endpoints...)
-		w.cluster.Fault(w.far, w.Node, clustertest.Fault{Delay: 200 * time.Millisecond})
+		w.cluster.Fault(w.far, w.Node, simcluster.Fault{Delay: 200 * time.Millisecond})
 		d := w.emptyQueue()
 		d.latency = 10 * time.Millisecond
 		d.left = maxStarting
