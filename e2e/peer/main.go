@@ -25,7 +25,7 @@ import (
 
 	"github.com/tandem-actors/tandem/builtin/echo"
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/command/otelsetup"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 )
 
 // The tests that open these endpoints declare them again.

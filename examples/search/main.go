@@ -25,7 +25,7 @@ import (
 
 	"go.opentelemetry.io/otel"
 
-	"github.com/tandem-actors/tandem/internal/command/otelsetup"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 )
 
 // Exit statuses. After a signal, including SIGPIPE, the status is exitSignal plus the signal's number, as in shells.

@@ -38,10 +38,12 @@ var uses = map[string][]string{
 	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer", "internal/enroll"),
 	"internal/node":      libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll"), // Never internal/command: programs start nodes and servers, too.
 	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin", "internal/node"),
+	"service":            libraryAnd("internal/node"),
+	"server":             libraryAnd("internal/node", "internal/enroll", "internal/registrar", "internal/job"),
 	"cmd":                {"internal/base", "internal/command"},
 
-	"examples":         libraryAnd("builtin", "internal/command"),
-	"e2e":              libraryAnd("builtin", "internal/command"),
+	"examples":         libraryAnd("builtin", "internal/command", "internal/node", "service", "server", "client"),
+	"e2e":              libraryAnd("builtin", "internal/command", "internal/node", "service", "server", "client"),
 	"internal/testkit": nil,
 
 	"internal/simcluster": library,
@@ -75,8 +77,8 @@ var owners = map[string][]string{
 	"github.com/nats-io/nats.go":        {"transport"},
 	"github.com/nats-io/nats-server":    {"transport/broker", "internal/testkit/external"},
 	"github.com/hashicorp/memberlist":   {"discovery/internal/fake", "discovery", "internal/testkit/sim"},
-	"go.opentelemetry.io/otel/sdk":      {"internal/command/otelsetup", "worker/otelworker", "examples/peers"},
-	"go.opentelemetry.io/contrib":       {"internal/command/otelsetup"},
+	"go.opentelemetry.io/otel/sdk":      {"internal/node/otelsetup", "worker/otelworker", "examples/peers"},
+	"go.opentelemetry.io/contrib":       {"internal/node/otelsetup"},
 	"go.opentelemetry.io/proto":         {"internal/testkit/otlpsink"},
 	"github.com/danielgtaylor/huma":     {"internal/serve/web", "internal/gateway", "internal/registrar/httpapi"},
 	"github.com/modelcontextprotocol":   {"internal/gateway/mcpserver", "internal/gateway/mcptool"},
@@ -86,17 +88,17 @@ var owners = map[string][]string{
 	"github.com/robfig/cron":            {"internal/base/cron"},
 	"go.etcd.io/bbolt":                  {"internal/registrar/history/store"},
 	"go.etcd.io/raft":                   {"internal/registrar/history/replica"},
-	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/command/otelsetup"},
+	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/node/otelsetup"},
 	"github.com/spf13/cobra":            {"internal/command/cli/asking", "internal/command/cli", "internal/command/node", "internal/command/registrar", "internal/command/tandem", "internal/command/machine", "internal/command/saved", "examples/search"},
-	"net/http":                          {"internal/command/cli/asking", "internal/serve/web", "internal/serve/tunnel", "internal/lookup", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/command/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/handover", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine", "internal/node/runner", "internal/node/joiner"},
+	"net/http":                          {"internal/command/cli/asking", "internal/serve/web", "internal/serve/tunnel", "internal/lookup", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/node/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/handover", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine", "internal/node/runner", "internal/node/program", "service", "internal/node/joiner"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
-	"go.opentelemetry.io/otel/propagat": {"internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/command/otelsetup"},
-	"go.opentelemetry.io/otel/exporter": {"internal/command/otelsetup", "examples/peers"},
-	"go.opentelemetry.io/otel":          {"internal/command/remote", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/command/cli", "internal/gateway", "internal/gateway/mcpserver", "internal/command/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers"},
+	"go.opentelemetry.io/otel/propagat": {"internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/node/otelsetup"},
+	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers"},
+	"go.opentelemetry.io/otel":          {"internal/command/remote", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers"},
 	"google.golang.org/protobuf":        {"internal/registrar/history/replica", "internal/testkit/otlpsink"},
 	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery", "fault", "internal/base/lease", "internal/base/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
-	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/base/keys", "internal/command/otelsetup"},
+	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/base/keys", "internal/node/otelsetup"},
 	"github.com/spf13/pflag":            {"internal/command/cli", "internal/command/settings", "internal/command/node"},
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},
 	"github.com/mattn/go-runewidth":     {"internal/command/node"},
@@ -104,7 +106,7 @@ var owners = map[string][]string{
 	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/base/process", "internal/serve/web"},
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,
-	"golang.org/x/term":                 {"internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
+	"golang.org/x/term":                 {"internal/base/logging", "internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
 }
 
 // pure lists the state machines, and impure what they may not import: they have

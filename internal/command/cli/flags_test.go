@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 )
 
@@ -79,8 +80,8 @@ func TestBearer_saysWhatATokenFileIs(t *testing.T) {
 
 func TestNewLogger_writesJSONUnlessOnATerminal(t *testing.T) {
 	var b strings.Builder
-	NewLogger(&b, slog.LevelWarn).Info("hidden")
-	NewLogger(&b, slog.LevelWarn).Warn("shown", slog.Int("n", 1))
+	logging.New(&b, slog.LevelWarn).Info("hidden")
+	logging.New(&b, slog.LevelWarn).Warn("shown", slog.Int("n", 1))
 	if got := b.String(); !strings.HasPrefix(got, "{") || !strings.Contains(got, `"msg":"shown","n":1`) || strings.Contains(got, "hidden") {
 		t.Errorf("logged %q", got)
 	}
@@ -89,7 +90,7 @@ func TestNewLogger_writesJSONUnlessOnATerminal(t *testing.T) {
 func TestNewLogger_saysInWhichTrace(t *testing.T) {
 	var b strings.Builder
 	sc := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{7: 2}})
-	NewLogger(&b, slog.LevelInfo).With(slog.Int("n", 1)).InfoContext(trace.ContextWithSpanContext(t.Context(), sc), "shown")
+	logging.New(&b, slog.LevelInfo).With(slog.Int("n", 1)).InfoContext(trace.ContextWithSpanContext(t.Context(), sc), "shown")
 	if got, want := b.String(), `"msg":"shown","n":1,"trace_id":"00000000000000000000000000000001","span_id":"0000000000000002"}`; !strings.Contains(got, want) {
 		t.Errorf("logged %s, want %s", got, want)
 	}

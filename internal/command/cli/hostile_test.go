@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/testkit/hostile"
 )
 
@@ -34,7 +35,7 @@ func hostileOutputs(t *testing.T) map[string]func(text string) (output string, l
 	places := map[string]func(string) (string, int){
 		"log": func(text string) (string, int) {
 			var out bytes.Buffer
-			NewLogger(&out, slog.LevelInfo).Info(text, slog.String(text, text), slog.Any("error", errors.New(text))) //nolint:sloglint // Others choose parts of messages, too.
+			logging.New(&out, slog.LevelInfo).Info(text, slog.String(text, text), slog.Any("error", errors.New(text))) //nolint:sloglint // Others choose parts of messages, too.
 			return out.String(), 1
 		},
 		"error and hint": func(text string) (string, int) {

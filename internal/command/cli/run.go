@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/stopsignal"
 )
 
 // Main runs root with the arguments of the process and exits. The context of
@@ -44,8 +45,8 @@ func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr
 	if err == nil {
 		return OK
 	}
-	if sig, ok := errors.AsType[*signaled](context.Cause(ctx)); ok && errors.Is(err, context.Canceled) {
-		return sig.code // The sender of the signal needs no message.
+	if sig := stopsignal.Of(ctx); sig != nil && errors.Is(err, context.Canceled) {
+		return codesOf[sig] // The sender of the signal needs no message.
 	}
 	if isBrokenPipe(err) {
 		return BrokenPipe // As if SIGPIPE had ended it.

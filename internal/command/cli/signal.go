@@ -2,47 +2,22 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"os"
-	"os/signal"
-	"sync"
 	"syscall"
-	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/stopsignal"
 )
-
-// A signaled is the cause of a context that a signal canceled.
-type signaled struct {
-	signal os.Signal
-	code   Code
-}
-
-// Error names the signal.
-func (s *signaled) Error() string { return "got signal " + s.signal.String() }
-
-// Is makes a signaled match [context.Canceled].
-func (s *signaled) Is(target error) bool { return target == context.Canceled }
-
-// abortKey is the key of the channel that [Abort] returns.
-type abortKey struct{}
 
 // Abort returns a channel that is closed when a second signal asks to skip the
 // orderly part of a stop. It is nil in a context that did not come from [Main].
-func Abort(ctx context.Context) <-chan struct{} {
-	abort, _ := ctx.Value(abortKey{}).(chan struct{})
-	return abort
-}
+func Abort(ctx context.Context) <-chan struct{} { return stopsignal.Abort(ctx) }
 
 // IsTerminated reports whether SIGTERM canceled ctx. A sender of SIGTERM usually allows time for an orderly stop,
 // whereas a terminal sends other signals.
-func IsTerminated(ctx context.Context) bool { return isSignal(ctx, syscall.SIGTERM) }
+func IsTerminated(ctx context.Context) bool { return stopsignal.Of(ctx) == syscall.SIGTERM }
 
 // IsHungUp reports whether SIGHUP has ended ctx: the terminal is gone.
-func IsHungUp(ctx context.Context) bool { return isSignal(ctx, syscall.SIGHUP) }
-
-func isSignal(ctx context.Context, which os.Signal) bool {
-	sig, ok := errors.AsType[*signaled](context.Cause(ctx))
-	return ok && sig.signal == which
-}
+func IsHungUp(ctx context.Context) bool { return stopsignal.Of(ctx) == syscall.SIGHUP }
 
 // codesOf maps each stop signal to the exit code of a command that it interrupts.
 var codesOf = map[os.Signal]Code{
@@ -51,62 +26,7 @@ var codesOf = map[os.Signal]Code{
 	syscall.SIGHUP:  Hungup,
 }
 
-// duplicateWindow is the time within which a repeated signal counts as the same request. timeout(1) and other tools
-// signal both the process and its group. A person does not press Ctrl-C twice that fast.
-const duplicateWindow = 100 * time.Millisecond
-
-// stopRequests counts the signals that ask the process to stop.
-type stopRequests struct {
-	last os.Signal
-	at   time.Time
-	n    int
-}
-
-// add records sig, which arrived at now. It returns the number of requests so far, or 0 if sig is a duplicate.
-func (w *stopRequests) add(sig os.Signal, now time.Time) int {
-	if sig == w.last && now.Sub(w.at) < duplicateWindow {
-		return 0
-	}
-	w.last, w.at = sig, now
-	w.n++
-	return w.n
-}
-
-// withSignals returns a context that the first stop signal cancels. The second signal closes the channel of [Abort],
-// and the third calls exit. Calling stop restores the default handling. If SIGHUP is ignored, as under nohup, it
-// stays ignored.
+// withSignals returns a context that the first stop signal cancels. The third calls exit with its exit code.
 func withSignals(parent context.Context, exit func(int)) (ctx context.Context, stop func()) {
-	signals := make(chan os.Signal, 8) // Only three signals matter, so dropping further ones is harmless.
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) {
-		signal.Notify(signals, syscall.SIGHUP)
-	}
-	abort := make(chan struct{})
-	ctx, cancel := context.WithCancelCause(context.WithValue(parent, abortKey{}, abort))
-	done := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for all := (stopRequests{}); ; {
-			select {
-			case <-done:
-				return
-			case sig := <-signals:
-				switch all.add(sig, time.Now()) {
-				case 0:
-				case 1:
-					cancel(&signaled{sig, codesOf[sig]})
-				case 2:
-					close(abort)
-				default:
-					exit(int(codesOf[sig]))
-				}
-			}
-		}
-	})
-	return ctx, func() {
-		signal.Stop(signals)
-		close(done)
-		wg.Wait()
-		cancel(context.Canceled)
-	}
+	return stopsignal.Notify(parent, func(sig os.Signal) { exit(int(codesOf[sig])) })
 }

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -35,7 +35,7 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 	}
 	b.WriteString(s.describeOrigin(self))
 	isNewCluster := len(ledger.Tokens) == 0 && s.Fleet.KeysFrom == ""
-	if !isNewCluster || !s.printsTokens || isJournal(w) {
+	if !isNewCluster || !s.printsTokens || logging.IsJournal(w) {
 		b.WriteString("These print the commands that add a machine, and that log in:\n\n")
 		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("tandem token join"), s.stateArgument(), cli.Named("tandem token login NAME"))
 	} else if err := s.printFirstTokens(&b, self, state); err != nil {
@@ -120,15 +120,4 @@ func addressOf(s enroll.Server) string {
 		return s.Host
 	}
 	return net.JoinHostPort(s.Host, fmt.Sprint(s.API))
-}
-
-// isJournal reports whether w is connected to the journal of systemd. Programs inherit $JOURNAL_STREAM, so it does not
-// say that by itself. The journal is a socket, and a terminal, a pipe or a file is none.
-func isJournal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok || os.Getenv("JOURNAL_STREAM") == "" {
-		return false
-	}
-	info, err := f.Stat()
-	return err != nil || info.Mode()&os.ModeSocket != 0
 }

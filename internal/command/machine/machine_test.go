@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -90,8 +91,8 @@ func TestIsJournal_holdsOnlyForItsSocket(t *testing.T) {
 	defer file.Close()
 	for variable, want := range map[string]bool{"": false, "8:1234": true} {
 		t.Setenv("JOURNAL_STREAM", variable)
-		if isJournal(socket) != want || isJournal(file) {
-			t.Errorf("with $JOURNAL_STREAM=%q: %t for a socket, %t for a file", variable, isJournal(socket), isJournal(file))
+		if logging.IsJournal(socket) != want || logging.IsJournal(file) {
+			t.Errorf("with $JOURNAL_STREAM=%q: %t for a socket, %t for a file", variable, logging.IsJournal(socket), logging.IsJournal(file))
 		}
 	}
 }

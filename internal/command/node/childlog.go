@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
@@ -152,7 +153,7 @@ func registrarCommand() *cobra.Command {
 				return err
 			}
 			cfg.Ready = answerWith[daemon.Ready](answer)
-			cfg.Logger = cli.NewLogger(cmd.ErrOrStderr(), 0)
+			cfg.Logger = logging.New(cmd.ErrOrStderr(), 0)
 			return explainRegistrar(daemon.Registrar(cmd.Context(), localRegistrar(cfg)))
 		},
 	}

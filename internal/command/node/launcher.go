@@ -12,9 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/command/otelsetup"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 )
@@ -115,7 +116,7 @@ func (l *Launcher) Run(ctx context.Context, stderr io.Writer, run func(context.C
 	if err != nil {
 		return err
 	}
-	log := cmp.Or(cfg.Logger, cli.NewLogger(stderr, l.level))
+	log := cmp.Or(cfg.Logger, logging.New(stderr, l.level))
 	if l.watchesCode && !l.child {
 		out := newPrinter(stderr)
 		defer out.close()

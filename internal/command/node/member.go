@@ -15,8 +15,9 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/command/otelsetup"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
@@ -81,7 +82,7 @@ func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context
 		return err
 	}
 	defer catchBrokenPipe()()
-	shutdown, err := otelsetup.Start(ctx, service, cli.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn))
+	shutdown, err := otelsetup.Start(ctx, service, logging.New(cmd.ErrOrStderr(), slog.LevelWarn))
 	if err != nil {
 		return cli.Errorf(cli.Usage, "check the OTEL_ environment variables, which configure telemetry", "%w", err)
 	}

@@ -2,8 +2,6 @@ package registrar
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"os"
 	"strings"
 	"unsafe"
@@ -23,7 +21,6 @@ const (
 
 const (
 	databaseHint = "give the URL of a PostgreSQL database with --database, in a file with --database-file, or in $" + databaseVar
-	maxURL       = 16 << 10 // Bytes.
 )
 
 // DatabaseFlags are the flags that name a database.
@@ -66,7 +63,7 @@ func (f *DatabaseFlags) Address() (*postgres.Address, error) {
 		hideArgument("--database-file", file)
 		return nil, cli.Errorf(cli.Usage, databaseHint, "the name of the file with the database is itself an address")
 	case file != "":
-		if url, err = readURL(file); err != nil {
+		if url, err = postgres.ReadURL(file); err != nil {
 			return nil, usererr.HintOS(err, databaseHint)
 		}
 		from = file
@@ -78,22 +75,9 @@ func (f *DatabaseFlags) Address() (*postgres.Address, error) {
 		return nil, cli.Errorf(cli.Usage, databaseHint, "%s: %w", from, err)
 	}
 	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
-		address.Reread = func() (string, error) { return readURL(file) }
+		address.Reread = func() (string, error) { return postgres.ReadURL(file) }
 	}
 	return address, os.Unsetenv("PGPASSWORD")
-}
-
-func readURL(file string) (string, error) {
-	in, err := os.Open(file)
-	if err != nil {
-		return "", fmt.Errorf("file with the database: %w", err)
-	}
-	defer in.Close()
-	data, err := io.ReadAll(io.LimitReader(in, maxURL))
-	if len(data) == maxURL {
-		return "", fmt.Errorf("%s is too long for a URL", file)
-	}
-	return string(data), err
 }
 
 // A secret is the value of --database. Setting it cannot fail, because the error of a flag quotes its value.

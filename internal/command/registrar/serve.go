@@ -13,10 +13,11 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/command/otelsetup"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -99,7 +100,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	}
 	memlimit.Apply()
 	ctx := cmd.Context()
-	s.Logger = cli.NewLogger(cmd.ErrOrStderr(), s.level)
+	s.Logger = logging.New(cmd.ErrOrStderr(), s.level)
 	shutdown, err := otelsetup.Start(ctx, "registrar", s.Logger)
 	if err != nil {
 		return cli.Errorf(cli.Usage, "the OTEL_ environment variables say where telemetry goes", "%w", err)

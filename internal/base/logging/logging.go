@@ -1,4 +1,5 @@
-package cli
+// Package logging formats the log of a process, for commands and for services alike.
+package logging
 
 import (
 	"context"
@@ -12,9 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/escape"
 )
 
-// NewLogger returns a logger that writes to w: text on a terminal, and JSON lines elsewhere. Records logged within a
+// New returns a logger that writes to w: text on a terminal, and JSON lines elsewhere. Records logged within a
 // trace have the attributes trace_id and span_id.
-func NewLogger(w io.Writer, level slog.Level) *slog.Logger {
+func New(w io.Writer, level slog.Level) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
 	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return slog.New(inTrace{slog.NewTextHandler(w, options)})
@@ -52,3 +53,14 @@ func (h inTrace) WithAttrs(attrs []slog.Attr) slog.Handler {
 
 // WithGroup implements [slog.Handler].
 func (h inTrace) WithGroup(name string) slog.Handler { return inTrace{h.Handler.WithGroup(name)} }
+
+// IsJournal reports whether w is connected to the journal of systemd. Programs inherit $JOURNAL_STREAM, so it does not
+// say that by itself. The journal is a socket, and a terminal, a pipe or a file is none.
+func IsJournal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok || os.Getenv("JOURNAL_STREAM") == "" {
+		return false
+	}
+	info, err := f.Stat()
+	return err != nil || info.Mode()&os.ModeSocket != 0
+}
