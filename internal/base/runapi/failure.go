@@ -1,0 +1,117 @@
+package runapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A Kind selects the error of package fault that a [Failure] becomes.
+type Kind string
+
+// The kinds of failures of a request.
+const (
+	Denied      Kind = "denied"
+	Unreachable Kind = "unreachable"
+	Busy        Kind = "busy"
+	NotFound    Kind = "not-found"
+	NoEndpoint  Kind = "no-endpoint"
+	WrongKind   Kind = "wrong-kind"
+	Misuse      Kind = "misuse"
+	Closed      Kind = "closed"
+	TooLarge    Kind = "too-large"
+	BadArgument Kind = "bad-argument"
+)
+
+// The kinds of failures of the work itself.
+const (
+	Failed   Kind = "failed"
+	Canceled Kind = "canceled"
+	Deadline Kind = "deadline"
+	Lost     Kind = "lost"
+	TooSlow  Kind = "too-slow"
+)
+
+// A Failure is an error as plain data. So it becomes the same Go error, whichever way it has come.
+type Failure struct {
+	Kind Kind
+	Text string // For Canceled it is the reason, and for TooSlow the grace period.
+
+	IsTemporary  bool // Another try may succeed.
+	MayHaveActed bool // The request may have had its effect all the same.
+
+	Source, Canceller identity.ActorID
+	Type, Stack       string
+	Size, Limit       int
+}
+
+// Fail returns an answer with a failure that another try would not mend.
+func Fail(kind Kind, format string, args ...any) Answer {
+	return Answer{Failure: &Failure{Kind: kind, Text: fmt.Sprintf(format, args...)}}
+}
+
+// Outage returns an answer that asks for another try.
+func Outage(mayHaveActed bool, format string, args ...any) Answer {
+	a := Fail(Unreachable, format, args...)
+	a.Failure.IsTemporary, a.Failure.MayHaveActed = true, mayHaveActed
+	return a
+}
+
+// err returns the error for a failure of r.
+func (f *Failure) err(r *Request) error {
+	bad := &fault.BadMessage{What: "argument", Endpoint: r.Endpoint, Why: f.Text}
+	switch f.Kind {
+	case Failed:
+		remote := &fault.RemoteError{Type: f.Type, Message: f.Text, Source: f.Source, Stack: f.Stack}
+		if f.Type == bad.ErrorType() { // Only the endpoint can tell that a queued argument does not fit.
+			return describe(remote.Error(), remote, bad)
+		}
+		return remote
+	case Canceled:
+		c := &fault.Canceled{Canceller: f.Canceller, Source: f.Source, Stack: f.Stack}
+		if f.Text != "" && f.Text != c.Reason() { // That is the text for a cancel without a cause.
+			c.Cause = errors.New(f.Text)
+		}
+		return c
+	case Lost:
+		return describe(f.Text, &fault.LinkLost{Peer: f.Source.Node, Why: f.Text})
+	case TooSlow:
+		return &fault.TooSlow{Actor: f.Source, Grace: f.Text}
+	case TooLarge:
+		return describe(f.Text, &fault.TooLarge{Size: f.Size, Limit: f.Limit})
+	case BadArgument:
+		return describe(f.Text, bad)
+	default:
+		return describe(f.Text, f.Kind.sentinel())
+	}
+}
+
+// sentinel returns the error value of k, or nil for a kind of a later release.
+func (k Kind) sentinel() error {
+	return map[Kind]error{
+		Denied: fault.ErrDenied, Unreachable: fault.ErrUnreachable, Busy: fault.ErrBusy, NotFound: fault.ErrNotFound,
+		NoEndpoint: fault.ErrNoEndpoint, WrongKind: fault.ErrWrongKind, Misuse: fault.ErrMisuse, Closed: fault.ErrClosed,
+		Deadline: context.DeadlineExceeded,
+	}[k]
+}
+
+// A describedError matches other errors without showing their texts, such as "no such actor" for a run.
+type describedError struct {
+	text    string
+	matches error
+}
+
+func describe(text string, matches ...error) error {
+	if len(matches) == 1 { // A join would cross the wire as a list, without the text.
+		return &describedError{text, matches[0]}
+	}
+	return &describedError{text, errors.Join(matches...)}
+}
+
+func (e *describedError) Error() string { return e.text }
+
+// Unwrap returns what e matches.
+func (e *describedError) Unwrap() error { return e.matches }
