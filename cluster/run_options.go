@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+)
+
+// RunOptions say when and how a run works; see [Func.Queue]. A zero field means what the endpoint declares, or else the
+// cluster's default.
+type RunOptions struct {
+	// Retries is how many attempts may follow the first. If negative, none does, whatever the endpoint declares.
+	Retries int
+	// RetryOn lists the ends after which the run is tried again, out of "error,timeout,drained,lost".
+	RetryOn string
+	// RetryDelay is the pause before the first retry. Later pauses are longer.
+	RetryDelay time.Duration
+
+	// Timeout limits each attempt. Time in the queue does not count.
+	Timeout time.Duration
+	// LostAfter is how long an attempt may go on while its node reaches no server: from 10 seconds to 6 days, or
+	// negative for ever. The attempt is then canceled, and counts as lost.
+	LostAfter time.Duration
+
+	// Delay makes the run wait for so long, and At until that time. Set at most one. A time in the past means now.
+	Delay time.Duration
+	At    time.Time
+	// ExpiresIn ends the run in the state "deadline", unless it has begun so long after it was queued.
+	ExpiresIn time.Duration
+
+	// Priority lets the run begin before the queued runs of its owner that have a lower one.
+	Priority int
+	// Group is any text. Of the runs of one owner with this text, one works at a time, in their order.
+	Group string
+	// Replace cancels the older runs of the Group.
+	Replace bool
+	// Label is a text by which commands and the dashboard find the run.
+	Label string
+
+	// Unique is any text. While a run of the owner with this text has not ended, Queue returns that run.
+	Unique string
+	// IdempotencyKey makes a repeat of Queue return the first run, also after its end. The same key with another
+	// argument is [ErrMisuse].
+	IdempotencyKey string
+
+	// After has the id of a run that must succeed first. More than one id is [ErrMisuse].
+	After []string
+	// AfterTree also waits for the descendants of that run. With AfterAny, any end will do.
+	AfterTree, AfterAny bool
+
+	_ [0]func()
+}
+
+// A Schedule says when the cluster queues runs of an endpoint.
+type Schedule struct {
+	// Cron has five fields as in a crontab, a word like "@daily", or an interval like "@every 30s".
+	Cron string
+	// Timezone is a name like "Europe/Berlin". If empty, it is UTC.
+	Timezone string
+	// Overlap is what a tick does while the last run has not ended: "skip", "wait" or "replace". If empty, it skips.
+	Overlap string
+	// Options may have Retries, RetryOn, RetryDelay, Timeout, LostAfter, Priority and Label. Others are [ErrMisuse].
+	Options RunOptions
+
+	_ [0]func()
+}
+
+// checkOnly returns an error if o sets another field than those named. what names the user of the options.
+func (o *RunOptions) checkOnly(what string, fields ...string) error {
+	for field, v := range reflect.ValueOf(*o).Fields() {
+		if !v.IsZero() && !slices.Contains(fields, field.Name) {
+			return fmt.Errorf("%w: %s cannot have the option %s, only %s", ErrMisuse, what, field.Name, strings.Join(fields, ", "))
+		}
+	}
+	return nil
+}
+
+// plain returns o for a request. It refuses only what a request cannot express; the backend checks the ranges.
+func (o *RunOptions) plain() (runapi.Options, error) {
+	plain := runapi.Options{
+		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter,
+		Delay: max(0, o.Delay), At: o.At.UTC(), ExpiresIn: o.ExpiresIn,
+		Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
+		Unique: o.Unique, IdempotencyKey: o.IdempotencyKey, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
+	}
+	if plain.At.Unix() <= 0 { // The queue refuses such a time, and it is due anyway.
+		plain.At = time.Time{}
+	}
+	if len(o.After) > 0 {
+		plain.After = parseRunID(o.After[0])
+	}
+	switch {
+	case o.Delay != 0 && !o.At.IsZero():
+		return plain, fmt.Errorf("%w: Delay and At both say when the run is due: set only one", ErrMisuse)
+	case min(o.Timeout, o.RetryDelay, o.ExpiresIn) < 0:
+		return plain, fmt.Errorf("%w: Timeout, RetryDelay and ExpiresIn cannot be negative", ErrMisuse)
+	case !utf8.ValidString(strings.Join([]string{o.RetryOn, o.Group, o.Label, o.Unique, o.IdempotencyKey}, " ")):
+		return plain, fmt.Errorf("%w: the texts in RunOptions must be UTF-8: encode bytes as hex", ErrMisuse)
+	case len(o.After) > 1:
+		return plain, fmt.Errorf("%w: After takes one id: let one run queue the others, and wait for it with AfterTree", ErrMisuse)
+	case len(o.After) == 0 && (o.AfterTree || o.AfterAny):
+		return plain, fmt.Errorf("%w: AfterTree and AfterAny need an id in After", ErrMisuse)
+	case len(o.After) == 1 && plain.After == identity.UUID{}:
+		return plain, fmt.Errorf("%w: After: %.40q is not the whole id of a run", ErrMisuse, o.After[0])
+	}
+	return plain, nil
+}
+
+// parseRunID returns the id that text is, or zero.
+func parseRunID(text string) (id identity.UUID) {
+	if id.UnmarshalText([]byte(text)) != nil {
+		return identity.UUID{}
+	}
+	return id
+}
