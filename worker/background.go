@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 )
 
 // Defaults are options of the queued runs of an endpoint. A run can override each. Empty
@@ -60,7 +62,11 @@ type Progress struct {
 // Report makes p the progress that the run of a job shows. ctx must be that of the job, or
 // derived from it. Report has no effect on a plain call, and under nodes of earlier releases.
 func Report(ctx context.Context, p Progress) {
-	j := JobOf(ctx)
+	if a := attempt.Of(ctx); a != nil {
+		a.Report(attempt.Progress(p))
+		return
+	}
+	j, _ := ctx.Value(jobKey{}).(*Job)
 	if j == nil || !j.canReport {
 		return
 	}

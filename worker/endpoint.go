@@ -133,14 +133,19 @@ type jobKey struct{}
 
 // JobOf returns the job whose endpoint runs in ctx, or nil. It lets an endpoint made by
 // [Func] read the trace of its job. Such an endpoint must not send messages.
+//
+// JobOf also works in an endpoint of package cluster, as do [InfoOf], [Report], [Retry] and
+// [NoRetry]. Such a job has no messages, and in a run its [Info.ID] is that of the run.
 func JobOf(ctx context.Context) *Job {
-	j, _ := ctx.Value(jobKey{}).(*Job)
-	return j
+	if j, ok := ctx.Value(jobKey{}).(*Job); ok {
+		return j
+	}
+	return actorJob(ctx)
 }
 
 // InfoOf returns the Info of the job whose endpoint runs in ctx.
 func InfoOf(ctx context.Context) Info {
-	if j, ok := ctx.Value(jobKey{}).(*Job); ok {
+	if j := JobOf(ctx); j != nil {
 		return j.info
 	}
 	return Info{}

@@ -84,6 +84,9 @@ func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
 // Send sends v to the opener, encoded as JSON unless it is a []byte. It blocks while the
 // opener does not keep up. If the job is canceled meanwhile, Send returns the cause.
 func (j *Job) Send(v any) error {
+	if j.conn == nil {
+		return errActorSend
+	}
 	f, err := j.frame(KindMessage, v)
 	if err != nil {
 		return fmt.Errorf("send: %w", err)

@@ -1,0 +1,53 @@
+// Package attempt tells the handler of a Go actor which work it does. It connects the packages cluster and worker, and
+// imports only the standard library, so that workers stay small.
+package attempt
+
+import (
+	"context"
+	"time"
+)
+
+// An Attempt is one try of a run. It does not change.
+type Attempt struct {
+	Run     [16]byte // The id of the run.
+	By      string   // Who has started it: OWNER or OWNER/user.
+	Number  int      // From 1.
+	Retries int
+	After   *After         // Nil unless the run has waited for other work.
+	Report  func(Progress) // It does not block.
+}
+
+// After is the type of that name in package worker.
+type After struct{ ID, State, Canceller, Reason string }
+
+// Progress is the type of that name in package worker.
+type Progress struct {
+	Done, Total int64
+	Text        string
+}
+
+// Key is the context key of the *Attempt.
+type Key struct{}
+
+// Of returns the attempt whose handler runs in ctx. It returns nil in a plain call.
+func Of(ctx context.Context) *Attempt {
+	a, _ := ctx.Value(Key{}).(*Attempt)
+	return a
+}
+
+// A Call describes the context in which a handler runs. Its fields are those of Info and Job in package worker.
+type Call struct {
+	ID, Node, Caller, CallerID string
+	Traceparent, Baggage       string
+	MaxBytes                   int
+}
+
+// CallOf returns the call whose handler runs in ctx, or nil. It is itself nil in a program without package cluster.
+var CallOf func(ctx context.Context) *Call
+
+// A Hint is an error that says whether and when its run should be retried.
+type Hint interface {
+	error
+	// RetryHint returns a zero delay to leave the pause to the options of the run.
+	RetryHint() (noRetry bool, delay time.Duration)
+}
