@@ -34,7 +34,7 @@ func (c *core) notifyNodes(e Event) {
 				c.notifyState(e, nodeSuspect)
 			}
 		}
-	case EventNodeUp: // Separate events report the actors.
+	case EventNodeUp, eventNodeDraining: // Separate events report the actors.
 	}
 }
 

@@ -192,7 +192,10 @@ func (r *registry) observe(now time.Time, h head, heard bool) *instance {
 	}
 	inst.head.Inc = max(inst.head.Inc, h.Inc)
 	// Draining and Release never reset, because older registrars gossip heads without them.
-	inst.head.Draining = inst.head.Draining || h.Draining
+	if h.Draining && !inst.head.Draining {
+		inst.head.Draining = true
+		r.emit(now, Event{Type: eventNodeDraining, Node: inst.head.Node})
+	}
 	inst.head.Release = cmp.Or(inst.head.Release, h.Release)
 	if ts, ok := r.tombstones[id]; ok && ts.Inc < inst.head.Inc {
 		r.liftTombstone(now, inst, heard)

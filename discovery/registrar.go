@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/directory"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/serverlist"
 )
@@ -108,7 +109,8 @@ type Registrar struct {
 	submitted chan input  // probe results and commands; unbuffered, so none is dropped
 	calls     chan func() // functions to run on the loop; unbuffered
 	history   history
-	gossip    *gossipGroup // nil if gossip is not configured
+	changes   directory.Log // for the watches of nodes
+	gossip    *gossipGroup  // nil if gossip is not configured
 
 	dropped, malformed atomic.Uint64
 	sawIncompatible    atomic.Bool            // a message in an unreadable version has been logged
@@ -117,6 +119,7 @@ type Registrar struct {
 	stateErr           atomic.Pointer[string] // why the last save failed, or nil
 	unsubscribe        []func()
 	leaveQueries       func()          // also in unsubscribe; may be called twice
+	stopDirectory      func()          // may be called twice
 	done               context.Context // canceled by Close; ends the loop and probes
 	stop               context.CancelCauseFunc
 	wg                 sync.WaitGroup
@@ -139,6 +142,8 @@ func NewRegistrar(ctx context.Context, cfg RegistrarConfig) (*Registrar, error) 
 		inputs:    make(chan input, maxInputs),
 		submitted: make(chan input),
 		calls:     make(chan func()),
+
+		stopDirectory: func() {},
 	}
 	r.core = newCore(time.Now(), r.id, cfg.Name, s, cfg.Heartbeat)
 	if cfg.Fresh {
@@ -199,7 +204,7 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 	r.leaveQueries = sync.OnceFunc(func() { unsubscribe(); leaveDiffs() })
 	r.unsubscribe = append(r.unsubscribe, r.leaveQueries)
 	r.watchDisconnects()
-	if err := r.serveRing(); err != nil {
+	if err := errors.Join(r.serveRing(), r.serveDirectory()); err != nil {
 		return err
 	}
 	return r.cfg.Bus.Flush(ctx)
@@ -341,6 +346,10 @@ func (r *Registrar) submit(in input) bool {
 
 // recordEvent passes an event to watchers and the log.
 func (r *Registrar) recordEvent(e Event) {
+	r.recordChange(e)
+	if e.Type == eventNodeDraining {
+		return
+	}
 	e = r.history.add(e)
 	// Events are frequent, so do not build attributes that would be discarded.
 	if !r.cfg.Logger.Enabled(r.done, slog.LevelInfo) {
@@ -436,6 +445,7 @@ func (r *Registrar) Close(ctx context.Context) error {
 			unsubscribe()
 		}
 		r.stop(fault.ErrClosed)
+		r.stopDirectory()
 		// Once the loop has ended, this goroutine may read the core.
 		r.wg.Wait()
 		// If the gossip failed to start, saving would erase the addresses of the other registrars.

@@ -45,6 +45,7 @@ func (r *Registrar) Evict(ctx context.Context, t EvictTarget) (EvictResult, erro
 // next.
 func (r *Registrar) Drain(ctx context.Context) error {
 	r.leaveQueries()
+	r.stopDirectory()
 	_, err := r.command(ctx, command{}) // A command without an eviction drains the core.
 	if err == nil {
 		// After Flush, the broker knows that this registrar takes no more queries.

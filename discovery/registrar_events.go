@@ -25,6 +25,9 @@ const (
 
 	// EventReset means that the watcher missed events, or that very many actors changed at once. List again.
 	EventReset EventType = "reset"
+
+	// eventNodeDraining is only for the watches of nodes. No [Watcher] gets it.
+	eventNodeDraining EventType = "node_draining"
 )
 
 // An Event is one change in what one registrar knows. Indexes rise by one. They start at one

@@ -32,7 +32,7 @@ type rule struct {
 // rules returns the topics below api on which a machine may publish. The broker denies all others.
 var rules = sync.OnceValue(func() map[string]rule {
 	return map[string]rule{
-		"find": {}, "list": {}, "diff": {}, "lease": {}, "holder": {}, // Where actors are.
+		"find": {}, "list": {}, "diff": {}, "directory": {}, "lease": {}, "holder": {}, // Where actors are.
 		"dashboard": {}, "token": {},
 
 		// These are here so that a program learns why it gets nothing.
