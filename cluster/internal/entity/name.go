@@ -99,6 +99,25 @@ func nameOf(kind, key string) string {
 	return address[:identity.MaxName-len(tail)] + tail
 }
 
+// NamePrefix returns how the names of all entities of a kind begin. Kinds that share about 200 bytes have the same one.
+func NamePrefix(kind string) string {
+	address := Address(kind, "")
+	kept := identity.MaxName - len("%%") - base64.RawURLEncoding.EncodedLen(sha256.Size)
+	return address[:min(len(address), kept)]
+}
+
+// SplitName returns the kind and the key in the name of an entity. A part that is not whole in the name is empty, and so
+// are both for other actors.
+func SplitName(name string) (kind, key string) {
+	if kept, _, isCut := strings.Cut(name, "%%"); isCut {
+		name = kept[:strings.LastIndexByte(kept, ':')+1]
+	}
+	if r := Parse(name); r != nil {
+		return r.Kind, r.Key
+	}
+	return "", ""
+}
+
 // escape writes each byte as in a URL, except for ASCII letters, digits and "-._~". It does not spare other letters,
 // because nodes that were built with different versions of Unicode must agree on the name.
 func escape(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
