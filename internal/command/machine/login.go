@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
@@ -105,7 +106,7 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 }
 
 // atServer returns a name for the cluster of a server, and how to reach it.
-func (l *login) atServer(ctx context.Context, text, token string) (name string, c saved.Cluster, err error) {
+func (l *login) atServer(ctx context.Context, text, token string) (name string, c logins.Cluster, err error) {
 	const hintGateway = "a gateway needs its whole URL, like https://tandem.example.com"
 	addrs, err := enroll.ParseServer(text)
 	switch {
@@ -153,10 +154,10 @@ func loginClients(addrs []string, pin enroll.Pin) (all []enroll.Client) {
 
 // reachedAt returns what to save for the cluster of the server that has sent info. addr replaces the advertised address
 // of each part that its port serves, because it may be the only way there, as behind a proxy.
-func reachedAt(addr string, info *enroll.Info, token string) saved.Cluster {
+func reachedAt(addr string, info *enroll.Info, token string) logins.Cluster {
 	c, url := savedCluster(info.Servers, token, info.Authority), "https://"+addr
 	if info.IsFronted { // The system's authorities do not vouch for the servers themselves.
-		c = saved.Cluster{Gateway: c.Gateway, Registrars: []string{url}, Token: token}
+		c = logins.Cluster{Gateway: c.Gateway, Registrars: []string{url}, Token: token}
 	}
 	switch info.Port {
 	case enroll.PortAll:
@@ -176,8 +177,8 @@ func reachedAt(addr string, info *enroll.Info, token string) saved.Cluster {
 }
 
 // savedCluster returns the cluster with the gateways and the registrars of servers. Clients try the first one first.
-func savedCluster(servers []enroll.Server, token, authority string) saved.Cluster {
-	c := saved.Cluster{Token: token, CA: authority, AnyName: authority != ""}
+func savedCluster(servers []enroll.Server, token, authority string) logins.Cluster {
+	c := logins.Cluster{Token: token, CA: authority, AnyName: authority != ""}
 	var gateways []string
 	for _, s := range servers {
 		gateways = append(gateways, "https://"+s.At(s.Gateway))
@@ -188,8 +189,8 @@ func savedCluster(servers []enroll.Server, token, authority string) saved.Cluste
 }
 
 // atGateway returns the cluster to save, and a name for it, given the URL of its gateway.
-func (l *login) atGateway(_ context.Context, url, token string) (name string, c saved.Cluster, err error) {
-	c = saved.Cluster{Gateway: strings.TrimRight(url, "/"), Registrars: l.registrars, Token: token}
+func (l *login) atGateway(_ context.Context, url, token string) (name string, c logins.Cluster, err error) {
+	c = logins.Cluster{Gateway: strings.TrimRight(url, "/"), Registrars: l.registrars, Token: token}
 	for _, text := range append([]string{url}, l.registrars...) {
 		base, err := web.ParseBaseURL(text)
 		if err != nil || base.User != nil {
@@ -208,7 +209,7 @@ func (l *login) atGateway(_ context.Context, url, token string) (name string, c 
 }
 
 // checkGateway returns an error unless the gateway of c accepts its token.
-func checkGateway(ctx context.Context, c saved.Cluster) error {
+func checkGateway(ctx context.Context, c logins.Cluster) error {
 	ctx, stop := context.WithTimeout(ctx, checkTimeout)
 	defer stop()
 	gw, err := client.New(c.Gateway, "")

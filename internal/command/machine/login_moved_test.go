@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -39,7 +40,7 @@ func TestLogin_withoutATokenTriesEachAddress(t *testing.T) {
 
 	before, now := testkit.FreeAddr(t), server.Listener.Addr().String()
 	for known, want := range map[string][2]string{before: {token, now}, now: {}} {
-		check(saved.Save("a", saved.Cluster{Gateway: "https://" + known, Registrars: []string{"https://" + known}, Token: token}))
+		check(saved.Save("a", logins.Cluster{Gateway: "https://" + known, Registrars: []string{"https://" + known}, Token: token}))
 		if got, addr := (&login{name: "a"}).savedTokenFor(t.Context(), []string{before, now}); [2]string{got, addr} != want {
 			t.Errorf("after a login at %s: got %q for %q, want %q", known, got, addr, want)
 		}

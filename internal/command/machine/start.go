@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
-	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/joiner"
 	"github.com/tandem-actors/tandem/internal/node/runner"
@@ -132,7 +132,7 @@ func generatedName() string {
 // runFound runs the node if nothing names a cluster. It looks for one on this machine, in the order that the help gives.
 func (s *starter) runFound(cmd *cobra.Command) error {
 	if !s.namesMachine() {
-		local, ok, err := saved.RunningLocal()
+		local, ok, err := logins.RunningLocal()
 		if err != nil {
 			return err
 		}
@@ -200,7 +200,7 @@ func (s *starter) stateDirs() ([]string, error) {
 }
 
 // runLocal runs the node in the cluster of tandem local. Flags override what that cluster has announced.
-func (s *starter) runLocal(cmd *cobra.Command, local saved.Local) error {
+func (s *starter) runLocal(cmd *cobra.Command, local logins.Local) error {
 	s.node.URL = local.NATS
 	if !cmd.Flags().Changed("realm") {
 		s.node.Realm = local.Realm

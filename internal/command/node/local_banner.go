@@ -16,9 +16,9 @@ import (
 	keyfiles "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
@@ -32,11 +32,11 @@ func (l *local) announce(ready daemon.Ready) (withdraw func()) {
 	if host, port, _ := net.SplitHostPort(l.gateway); host == "" || net.ParseIP(host).IsUnspecified() {
 		gateway = scheme + "://127.0.0.1:" + port
 	}
-	found := saved.Local{Cluster: saved.Cluster{Gateway: gateway, Registrars: []string{ready.HTTPURL}}, NATS: ready.NATSURL, Realm: l.realm}
+	found := logins.Local{Cluster: logins.Cluster{Gateway: gateway, Registrars: []string{ready.HTTPURL}}, NATS: ready.NATSURL, Realm: l.realm}
 	found.Token = l.ownerToken()
 	err := addKeys(&found, l.keys)
 	if err == nil {
-		withdraw, err = saved.Announce(found)
+		withdraw, err = logins.Announce(found)
 	}
 	if err != nil {
 		l.out.event("", "other commands need the variables below to find this cluster: "+err.Error())
@@ -78,7 +78,7 @@ func reservePort(addr string) string {
 }
 
 // addKeys gives l what clients need of the keys in dir, which may be empty.
-func addKeys(l *saved.Local, dir string) (err error) {
+func addKeys(l *logins.Local, dir string) (err error) {
 	if dir == "" {
 		return nil
 	}

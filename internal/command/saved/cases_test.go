@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/cases"
 )
@@ -28,7 +29,7 @@ var caseErrors = map[string]string{
 	"version":          `\.json has version 2`,
 	"unreadable":       `local\.json.*make it readable`,
 	"damaged":          `\.json is damaged`,
-	"no gateway":       `has no gateway in .*clusters\.json`,
+	"no gateway":       `has no gateway in .*logins.Saved\.json`,
 	"token file":       `save your token in a file of its own`,
 	"open file":        `every user of this host can read it`,
 	"no job":           `this process has no token of a job hint: in a worker, set \$TANDEM_JOB_TOKEN`,
@@ -71,7 +72,7 @@ func prepareCase(t *testing.T, c cases.Case) (flags string) {
 	t.Chdir(home)
 	err := os.MkdirAll(".config/tandem", 0o700)
 	if c["saved"] != "" {
-		err = errors.Join(err, os.WriteFile(".config/tandem/"+clustersFile, []byte(expand(c["saved"])), 0o600))
+		err = errors.Join(err, os.WriteFile(".config/tandem/"+logins.ClustersFile, []byte(expand(c["saved"])), 0o600))
 	}
 	if c["local"] != "" {
 		err = errors.Join(err, announceCase(t, c))
@@ -98,8 +99,8 @@ func prepareCase(t *testing.T, c cases.Case) (flags string) {
 }
 
 func announceCase(t *testing.T, c cases.Case) error {
-	const path = ".config/tandem/" + localFile
-	withdraw, err := Announce(Local{Cluster: Cluster{Gateway: caseURL + "/local"}, NATS: "nats://local"})
+	const path = ".config/tandem/" + logins.LocalFile
+	withdraw, err := logins.Announce(logins.Local{Cluster: logins.Cluster{Gateway: caseURL + "/local"}, NATS: "nats://local"})
 	if err != nil {
 		return err
 	}
@@ -111,5 +112,6 @@ func announceCase(t *testing.T, c cases.Case) error {
 	}
 	var fields map[string]json.RawMessage
 	err = errors.Join(err, json.Unmarshal(text, &fields), json.Unmarshal([]byte(c["local-fields"]), &fields))
-	return errors.Join(err, write(path, fields))
+	text, _ = json.Marshal(fields)
+	return errors.Join(err, os.WriteFile(path, text, 0o600))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -49,11 +50,11 @@ func useCommand() *cobra.Command {
 		Args:              cli.Args("NAME"),
 		ValidArgsFunction: completeNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] == localName {
+			if args[0] == logins.LocalName {
 				return cli.Errorf(cli.Usage, "give the name of a saved cluster", "the local cluster is used whenever it runs")
 			}
-			err := update(func(all *clusters) error {
-				_, err := all.find(args[0])
+			err := logins.Update(func(all *logins.Saved) error {
+				_, err := all.Find(args[0])
 				all.Current = args[0]
 				return err
 			})
@@ -75,11 +76,11 @@ The token stays valid; "tandem token revoke" on a server ends that.`,
 		ValidArgsFunction: completeNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var name string
-			err := update(func(all *clusters) error {
+			err := logins.Update(func(all *logins.Saved) error {
 				if name = append(args, all.Current)[0]; name == "" {
 					return cli.Errorf(cli.NotFound, "see the names with: tandem clusters", "there is no current cluster")
 				}
-				_, err := all.find(name)
+				_, err := all.Find(name)
 				delete(all.Clusters, name)
 				if all.Current == name {
 					all.Current = ""
@@ -134,12 +135,12 @@ type clusterRow struct {
 
 func listClusters() (clusterList, error) {
 	list := clusterList{API: cli.API, Clusters: []clusterRow{}}
-	all, err := load()
+	all, err := logins.Load()
 	if err != nil {
 		return list, err
 	}
-	if l, ok, _ := RunningLocal(); ok { // Commands report a damaged file.
-		all.Clusters[localName] = l.Cluster
+	if l, ok, _ := logins.RunningLocal(); ok { // Commands report a damaged file.
+		all.Clusters[logins.LocalName] = l.Cluster
 	}
 	used, _ := choose(os.Getenv(useVar)) // After an error, none is used.
 	for _, name := range slices.Sorted(maps.Keys(all.Clusters)) {

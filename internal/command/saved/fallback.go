@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 )
@@ -34,7 +35,7 @@ type choice struct {
 	isJob bool // It is the gateway for the job that runs the command.
 	// needsGateway says that the command has a token, but may not use the keys of the local cluster.
 	needsGateway bool
-	Local
+	logins.Local
 }
 
 // AddFallback makes the commands below root that ask a cluster fall back to the local or a saved one.
@@ -55,12 +56,12 @@ func AddLocalFallback(cmd *cobra.Command) {
 		if isNamed(cmd) {
 			return c, nil
 		}
-		l, ok, err := RunningLocal()
+		l, ok, err := logins.RunningLocal()
 		// A settings file may name another cluster, which must not get the keys or the realm of this one.
 		file, _ := cmd.Flags().GetString("config")
 		hasOnlyDefaults := l.Keys == "" && l.Realm == identity.DefaultRealm
 		if ok && (file == "" || hasOnlyDefaults) {
-			c = choice{name: localName, Local: l}
+			c = choice{name: logins.LocalName, Local: l}
 		}
 		return c, err
 	})
@@ -116,11 +117,11 @@ func renewNow(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 
 // NamesOther reports whether a variable or the current login may name another cluster than that with the authority in PEM.
 func NamesOther(authority string) bool {
-	all, err := load()
+	all, err := logins.Load()
 	if err != nil || slices.ContainsFunc(clusterVars, func(name string) bool { return os.Getenv(name) != "" }) {
 		return err == nil
 	}
-	c, err := all.find(cmp.Or(usedName(), all.Current))
+	c, err := all.Find(cmp.Or(usedName(), all.Current))
 	return err == nil && c.CA != authority
 }
 
@@ -155,7 +156,7 @@ func chooseFor(cmd *cobra.Command) (c choice, err error) {
 	switch {
 	case name != "":
 		return c, err
-	case hasKeys(cmd) && c.name != localName: // Keys are for a cluster on this machine, unless the user names another.
+	case hasKeys(cmd) && c.name != logins.LocalName: // Keys are for a cluster on this machine, unless the user names another.
 		return choice{}, nil
 	case err == nil && hasNoLogin():
 		return c.withoutLogin(cmd)
@@ -183,15 +184,15 @@ func choose(name string) (c choice, err error) {
 	if name == jobName && os.Getenv(grant.EnvGateway) != "" {
 		return chooseJob()
 	}
-	if name == "" || name == localName {
-		switch l, ok, err := RunningLocal(); {
+	if name == "" || name == logins.LocalName {
+		switch l, ok, err := logins.RunningLocal(); {
 		case ok || err != nil:
-			return choice{name: localName, Local: l}, err
-		case name == localName:
+			return choice{name: logins.LocalName, Local: l}, err
+		case name == logins.LocalName:
 			return c, cli.Errorf(cli.Unreachable, "start one with: tandem local", "no local cluster runs")
 		}
 	}
-	all, err := load()
+	all, err := logins.Load()
 	if name == "" {
 		name = all.Current
 	}
@@ -199,10 +200,10 @@ func choose(name string) (c choice, err error) {
 		return c, err
 	}
 	c.name = name
-	c.Cluster, err = all.find(name)
+	c.Cluster, err = all.Find(name)
 	switch {
 	case err == nil:
-		return c, c.check(name)
+		return c, c.Check(name)
 	case name == jobName:
 		return c, cli.Errorf(cli.NotFound, hintCalls, "there is no cluster %q, because no pool with the setting calls has started this process", name)
 	}
@@ -225,7 +226,7 @@ func (c *choice) apply(cmd *cobra.Command) error {
 		defaults["registrar"] = []string{""}
 	}
 	defaults["keys"] = []string{""} // Those in the variable have the token of another cluster.
-	if c.name == localName {
+	if c.name == logins.LocalName {
 		defaults["join"] = []string{c.NATS}
 		defaults["realm"] = []string{c.Realm}
 		if !flags.Changed("token-file") && !c.needsGateway {
@@ -239,7 +240,7 @@ func (c *choice) apply(cmd *cobra.Command) error {
 		}
 	}
 	if bearer := cli.BearerOf(cmd); bearer != nil {
-		c.lendTo(bearer)
+		lend(&c.Cluster, bearer)
 	}
 	return nil
 }
@@ -253,9 +254,9 @@ func (c *choice) mention(cmd *cobra.Command, err error) error {
 		return err
 	case c.name == "":
 		return hintAtMissingCluster(cmd, err)
-	case c.name == localName && join != nil && join.Value.String() != c.NATS: // A settings file has named another.
+	case c.name == logins.LocalName && join != nil && join.Value.String() != c.NATS: // A settings file has named another.
 		return err
-	case c.name == localName:
+	case c.name == logins.LocalName:
 		return cli.WithHint(err, "this was the local cluster")
 	case cli.CodeOf(err) == cli.Permission && !errors.As(err, new(*keys.Error)): // No login mends a file of the user.
 		return cli.Errorf(cli.Permission, "this was the saved cluster "+c.name+"; give it another token with: tandem login", "%w", err)

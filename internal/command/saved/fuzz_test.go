@@ -6,14 +6,16 @@ import (
 	"errors"
 	"os"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/base/logins"
 )
 
 func FuzzClusters_surviveAnotherLogin(f *testing.F) {
 	f.Setenv("XDG_CONFIG_HOME", f.TempDir())
-	if err := Save("a", Cluster{Gateway: "https://a.example", Registrars: []string{"https://b.example"}, Token: "token"}); err != nil {
+	if err := Save("a", logins.Cluster{Gateway: "https://a.example", Registrars: []string{"https://b.example"}, Token: "token"}); err != nil {
 		f.Fatal(err)
 	}
-	path, _ := pathOf(clustersFile)
+	path, _ := logins.PathOf(logins.ClustersFile)
 	seed, _ := os.ReadFile(path)
 	f.Add(seed)
 	f.Add([]byte("\uFEFF" + `{"version":1,"clusters":null}`))
@@ -22,8 +24,8 @@ func FuzzClusters_surviveAnotherLogin(f *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		before, damage := load()
-		added := Cluster{Gateway: "https://c.example"}
+		before, damage := logins.Load()
+		added := logins.Cluster{Gateway: "https://c.example"}
 		if err := Save("c", added); err != nil || damage != nil {
 			if text, _ := os.ReadFile(path); !bytes.Equal(text, data) {
 				t.Errorf("the file was replaced despite %v", errors.Join(err, damage))
@@ -31,7 +33,7 @@ func FuzzClusters_surviveAnotherLogin(f *testing.F) {
 			return
 		}
 		before.Clusters["c"] = added
-		after, err := load()
+		after, err := logins.Load()
 		got, _ := json.Marshal(after.Clusters)
 		want, _ := json.Marshal(before.Clusters)
 		if err != nil || !bytes.Equal(got, want) {
@@ -42,11 +44,11 @@ func FuzzClusters_surviveAnotherLogin(f *testing.F) {
 
 func FuzzLocal_doesNotRunWithoutItsLock(f *testing.F) {
 	f.Setenv("XDG_CONFIG_HOME", f.TempDir())
-	withdraw, err := Announce(Local{NATS: "nats://a.example:4222", Realm: "default"})
+	withdraw, err := logins.Announce(logins.Local{NATS: "nats://a.example:4222", Realm: "default"})
 	if err != nil {
 		f.Fatal(err)
 	}
-	path, _ := pathOf(localFile)
+	path, _ := logins.PathOf(logins.LocalFile)
 	seed, _ := os.ReadFile(path)
 	withdraw()
 	f.Add(seed)
@@ -54,7 +56,7 @@ func FuzzLocal_doesNotRunWithoutItsLock(f *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if l, ok, _ := RunningLocal(); ok {
+		if l, ok, _ := logins.RunningLocal(); ok {
 			t.Errorf("%+v counts as running", l)
 		}
 	})

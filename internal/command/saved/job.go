@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 )
@@ -23,7 +24,7 @@ func hasNoLogin() bool { return os.Getenv(grant.EnvNoLogin) != "" }
 // usedName returns the cluster that $TANDEM_USE names, unless a pool has set it only for clients of earlier releases.
 func usedName() string {
 	name := os.Getenv(useVar)
-	if name == localName && hasNoLogin() {
+	if name == logins.LocalName && hasNoLogin() {
 		return ""
 	}
 	return name
@@ -32,7 +33,7 @@ func usedName() string {
 // withoutLogin returns c for a job, which may use the address and the authority of a login, but not its rights. A local
 // cluster without keys has no logins.
 func (c *choice) withoutLogin(cmd *cobra.Command) (choice, error) {
-	if c.name == "" || c.name == localName && c.Keys == "" {
+	if c.name == "" || c.name == logins.LocalName && c.Keys == "" {
 		return *c, nil
 	}
 	hasToken := cmd.Flags().Changed("token-file") || os.Getenv("TANDEM_TOKEN") != "" || os.Getenv("TANDEM_TOKEN_FILE") != ""

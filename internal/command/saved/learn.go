@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 )
@@ -23,13 +24,13 @@ func (c *choice) rememberGateway(b *cli.Bearer) {
 		return
 	}
 	c.Preferred = b.Preferred()
-	_ = c.amend(func(now *Cluster) { now.Preferred = c.Preferred }) // A later command finds it again.
+	_ = c.amend(func(now *logins.Cluster) { now.Preferred = c.Preferred }) // A later command finds it again.
 }
 
 // learnGateways saves the gateways and registrars that the cluster of c has now. It reports no failure, because the command has done its
 // work, and a gateway that is no server has no such list.
 func (c *choice) learnGateways(ctx context.Context) {
-	mayBeServer := c.name != localName && c.CA != "" && strings.HasPrefix(c.Gateway, "https://")
+	mayBeServer := c.name != logins.LocalName && c.CA != "" && strings.HasPrefix(c.Gateway, "https://")
 	if !mayBeServer {
 		return
 	}
@@ -38,16 +39,16 @@ func (c *choice) learnGateways(ctx context.Context) {
 		return
 	}
 	// The time comes first, so that commands that cannot write the file never wait for an answer.
-	if c.amend(func(now *Cluster) { now.AskedAt = time.Now().UTC().Truncate(time.Second) }) != nil {
+	if c.amend(func(now *logins.Cluster) { now.AskedAt = time.Now().UTC().Truncate(time.Second) }) != nil {
 		return
 	}
 	if all, err := c.askForServers(ctx); err == nil {
-		_ = c.amend(func(now *Cluster) { now.renew(all) }) // A later command asks again.
+		_ = c.amend(func(now *logins.Cluster) { renew(now, all) }) // A later command asks again.
 	}
 }
 
 // renew replaces the further gateways of c, and its registrars unless the user has chosen those.
-func (c *Cluster) renew(all client.Servers) {
+func renew(c *logins.Cluster, all client.Servers) {
 	c.Gateways = all.Gateways
 	if c.AnyName && !all.IsGuess {
 		c.Registrars = all.Registrars
@@ -57,7 +58,7 @@ func (c *Cluster) renew(all client.Servers) {
 // isReplaceable reports whether a command may rewrite the saved clusters unasked. That would cut a link, and under sudo
 // it would take the file from its user.
 func isReplaceable() bool {
-	path, err := pathOf(clustersFile)
+	path, err := logins.PathOf(logins.ClustersFile)
 	if err != nil {
 		return false
 	}
@@ -69,9 +70,9 @@ func isReplaceable() bool {
 }
 
 // amend applies change to what is saved under the name of c, unless that is another cluster by now.
-func (c *choice) amend(change func(*Cluster)) error {
-	return update(func(all *clusters) error {
-		now, err := all.find(c.name)
+func (c *choice) amend(change func(*logins.Cluster)) error {
+	return logins.Update(func(all *logins.Saved) error {
+		now, err := all.Find(c.name)
 		if err == nil && now.Gateway == c.Gateway && now.CA == c.CA {
 			change(&now)
 			all.Clusters[c.name] = now
@@ -92,7 +93,7 @@ func (c *choice) askForServers(ctx context.Context) (all client.Servers, err err
 	var bearer cli.Bearer
 	anonymous := c.Cluster
 	anonymous.Token = ""
-	anonymous.lendTo(&bearer)
+	lend(&anonymous, &bearer)
 	if err := bearer.Equip(gw); err != nil {
 		return all, err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -25,7 +26,7 @@ import (
 
 // newServer starts a server whose certificate is not for localhost. It returns a login there, and counts the questions
 // for its cluster.
-func newServer(t *testing.T) (Cluster, *atomic.Int32) {
+func newServer(t *testing.T) (logins.Cluster, *atomic.Int32) {
 	t.Helper()
 	asked := new(atomic.Int32)
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -36,7 +37,7 @@ func newServer(t *testing.T) (Cluster, *atomic.Int32) {
 	}))
 	t.Cleanup(server.Close)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	return Cluster{Gateway: server.URL, Token: "secret", CA: string(ca)}, asked
+	return logins.Cluster{Gateway: server.URL, Token: "secret", CA: string(ca)}, asked
 }
 
 // ping runs a command that pings the gateway of the current cluster.
@@ -74,17 +75,17 @@ func TestSaved_trustsAnyNameAndFurtherGatewaysOnlyWithItsOwnAuthority(t *testing
 		t.Fatal(err)
 	}
 	for name, tt := range map[string]struct {
-		login     Cluster
+		login     logins.Cluster
 		args      []string
 		isTrusted bool
 	}{
-		"any name":                {Cluster{Gateway: misnamed, CA: c.CA, AnyName: true}, nil, true},
-		"only its name":           {Cluster{Gateway: misnamed, CA: c.CA}, nil, false},
-		"another authority":       {Cluster{Gateway: misnamed, CA: string(otherCA), AnyName: true}, nil, false},
-		"the system's":            {Cluster{Gateway: misnamed, AnyName: true}, nil, false},
-		"that of a flag":          {Cluster{Gateway: misnamed, CA: c.CA, AnyName: true}, []string{"--keys", given}, false},
-		"a further gateway":       {Cluster{Gateway: misnamed, CA: c.CA, Gateways: []string{c.Gateway}}, nil, true},
-		"a further one, and flag": {Cluster{Gateway: misnamed, CA: c.CA, Gateways: []string{c.Gateway}}, []string{"--keys", given}, false},
+		"any name":                {logins.Cluster{Gateway: misnamed, CA: c.CA, AnyName: true}, nil, true},
+		"only its name":           {logins.Cluster{Gateway: misnamed, CA: c.CA}, nil, false},
+		"another authority":       {logins.Cluster{Gateway: misnamed, CA: string(otherCA), AnyName: true}, nil, false},
+		"the system's":            {logins.Cluster{Gateway: misnamed, AnyName: true}, nil, false},
+		"that of a flag":          {logins.Cluster{Gateway: misnamed, CA: c.CA, AnyName: true}, []string{"--keys", given}, false},
+		"a further gateway":       {logins.Cluster{Gateway: misnamed, CA: c.CA, Gateways: []string{c.Gateway}}, nil, true},
+		"a further one, and flag": {logins.Cluster{Gateway: misnamed, CA: c.CA, Gateways: []string{c.Gateway}}, []string{"--keys", given}, false},
 	} {
 		if err := Save("a", tt.login); err != nil {
 			t.Fatal(err)
@@ -105,7 +106,7 @@ func TestSaved_learnsTheGatewaysOfItsCluster(t *testing.T) {
 		if err := errors.Join(Save("a", c), ping(t)); err != nil {
 			t.Fatal(err)
 		}
-		all, _ := load()
+		all, _ := logins.Load()
 		got := all.Clusters["a"]
 		if got.Gateway == c.Gateway && got.Token == c.Token && !got.AskedAt.IsZero() && slices.Equal(got.Gateways, want) {
 			return
@@ -118,7 +119,7 @@ func TestSaved_asksNeitherOftenNorThroughALink(t *testing.T) {
 	newHome(t)
 	c, asked := newServer(t)
 	c.AskedAt = time.Now().Add(askEvery - time.Second) // This counts as recent for twice askEvery.
-	path, _ := pathOf(clustersFile)
+	path, _ := logins.PathOf(logins.ClustersFile)
 	err := errors.Join(Save("a", c), ping(t))
 	c.AskedAt = time.Time{}
 	err = errors.Join(err, Save("a", c), os.Rename(path, path+".real"), os.Symlink(path+".real", path), ping(t))

@@ -30,7 +30,7 @@ func needsRegistrar(cmd *cobra.Command) bool {
 func (c *choice) findRegistrar(cmd *cobra.Command) error {
 	if _, isOfServer := keys.PinIn(c.Token); isOfServer {
 		var bearer cli.Bearer
-		c.lendTo(&bearer)
+		lend(&c.Cluster, &bearer)
 		if url, err := registrarOf(cmd.Context(), c.Gateway, &bearer); url != "" || err != nil {
 			c.Registrars = []string{url}
 			return err

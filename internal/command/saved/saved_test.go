@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -23,7 +24,7 @@ func newHome(t *testing.T) {
 	t.Setenv("REGISTRAR_ADDR", "")
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	for _, name := range []string{"b", "a"} {
-		if err := Save(name, Cluster{Gateway: "https://" + name, Token: "secret-" + name}); err != nil {
+		if err := Save(name, logins.Cluster{Gateway: "https://" + name, Token: "secret-" + name}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -61,7 +62,7 @@ func run(t *testing.T, args string) string {
 
 func TestFallback_namesTheClusterInErrors(t *testing.T) {
 	newHome(t)
-	withdraw, err := Announce(Local{Cluster: Cluster{Gateway: "https://local"}, NATS: "nats://local"})
+	withdraw, err := logins.Announce(logins.Local{Cluster: logins.Cluster{Gateway: "https://local"}, NATS: "nats://local"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +85,7 @@ func TestFallback_sendsAJobWithATokenToTheGateway(t *testing.T) {
 	newHome(t)
 	t.Setenv("TANDEM_JOB_NO_LOGIN", "1")
 	t.Setenv("TANDEM_TOKEN", "mine")
-	withdraw, err := Announce(Local{Cluster: Cluster{Gateway: "https://local", Token: "secret"}, Keys: "/missing"})
+	withdraw, err := logins.Announce(logins.Local{Cluster: logins.Cluster{Gateway: "https://local", Token: "secret"}, Keys: "/missing"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,8 +97,8 @@ func TestFallback_sendsAJobWithATokenToTheGateway(t *testing.T) {
 
 func TestAnnounce_refusesASecondCluster(t *testing.T) {
 	newHome(t)
-	withdraw, err := Announce(Local{NATS: "nats://first"})
-	if _, second := Announce(Local{NATS: "nats://second"}); err != nil || !errors.Is(second, ErrAnnounced) {
+	withdraw, err := logins.Announce(logins.Local{NATS: "nats://first"})
+	if _, second := logins.Announce(logins.Local{NATS: "nats://second"}); err != nil || !errors.Is(second, logins.ErrAnnounced) {
 		t.Fatalf("the first: %v; the second: %v", err, second)
 	}
 	withdraw()
@@ -105,7 +106,7 @@ func TestAnnounce_refusesASecondCluster(t *testing.T) {
 
 func TestCommands_keepTokensPrivate(t *testing.T) {
 	newHome(t)
-	path, _ := pathOf(clustersFile)
+	path, _ := logins.PathOf(logins.ClustersFile)
 	for _, step := range [][2]string{
 		{"use c", `error: no saved cluster is called "c"`},
 		{"clusters", "a * https://a - b - https://b"},
@@ -127,7 +128,7 @@ func TestCommands_keepTokensPrivate(t *testing.T) {
 		if err := os.WriteFile(path, damaged, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := Save("c", Cluster{})
+		err := Save("c", logins.Cluster{})
 		if now, _ := os.ReadFile(path); err == nil || !bytes.Equal(now, damaged) || !strings.Contains(run(t, "ask"), path) {
 			t.Errorf("a file that cannot be read was replaced or ignored: %v", err)
 		}

@@ -1,4 +1,4 @@
-package saved
+package logins
 
 import (
 	"errors"
@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	localFile = "local.json"
-	localName = "local" // It stands for the local cluster wherever a saved one can be named.
+	// LocalFile has the local cluster.
+	LocalFile = "local.json"
+	// LocalName stands for the local cluster wherever a saved one can be named.
+	LocalName = "local"
 
 	// announceTimeout allows for a command that is just testing the lock.
 	announceTimeout = 200 * time.Millisecond
@@ -32,7 +34,7 @@ var ErrAnnounced = errors.New("another local cluster runs already")
 
 // Announce lets commands and clients find l, until withdraw is called or the process ends.
 func Announce(l Local) (withdraw func(), err error) {
-	path, err := pathOf(localFile)
+	path, err := PathOf(LocalFile)
 	if err != nil {
 		return nil, err
 	}
@@ -61,11 +63,11 @@ func Announce(l Local) (withdraw func(), err error) {
 
 // RunningLocal returns the local cluster. ok is false if none runs. It removes the file of one that was killed.
 func RunningLocal() (l Local, ok bool, err error) {
-	exists, err := read(localFile, &l, &l.Version)
+	exists, err := read(LocalFile, &l, &l.Version)
 	if host, _ := os.Hostname(); !exists || l.Host != host {
 		return l, false, err
 	}
-	path, err := pathOf(localFile)
+	path, err := PathOf(LocalFile)
 	if err != nil {
 		return l, false, err
 	}
