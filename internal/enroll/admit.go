@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // This file is the server's side of giving machines their keys, and of taking them back.
@@ -96,7 +96,7 @@ func (s *Service) enrollMember(r *http.Request, port Port, asked *request) (g *G
 func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, error) {
 	from, _, _ := net.SplitHostPort(r.RemoteAddr) // Without one, the machine has no address.
 	m, err := s.State.Admit(a, from, token)
-	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == CodeRemoved {
+	if p, ok := errors.AsType[*webcore.Problem](err); ok && p.Code == CodeRemoved {
 		return "", s.refuse(r, p.Code, p.Detail)
 	}
 	if err != nil {
@@ -116,12 +116,12 @@ func (s *Service) keyFor(r *http.Request, a Applicant, token *Token) (string, er
 	return m.Key, nil
 }
 
-// Admit adds a machine at the address from to the ledger, unless it is there. A refusal is a [*web.Problem]. The
+// Admit adds a machine at the address from to the ledger, unless it is there. A refusal is a [*webcore.Problem]. The
 // machine gets the key that it proposes, or a new one if that cannot be used. token is nil if it has shown the shared
 // key, or that of a.CloneOf, instead.
 func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err error) {
 	if err := identity.CheckName(a.Name); err != nil && a.Name != "" {
-		return m, web.Problemf(http.StatusBadRequest, "name", "the name of the machine: %v", err)
+		return m, webcore.Problemf(http.StatusBadRequest, "name", "the name of the machine: %v", err)
 	}
 	removeAfter, err := removeAfterFor(a, token)
 	if err != nil {
@@ -149,9 +149,9 @@ func (s *State) Admit(a Applicant, from string, token *Token) (m Machine, err er
 		case "":
 			return nil
 		case codeFull:
-			return web.Problemf(http.StatusConflict, code, "%s", why).WithHint("remove absent ones with: tandem machines remove --absent-for 30d")
+			return webcore.Problemf(http.StatusConflict, code, "%s", why).WithHint("remove absent ones with: tandem machines remove --absent-for 30d")
 		default:
-			return web.Problemf(http.StatusUnauthorized, code, "%s", why)
+			return webcore.Problemf(http.StatusUnauthorized, code, "%s", why)
 		}
 	})
 	return m, err

@@ -13,7 +13,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/serve/tunnel"
+	"github.com/tandem-actors/tandem/internal/base/tunnel"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -51,7 +52,7 @@ func TestServer_E9_showsABroughtCertificateOnlyToOthers(t *testing.T) {
 	dir, public := t.TempDir(), testkit.NewAuthority(t)
 	public.Equip(dir, time.Hour, "127.0.0.1", "a.example")
 	brought := must(keys.OpenBrought(filepath.Join(dir, certFile), filepath.Join(dir, keyFile)))
-	s := httptest.NewUnstartedServer(web.Beside(f.At(PortAll).Handler, web.Mount{Path: PathNATS, Handler: tunnel.To(Server{Host: "127.0.0.1"}.At(f.greet()))}))
+	s := httptest.NewUnstartedServer(web.Beside(f.At(PortAll).Handler, webcore.Mount{Path: PathNATS, Handler: tunnel.To(Server{Host: "127.0.0.1"}.At(f.greet()))}))
 	s.Listener = tls.NewListener(s.Listener, must(keys.OpenTLS(f.State.dir)).Web(brought))
 	s.Start()
 	t.Cleanup(s.Close)

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 const (
@@ -31,7 +31,7 @@ const (
 	MaxSkew = 5 * time.Minute
 )
 
-// Errors of a [Client]. If a server refuses, the error is a [*web.Problem].
+// Errors of a [Client]. If a server refuses, the error is a [*webcore.Problem].
 var (
 	ErrUnreachable = errors.New("it does not answer")
 	ErrFalseServer = errors.New("its certificate is not that of the cluster for which the token was made")
@@ -49,7 +49,7 @@ type Client struct {
 	// Applicant goes with a request of Enroll.
 	Applicant Applicant
 
-	mayLeave bool           // See [web.HeaderFailover].
+	mayLeave bool           // See [webcore.HeaderFailover].
 	isGuess  bool           // The user has not named the port of Addr, so any other service may have it.
 	roots    *x509.CertPool // Tests replace the system's authorities.
 }
@@ -102,7 +102,7 @@ func (c Client) Enroll(ctx context.Context, kind Kind, token string) (*Grant, er
 func (c Client) AwaitInfo(ctx context.Context) (Info, error) {
 	for deadline := time.Now().Add(startTimeout); ; {
 		info, err := c.Info(ctx)
-		p, ok := errors.AsType[*web.Problem](err)
+		p, ok := errors.AsType[*webcore.Problem](err)
 		isStarting := ok && p.Status == http.StatusServiceUnavailable
 		if !isStarting || time.Now().After(deadline) || sleep.For(ctx, startPause) != nil {
 			return info, err
@@ -124,7 +124,7 @@ func (c Client) failure(err error) error { return fmt.Errorf("server %s: %w", c.
 // do sends a request with body, which may be nil, and decodes the answer. It returns the certificates of the server.
 // If that cannot serve, it tries again, because a load balancer may then choose another.
 func (c Client) do(ctx context.Context, method, path, token string, body, answer any) (chain []*x509.Certificate, err error) {
-	for left := web.MaxRefusals; left >= 0; left-- {
+	for left := webcore.MaxRefusals; left >= 0; left-- {
 		c.mayLeave = c.MayBeFronted && method == http.MethodPost && left > 0 // Only a POST needs the disk.
 		chain, err = c.doOnce(ctx, method, path, token, body, answer)
 		if !c.MayBeFronted || !IsServerFault(err) {
@@ -150,7 +150,7 @@ func (c Client) doOnce(ctx context.Context, method, path, token string, body, an
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	if c.mayLeave {
-		req.Header.Set(web.HeaderFailover, "true")
+		req.Header.Set(webcore.HeaderFailover, "true")
 	}
 	resp, err := c.transport().RoundTrip(req) // It follows no redirect.
 	switch {
@@ -196,7 +196,7 @@ func readAnswer(resp *http.Response, hasToken bool, answer any) error {
 	case status == http.StatusNotFound, status == http.StatusUnauthorized && !hasToken:
 		return ErrNoEnrolling
 	}
-	p := new(web.Problem)
+	p := new(webcore.Problem)
 	_ = body.Decode(p) // Without a problem, the status must do.
 	if p.Code == "" && (resp.StatusCode == http.StatusBadGateway || resp.StatusCode == http.StatusGatewayTimeout) {
 		return fmt.Errorf("%w: its proxy says %s", ErrUnreachable, resp.Status)

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // A clone has a copy of another machine's key, and exchanges it for its own. Without a token, nothing tells it from a thief
@@ -120,7 +120,7 @@ const (
 const CodeHasClones = "has-clones"
 
 // DecideClones prepares the removal of the machine with that id by an admin, and returns the names of the clones that
-// depend on it. If there are any and choice is empty, the error is a [*web.Problem].
+// depend on it. If there are any and choice is empty, the error is a [*webcore.Problem].
 func (s *Service) DecideClones(id, choice, by string) (names []string, err error) {
 	var clones []*Machine
 	_, err = s.State.update(func(l *Ledger) error {
@@ -139,7 +139,7 @@ func (s *Service) DecideClones(id, choice, by string) (names []string, err error
 	switch choice {
 	case "":
 		const text = "machine %s stays, because clones have joined with a copy of its key and no token (%d): %.500s"
-		return nil, web.Problemf(http.StatusConflict, CodeHasClones, text, id, len(names), strings.Join(names, ", ")).
+		return nil, webcore.Problemf(http.StatusConflict, CodeHasClones, text, id, len(names), strings.Join(names, ", ")).
 			WithHint("if you know them all, set clones to keep; if the key may be stolen, to remove")
 	case KeepClones:
 		for _, m := range clones {

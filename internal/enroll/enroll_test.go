@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -148,7 +148,7 @@ func TestEnroll_E3_refusesARevokedTokenAtOnce(t *testing.T) {
 		token := f.mint(kind)
 		must(f.State.Revoke(token, "ann"))
 		_, err := f.client.Enroll(t.Context(), kind, token)
-		if p, ok := errors.AsType[*web.Problem](err); !ok || p.Code != CodeRevoked || f.accepts(token) {
+		if p, ok := errors.AsType[*webcore.Problem](err); !ok || p.Code != CodeRevoked || f.accepts(token) {
 			t.Errorf("a %s token: got %v", kind, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // An ephemeral machine expires when it has been gone for a while. That only tidies up, and is no defense against the
@@ -57,7 +57,7 @@ func (r Removal) IsExpiry() bool { return r.By == byExpiry }
 func removeAfterFor(a Applicant, token *Token) (time.Duration, error) {
 	switch {
 	case a.RemoveAfter != 0 && !isRemoveAfter(a.RemoveAfter):
-		return 0, web.Problemf(http.StatusBadRequest, "invalid", "remove_after: %v", errRemoveAfter)
+		return 0, webcore.Problemf(http.StatusBadRequest, "invalid", "remove_after: %v", errRemoveAfter)
 	case token == nil:
 		return a.RemoveAfter, nil
 	}

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/tandem-actors/tandem/internal/base/usererr"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // TokenHint says how to get a token of that kind.
@@ -42,7 +42,7 @@ func Explain(err error, kind Kind) error {
 	}
 	const hintPort = "check that the server runs, that this is its address, and that its firewall opens this port"
 	const hintOld = "only \"tandem server\" of release 0.4 or later takes tokens, by default at port 8400; update it, or set up this machine as docs/deploy.md says"
-	switch p, isProblem := errors.AsType[*web.Problem](err); {
+	switch p, isProblem := errors.AsType[*webcore.Problem](err); {
 	case isProblem && p.Status == http.StatusUnauthorized:
 		return usererr.Errorf(usererr.Permission, TokenHint(kind), "%w", err)
 	case isProblem:

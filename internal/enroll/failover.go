@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // codeState says that a server cannot use its state directory.
@@ -12,8 +12,8 @@ const codeState = "state"
 
 // IsServerFault reports whether a server has answered that it cannot do what another one may, as with a full or failed disk.
 func IsServerFault(err error) bool {
-	p, ok := errors.AsType[*web.Problem](err)
-	return ok && p.Code == codeState || web.IsCannotServe(err)
+	p, ok := errors.AsType[*webcore.Problem](err)
+	return ok && p.Code == codeState || webcore.IsCannotServe(err)
 }
 
 // JoinAnother sends a join token to the other servers in info, which is from the server of c. It returns the first grant

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // The routes. Each of them checks its own credentials.
@@ -147,8 +147,8 @@ func (s *Service) Recent() *Ledger {
 }
 
 // At returns [Path] and the routes below it, for one port of the server.
-func (s *Service) At(port Port) web.Mount {
-	return web.Mount{Path: Path, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, port) })}
+func (s *Service) At(port Port) webcore.Mount {
+	return webcore.Mount{Path: Path, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, port) })}
 }
 
 func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
@@ -156,7 +156,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 	var err error
 	switch route := r.Method + " " + r.URL.Path; {
 	case s.self.Load() == nil:
-		err = web.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting").WithRetry(1)
+		err = webcore.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting").WithRetry(1)
 	case route == "GET "+Path:
 		info := s.info(port)
 		info.Standing = s.standingOf(bearer(r))
@@ -166,19 +166,19 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 	case route == "POST "+pathLedger:
 		answer, err = s.share(r)
 	default:
-		err = web.Problemf(http.StatusNotFound, "not-found", "no such route")
+		err = webcore.Problemf(http.StatusNotFound, "not-found", "no such route")
 	}
 	if errors.Is(err, statedir.ErrInUse) { // As when many machines join at once. They try again.
-		err = web.Problemf(http.StatusServiceUnavailable, "busy", "the server is busy with other changes of its tokens and machines").WithRetry(1)
+		err = webcore.Problemf(http.StatusServiceUnavailable, "busy", "the server is busy with other changes of its tokens and machines").WithRetry(1)
 	}
-	if p, ok := errors.AsType[*web.Problem](err); ok {
+	if p, ok := errors.AsType[*webcore.Problem](err); ok {
 		p.Write(w)
 		return
 	}
 	if err != nil {
 		// Log: The server cannot use its state directory. The error says why.
 		s.Log.Error("request of a machine failed", slog.String("peer", r.RemoteAddr), slog.String("error", err.Error()))
-		web.Problemf(http.StatusInternalServerError, codeState, "the server cannot use its state directory").WithHint("its log says why").Write(w)
+		webcore.Problemf(http.StatusInternalServerError, codeState, "the server cannot use its state directory").WithHint("its log says why").Write(w)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -248,7 +248,7 @@ func (s *State) addAllKeys(g *Grant) (err error) {
 // certify returns when all ports of the server show a certificate for host (E6).
 func (s *Service) certify(host string) error {
 	if !IsHost(host) {
-		return web.Problemf(http.StatusBadRequest, "host", "%.64q is neither the name nor the address of a machine", host)
+		return webcore.Problemf(http.StatusBadRequest, "host", "%.64q is neither the name nor the address of a machine", host)
 	}
 	if err := s.State.addName(host); err != nil {
 		return err
@@ -270,7 +270,7 @@ func (s *Service) share(r *http.Request) (*Ledger, error) {
 	}
 	// Otherwise the sender would believe that the other one has heard of a revocation.
 	if to, self := r.URL.Query().Get("to"), s.self.Load().Name; to != "" && to != self {
-		return nil, web.Problemf(http.StatusConflict, codeOtherServer, "the server at this address is %s", self)
+		return nil, webcore.Problemf(http.StatusConflict, codeOtherServer, "the server at this address is %s", self)
 	}
 	var other Ledger
 	if err := decode(r, maxLedger, &other); err != nil {
@@ -291,7 +291,7 @@ func (s *Service) refuse(r *http.Request, code, why string) error {
 		// logged.
 		s.Log.Warn("machine refused", slog.String("peer", r.RemoteAddr), slog.String("reason", why))
 	}
-	return web.Problemf(http.StatusUnauthorized, code, "%s", why)
+	return webcore.Problemf(http.StatusUnauthorized, code, "%s", why)
 }
 
 func bearer(r *http.Request) string {
@@ -301,7 +301,7 @@ func bearer(r *http.Request) string {
 // decode reads a body of JSON with up to limit bytes into v.
 func decode(r *http.Request, limit int64, v any) error {
 	if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit)).Decode(v); err != nil {
-		return web.Problemf(http.StatusBadRequest, "body", "the body cannot be read: %v", err)
+		return webcore.Problemf(http.StatusBadRequest, "body", "the body cannot be read: %v", err)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // join lets a machine join.
@@ -48,7 +48,7 @@ func (f *fixture) addServer(name string) *fixture {
 }
 
 func hasCode(err error, code string) bool {
-	p, ok := errors.AsType[*web.Problem](err)
+	p, ok := errors.AsType[*webcore.Problem](err)
 	return ok && p.Code == code
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/serve/tunnel"
+	"github.com/tandem-actors/tandem/internal/base/tunnel"
 )
 
 // A Member is what a machine that has joined remembers of its cluster.

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/serve/tunnel"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/tunnel"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // This file finds the way to a server, and to its NATS (E7).
@@ -91,7 +91,7 @@ func (c Client) probe(ctx context.Context) error {
 	defer stop()
 	defer context.AfterFunc(ctx, stop)()
 	_, err := c.Info(untraced) //nolint:contextcheck // It ends with ctx.
-	p, isProblem := errors.AsType[*web.Problem](err)
+	p, isProblem := errors.AsType[*webcore.Problem](err)
 	isOurs := isProblem && strings.HasPrefix(p.Type, "urn:tandem:")
 	if err == nil || isOurs || errors.Is(err, ErrUnreachable) {
 		return err

@@ -15,7 +15,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/serve/tunnel"
+	"github.com/tandem-actors/tandem/internal/base/tunnel"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -110,7 +111,7 @@ func TestFindNATS_E7_takesATunnelUnlessThePortIsThatOfTheCluster(t *testing.T) {
 	own, foreign := f.greet(), newServer(t, "b", nil).greet()
 	closed := must(net.ResolveTCPAddr("tcp", testkit.FreeAddr(t))).Port
 	self := Server{Host: "127.0.0.1"}
-	routes := web.Beside(http.NotFoundHandler(), web.Mount{Path: PathNATS, Handler: tunnel.To(self.At(own))})
+	routes := web.Beside(http.NotFoundHandler(), webcore.Mount{Path: PathNATS, Handler: tunnel.To(self.At(own))})
 	c := Client{Addr: serve(t, f.State.dir, routes), Pin: f.State.Pin()}
 	for port, wantsTunnel := range map[int]bool{own: false, foreign: true, closed: true} {
 		self.NATS = port
@@ -226,14 +227,14 @@ func TestEnroll_staysWithAServerInTroubleIfItFindsNoOther(t *testing.T) {
 	f.age()
 	var refusals atomic.Int32
 	addr := serve(t, f.State.dir, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get(web.HeaderFailover) == "" {
+		if r.Header.Get(webcore.HeaderFailover) == "" {
 			f.At(PortAll).Handler.ServeHTTP(w, r)
 			return
 		}
 		refusals.Add(1)
 		web.CannotServe(errors.New("it has no majority")).Write(w)
 	}))
-	if _, err := ClientAt(addr, f.State.Pin()).Enroll(t.Context(), Join, token); err != nil || refusals.Load() != web.MaxRefusals {
+	if _, err := ClientAt(addr, f.State.Pin()).Enroll(t.Context(), Join, token); err != nil || refusals.Load() != webcore.MaxRefusals {
 		t.Errorf("got %v after %d refusals", err, refusals.Load())
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/serverlist"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // This file reads and changes the list of servers.
@@ -58,7 +58,7 @@ func (s *Service) Exchange(ctx context.Context, further ...Server) (running []st
 
 // isAbsence reports whether err says that a server is not at its address.
 func isAbsence(err error) bool {
-	if p, ok := errors.AsType[*web.Problem](err); ok {
+	if p, ok := errors.AsType[*webcore.Problem](err); ok {
 		return p.Code == codeOtherServer
 	}
 	return errors.Is(err, ErrUnreachable) || errors.Is(err, ErrFalseServer) || errors.Is(err, ErrNoEnrolling)

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -197,7 +198,7 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	in.Tree = in.WithTree
 	stopped, err := g.stopRun(ctx, n, in.ID, in.Why)
 	if p, ok := errors.AsType[*web.Problem](err); ok && isInconclusive(p) {
-		p.Add(&huma.ErrorDetail{Location: "path.id", Message: anyKind})
+		p.Errors = append(p.Errors, &webcore.ErrorDetail{Location: "path.id", Message: anyKind})
 	}
 	if err != nil {
 		return nil, err

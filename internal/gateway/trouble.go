@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// This file sends clients away from a server in trouble; see [web.HeaderFailover].
+// This file sends clients away from a server in trouble; see [webcore.HeaderFailover].
 
 // holds reports whether r is input or a cancel for a call that runs through this gateway, or repeats the
 // Idempotency-Key of one. Another gateway would run that call again.

@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/fitness"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-const mayLeave = web.HeaderFailover + ": true"
+const mayLeave = webcore.HeaderFailover + ": true"
 
 func cutOff() fitness.Verdict { return fitness.Verdict{Trouble: errors.New("it is cut off")} }
 
@@ -22,9 +23,9 @@ func TestTrouble_refusesOnlyWhatAnotherServerCanDo(t *testing.T) {
 	w.expect(200, "42", call, "21", mayLeave, key)
 	w.expect(404, "actor-not-found", "POST /v1/actors/gone/run", "", mayLeave)
 	state.Set(cutOff())
-	w.expect(503, web.CodeCannotServe, call, "21", mayLeave)
-	w.expect(503, web.CodeCannotServe, "GET /v1/runs", "", mayLeave)
-	w.expect(503, web.CodeCannotServe, "POST /v1/actors/gone/run", "")
+	w.expect(503, webcore.CodeCannotServe, call, "21", mayLeave)
+	w.expect(503, webcore.CodeCannotServe, "GET /v1/runs", "", mayLeave)
+	w.expect(503, webcore.CodeCannotServe, "POST /v1/actors/gone/run", "")
 	w.expect(200, "42", call, "21")
 	w.expect(200, "42", call, "21", mayLeave, key)
 	w.expect(200, "", "GET /livez", "", mayLeave)
@@ -45,7 +46,7 @@ func TestTrouble_endsWaitsButNoWork(t *testing.T) {
 	defer reader.Body.Close()
 
 	state.Set(cutOff())
-	if f := leaving.nextEvent(); f.Problem == nil || !web.IsCannotServe(f.Problem) {
+	if f := leaving.nextEvent(); f.Problem == nil || !webcore.IsCannotServe(f.Problem) {
 		t.Errorf("the call that can leave gets %+v", f)
 	}
 	if _, err := io.ReadAll(reader.Body); err != nil {

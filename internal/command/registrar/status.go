@@ -17,10 +17,10 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 func statusCommand() *cobra.Command {
@@ -262,7 +262,7 @@ func (a *asker) checkOne(ctx context.Context, addr string, list *checklist) (s r
 	if e, ok := errors.AsType[*cli.Error](asking.Explain(err)); ok && e.Code == cli.Permission {
 		return s, nil, fmt.Errorf("check %s: %w", s.Addr, e)
 	}
-	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && strings.HasSuffix(refusal.Type, ":"+web.CodeCannotServe) {
+	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && strings.HasSuffix(refusal.Type, ":"+webcore.CodeCannotServe) {
 		s.Reason, s.cannotServe = err.Error(), true
 		return s, nil, nil
 	}

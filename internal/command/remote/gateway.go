@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -176,7 +177,7 @@ func (e *execution) runMatchesRequest() bool {
 
 // askAnywhere is ask, but sends the job again if its server gets into trouble while the job waits for a worker.
 func (c viaGateway) askAnywhere(ctx context.Context, e *execution) (err error) {
-	for range web.MaxRefusals {
+	for range webcore.MaxRefusals {
 		moves := e.moves
 		err = c.ask(ctx, e)
 		if e.moves == moves {
@@ -229,7 +230,7 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 		ids <- s.ID
 		_ = e.ID.UnmarshalText([]byte(s.ID)) // Without an id, errors only lack a hint.
 		err = c.read(work, e, s, stop)
-		if web.IsCannotServe(err) && !e.hasBegun {
+		if webcore.IsCannotServe(err) && !e.hasBegun {
 			e.moves++
 		}
 	}

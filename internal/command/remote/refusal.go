@@ -2,11 +2,11 @@ package remote
 
 import (
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // A Refusal says why a job has certainly not begun.
@@ -65,7 +65,7 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 		refusal = Busy
 		exit = cli.Unreachable
 		hint = "nothing was queued; try again in a moment, or see what is wrong with: tandem check"
-	case web.CodeCannotServe:
+	case webcore.CodeCannotServe:
 		refusal = Absent
 		exit = cli.Unreachable
 		hint = "nothing has begun, and no server that works was found; see what is wrong with: tandem check"

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -278,7 +279,7 @@ type request struct {
 	header       http.Header
 	body         []byte
 	work         string // The id of the work that the request follows up on, if any.
-	mayLeave     bool   // See [web.HeaderFailover].
+	mayLeave     bool   // See [webcore.HeaderFailover].
 	isForAnyPart bool   // At the API port of a server, the request does not ask for the gateway.
 }
 
@@ -323,7 +324,7 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 		req.Header.Set(web.HeaderPart, web.PartGateway)
 	}
 	if r.mayLeave {
-		req.Header.Set(web.HeaderFailover, "true")
+		req.Header.Set(webcore.HeaderFailover, "true")
 	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -44,7 +45,7 @@ func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base
 		var err error
 		resp, err = c.sendTo(ctx, base, r) //nolint:bodyclose // The caller does.
 		switch {
-		case web.IsCannotServe(err):
+		case webcore.IsCannotServe(err):
 			failure = err
 			if try.MayLeave {
 				c.transport.CloseIdleConnections() // They may lead to the same server.

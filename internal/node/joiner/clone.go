@@ -15,9 +15,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // This file makes a clone of a joined machine a machine of its own.
@@ -167,6 +167,6 @@ func (j *Joiner) awaitOwnKey(ctx context.Context, m *enroll.Member) error {
 
 // isBadToken reports whether a server has refused a token, and not the machine.
 func isBadToken(err error) bool {
-	p, ok := errors.AsType[*web.Problem](err)
+	p, ok := errors.AsType[*webcore.Problem](err)
 	return ok && p.Status == http.StatusUnauthorized && p.Code != enroll.CodeRemoved
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // serverPause is the time between two tries to send a token.
@@ -108,7 +108,7 @@ func (j *Joiner) findServers(ctx context.Context) (err error) {
 	case errors.Is(err, enroll.ErrFalseServer):
 		const hint = "check the address; if the server was set up anew, remove this machine's state directory, and join with a new token"
 		return usererr.Errorf(usererr.Permission, hint, "the server is not of the cluster that this machine remembers in %s", j.dir)
-	case errors.As(err, new(*web.Problem)) && !isAway(err) && j.addrs != nil, errors.Is(err, enroll.ErrSkew):
+	case errors.As(err, new(*webcore.Problem)) && !isAway(err) && j.addrs != nil, errors.Is(err, enroll.ErrSkew):
 		return err
 	case err != nil:
 		j.warnOfWait(j.member.URLs(), err)
@@ -195,14 +195,14 @@ func (j *Joiner) awaitServer(ctx context.Context, try func(context.Context) (isF
 
 // isAway reports whether err says that a server does not answer, is starting, or cannot serve.
 func isAway(err error) bool {
-	p, ok := errors.AsType[*web.Problem](err)
+	p, ok := errors.AsType[*webcore.Problem](err)
 	isUnavailable := ok && p.Status == http.StatusServiceUnavailable
 	return isUnavailable || errors.Is(err, enroll.ErrUnreachable) || enroll.IsServerFault(err)
 }
 
 func (j *Joiner) warnOfWait(url string, err error) {
 	hint := "if it has a new address, restart this machine's node with: tandem join SERVER"
-	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code != "" { // A proxy's own answer has no code.
+	if p, ok := errors.AsType[*webcore.Problem](err); ok && p.Code != "" { // A proxy's own answer has no code.
 		hint = "the server answers, and this machine tries again; if that lasts, run: tandem check"
 	}
 	// Log: No server answers at the start of `tandem join` or `tandem start`. Start one, or give its new address.

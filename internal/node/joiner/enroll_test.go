@@ -7,16 +7,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 func TestWarnOfWait_suggestsANewAddressOnlyIfNoServerAnswers(t *testing.T) {
 	t.Parallel()
 	for err, want := range map[error]bool{
 		enroll.ErrUnreachable: true,
-		web.Problemf(http.StatusServiceUnavailable, "", "from a proxy"): true,
-		web.Problemf(http.StatusServiceUnavailable, "busy", "busy"):     false,
+		webcore.Problemf(http.StatusServiceUnavailable, "", "from a proxy"): true,
+		webcore.Problemf(http.StatusServiceUnavailable, "busy", "busy"):     false,
 	} {
 		var log strings.Builder
 		j := Joiner{log: slog.New(slog.NewTextHandler(&log, nil))}

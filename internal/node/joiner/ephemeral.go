@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/runner"
-	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // rejoinTimeout is how long an expired machine without a valid token goes on. Another of its nodes may have one.
@@ -69,7 +69,7 @@ func (j *Joiner) followExpiry(ctx context.Context) error {
 		return nil
 	}
 	err := j.rejoin(ctx)
-	p, isAnswer := errors.AsType[*web.Problem](err)
+	p, isAnswer := errors.AsType[*webcore.Problem](err)
 	if isRefused := errors.Is(err, errNoToken) || isAnswer && p.Status < http.StatusInternalServerError; !isRefused {
 		return nil
 	}

@@ -16,11 +16,11 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/internal/base/fitness"
+	"github.com/tandem-actors/tandem/internal/base/tunnel"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
-	"github.com/tandem-actors/tandem/internal/serve/tunnel"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 

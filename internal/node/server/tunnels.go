@@ -5,8 +5,8 @@ import (
 	"net"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/tunnel"
 	"github.com/tandem-actors/tandem/internal/base/tunneling"
-	"github.com/tandem-actors/tandem/internal/serve/tunnel"
 )
 
 // acceptTunnels returns a ctx whose node accepts direct connections at the port of the API, unless --one-port is off.

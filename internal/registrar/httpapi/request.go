@@ -20,6 +20,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -34,7 +35,7 @@ type request struct {
 	body     []byte
 	accept   string // If empty, JSON.
 	fresh    bool   // ask for an answer that is not cached
-	mayLeave bool   // see [web.HeaderFailover]
+	mayLeave bool   // see [webcore.HeaderFailover]
 	mustStay bool   // it is about the registrar that gets it, so no healthy one may take its place
 	// timeout is how long the answer may take to begin, if ctx has no deadline.
 	timeout time.Duration
@@ -120,7 +121,7 @@ func outcomeOf(method string, err error) web.Outcome {
 	switch {
 	case err == nil, isStatus && status.Status != http.StatusServiceUnavailable:
 		return web.Final
-	case isStatus && status.Type == "urn:tandem:"+web.CodeCannotServe:
+	case isStatus && status.Type == "urn:tandem:"+webcore.CodeCannotServe:
 		return web.Refused
 	case method == http.MethodGet, errors.As(err, new(unsentError)):
 		return web.Unreached
@@ -160,7 +161,7 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, deadline tim
 		req.Header.Set("Content-Type", web.JSON)
 	}
 	if r.mayLeave {
-		req.Header.Set(web.HeaderFailover, "true")
+		req.Header.Set(webcore.HeaderFailover, "true")
 	}
 	if r.fresh {
 		req.Header.Set("Cache-Control", noCache)

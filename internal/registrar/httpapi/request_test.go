@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -27,7 +28,7 @@ func (n *namedRegistrars) RoundTrip(r *http.Request) (*http.Response, error) {
 		return w.Result(), nil
 	}
 	httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
-	if r.URL.Host == "troubled" && r.Header.Get(web.HeaderFailover) != "" {
+	if r.URL.Host == "troubled" && r.Header.Get(webcore.HeaderFailover) != "" {
 		web.CannotServe(errors.New("it is cut off")).Write(w)
 		return w.Result(), nil
 	}

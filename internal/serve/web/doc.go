@@ -5,12 +5,16 @@
 // client reads nothing (writer.go), or if its input stalls (body.go).
 package web
 
-import "time"
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/webcore"
+)
 
 // Content types.
 const (
 	JSON        = "application/json"
-	ProblemJSON = "application/problem+json"
+	ProblemJSON = webcore.ProblemJSON
 	SSE         = "text/event-stream"
 	Lines       = "application/x-ndjson"          // A JSON document per line.
 	Frames      = "application/vnd.tandem.frames" // Lines, of which some are followed by raw bytes.
@@ -20,11 +24,9 @@ const (
 
 // Limits of every server.
 const (
-	// Limit (gateway): Pause in reading other answers: {}. The connection is closed, and its work is canceled. Setting:
-	// `X-Tandem-Max-Pause`.
-	WriteTimeout = 10 * time.Second // for a client that reads nothing of a response
-	BodyTimeout  = 5 * time.Second  // for reading the body of a request, unless a [Body] reads it
-	Heartbeat    = 15 * time.Second // between heartbeats on an idle stream
+	WriteTimeout = webcore.WriteTimeout // for a client that reads nothing of a response
+	BodyTimeout  = webcore.BodyTimeout  // for reading the body of a request, unless a [Body] reads it
+	Heartbeat    = 15 * time.Second     // between heartbeats on an idle stream
 	// Limit (gateway): Silence of a client's machine: {}. The connection is closed, and its work is canceled.
 	ClientTimeout     = 20 * time.Second // until an unresponsive client machine counts as gone
 	readHeaderTimeout = 5 * time.Second

@@ -8,13 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // The Python and TypeScript clients have these numbers, too.
 const (
-	// MaxRefusals is after how many refusals a request asks no server again whether it can serve. Behind one address, each
-	// new connection may lead to another.
-	MaxRefusals = 6
 	// probeTimeout is how long a server may take to show that it runs, while one in trouble is at hand.
 	probeTimeout = 2 * time.Second
 	// After a search that has found no better server, a client stays for stayFactor times as long, up to maxStay.
@@ -25,7 +24,7 @@ const (
 // A Try says how to send a request once.
 type Try struct {
 	Server   int
-	MayLeave bool // The request has [HeaderFailover].
+	MayLeave bool // The request has [webcore.HeaderFailover].
 	Left     int  // How many servers may still get it, with this one.
 }
 
@@ -35,7 +34,7 @@ type Outcome int
 // The outcomes.
 const (
 	Final     Outcome = iota // The request must go to no other server.
-	Refused                  // The answer has [CodeCannotServe].
+	Refused                  // The answer has [webcore.CodeCannotServe].
 	Unreached                // The server is away, and the request can safely go to another.
 )
 
@@ -78,7 +77,7 @@ func (f *Failover) Do(ctx context.Context, transport http.RoundTripper, servers 
 			if !slices.Contains(refusers, server) {
 				refusers = append(refusers, server)
 			}
-			if mayLeave && refusals+len(queue) < MaxRefusals {
+			if mayLeave && refusals+len(queue) < webcore.MaxRefusals {
 				queue = append(queue, server)
 			}
 		}
@@ -116,7 +115,7 @@ func probe(ctx context.Context, transport http.RoundTripper, base string) (statu
 	if err != nil {
 		return 0, err
 	}
-	req.Header.Set(HeaderFailover, "true")
+	req.Header.Set(webcore.HeaderFailover, "true")
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return 0, err

@@ -55,7 +55,7 @@ type Guard struct {
 	Count func(r *http.Request, status int)
 	// Open has routes that check credentials of their own, and to which none of the other rules apply.
 	Open Mount
-	// Trouble returns why clients should prefer another server, or nil; see [HeaderFailover]. Holds reports whether a
+	// Trouble returns why clients should prefer another server, or nil; see [webcore.HeaderFailover]. Holds reports whether a
 	// request belongs to this server all the same, and Standby gets those of clients that cannot leave. All may be nil.
 	Trouble func() error
 	Holds   func(r *http.Request) bool
@@ -63,26 +63,6 @@ type Guard struct {
 
 	crossOrigin http.CrossOriginProtection
 	refusals    refusalLog
-}
-
-// A Mount is a handler for a path and all below it.
-type Mount struct {
-	Path    string
-	Handler http.Handler
-}
-
-// has reports whether r is for m.
-func (m Mount) has(r *http.Request) bool {
-	return m.Handler != nil && (r.URL.Path == m.Path || strings.HasPrefix(r.URL.Path, m.Path+"/"))
-}
-
-// serve answers r and returns true, if r is for m.
-func (m Mount) serve(w http.ResponseWriter, r *http.Request) bool {
-	if !m.has(r) {
-		return false
-	}
-	m.Handler.ServeHTTP(w, r)
-	return true
 }
 
 // check returns r with its [Caller] and rights in the context, or the reason to refuse it.

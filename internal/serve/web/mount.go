@@ -8,7 +8,8 @@ import (
 	"path"
 	"strings"
 	"sync/atomic"
-	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // With HeaderPart set to PartGateway, a client says that it wants a gateway. So its URL may be the bare address of a port
@@ -23,14 +24,14 @@ const (
 func Beside(h http.Handler, mounts ...Mount) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, m := range mounts {
-			if m.serve(w, r) {
+			if m.Serve(w, r) {
 				return
 			}
 		}
 		if r.Header.Get(HeaderPart) == PartGateway {
 			moved := withPrefix(r, "/"+PartGateway)
 			for _, m := range mounts {
-				if m.serve(w, moved) {
+				if m.Serve(w, moved) {
 					return
 				}
 			}
@@ -59,7 +60,7 @@ func Below(prefix string, h http.Handler) Mount {
 		route, hasPrefix := strings.CutPrefix(r.URL.EscapedPath(), prefix)
 		if clean := cleanPath(route); hasPrefix && clean != route {
 			query := url.URL{RawQuery: r.URL.RawQuery}
-			LimitUnguarded(w, r)
+			webcore.LimitUnguarded(w, r)
 			http.Redirect(w, r, prefix+clean+query.String(), http.StatusTemporaryRedirect)
 			return
 		}
@@ -94,17 +95,9 @@ func (p *Pending) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		(*h).ServeHTTP(w, r)
 		return
 	}
-	LimitUnguarded(w, r)
+	webcore.LimitUnguarded(w, r)
 	Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting").WithRetry(1).Write(w)
 }
 
-// LimitUnguarded gives deadlines to a request that no [Guard] protects, and whose body nobody reads. The server would
-// wait for that body without end. A hijack clears them.
-func LimitUnguarded(w http.ResponseWriter, r *http.Request) {
-	control := http.NewResponseController(w)
-	_ = control.SetWriteDeadline(time.Now().Add(BodyTimeout + WriteTimeout)) // It fails if the client has left.
-	if r.ContentLength != 0 {
-		w.Header().Set("Connection", "close")
-		_ = control.SetReadDeadline(time.Now().Add(BodyTimeout))
-	}
-}
+// A Mount is a handler for a path and all below it.
+type Mount = webcore.Mount

@@ -60,6 +60,6 @@ func refuseOthers(h http.Handler) http.Handler {
 		w.Header().Set("Connection", "close")
 		Problemf(http.StatusForbidden, "other-user", "this local cluster serves only the user who has started it: %v", why).
 			WithHint("start your own with: tandem local; or have its user start it with --allow-other-users, or with TANDEM_ALLOW_OTHER_USERS=true").
-			before(r.Method).Write(w)
+			Before(r.Method).Write(w)
 	})
 }

@@ -80,7 +80,7 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 		if g.divert(w, r) {
 			return
 		}
-		if g.Open.serve(w, r) || g.cors(w, r) || g.login(w, r) {
+		if g.Open.Serve(w, r) || g.cors(w, r) || g.login(w, r) {
 			return
 		}
 		named, refusal := g.check(r)
@@ -88,7 +88,7 @@ func (g *Guard) Protect(h http.Handler, log *slog.Logger) http.Handler {
 			if refusal.Code == "token" && damaged != nil {
 				refusal.Detail += "; the " + g.Where + " cannot read all of its file of tokens, and its log says why"
 			}
-			refusal.before(r.Method).Write(w)
+			refusal.Before(r.Method).Write(w)
 			return
 		}
 		admissionOf(named.Context()).writer = w
@@ -106,7 +106,7 @@ func (g *Guard) report(r *http.Request, status int, log *slog.Logger) {
 		g.Count(r, status)
 	}
 	isRefusal := status == http.StatusUnauthorized || status == http.StatusForbidden
-	if isRefusal && g.Tokens != nil && !g.Open.has(r) { // Open routes have other credentials, and log for themselves.
+	if isRefusal && g.Tokens != nil && !g.Open.Has(r) { // Open routes have other credentials, and log for themselves.
 		g.logRefusal(r, status, log)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // forwardTimeout is how long a forwarded request may take for its body, and its client for each read. The other gateway
@@ -72,8 +73,8 @@ func (s *Standby) forward(w *safeWriter, r *http.Request, why error) bool {
 		p.SetURL(to.base)
 		p.SetXForwarded()
 		p.Out.Host = r.Host
-		p.Out.URL.RawQuery = r.URL.RawQuery      // The proxy drops parameters that the gateway must refuse.
-		p.Out.Header.Set(HeaderFailover, "true") // No request is forwarded twice.
+		p.Out.URL.RawQuery = r.URL.RawQuery              // The proxy drops parameters that the gateway must refuse.
+		p.Out.Header.Set(webcore.HeaderFailover, "true") // No request is forwarded twice.
 	}
 	proxy.ModifyResponse = func(resp *http.Response) error {
 		if route := resp.Header.Get("Location"); route != "" {

@@ -9,16 +9,11 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // This file is the server's side of leaving a server that cannot serve. failover.go is the client's.
-
-const (
-	// HeaderFailover is true if a client can go elsewhere. A server in trouble then refuses its request.
-	HeaderFailover = "X-Tandem-Failover"
-	// CodeCannotServe is the code of that refusal. Nothing has begun, so the request can be sent to any server.
-	CodeCannotServe = "cannot-serve"
-)
 
 const (
 	// troubleInterval is how often a request that waits looks whether its server is in trouble.
@@ -31,15 +26,9 @@ const hintTrouble = "this is no fault of the request; use another server, or see
 
 // CannotServe returns the problem for a request that has had no effect, and that another server may be able to serve.
 func CannotServe(why error) *Problem {
-	p := Problemf(http.StatusServiceUnavailable, CodeCannotServe, "this server cannot serve the request: %v", why)
+	p := Problemf(http.StatusServiceUnavailable, webcore.CodeCannotServe, "this server cannot serve the request: %v", why)
 	p.Begun = new(false)
 	return p.WithHint(hintTrouble).WithRetry(1)
-}
-
-// IsCannotServe reports whether err is a problem with [CodeCannotServe].
-func IsCannotServe(err error) bool {
-	p, ok := errors.AsType[*Problem](err)
-	return ok && p.Code == CodeCannotServe && p.IsRefusal()
 }
 
 // unchecked returns the problem for a request whose token cannot be checked. A handler may have begun its work.
@@ -47,7 +36,7 @@ func unchecked(why error) *Problem {
 	return Problemf(http.StatusServiceUnavailable, "state", "this server has failed: %v", why).WithHint(hintTrouble).WithRetry(1)
 }
 
-func mayLeave(r *http.Request) bool { return r.Header.Get(HeaderFailover) == "true" }
+func mayLeave(r *http.Request) bool { return r.Header.Get(webcore.HeaderFailover) == "true" }
 
 // unreadable returns why the server can check no token, or nil. If the file is missing and the server is otherwise well,
 // its operator has revoked all tokens.
@@ -79,7 +68,7 @@ func (g *Guard) divert(w *safeWriter, r *http.Request) bool {
 	}
 	w.Header().Set("Connection", "close") // Behind a load balancer, the next connection may lead to another server.
 	if !mayLeave(r) {
-		if !g.Open.has(r) && g.Standby.forward(w, r, why) {
+		if !g.Open.Has(r) && g.Standby.forward(w, r, why) {
 			return true
 		}
 		if _, hasToken := bearer(r); !hasToken || isOpen(r.URL.Path) || g.unreadable() == nil {
@@ -96,7 +85,7 @@ func (g *Guard) divert(w *safeWriter, r *http.Request) bool {
 	return true
 }
 
-// MayLeave reports whether the request of ctx has passed a [Guard] with [HeaderFailover].
+// MayLeave reports whether the request of ctx has passed a [Guard] with [webcore.HeaderFailover].
 func MayLeave(ctx context.Context) bool {
 	a := admissionOf(ctx)
 	return a != nil && mayLeave(a.request)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // pinned is a token as servers make them.
@@ -62,7 +63,7 @@ func TestGuard_blamesNoTokenThatItCannotRead(t *testing.T) {
 		}
 		for r, want := range map[*http.Request]string{
 			withToken("POST", "/v1/x", calls, ""):      `"begun":false`,
-			withToken("GET", "/v1/x", "wrong", ""):     CodeCannotServe,
+			withToken("GET", "/v1/x", "wrong", ""):     webcore.CodeCannotServe,
 			httptest.NewRequest("GET", "/v1/x", nil):   "cannot read its file of tokens",
 			httptest.NewRequest("POST", "/login", nil): "cannot read its tokens",
 		} {
@@ -122,7 +123,7 @@ func TestGuard_inTroubleRefusesForwardsOrServes(t *testing.T) {
 		}
 	}
 	expect("own has it", "/v1/x", pinned, "it", "")
-	expect(CodeCannotServe, "/v1/x", pinned, strings.Repeat("x", 16<<20), HeaderFailover)
+	expect(webcore.CodeCannotServe, "/v1/x", pinned, strings.Repeat("x", 16<<20), webcore.HeaderFailover)
 
 	gateways := []*url.URL{{Scheme: "http", Host: own.Listener.Addr().String()}, {Scheme: "http", Host: other.Listener.Addr().String()}}
 	for deadline := time.Now().Add(time.Minute); g.Standby.chosen.Load() == nil && time.Now().Before(deadline); {
@@ -135,7 +136,7 @@ func TestGuard_inTroubleRefusesForwardsOrServes(t *testing.T) {
 	expect("own has it", "/metrics", pinned, "it", "")
 	expect("link-lost", "/v1/x", pinned, "drop", "")
 	other.Close()
-	expect(CodeCannotServe, "/v1/x", pinned, "it", "")
+	expect(webcore.CodeCannotServe, "/v1/x", pinned, "it", "")
 }
 
 func TestForProxy_makesNobodyLocalAndCookiesSecure(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -46,7 +46,7 @@ func TestDialNode_findsItsNodeBehindALoadBalancer(t *testing.T) {
 		}
 		near.Close()
 	}
-	if _, err := dialPatiently(t, balancer, identity.New()); !errors.As(err, new(*web.Problem)) {
+	if _, err := dialPatiently(t, balancer, identity.New()); !errors.As(err, new(*webcore.Problem)) {
 		t.Errorf("the tunnel to another node: got %v, want a refusal", err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -113,7 +113,7 @@ func TestCheck_saysWhatAProxyLacks(t *testing.T) {
 		r.Out.Header.Del("Upgrade")
 	}}
 	err := routeTo(t, proxy).Check(t.Context())
-	if p, ok := errors.AsType[*web.Problem](err); !ok || p.Hint != hintUpgrade {
+	if p, ok := errors.AsType[*webcore.Problem](err); !ok || p.Hint != hintUpgrade {
 		t.Errorf("got %v", err)
 	}
 }

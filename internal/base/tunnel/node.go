@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 const (
@@ -20,9 +20,9 @@ const (
 // ToNode returns the far end of tunnels to the node self, and refuses those to any other. admit must close each tunnel.
 func ToNode(self identity.UUID, admit func(net.Conn)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		web.LimitUnguarded(w, r)
+		webcore.LimitUnguarded(w, r)
 		if r.URL.Query().Get("node") != self.String() {
-			web.Problemf(http.StatusNotFound, "not-found", "that is not the node of this server").Write(w)
+			webcore.Problemf(http.StatusNotFound, "not-found", "that is not the node of this server").Write(w)
 			return
 		}
 		if framed, err := accept(w, r); err == nil {

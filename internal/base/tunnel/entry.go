@@ -14,7 +14,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 const (
@@ -30,7 +30,7 @@ type Route struct {
 	Transport *http.Transport
 }
 
-// dial opens a tunnel. If the server refuses that and says why, the error is a [*web.Problem].
+// dial opens a tunnel. If the server refuses that and says why, the error is a [*webcore.Problem].
 func (r Route) dial(ctx context.Context, timeout time.Duration) (net.Conn, error) {
 	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
@@ -48,11 +48,11 @@ func (r Route) dial(ctx context.Context, timeout time.Duration) (net.Conn, error
 }
 
 // problemIn returns the problem with which one of our servers has answered, or nil. resp may be nil.
-func problemIn(resp *http.Response) *web.Problem {
+func problemIn(resp *http.Response) *webcore.Problem {
 	if resp == nil || resp.Body == nil {
 		return nil
 	}
-	p := new(web.Problem)
+	p := new(webcore.Problem)
 	if json.NewDecoder(resp.Body).Decode(p) != nil || p.Code == "" {
 		return nil
 	}

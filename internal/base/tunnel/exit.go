@@ -9,7 +9,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // hintUpgrade is for a request that a proxy has stripped of its headers.
@@ -18,14 +18,14 @@ const hintUpgrade = "a proxy must pass WebSockets on; in nginx, set the headers 
 // To returns the far end of tunnels to addr. Its handlers return when either side closes its connection.
 func To(addr string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		web.LimitUnguarded(w, r)
+		webcore.LimitUnguarded(w, r)
 		if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-			web.Problemf(http.StatusBadRequest, "invalid", "the request asks for no WebSocket").WithHint(hintUpgrade).Write(w)
+			webcore.Problemf(http.StatusBadRequest, "invalid", "the request asks for no WebSocket").WithHint(hintUpgrade).Write(w)
 			return
 		}
 		plain, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(r.Context(), "tcp", addr)
 		if err != nil {
-			web.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting or stopping").WithRetry(1).Write(w)
+			webcore.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting or stopping").WithRetry(1).Write(w)
 			return
 		}
 		framed, err := accept(w, r)
