@@ -103,7 +103,7 @@ var owners = map[string][]string{
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},
 	"github.com/mattn/go-runewidth":     {"internal/command/node"},
 	"golang.org/x/sync":                 {"discovery", "journal", "internal/command/batch", "internal/command/remote", "internal/gateway/apptools", "internal/job/batches", "internal/job/runs/manager", "internal/registrar/history", "tools/soak"},
-	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/base/process", "internal/serve/web"},
+	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/base/provenance", "internal/base/process", "internal/serve/web"},
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,
 	"golang.org/x/term":                 {"internal/base/logging", "internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},

@@ -14,10 +14,10 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 )
 
 // This file makes a clone of a joined machine a machine of its own.
@@ -65,11 +65,11 @@ func (j *Joiner) separateClone(ctx context.Context) error {
 // isClone reports whether the keys have come from another machine. If it knows that they have not, it saves their origin,
 // so that a later comparison is with the latest start.
 func (j *Joiner) isClone(ctx context.Context) (isClone bool) {
-	now, err := notes.OriginOf(j.keyFile(steadyFile), j.cfg.Name)
+	now, err := provenance.OriginOf(j.keyFile(steadyFile), j.cfg.Name)
 	if err != nil {
 		return false
 	}
-	var was notes.Origin
+	var was provenance.Origin
 	if text, _ := os.ReadFile(j.keyFile(originFile)); json.Unmarshal(text, &was) == nil {
 		isClone = now.IsCloneOf(was)
 		if !isClone && now.IsOtherBootThan(was) {
@@ -93,7 +93,7 @@ func (j *Joiner) isClone(ctx context.Context) (isClone bool) {
 // bootWithKey returns the id of this boot if the key is on a local disk, and otherwise "". A host that shares the home of
 // another one must not make that one's reboot look like a clone.
 func (j *Joiner) bootWithKey() string {
-	o, err := notes.OriginOf(j.keyFile(steadyFile), j.cfg.Name)
+	o, err := provenance.OriginOf(j.keyFile(steadyFile), j.cfg.Name)
 	if err != nil || !o.Provenance.IsLocal {
 		return ""
 	}
@@ -123,7 +123,7 @@ func (j *Joiner) askName(ctx context.Context) string {
 
 // saveOrigin records that the keys are those of this machine.
 func (j *Joiner) saveOrigin() {
-	now, err := notes.OriginOf(j.keyFile(steadyFile), j.cfg.Name)
+	now, err := provenance.OriginOf(j.keyFile(steadyFile), j.cfg.Name)
 	text, _ := json.Marshal(now) // All of its types can be encoded.
 	if old, _ := os.ReadFile(j.keyFile(originFile)); err == nil && !bytes.Equal(old, text) {
 		err = keys.Replace(j.keyFile(originFile), text)

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/internal/node/joiner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -71,7 +71,7 @@ func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 	boot(image, "builder", token, "builder", false)
 	first := clone("")
 	file := filepath.Join(enroll.KeysIn(first), "ca.crt")
-	if o, _ := notes.OriginOf(file, ""); !o.IsNewerThan(file) {
+	if o, _ := provenance.OriginOf(file, ""); !o.IsNewerThan(file) {
 		t.Skip("needs a local file system with times of birth")
 	}
 	boot(first, "first", token, "first", false)
@@ -89,7 +89,7 @@ func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 		isUsed, _ := member.IsUsedElsewhere(t.Context(), "other")
 		return isUsed
 	})
-	if o, _ := notes.OriginOf(file, ""); o.Provenance.Machine.Name == "" || o.Provenance.Machine.Boot == "" {
+	if o, _ := provenance.OriginOf(file, ""); o.Provenance.Machine.Name == "" || o.Provenance.Machine.Boot == "" {
 		t.Skip("the rest needs an id of the boot, outside a container")
 	}
 	reboot := func() {

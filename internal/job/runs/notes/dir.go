@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -44,7 +45,7 @@ type Config struct {
 type Dir struct {
 	cfg     Config
 	log     *slog.Logger
-	machine machine
+	machine provenance.Machine
 	seen    map[string]bool // The names of the files that Scan is done with.
 
 	// Tests let these fail.
@@ -56,7 +57,7 @@ type Dir struct {
 // In returns the directory of cfg. It need not exist yet.
 func In(cfg Config, log *slog.Logger) *Dir {
 	d := &Dir{
-		cfg: cfg, log: log, machine: thisMachine(), seen: make(map[string]bool),
+		cfg: cfg, log: log, machine: provenance.ThisMachine(), seen: make(map[string]bool),
 		write: (*os.File).Write, sync: (*os.File).Sync, syncDir: statedir.Sync,
 	}
 	// A temporary cluster does not outlast a power cut, so syncs would only cost time.
@@ -70,7 +71,7 @@ func In(cfg Config, log *slog.Logger) *Dir {
 // Left is what another instance has left. Its ends are true, whatever its Fate is.
 type Left struct {
 	Author
-	Fate Fate
+	Fate provenance.Fate
 	// MayBeOfOtherCluster says that the instance had another Realm or Cluster in its [Config].
 	MayBeOfOtherCluster bool
 	// IsComplete says that the instance has begun no run whose end the store lacks, except those of Ends and Begun
@@ -163,12 +164,12 @@ func statCurrent(disk *os.File) (fs.FileInfo, error) {
 // judges how the author ended by comparing the machine, boot and file that it recorded with the present ones, here. The
 // records count as complete only if they are undamaged, and the author crashed within this boot or stopped in order. A
 // reboot may have lost writes.
-func (c *content) leftAt(here provenance) *Left {
-	left := &Left{Author: c.Author, Fate: fateOf(c.Provenance, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
+func (c *content) leftAt(here provenance.Provenance) *Left {
+	left := &Left{Author: c.Author, Fate: provenance.FateOf(c.Provenance, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
 	if c.hasStopped {
-		left.Fate = Exited
+		left.Fate = provenance.Exited
 	}
-	left.IsComplete = !c.isDamaged && (left.Fate == Crashed || left.Fate == Exited)
+	left.IsComplete = !c.isDamaged && (left.Fate == provenance.Crashed || left.Fate == provenance.Exited)
 	for id, n := range c.runs {
 		if n.Kind == ended {
 			left.Ends = append(left.Ends, *n.Record)
@@ -187,7 +188,7 @@ func (d *Dir) warn(left *Left, isDamaged bool) {
 		d.log.Warn("notes of an earlier node are incomplete", slog.String("file", left.path))
 	}
 	// Nobody can tell whether that node has ended if the file is not provably the original on the same machine.
-	if left.Fate == Unknown {
+	if left.Fate == provenance.Unknown {
 		// Log: The state directory is a copy, or is shared with another machine. The node delivers the ends in the file, but
 		// does not say that `node` has ended.
 		d.log.Warn("notes are from another machine or directory", slog.String("file", left.path), slog.String("node", left.Node.String()))
@@ -199,7 +200,7 @@ func (d *Dir) warn(left *Left, isDamaged bool) {
 // last change, because it may still be needed there.
 func (l *Left) Discard() error {
 	// The fate of that node is Unknown if the file may be a copy, or from another machine.
-	if (l.Fate == Unknown || l.MayBeOfOtherCluster) && time.Since(l.changed) < keepForeign {
+	if (l.Fate == provenance.Unknown || l.MayBeOfOtherCluster) && time.Since(l.changed) < keepForeign {
 		return nil
 	}
 	return remove(l.path)
@@ -213,4 +214,11 @@ func remove(path string) error {
 		}
 	}
 	return nil
+}
+
+// provenanceOf returns the provenance of an open file of d.
+func (d *Dir) provenanceOf(disk *os.File, hasLocks bool) provenance.Provenance {
+	p := provenance.Locate(disk, d.cfg.Path)
+	p.Machine, p.HasLocks = d.machine, hasLocks
+	return p
 }

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -29,10 +30,10 @@ type Author struct {
 
 // A header says who has written a file, and where.
 type header struct {
-	Author     Author     `cbor:"1,keyasint"`
-	Realm      string     `cbor:"2,keyasint,omitempty"`
-	Provenance provenance `cbor:"3,keyasint"`
-	Cluster    string     `cbor:"4,keyasint,omitempty"`
+	Author     Author                `cbor:"1,keyasint"`
+	Realm      string                `cbor:"2,keyasint,omitempty"`
+	Provenance provenance.Provenance `cbor:"3,keyasint"`
+	Cluster    string                `cbor:"4,keyasint,omitempty"`
 }
 
 // A note replaces all earlier ones about its run.

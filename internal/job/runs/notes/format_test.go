@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -46,13 +47,13 @@ const version1 = `
 
 func TestDecode_readsVersion1(t *testing.T) {
 	t.Parallel()
-	m := machine{Boot: "boot", ID: "id", Name: "host", Board: "board", Cards: []string{"card"}, Disks: []string{"disk"}}
+	m := provenance.Machine{Boot: "boot", ID: "id", Name: "host", Board: "board", Cards: []string{"card"}, Disks: []string{"disk"}}
 	end := &journal.RunRecord{Run: journal.Run{ID: identity.UUID{2}, State: journal.RunOK}, Result: []byte("42")}
 	want := &content{
 		header: header{
 			Author: Author{Node: identity.NodeID{Name: "a", UUID: identity.UUID{9}}, Processes: "{}"},
 			Realm:  "realm", Cluster: "cluster",
-			Provenance: provenance{Machine: m, File: "file", Device: 7, IsLocal: true, HasLocks: true},
+			Provenance: provenance.Provenance{Machine: m, File: "file", Device: 7, IsLocal: true, HasLocks: true},
 		},
 		runs: map[identity.UUID]note{ // A third run is begun and forgotten.
 			{1}: {Kind: begun, Run: identity.UUID{1}},
@@ -72,14 +73,14 @@ func FuzzDecode(f *testing.F) {
 	_, last := sample()
 	f.Add(last[frameHead:])
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if c, err := decode(data); err == nil && !c.hasStopped && c.leftAt(provenance{}).Fate != Unknown {
+		if c, err := decode(data); err == nil && !c.hasStopped && c.leftAt(provenance.Provenance{}).Fate != provenance.Unknown {
 			t.Error("a file proves a death to a reader who knows nothing of its machine")
 		}
 		// Random bytes lack a checksum, so they are also tried as the body of a note.
 		start, _ := sample()
 		start = binary.BigEndian.AppendUint32(start, uint32(len(data)))
 		start = binary.BigEndian.AppendUint32(start, crc32.ChecksumIEEE(data))
-		if c, err := decode(append(start, data...)); err != nil || c.isDamaged && len(c.leftAt(provenance{}).Begun) != 1 {
+		if c, err := decode(append(start, data...)); err != nil || c.isDamaged && len(c.leftAt(provenance.Provenance{}).Begun) != 1 {
 			t.Errorf("a bad note has cost an earlier one: %+v, %v", c, err)
 		}
 	})

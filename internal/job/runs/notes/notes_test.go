@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -61,7 +62,7 @@ func TestFile_N5_staysSmallAndLocked(t *testing.T) {
 	if info, _ := os.Stat(f.path); info.Size() > slack+1<<20 || info.Mode() != 0o600 {
 		t.Errorf("the file has %d bytes and the mode %v", info.Size(), info.Mode())
 	}
-	if l := only(t, dirAt(path)); l.Fate != Crashed || !l.IsComplete || len(l.Begun) != 1 || len(l.Ends) != 1 || len(l.Ends[0].Result) != 3 {
+	if l := only(t, dirAt(path)); l.Fate != provenance.Crashed || !l.IsComplete || len(l.Begun) != 1 || len(l.Ends) != 1 || len(l.Ends[0].Result) != 3 {
 		t.Errorf("the crash has left %+v", l)
 	}
 }
@@ -138,7 +139,7 @@ func TestFile_N1_outlastsAFullDisk(t *testing.T) {
 			isFull.Store(!getsRoom)
 			time.Sleep(2 * repairPause)
 			f.crash()
-			if l := only(t, dirAt(d.cfg.Path)); l.Fate != Crashed || l.IsComplete != getsRoom || (len(l.Ends)+len(l.Begun) == 2) != getsRoom {
+			if l := only(t, dirAt(d.cfg.Path)); l.Fate != provenance.Crashed || l.IsComplete != getsRoom || (len(l.Ends)+len(l.Begun) == 2) != getsRoom {
 				t.Errorf("with room %v, the crash has left %+v", getsRoom, l)
 			}
 		})
@@ -157,7 +158,7 @@ func TestDir_N3_aCopyProvesOnlyItsEnds(t *testing.T) {
 	f.crash()
 	for _, path := range []string{copied, linked, copied} {
 		l := only(t, dirAt(path))
-		if l.Fate != Unknown || l.IsComplete || len(l.Ends) != 1 {
+		if l.Fate != provenance.Unknown || l.IsComplete || len(l.Ends) != 1 {
 			t.Errorf("a copy says %+v", l)
 		}
 		l.Discard() // The file is too new for that.
@@ -166,16 +167,16 @@ func TestDir_N3_aCopyProvesOnlyItsEnds(t *testing.T) {
 
 func TestDir_N4_onlyAnOrderlyStopIsCompleteAfterAReboot(t *testing.T) {
 	t.Parallel()
-	for parting, want := range map[Parting]Fate{Unfinished: Rebooted, Stopped: Exited} {
+	for parting, want := range map[Parting]provenance.Fate{Unfinished: provenance.Rebooted, Stopped: provenance.Exited} {
 		before := dirAt(t.TempDir())
-		before.machine = machine{Boot: "1", Board: "b"}
+		before.machine = provenance.Machine{Boot: "1", Board: "b"}
 		f := create(before)
 		f.End(endOf(1))
 		f.Close(parting)
 		after := dirAt(before.cfg.Path)
-		after.machine = machine{Boot: "2", Board: "b"}
+		after.machine = provenance.Machine{Boot: "2", Board: "b"}
 		l := only(t, after)
-		if l.Fate != want || l.IsComplete != (want == Exited) || len(l.Ends) != 1 {
+		if l.Fate != want || l.IsComplete != (want == provenance.Exited) || len(l.Ends) != 1 {
 			t.Errorf("parting %d has left %+v", parting, l)
 		}
 		l.Discard()

@@ -11,8 +11,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -41,7 +41,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		return fmt.Errorf("deliver its ends: %w", err)
 	}
 	// The notes do not prove that p is dead.
-	if p.Fate == notes.Unknown {
+	if p.Fate == provenance.Unknown {
 		s.discard(p)
 		return nil
 	}
@@ -119,7 +119,7 @@ func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error 
 // and only the file is removed.
 func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
 	lost, err := q.ReportGone(ctx, queue.Gone{Node: p.Node, By: self})
-	if queue.IsRefused(err, queue.StillAnswers) && p.Fate == notes.Rebooted {
+	if queue.IsRefused(err, queue.StillAnswers) && p.Fate == provenance.Rebooted {
 		// Log: The `node` in this machine's notes still answers, so the disk is a clone. The node drops these notes.
 		s.log.Warn("this machine is a clone of another", slog.String("node", p.Node.String()))
 		s.discard(p)

@@ -32,6 +32,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
@@ -129,7 +130,7 @@ func (s *Successor) scanAndKill(ctx context.Context) {
 		s.unsettled = append(s.unsettled, &predecessor{Left: left})
 	}
 	for _, p := range s.unsettled {
-		if p.Fate == notes.Crashed && !p.isDoneKilling {
+		if p.Fate == provenance.Crashed && !p.isDoneKilling {
 			s.killProcesses(ctx, p)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/journal"
@@ -155,7 +156,7 @@ func TestSuccessor_S2_deliversOnlyTheEndsOfACopy(t *testing.T) {
 	})
 }
 
-func rebooted(p *predecessor) { p.Fate, p.IsComplete = notes.Rebooted, false }
+func rebooted(p *predecessor) { p.Fate, p.IsComplete = provenance.Rebooted, false }
 
 func TestSuccessor_S2_aCloneNeverAsksAgain(t *testing.T) {
 	t.Parallel()

@@ -1,4 +1,4 @@
-package notes
+package provenance
 
 import (
 	"fmt"
@@ -22,9 +22,9 @@ var localSystems = []uint32{
 
 const zfsMagic = 0x2fc12fc1
 
-// thisMachine returns what identifies this machine and its boot. What this user cannot read stays empty.
-func thisMachine() machine {
-	m := machine{
+// ThisMachine returns what identifies this machine and its boot. What this user cannot read stays empty.
+func ThisMachine() Machine {
+	m := Machine{
 		Boot:  textOf("/proc/sys/kernel/random/boot_id"),
 		ID:    textOf("/etc/machine-id"),
 		Board: textOf("/sys/class/dmi/id/product_uuid"),
@@ -68,25 +68,25 @@ func appendText(texts []string, path string) []string {
 	return texts
 }
 
-// locate returns what tells an open file in dir from its copies. The directory's inode tells a hard link from its
+// Locate returns what tells an open file in dir from its copies. The directory's inode tells a hard link from its
 // original, and the time of birth tells apart two files that had the same inode. After an error it returns the zero
 // value, with which the file proves nothing about the node that wrote it.
-func locate(disk *os.File, dir string) provenance {
+func Locate(disk *os.File, dir string) Provenance {
 	fd := int(disk.Fd())
 	var file, parent unix.Stat_t
 	var system unix.Statfs_t
 	if unix.Fstat(fd, &file) != nil || unix.Stat(dir, &parent) != nil || unix.Fstatfs(fd, &system) != nil {
-		return provenance{}
+		return Provenance{}
 	}
 	// If the file proves that the node that wrote it crashed, the processes named in it are killed. Root must not trust
 	// another user's file for that.
 	if os.Geteuid() == 0 && file.Uid != 0 {
-		return provenance{}
+		return Provenance{}
 	}
 	var more unix.Statx_t
 	// If the file system has no time of birth, it stays zero.
 	_ = unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &more)
-	p := provenance{
+	p := Provenance{
 		File:    fmt.Sprint(parent.Ino, file.Ino, more.Btime.Sec, more.Btime.Nsec),
 		IsLocal: slices.Contains(localSystems, uint32(system.Type)),
 	}
@@ -95,11 +95,6 @@ func locate(disk *os.File, dir string) provenance {
 		p.Device = uint64(file.Dev)
 	}
 	return p
-}
-
-// reserve sets aside room for a file to grow to size, if its disk has that.
-func reserve(disk *os.File, size int64) {
-	_ = unix.Fallocate(int(disk.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size)
 }
 
 // birthOf returns when the file at path was made on its disk, or zero if that is unknown.

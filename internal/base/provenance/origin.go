@@ -1,4 +1,4 @@
-package notes
+package provenance
 
 import (
 	"os"
@@ -7,7 +7,7 @@ import (
 
 // An Origin says on which machine and disk a file was seen. It can be stored as JSON.
 type Origin struct {
-	Provenance provenance `json:"provenance"`
+	Provenance Provenance `json:"provenance"`
 	Host       string     `json:"host"` // Also in a container.
 	Name       string     `json:"name"` // What the machine calls itself in its cluster.
 }
@@ -20,8 +20,8 @@ func OriginOf(path, name string) (Origin, error) {
 		return Origin{}, err
 	}
 	defer disk.Close()
-	o := Origin{Provenance: locate(disk, filepath.Dir(path)), Name: name}
-	o.Provenance.Machine = thisMachine()
+	o := Origin{Provenance: Locate(disk, filepath.Dir(path)), Name: name}
+	o.Provenance.Machine = ThisMachine()
 	o.Host, _ = os.Hostname() // Without one, the rest must do.
 	return o, nil
 }

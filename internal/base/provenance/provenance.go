@@ -1,9 +1,8 @@
-package notes
+// Package provenance tells on which machine, boot and disk a file is. That shows whether its author has died, and whether
+// a machine is a clone of another.
+package provenance
 
-import (
-	"os"
-	"slices"
-)
+import "slices"
 
 // A Fate is what a file proves about the instance that has written it.
 type Fate uint8
@@ -16,8 +15,8 @@ const (
 	Exited               // It has stopped in order, with all of its work.
 )
 
-// A machine has what tells one machine, and one boot of it, from others. A field is empty if the system does not say.
-type machine struct {
+// A Machine has what tells one machine, and one boot of it, from others. A field is empty if the system does not say.
+type Machine struct {
 	Boot  string   `cbor:"1,keyasint,omitempty"`
 	ID    string   `cbor:"2,keyasint,omitempty"` // Of the installed system. A clone of the disk has it, too.
 	Name  string   `cbor:"3,keyasint,omitempty"` // Empty in a container, whose name says nothing about its machine.
@@ -26,27 +25,20 @@ type machine struct {
 	Disks []string `cbor:"6,keyasint,omitempty"` // The serial numbers of disks.
 }
 
-// A provenance says where a file was written or found.
-type provenance struct {
-	Machine  machine `cbor:"1,keyasint"`
+// A Provenance says where a file was written or found.
+type Provenance struct {
+	Machine  Machine `cbor:"1,keyasint"`
 	File     string  `cbor:"2,keyasint,omitempty"` // It tells the file from copies on the same file system.
 	Device   uint64  `cbor:"3,keyasint,omitempty"` // Of the file system. It may change with each boot.
 	IsLocal  bool    `cbor:"4,keyasint,omitempty"` // No two machines can use that file system at once.
 	HasLocks bool    `cbor:"5,keyasint,omitempty"`
 }
 
-// provenanceOf returns the provenance of an open file of d.
-func (d *Dir) provenanceOf(disk *os.File, hasLocks bool) provenance {
-	p := locate(disk, d.cfg.Path)
-	p.Machine, p.HasLocks = d.machine, hasLocks
-	return p
-}
-
-// fateOf decides what became of the process that wrote a file, which is now unlocked. That author holds a lock on the
-// file for as long as it lives. fateOf compares where the file was written with where it is now. A copy proves nothing,
+// FateOf decides what became of the process that wrote a file, which is now unlocked. That author holds a lock on the
+// file for as long as it lives. FateOf compares where the file was written with where it is now. A copy proves nothing,
 // because the author may still hold the original. Within one boot, the free lock proves a crash. Another boot of the
 // same machine proves a reboot. An id that is unknown on either side is neither equal nor different.
-func fateOf(was, now provenance) Fate {
+func FateOf(was, now Provenance) Fate {
 	isSameBoot := equal(was.Machine.Boot, now.Machine.Boot)
 	// A live author's lock would be visible only on the same file system, and if locking worked for both sides.
 	wouldBeLocked := was.Device == now.Device && was.HasLocks && now.HasLocks
@@ -67,7 +59,7 @@ func fateOf(was, now provenance) Fate {
 // each evidence. Both together suffice even if the host was renamed, and one suffices unless the names differ. With
 // neither, the host name and the system id must both match. An id that is unknown on either side is neither a match nor
 // a conflict.
-func isSameMachine(a, b machine, shareLocalDisk bool) bool {
+func isSameMachine(a, b Machine, shareLocalDisk bool) bool {
 	// Board is the id from the firmware, Cards has the addresses of network cards, and Disks has serial numbers. Disks
 	// serve only to tell machines apart, such as a clone from its original.
 	isOtherHardware := differ(a.Board, b.Board) || areDisjoint(a.Cards, b.Cards) || areDisjoint(a.Disks, b.Disks)

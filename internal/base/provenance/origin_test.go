@@ -1,4 +1,4 @@
-package notes
+package provenance
 
 import (
 	"os"
@@ -38,11 +38,11 @@ func TestOrigin_tellsAClone(t *testing.T) {
 				}
 				return word
 			}
-			m := machine{Boot: of("boot"), ID: of("id"), Board: of("board"), Cards: []string{of("cards")}}
+			m := Machine{Boot: of("boot"), ID: of("id"), Board: of("board"), Cards: []string{of("cards")}}
 			if !has("container") {
 				m.Name = of("host")
 			}
-			return Origin{provenance{Machine: m, File: of("file"), Device: uint64(len(of("device"))), IsLocal: !has("remote")}, of("host"), of("name")}
+			return Origin{Provenance{Machine: m, File: of("file"), Device: uint64(len(of("device"))), IsLocal: !has("remote")}, of("host"), of("name")}
 		}
 		if got := origin("2").IsCloneOf(origin("")); got != want {
 			t.Errorf("%s: got %v", differences, got)
