@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
 )
 
 const (
@@ -92,7 +93,7 @@ func (f *hideFlag) refuse() error {
 // otherSecrets returns where this machine may have a token, or the keys of another command than that with the state
 // directory own. Some paths may be empty.
 func (f *hideFlag) otherSecrets(own string) []string {
-	paths := slices.Concat([]string{systemJoinState, systemState}, f.given, systemTokenFiles)
+	paths := slices.Concat([]string{membership.SystemJoinDir, systemState}, f.given, systemTokenFiles)
 	for _, role := range []string{"join", "server"} {
 		// The home of a unit belongs to its jobs, which could put any link there.
 		if dir, err := (&stateFlag{role: role}).path(); err == nil && (os.Geteuid() == 0 || !isOfUnit(own)) {
@@ -107,7 +108,7 @@ func (f *hideFlag) otherSecrets(own string) []string {
 }
 
 // isOfUnit reports whether dir is the state directory of a unit of systemd.
-func isOfUnit(dir string) bool { return dir == systemJoinState || dir == systemState }
+func isOfUnit(dir string) bool { return dir == membership.SystemJoinDir || dir == systemState }
 
 // markIfNew gives the marker to a state directory that is missing, is empty, or has only a restored backup. It reports
 // whether dir has it. Any other is of an earlier release, or has files that jobs may need.

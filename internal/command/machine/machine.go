@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
 )
 
 // Commands returns the commands of this package.
@@ -32,13 +33,5 @@ func (f *stateFlag) path() (string, error) {
 	if f.value != "" {
 		return filepath.Abs(f.value)
 	}
-	dir := os.Getenv("XDG_STATE_HOME")
-	if !filepath.IsAbs(dir) {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return "", cli.Errorf(cli.Usage, "give --state-dir", "find the state directory: %w", err)
-		}
-		dir = filepath.Join(home, ".local", "state")
-	}
-	return filepath.Join(dir, "tandem", f.role), nil
+	return membership.DefaultDir(f.role)
 }

@@ -18,12 +18,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/node/joiner"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 )
-
-// systemJoinState is the state directory of join under systemd.
-const systemJoinState = "/var/lib/tandem/join"
 
 const hintNoCluster = "start one on this machine with: tandem local; or add --join SERVER --token TOKEN, which a server prints with: tandem token join"
 
@@ -154,7 +152,7 @@ func (s *starter) runFound(cmd *cobra.Command) error {
 		}
 		switch {
 		case err == nil:
-			if err := s.hide.apply(joiner.SharedDir(dir)); err != nil {
+			if err := s.hide.apply(membership.SharedDir(dir)); err != nil {
 				return err
 			}
 			return s.runMember(cmd, joiner.Config{StateDir: dir})
@@ -185,18 +183,11 @@ func (s *starter) namesMachine() bool {
 
 // stateDirs returns the directories that may have the keys of a cluster, in the order of preference.
 func (s *starter) stateDirs() ([]string, error) {
-	joined, err := s.state.path()
-	if err != nil || s.state.value != "" {
-		return []string{joined}, err
+	if s.state.value == "" {
+		return membership.DefaultDirs()
 	}
-	server, err := (&stateFlag{role: "server"}).path()
-	dirs := []string{joiner.FindOwnDir(joined, enroll.HostName()), joined, server}
-	for _, dir := range []string{systemJoinState, systemState} {
-		if _, err := os.Stat(enroll.KeysIn(dir)); err == nil { // Other users cannot look into it.
-			dirs = append(dirs, dir)
-		}
-	}
-	return dirs, err
+	dir, err := s.state.path()
+	return []string{dir}, err
 }
 
 // runLocal runs the node in the cluster of tandem local. Flags override what that cluster has announced.

@@ -15,13 +15,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/registrar"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
 const (
 	joinTokenLife = 24 * time.Hour
 	// systemState is the state directory of the server under systemd.
-	systemState = "/var/lib/tandem/server"
+	systemState = membership.SystemServerDir
 )
 
 func tokenCommand() *cobra.Command {

@@ -1,4 +1,4 @@
-package joiner
+package membership
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/tunnel"
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
@@ -50,11 +49,6 @@ func (t *tunnels) close() {
 	for _, entry := range t.entries {
 		entry.Close()
 	}
-}
-
-// attachTo returns a ctx whose node may use the routes for its direct connections to servers.
-func (t *tunnels) attachTo(ctx context.Context) context.Context {
-	return tunneling.With(ctx, tunneling.Ends{Dial: t.dialNode})
 }
 
 // dialNode opens a direct connection to the node of a server, through that server's HTTPS port.

@@ -1,4 +1,4 @@
-package joiner
+package membership
 
 import (
 	"context"
@@ -44,25 +44,6 @@ func (j *Joiner) lockKeys(ctx context.Context) (io.Closer, error) {
 			return nil, fmt.Errorf("wait for another command that is joining a cluster in %s: %w", j.dir, err)
 		}
 	}
-}
-
-// connect makes the machine a member if it is none, and returns the URLs of the cluster's NATS servers, or those of
-// local tunnels to them. It fails if the machine was removed.
-func (j *Joiner) connect(ctx context.Context) (urls string, err error) {
-	if !j.enrollHost(ctx) {
-		if err := j.becomeMember(ctx); err != nil {
-			return "", err
-		}
-	}
-	if err := j.followStanding(ctx); err != nil {
-		return "", err
-	}
-	j.urls = j.member.URLs()
-	if j.member.Route.IsTunneled {
-		j.tunnels.set(j.member.Tunnels())
-		return j.tunnels.open(ctx, j.log)
-	}
-	return j.urls, nil
 }
 
 // becomeMember sets j.member from the keys in j.dir, or from the token.
@@ -201,6 +182,7 @@ func isAway(err error) bool {
 }
 
 func (j *Joiner) warnOfWait(url string, err error) {
+	j.absence = err
 	hint := "if it has a new address, restart this machine's node with: tandem join SERVER"
 	if p, ok := errors.AsType[*webcore.Problem](err); ok && p.Code != "" { // A proxy's own answer has no code.
 		hint = "the server answers, and this machine tries again; if that lasts, run: tandem check"

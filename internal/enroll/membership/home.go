@@ -1,4 +1,4 @@
-package joiner
+package membership
 
 import (
 	"context"
@@ -24,7 +24,7 @@ func ownDir(dir, host string) (string, error) {
 	// A link is made at once with its content, and only if there is none, also over NFS.
 	// If the file system has no links, or is full, the lock still keeps machines apart.
 	_ = os.Symlink(partName(host), filepath.Join(dir, hostFile))
-	return FindOwnDir(dir, host), nil
+	return findOwnDir(dir, host), nil
 }
 
 // preferOwnKeys makes j use the keys in own, the directory of this host, if there are any. Otherwise the host shares the key
@@ -59,10 +59,10 @@ func (j *Joiner) enrollHost(ctx context.Context) bool {
 // partName returns the name of the subdirectory for host in a shared state directory.
 func partName(host string) string { return "host-" + url.PathEscape(host) }
 
-// FindOwnDir returns where host keeps its own state, if several hosts share the state directory dir, as in a home on NFS.
+// findOwnDir returns where host keeps its own state, if several hosts share the state directory dir, as in a home on NFS.
 // The first host to use dir has left a link with its name there, and has dir itself. Each other host has a subdirectory.
-// FindOwnDir writes nothing.
-func FindOwnDir(dir, host string) string {
+// findOwnDir writes nothing.
+func findOwnDir(dir, host string) string {
 	name := partName(host)
 	if first, err := os.Readlink(filepath.Join(dir, hostFile)); err != nil || first == name {
 		return dir
@@ -72,7 +72,7 @@ func FindOwnDir(dir, host string) string {
 
 // SharedDir returns the state directory that all hosts share, given that or the directory of this host within it.
 func SharedDir(dir string) string {
-	if whole := filepath.Dir(dir); dir == FindOwnDir(whole, enroll.HostName()) {
+	if whole := filepath.Dir(dir); dir == findOwnDir(whole, enroll.HostName()) {
 		return whole
 	}
 	return dir

@@ -1,4 +1,4 @@
-package joiner
+package membership
 
 import (
 	"context"
@@ -19,9 +19,9 @@ const (
 	cutOffPause = 500 * time.Millisecond
 )
 
-// stayMember keeps the addresses of the servers up to date for the tunnels and the next start. It returns nil when ctx is
+// Stay keeps the addresses of the servers up to date for the tunnels and the next start. It returns nil when ctx is
 // done, or an error when the machine was removed.
-func (j *Joiner) stayMember(ctx context.Context, isConnected func() bool) error {
+func (j *Joiner) Stay(ctx context.Context, isConnected func() bool) error {
 	for last, pause := time.Now(), time.Duration(0); sleep.For(ctx, cutOffPause) == nil; {
 		due := pause
 		if isConnected() {

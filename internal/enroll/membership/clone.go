@@ -1,4 +1,4 @@
-package joiner
+package membership
 
 import (
 	"bytes"

@@ -1,6 +1,6 @@
 //go:build unix
 
-package joiner
+package membership
 
 import (
 	"path/filepath"

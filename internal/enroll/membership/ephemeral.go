@@ -1,4 +1,4 @@
-package joiner
+package membership
 
 import (
 	"cmp"
@@ -11,7 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
 // rejoinTimeout is how long an expired machine without a valid token goes on. Another of its nodes may have one.
@@ -26,12 +25,17 @@ type expiry struct {
 	hasWarned   bool          // that it has not become ephemeral
 }
 
-// askPolicy implements [runner.Uplink].Policy.
-func (j *Joiner) askPolicy(ctx context.Context) (enroll.Policy, error) {
+// AskPolicy asks the servers for the policy of the machine. After an error, it returns the last one known.
+func (j *Joiner) AskPolicy(ctx context.Context) (enroll.Policy, error) {
 	err := j.member.Refresh(ctx)
+	return j.policy(), err
+}
+
+// policy returns what the servers have last said, or will say once they know that the machine is ephemeral.
+func (j *Joiner) policy() enroll.Policy {
 	policy := j.member.Standing().Policy
 	policy.RemoveAfter = cmp.Or(policy.RemoveAfter, j.cfg.RemoveAfter)
-	return policy, err
+	return policy
 }
 
 // stayEphemeral notes whether a machine with a valid key is ephemeral, and asks for that if it should be.
@@ -48,18 +52,14 @@ func (j *Joiner) stayEphemeral(ctx context.Context) {
 	e.removeAfter = cmp.Or(j.member.Standing().RemoveAfter, e.removeAfter)
 }
 
-// runNode runs n. A machine that has started while no server answered learns only from the refusal of its node that it
-// has expired. It then joins again.
-func (j *Joiner) runNode(ctx context.Context, n *runner.Node, uplink runner.Uplink) error {
-	err := n.Run(ctx, uplink)
-	if !errors.As(err, new(*runner.JoinError)) || j.cfg.Token == "" {
-		return err
+// RejoinIfExpired reports whether the machine had expired, and has got a new key. A machine that has started while no
+// server answered learns of its expiry only from the refusal of its node.
+func (j *Joiner) RejoinIfExpired(ctx context.Context) bool {
+	// Unlike Refresh, Move waits for a server that is starting.
+	if j.cfg.Token == "" || j.member.Move(ctx, []string{j.member.Address()}) != nil {
+		return false
 	}
-	// Unlike Refresh, Move waits for a server that is starting. A machine that an operator has removed must stay out.
-	if j.member.Move(ctx, []string{j.member.Address()}) != nil || !j.member.Standing().IsUnknown || j.rejoin(ctx) != nil {
-		return err
-	}
-	return n.Run(ctx, uplink)
+	return j.member.Standing().IsUnknown && j.rejoin(ctx) == nil // A machine that an operator has removed must stay out.
 }
 
 // followExpiry joins again if the machine has expired while its node ran, as during a sleep. It fails if there is no
