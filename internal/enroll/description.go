@@ -26,6 +26,15 @@ type Description struct {
 	Cordon *Cordon `json:"cordon,omitempty"`
 }
 
+// Describe returns the description of a node on this machine that has the directory keys, without its pools and cordon.
+func Describe(keys, boot string, isTunneled bool) Description {
+	d := Description{KeyHash: HashIn(keys), Boot: boot, IsTunneled: isTunneled}
+	if own := OwnAddresses(); len(own) > 0 {
+		d.Address = own[0].String()
+	}
+	return d
+}
+
 // A MachinePool is a pool that a node runs.
 type MachinePool struct {
 	Name string `json:"name"`

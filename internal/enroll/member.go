@@ -23,14 +23,34 @@ type Member struct {
 	// Route leads to the first of them. Release 0.4 ignores it, and saves none.
 	Route Route `json:"route,omitzero"`
 
-	dir      string
-	standing Standing // As the last server has said.
+	dir        string
+	isBorrowed bool     // Another process owns dir, so nothing is written there.
+	standing   Standing // As the last server has said.
 }
 
 // OpenMember returns what the machine with that state directory remembers. The error matches [ErrNoState] if it has
 // not joined.
 func OpenMember(stateDir string) (*Member, error) {
-	m := &Member{dir: KeysIn(stateDir)}
+	return openMemberAt(KeysIn(stateDir))
+}
+
+// Borrow returns a member that only reads the directory of keys dir. Unless that is from a machine that has joined, the member
+// has no Servers, and must first find them with [Member.Move].
+func Borrow(dir string) (*Member, error) {
+	if m, err := openMemberAt(dir); err == nil {
+		m.isBorrowed = true
+		return m, nil
+	}
+	authority, err := readFile(dir, caFile, parseCertificate)
+	if e, ok := errors.AsType[*keys.Error](err); ok {
+		e.Hint = "name a readable directory with the files node and ca.crt of the cluster, or join with a token"
+		return nil, e
+	}
+	return &Member{Pin: pinOf(authority), dir: dir, isBorrowed: true}, nil
+}
+
+func openMemberAt(dir string) (*Member, error) {
+	m := &Member{dir: dir}
 	if err := checkKeys(m.dir, clusterFile, "a machine that has joined"); err != nil {
 		return nil, err
 	}
@@ -84,6 +104,19 @@ func (m *Member) URLs() string {
 	return strings.Join(urls, ",")
 }
 
+// Hops returns the hosts that the machine dials: its proxy, or else its servers.
+func (m *Member) Hops() (hosts []string) {
+	if m.Route.IsProxied {
+		if proxy := proxyFor(m.Address()); proxy != nil {
+			return []string{proxy.Hostname()}
+		}
+	}
+	for _, s := range m.Servers {
+		hosts = append(hosts, s.Host)
+	}
+	return hosts
+}
+
 // Tunnels returns the tunnels to the cluster's NATS servers, or nil if the machine needs none. If the user's address
 // has another port than its server, something in between chooses among the servers.
 func (m *Member) Tunnels() (all []tunnel.Route) {
@@ -132,7 +165,7 @@ func (m *Member) moveTo(ctx context.Context, c Client) error {
 	if err != nil {
 		return err
 	}
-	if info.Servers[0].Host != m.Servers[0].Host {
+	if len(m.Servers) == 0 || info.Servers[0].Host != m.Servers[0].Host {
 		password, err := m.password()
 		if err != nil {
 			return err
@@ -189,5 +222,8 @@ func (m *Member) save(servers []Server, r Route) error {
 		return nil
 	}
 	m.Servers, m.Route = servers, r
+	if m.isBorrowed {
+		return nil
+	}
 	return writeFile(m.dir, clusterFile, encodeJSON(m))
 }

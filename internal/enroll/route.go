@@ -48,13 +48,19 @@ func Clients(addrs []string, pin Pin) (all []Client) {
 		all = append(all, ClientAt(addr, pin))
 	}
 	for _, c := range all[:len(addrs)] {
-		host, _ := cutPath(c.Addr)
-		if proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: host}}); proxy != nil {
+		if proxyFor(c.Addr) != nil {
 			c.Proxy = http.ProxyFromEnvironment
 			all = append(all, c)
 		}
 	}
 	return all
+}
+
+// proxyFor returns the proxy of $HTTPS_PROXY if that would carry requests to addr, or else nil.
+func proxyFor(addr string) *url.URL {
+	host, _ := cutPath(addr)
+	proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: host}})
+	return proxy
 }
 
 // Choose returns the first of clients that reaches a server of the cluster. Otherwise it returns the error of the first at

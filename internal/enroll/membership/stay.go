@@ -64,6 +64,9 @@ func (j *Joiner) followStanding(ctx context.Context) error {
 // getOwnKey exchanges the key that nodes share for one of this machine alone, so that it can be removed. A failure is
 // only logged, because the next refresh tries again.
 func (j *Joiner) getOwnKey(ctx context.Context) {
+	if j.dir == "" { // The keys are borrowed.
+		return
+	}
 	lock, err := j.lockKeys(ctx)
 	if err == nil {
 		defer lock.Close() //nolint:errcheck // Nothing was written.

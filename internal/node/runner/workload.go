@@ -84,11 +84,7 @@ func (n *Node) describe() {
 	if n.cfg.Keys == "" || n.cfg.Credentials != "" { // It is not in the cluster of a server.
 		return
 	}
-	d := enroll.Description{IsTunneled: n.uplink.IsTunneled, Boot: n.uplink.Boot}
-	d.KeyHash = enroll.HashIn(n.cfg.Keys)
-	if own := enroll.OwnAddresses(); len(own) > 0 {
-		d.Address = own[0].String()
-	}
+	d := enroll.Describe(n.cfg.Keys, n.uplink.Boot, n.uplink.IsTunneled)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d.Cordon = &n.policy.Cordon
