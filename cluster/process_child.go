@@ -102,10 +102,8 @@ func (b assignment) start(cfg Config) (*childProcess, error) {
 	cfg.Ring = ""
 	cfg.StateDir = ""
 	cfg.isolated = true
-	cfg.Direct = "" // An explicit port belongs to the owner's process.
-	if b.NoDirect {
-		cfg.Direct = DirectOff
-	}
+	cfg.Direct = b.Direct
+	cfg.Token, cfg.env = "", environment{}
 	cfg.Keys = b.Keys
 	cfg.Credentials = b.Credentials
 	cfg.Realm = b.Realm

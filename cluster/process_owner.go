@@ -29,7 +29,7 @@ type assignment struct {
 	Heartbeat               time.Duration
 	LinkTimeout             time.Duration
 	ResumeGrace             time.Duration
-	NoDirect                bool
+	Direct                  string
 	Level                   slog.Level // The lowest level that the owner logs.
 }
 
@@ -213,7 +213,7 @@ func (n *Node) assignment(name string, kind Kind) assignment {
 	}
 	return assignment{
 		Join: n.fabric.Join, Keys: n.fabric.Keys, Credentials: n.fabric.Credentials, Realm: n.cfg.Realm, Name: name, Kind: kind.Name, Owner: n.engine.ID.Node, Level: level,
-		CancelGrace: n.cfg.CancelGrace, OpenTimeout: n.cfg.OpenTimeout, NoDirect: n.cfg.Direct == DirectOff,
+		CancelGrace: n.cfg.CancelGrace, OpenTimeout: n.cfg.OpenTimeout, Direct: n.cfg.directOfChild(),
 		Heartbeat: n.cfg.Heartbeat, LinkTimeout: n.cfg.LinkTimeout, ResumeGrace: n.cfg.ResumeGrace,
 	}
 }

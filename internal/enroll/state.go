@@ -284,3 +284,6 @@ func (s *State) lock() (io.Closer, error) {
 	}
 	return dir.File(ledgerFile).AwaitLock(lockTimeout)
 }
+
+// SelfIn returns the address of the server with that state directory, without reading its keys.
+func SelfIn(stateDir string) (Server, error) { return (&State{dir: KeysIn(stateDir)}).Self() }

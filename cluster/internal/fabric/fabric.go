@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -34,6 +35,8 @@ type Config struct {
 type Fabric struct {
 	Config
 	TLS keys.TLS // the TLS files in the directory Keys
+	// Uplink is nil unless the fabric is from [OpenAtServer].
+	Uplink *membership.Uplink
 
 	// These fields are set only for a cluster in memory.
 	Memory       *transport.Memory    // Stands in for the NATS server.
@@ -86,6 +89,8 @@ func (f *Fabric) String() string {
 		return "given"
 	case f.Join == "":
 		return "in memory"
+	case f.Uplink != nil:
+		return f.Uplink.Server
 	}
 	return address.Hide(f.Join)
 }
@@ -135,25 +140,28 @@ func (f *Fabric) Attach(ctx context.Context, node identity.NodeID, log *slog.Log
 	}
 	dial.TLS, dial.Certificates = f.TLS.Client(), &f.TLS
 	ctx = fitness.WithPolicy(ctx, fitness.Policy{Moves: true, Realm: fitness.Realm(f.Realm)})
-	d, err := transport.Dial(ctx, dial)
+	d, err := f.dial(ctx, dial)
 	if err != nil {
 		return nil, nil, err
 	}
 	dial.Name = discovery.ConnectionPrefix + node.UUID.String()
-	c, err := transport.Dial(ctx, dial)
+	c, err := f.dial(ctx, dial)
 	if err != nil {
 		return nil, nil, shutdown.Join(err, d.Close())
 	}
 	return d, c, nil
 }
 
-// Release removes a node from the fabric. After the last one, it closes a cluster in memory. ctx bounds the wait for
-// its registrar.
+// Release removes a node from the fabric. After the last one, it closes the uplink, or a cluster in memory. ctx
+// bounds the wait for its registrar.
 func (f *Fabric) Release(ctx context.Context) error {
 	f.mu.Lock()
 	f.nodes--
 	last := f.nodes == 0
 	f.mu.Unlock()
+	if last && f.Uplink != nil {
+		return f.Uplink.Close()
+	}
 	if !last || f.Registrar == nil {
 		return nil
 	}

@@ -1,0 +1,85 @@
+package fabric
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"net"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// lookupTimeout is how long OwnHost may take to resolve names.
+const lookupTimeout = 2 * time.Second
+
+// OpenAtServer is Open for the cluster of a server, which it joins through that server's one port. ctx must have a deadline.
+func OpenAtServer(ctx context.Context, r membership.Request) (*Fabric, error) {
+	u, err := membership.Dial(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	f, err := Open(ctx, Config{Join: u.URLs, Keys: u.Keys, Realm: identity.DefaultRealm, Logger: r.Logger})
+	if err != nil {
+		return nil, errors.Join(err, u.Close())
+	}
+	f.Uplink = u
+	return f, nil
+}
+
+// dial connects to NATS. A refusal matches [fault.ErrDenied], and the lack of an answer [fault.ErrUnreachable].
+func (f *Fabric) dial(ctx context.Context, cfg transport.DialConfig) (*transport.NATS, error) {
+	bus, err := transport.Dial(ctx, cfg)
+	if errors.Is(err, transport.ErrRefused) && f.Uplink != nil && f.Uplink.RejoinIfExpired(ctx) {
+		bus, err = transport.Dial(ctx, cfg)
+	}
+	switch {
+	case err != nil && f.Uplink != nil:
+		return nil, f.Uplink.Explain(ctx, err)
+	case errors.Is(err, transport.ErrRefused), errors.As(err, new(x509.UnknownAuthorityError)):
+		return nil, usererr.Mark(err, fault.ErrDenied)
+	case errors.Is(err, context.DeadlineExceeded):
+		return nil, usererr.Mark(err, fault.ErrUnreachable)
+	}
+	return bus, err
+}
+
+// OwnHost returns the address from which this host reaches a server, or that of the loopback interface if it needs no other.
+func (f *Fabric) OwnHost(ctx context.Context) string {
+	ctx, stop := context.WithTimeout(ctx, lookupTimeout)
+	defer stop()
+	for _, host := range f.hops() {
+		conn, err := new(net.Dialer).DialContext(ctx, "udp", net.JoinHostPort(host, "9")) // It only chooses a route.
+		if err != nil {
+			continue
+		}
+		own := conn.LocalAddr().(*net.UDPAddr).IP
+		_ = conn.Close() // Nothing was sent.
+		if own.IsGlobalUnicast() {
+			return own.String()
+		}
+	}
+	return "127.0.0.1"
+}
+
+// hops returns the hosts that this process dials to reach its cluster.
+func (f *Fabric) hops() (hosts []string) {
+	if f.Uplink != nil {
+		return f.Uplink.Hops
+	}
+	for one := range strings.SplitSeq(f.Join, ",") {
+		if one = strings.TrimSpace(one); !strings.Contains(one, "://") {
+			one = "nats://" + one
+		}
+		if u, err := url.Parse(one); err == nil {
+			hosts = append(hosts, u.Hostname())
+		}
+	}
+	return hosts
+}
