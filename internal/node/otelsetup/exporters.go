@@ -19,6 +19,7 @@ import (
 // specification requires programs to continue.
 type environment struct {
 	warn   func(error)
+	own    Program           // says for which signals the program has providers
 	hidden map[string]func() // restores each variable that is hidden from the SDK
 }
 

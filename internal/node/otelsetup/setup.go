@@ -1,4 +1,4 @@
-// Package otelsetup installs the OpenTelemetry SDK in Tandem's commands, if the environment asks for it. No other
+// Package otelsetup installs the OpenTelemetry SDK in commands and Go services, if the environment asks for it. No other
 // package imports the SDK, so a program that embeds a node can install its own, or none.
 package otelsetup
 
@@ -58,17 +58,39 @@ func Start(ctx context.Context, service string, log *slog.Logger, attrs ...attri
 // is set, page serves the program's metrics to Prometheus, even if the environment asks for no exporter. page is nil if
 // OTEL_SDK_DISABLED=true or OTEL_METRICS_EXPORTER=none.
 func StartPaged(ctx context.Context, service string, log *slog.Logger, paged bool, attrs ...attribute.KeyValue) (page http.Handler, shutdown func(context.Context), err error) {
+	return start(ctx, log, Program{Name: service, IsPaged: paged}, attrs)
+}
+
+// A Program describes a user's program.
+type Program struct {
+	Name, Version string
+	IsPaged       bool
+	// These say that it has a provider of its own for a signal, which stays.
+	HasTraces, HasMetrics, HasLogs bool
+}
+
+// StartProgram is [StartPaged] for a user's program.
+func StartProgram(ctx context.Context, log *slog.Logger, own Program) (page http.Handler, shutdown func(context.Context), err error) {
+	return start(ctx, log, own, []attribute.KeyValue{attribute.String("service.version", own.Version)})
+}
+
+func start(ctx context.Context, log *slog.Logger, own Program, attrs []attribute.KeyValue) (page http.Handler, shutdown func(context.Context), err error) {
 	nothing := func(context.Context) {}
 	// Log: The process cannot apply an `OTEL_` variable. The error names it.
 	env := &environment{warn: func(err error) { log.Warn("telemetry as far as possible", slog.String("error", err.Error())) }}
+	env.own = own
 	propagator := propagators(env)
 	lost := &losses{log: log}
-	otel.SetErrorHandler(lost)
-	p, err := build(ctx, service, paged && isPaged(), attrs, env)
+	if !own.HasTraces && !own.HasMetrics {
+		otel.SetErrorHandler(lost)
+	}
+	p, err := build(ctx, own.Name, own.IsPaged && isPaged(), attrs, env)
 	if err != nil {
 		return nil, nothing, errors.Join(fmt.Errorf("set up telemetry: %w", err), p.shutdown(ctx))
 	}
-	otel.SetTextMapPropagator(propagator)
+	if !own.HasTraces {
+		otel.SetTextMapPropagator(propagator)
+	}
 	if p.traces != nil {
 		otel.SetTracerProvider(p.traces)
 	}
@@ -111,15 +133,15 @@ func build(ctx context.Context, service string, paged bool, attrs []attribute.Ke
 		env.warn(fmt.Errorf("this program is described in part: %w", err))
 		env.hide("OTEL_RESOURCE_ATTRIBUTES")
 	}
-	if asked("TRACES") {
+	if asked("TRACES") && !env.own.HasTraces {
 		p.traces = traces(ctx, res, env)
 	}
-	if asked("METRICS") || paged {
+	if (asked("METRICS") || paged) && !env.own.HasMetrics {
 		if p.metrics, p.page, err = metrics(ctx, res, paged, env); err != nil {
 			return p, fmt.Errorf("metrics: %w", err)
 		}
 	}
-	if asked("LOGS") {
+	if asked("LOGS") && !env.own.HasLogs {
 		options := []sdklog.LoggerProviderOption{sdklog.WithResource(res)}
 		for _, exporter := range each(ctx, "LOGS", env, []string{"otlp", "console"}, logExporter) {
 			options = append(options, sdklog.WithProcessor(sdklog.NewBatchProcessor(exporter)))

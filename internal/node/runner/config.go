@@ -107,6 +107,11 @@ type Shutdown struct {
 	ShouldDrain func(context.Context) bool
 	// DrainGrace is how long the work may then take. It also applies when an operator drains the node.
 	DrainGrace time.Duration
+	// BeforeDrain is called when the node takes no more queued runs, but still does all else. ctx has the deadline of the
+	// drain, and it is called again if that moves. It may be nil.
+	BeforeDrain func(ctx context.Context)
+	// BeforeClose is called before the remaining work is canceled. It may be nil.
+	BeforeClose func()
 	// PoolGrace is how long workers may take to end before they are killed. If zero, the settings of each pool decide.
 	PoolGrace time.Duration
 	// Abort, once closed, ends a drain. Outside of a drain, it makes Run return without waiting for the workers or telling

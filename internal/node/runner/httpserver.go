@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"os"
 	"sync"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
-	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -107,9 +105,6 @@ func (c *Config) openKeys() (*keys.TokenSet, *tls.Config, error) {
 
 // serveJobs lets the jobs of pools call other actors through n. The caller calls stop when the pools have stopped.
 func (n *Node) serveJobs() (stop func()) {
-	// If a job has started this node, its jobs must not inherit the rights of that one.
-	_ = os.Unsetenv(grant.EnvGateway) // It fails only for an invalid name.
-	_ = os.Unsetenv(grant.EnvToken)
 	g := gateway.NewForJobs(n.gatewayConfig(), n.cluster)
 	n.pools.Grants = g.Grants
 	return func() {

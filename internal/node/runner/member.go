@@ -48,6 +48,10 @@ type Member struct {
 	MaxTasks, Buffer         int
 	MaxMessage               pool.Bytes
 
+	// Program, if not nil, is the Config of a user's program, with which the node starts instead. A server replaces only
+	// its name, keys, state directory and addresses. Such a node has no pools, and leaves the environment as it is.
+	Program *cluster.Config
+
 	serverURLs string // replaces URL in the cluster of a server
 }
 
@@ -80,6 +84,12 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 		Name: m.Name, Join: cmp.Or(m.serverURLs, m.URL), Keys: m.Keys, Credentials: m.Credentials, Realm: m.Realm, Ring: m.Ring, Direct: m.Direct, StateDir: m.StateDir,
 		CancelGrace: m.CancelGrace, LinkTimeout: m.LinkTimeout, OpenTimeout: openTimeout, MaxTasks: m.MaxTasks, Buffer: cluster.Buffer{Size: m.Buffer, Overrun: cluster.OverrunAdapts}, MaxMessage: int(m.MaxMessage), Logger: log,
 	}
+	if m.Program != nil {
+		if m.serverURLs == "" {
+			return cluster.Start(ctx, *m.Program) // Its errors name fields, and not flags.
+		}
+		cfg = m.programOnServer(cfg)
+	}
 	n, err := m.awaitServer(ctx, log, func() (*cluster.Node, error) { return cluster.Start(ctx, cfg) })
 	if err != nil {
 		return nil, m.explain(err)
@@ -93,6 +103,9 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 
 // explain adds a hint to err, with which a node failed to start.
 func (m *Member) explain(err error) error {
+	if m.Program != nil { // The hints name flags.
+		return err
+	}
 	if known := usererr.AboutKeys(err); known != nil {
 		return known
 	}

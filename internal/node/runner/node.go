@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
@@ -98,6 +100,9 @@ func (n *Node) Logger() *slog.Logger { return n.log }
 // Cluster returns the node of the library, with which the caller can spawn and call actors once n is ready.
 func (n *Node) Cluster() *cluster.Node { return n.cluster }
 
+// Health returns nil while a load balancer should send work to a node that has been ready. Any goroutine may call it.
+func (n *Node) Health() error { return errors.Join(n.cluster.Ready(), n.cfg.Fitness.Ready()) }
+
 // GatewayURL returns the URL of a ready node's HTTP API, or "" if it has none.
 func (n *Node) GatewayURL() string { return n.http.url }
 
@@ -112,9 +117,8 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) error {
 		return err
 	}
 	defer unlock()
-	if err := completeAccount(); err != nil && len(n.cfg.Pools) > 0 {
-		// Log: The node's user has none, and the node could not make one in `$TMPDIR`. Set `$HOME`.
-		n.log.Warn("workers have no home directory", slog.Any("error", err))
+	if n.cfg.Program == nil {
+		n.prepareEnvironment()
 	}
 	// HTTP comes first, so that /livez answers while the node joins.
 	if n.http, err = n.startHTTP(); err != nil {
@@ -141,6 +145,17 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) error {
 	return n.serve(ctx)
 }
 
+// prepareEnvironment changes the variables that workers inherit.
+func (n *Node) prepareEnvironment() {
+	if err := completeAccount(); err != nil && len(n.cfg.Pools) > 0 {
+		// Log: The node's user has none, and the node could not make one in `$TMPDIR`. Set `$HOME`.
+		n.log.Warn("workers have no home directory", slog.Any("error", err))
+	}
+	// If a job has started this node, its jobs must not inherit the rights of that one.
+	_ = os.Unsetenv(grant.EnvGateway) // It fails only for an invalid name.
+	_ = os.Unsetenv(grant.EnvToken)
+}
+
 // serve runs the actors of a node that has joined until it must stop, and then leaves the cluster.
 func (n *Node) serve(ctx context.Context) error {
 	n.pools.Hold = n.cfg.Hold
@@ -156,7 +171,7 @@ func (n *Node) serve(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, n.cluster.Close())
 	}
-	drainer.Work = runs.Drain
+	drainer.Work = func(ctx context.Context) error { return n.drainWork(ctx, runs) }
 	defer n.holdSystemd(ctx)()
 	why, abort := ErrStopping, n.cfg.Abort
 	if err = n.spawn(ctx); err == nil {
@@ -173,6 +188,9 @@ func (n *Node) serve(ctx context.Context) error {
 			n.http.refuseWaiting()
 			abort, why, err = n.awaitDrain(ctx, drainer, abort)
 		}
+	}
+	if n.cfg.BeforeClose != nil {
+		n.cfg.BeforeClose()
 	}
 	runs.CancelAll(why)
 	n.http.drain(why)

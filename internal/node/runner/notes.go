@@ -92,7 +92,11 @@ func protectVolume(path string) {
 
 // describeCluster returns a text that tells the cluster of the node from others.
 func (c *Config) describeCluster() string {
-	urls := strings.Split(address.Strip(c.URL), ",")
+	url := c.URL
+	if c.Program != nil {
+		url = c.Program.Join
+	}
+	urls := strings.Split(address.Strip(url), ",")
 	slices.Sort(urls)
 	return strings.Join(urls, ",") + " " + keys.ID(c.Keys)
 }

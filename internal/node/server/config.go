@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"strconv"
 	"time"
@@ -21,6 +22,8 @@ type Config struct {
 	// Registrar has the name of the server, its ports and its store. The server itself sets the registrar's keys, state
 	// directory, peers, routes, logger and Ready.
 	Registrar daemon.Config
+	// DefaultName is the name of a new server whose Registrar has none. If empty, that of the host.
+	DefaultName string
 	// Gateway is the host:port of the gateway.
 	Gateway string
 	// HasOnePort also serves the gateway and NATS at the registrar's HTTP port.
@@ -35,6 +38,8 @@ type Config struct {
 	Fleet Fleet
 	// Ready is called once, when all parts run. state makes tokens. An error stops the server. It may be nil.
 	Ready func(self enroll.Server, state *enroll.State) error
+	// Await is called after Ready, and delays the Ready of the node. ctx ends when the server stops. It may be nil.
+	Await func(ctx context.Context, n *runner.Node) error
 
 	given *givenIdentity // The first call of Complete sets it.
 }
@@ -70,7 +75,7 @@ func (c *Config) Complete() (err error) {
 	r := &c.Registrar
 	c.given = cmp.Or(c.given, &givenIdentity{r.Name, r.Advertise})
 	previous := c.previous()
-	r.Name = cmp.Or(r.Name, previous.Name, enroll.HostName(), "server")
+	r.Name = cmp.Or(r.Name, previous.Name, c.DefaultName, enroll.HostName(), "server")
 	if err := usererr.CheckNames("--name", r.Name, identity.DefaultRealm); err != nil {
 		return err
 	}

@@ -100,8 +100,16 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	s.cfg.Registrar.Abort = cfg.Abort
 	ready := cfg.Ready
 	cfg.Ready = func(n *runner.Node) error {
-		if err := s.announce(serving, n.GatewayURL()); err != nil || ready == nil {
+		if err := s.announce(serving, n.GatewayURL()); err != nil {
 			return err
+		}
+		if s.cfg.Await != nil {
+			if err := s.cfg.Await(ctx, n); err != nil {
+				return err
+			}
+		}
+		if ready == nil {
+			return nil
 		}
 		return ready(n)
 	}

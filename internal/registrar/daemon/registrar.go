@@ -59,6 +59,9 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	if err := r.start(ctx); err != nil {
 		return err
 	}
+	if cfg.Started != nil {
+		cfg.Started(func() bool { return cfg.Database != nil || !r.history.Replication().Of(r.cfg.Name).IsJoining })
+	}
 	if err := cfg.Ready(r.addresses()); err != nil {
 		return fmt.Errorf("announce registrar: %w", err)
 	}
