@@ -1,0 +1,112 @@
+package program
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/node/runner"
+)
+
+// slowSetup is the time after which a setup that has not returned gets a warning.
+const slowSetup = 30 * time.Second
+
+// run runs the node with cfg, and p on it, until ctx is done, an operator drains the node, or a part fails. The probes
+// are served at probesAddr, unless that is empty.
+func (p Program) run(ctx context.Context, cfg runner.Config, probesAddr string) error {
+	health := new(probes)
+	closeProbes, err := health.listen(probesAddr, cfg.Metrics, cfg.Logger)
+	if err != nil {
+		return err
+	}
+	defer closeProbes()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	s := newSources(cfg.Logger, stop)
+	defer s.close()
+
+	var node *runner.Node // It is read after RunNode has returned.
+	unwatchAbort := func() {}
+	cfg.ShouldDrain = func(context.Context) bool { return true }
+	cfg.BeforeDrain = s.drain
+	cfg.BeforeClose = s.close
+	cfg.Reload = func(running context.Context, n *runner.Node) {
+		node = n
+		unwatchAbort = afterClose(cfg.Abort, n.Cluster().Abort)
+		health.fail("the setup of the service has not returned")
+		if p.setUp(running, s, n) {
+			close(s.isSetUp)
+			health.follow(n.Health)
+			// Log: The setup of a [Go service](go-service.md) has returned.
+			s.log.Info("service ready")
+			s.watchNode(running, n.Cluster())
+		}
+		health.fail("the service is stopping")
+	}
+	err = p.RunNode(ctx, cfg)
+	unwatchAbort()
+	select {
+	case <-cfg.Abort:
+		return errors.Join(errAborted, err)
+	default:
+	}
+	if node == nil && ctx.Err() != nil { // A signal has interrupted the start.
+		return nil
+	}
+	return errors.Join(s.wait(), err)
+}
+
+// setUp calls the setup of p, and reports whether the service shall run. running is done when the node must stop.
+func (p Program) setUp(running context.Context, s *sources, n *runner.Node) bool {
+	if p.Setup == nil {
+		return true
+	}
+	defer context.AfterFunc(running, func() { s.endLife(context.Cause(running)) })()
+	defer time.AfterFunc(slowSetup, func() {
+		// Log: A Go service is ready only when its setup has returned. Give what blocks to `service.HTTP` or `service.Go`.
+		s.log.Warn("setup has not returned", slog.String("reason", "it must not block; see service.HTTP and service.Go"))
+	}).Stop()
+	if err := p.Setup(s.life, n.Cluster()); isFailure(s.life, err) {
+		s.fail(fmt.Errorf("set up the service: %w", err))
+	}
+	return running.Err() == nil
+}
+
+// watchNode returns when running is done. It stops a service whose node is closed, which would otherwise idle forever.
+func (s *sources) watchNode(running context.Context, n *cluster.Node) {
+	for sleep.For(running, time.Second) == nil {
+		if n.Err() == cluster.ErrClosed { //nolint:errorlint // A node that drains only matches it.
+			s.fail(errors.New("the program has closed its node; leave that to Main"))
+		}
+	}
+}
+
+// isFailure reports whether err says more than that ctx is done.
+func isFailure(ctx context.Context, err error) bool {
+	if err == nil || ctx.Err() == nil {
+		return err != nil
+	}
+	return !errors.Is(err, context.Canceled) && !errors.Is(err, context.Cause(ctx))
+}
+
+// afterClose calls f if c is closed before the call of stop.
+func afterClose(c <-chan struct{}, f func()) (stop func()) {
+	done := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		select {
+		case <-c:
+			f()
+		case <-done:
+		}
+	})
+	return func() {
+		close(done)
+		wg.Wait()
+	}
+}

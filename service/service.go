@@ -1,0 +1,77 @@
+// Package service runs a Go program as a long-lived member of a cluster. One call handles signals, readiness, metrics,
+// OpenTelemetry, the log and the drain:
+//
+//	func main() {
+//		service.Main(cluster.FromEnv(), func(ctx context.Context, node *cluster.Node) error {
+//			_, err := node.Spawn(ctx, "greeter", Greet.Serve(greet))
+//			return err
+//		})
+//	}
+//
+// Package server does the same for a program that embeds its server.
+//
+// # Environment
+//
+// These variables apply with any Config:
+//
+//	TANDEM_HTTP                host:port of /livez, /readyz and /metrics, without TLS or a token; default: none
+//	TANDEM_LOG_LEVEL           debug, info, warn or error; default: info
+//	TANDEM_JOIN_TIMEOUT        how long the start waits for the cluster; default: 30s, or 10m with an embedded server
+//	TANDEM_LIMITS_DRAIN_GRACE  how long work may go on after a signal; default: 30s
+//	OTEL_*                     where traces, metrics and logs are exported; default: nowhere
+//
+// TANDEM_LOST_AFTER, TANDEM_LIMITS_MAX_RUNS and TANDEM_LIMITS_MAX_QUEUED mean the same as for "tandem start".
+//
+// # Stopping
+//
+// SIGTERM, SIGINT, SIGHUP, "tandem drain" and a failure all stop a service in this order:
+//
+//  1. /readyz fails, and the node takes no more queued runs.
+//  2. The servers of [HTTP] finish their requests, and the tasks of [Go] are canceled. The node still calls and queues.
+//  3. The node drains, so that running calls and runs can finish.
+//  4. The ctx of the setup ends, and the node closes. That cancels the work that is left.
+//  5. An embedded server stops.
+//  6. The remaining telemetry is exported.
+//
+// Steps 2 and 3 share the drain grace, of which step 2 gets at most half. A second signal ends the waiting.
+package service
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/program"
+)
+
+// Main starts a node with cfg, calls setup, and runs until the service is stopped. It never returns. The process exits
+// with 0 after an orderly stop. It prints the error and exits with 1 after a failure, which includes a
+// [*cluster.EndError] and a second signal.
+//
+// setup spawns the actors, and must return: only then is the service ready. Give what blocks to [HTTP] or [Go]. Its ctx
+// lasts until the node closes, unless the service is stopped during the setup. setup may be nil. Entities of cfg.Kinds
+// can start before it, so open what they need before you call Main.
+//
+// For each of cfg.Logger, cfg.TracerProvider and cfg.MeterProvider that is nil, Main sets one up from the environment, and
+// makes it the default of the process. With a MeterProvider of your own, there is no /metrics. Main calls
+// [cluster.RunChild], and reads no flags.
+func Main(cfg cluster.Config, setup func(ctx context.Context, node *cluster.Node) error) {
+	program.Program{Node: cfg, Setup: setup, RunNode: program.RunMember}.Main()
+}
+
+// HTTP listens at srv.Addr, and returns at once. srv begins to serve when the setup has returned, with TLS if it has a
+// TLSConfig. When the service stops, srv finishes its open requests before the node drains. If srv fails, the service stops.
+//
+// ctx must come from the setup of [Main] or of server.Main. Otherwise the error matches [cluster.ErrMisuse].
+func HTTP(ctx context.Context, srv *http.Server) error { return program.HTTP(ctx, srv) }
+
+// Go runs task in a goroutine, for a source of work like a gRPC server or a consumer. When the service stops, it cancels
+// the ctx of task, and waits for it before the node drains. If task returns another error than that of its ctx, the
+// service stops and exits with 1. A service that is stopping starts no more tasks.
+//
+// Go panics unless ctx comes from the setup of [Main] or of server.Main.
+func Go(ctx context.Context, task func(ctx context.Context) error) {
+	if err := program.Go(ctx, task); err != nil {
+		panic(err)
+	}
+}
