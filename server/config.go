@@ -1,0 +1,131 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/nodeenv"
+	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
+)
+
+// defaultDir is the Dir of [FromEnv].
+const defaultDir = "tandem-data"
+
+// A Config says how to start a [Server].
+type Config struct {
+	// Dir has the keys and the store of this server alone. It is required, and is created if needed. Commands like
+	// "tandem token" take it as --state-dir.
+	Dir string
+
+	// Listen is the host:port for machines, clients and the dashboard. Port 0 is a free one. The ports between servers are
+	// then free ones on the same host. All are kept in ports.json in Dir, and apply again if Listen is empty.
+	// A new server without Listen has :8400 and the other ports of "tandem server", except :8080.
+	Listen string
+
+	// Advertise is the name or address, without a port, at which other machines reach this one. If empty, it is the host
+	// of Listen, else the one of the last start, else the first address of this machine.
+	Advertise string
+
+	// Join is the URL of a running server, and Token a server token of its cluster. They are needed only at the first
+	// start. Without them, that start makes a new cluster.
+	Join, Token string
+
+	// Database is the URL of a PostgreSQL database, for all servers and at each start. If empty, the store is in Dir.
+	Database string
+
+	// Node has the Owner, Kinds, Logger and so on of the server's node. Its Name names the server, whose node is called
+	// NAME-server. If empty, it is the name of the last start, else that of the host, with the port of Listen if that is set.
+	// If OpenTimeout is zero, calls wait for an endpoint to start as long as those of a gateway.
+	//
+	// [Start] refuses Join, Token, Keys, Credentials, Peer, Bus, Control, StateDir and another Realm than the default.
+	Node cluster.Config
+
+	databaseFile string // has the URL in Database, and is read again when the password changes
+	err          error  // of FromEnv
+
+	_ [0]func()
+}
+
+// FromEnv returns the Config that these variables describe. [Start] and [Main] report their mistakes.
+//
+//	TANDEM_STATE_DIR          Dir; default: ./tandem-data
+//	TANDEM_LISTEN             Listen
+//	TANDEM_ADVERTISE          Advertise
+//	TANDEM_JOIN               Join
+//	TANDEM_JOIN_TOKEN[_FILE]  Token
+//	TANDEM_DATABASE[_FILE]    Database
+//
+// Node gets its Name, Owner, Direct and limits as in [cluster.FromEnv].
+//
+// If TANDEM_CLUSTER is set, as under the Helm chart, the cluster has its servers already. The Config then has only Node,
+// which is that of cluster.FromEnv, and Main embeds no server.
+func FromEnv() Config {
+	if getenv("TANDEM_CLUSTER") != "" {
+		return Config{Node: cluster.FromEnv()}
+	}
+	s, badLimits := nodeenv.Read()
+	token, badToken := nodeenv.Secret("TANDEM_JOIN_TOKEN")
+	database, badDatabase := nodeenv.Secret("TANDEM_DATABASE")
+	c := Config{
+		Dir: cmp.Or(getenv("TANDEM_STATE_DIR"), defaultDir), Listen: getenv("TANDEM_LISTEN"), Advertise: getenv("TANDEM_ADVERTISE"),
+		Join: getenv("TANDEM_JOIN"), Token: token, Database: database,
+		Node: cluster.Config{
+			Name: s.Name, Owner: s.Owner, Direct: getenv("TANDEM_DIRECT"),
+			CancelGrace: s.CancelGrace, LinkTimeout: s.LinkTimeout, MaxTasks: s.MaxTasks, MaxMessage: s.MaxMessage,
+		},
+		err: errors.Join(badLimits, badToken, badDatabase),
+	}
+	if s.Buffer > 0 {
+		c.Node.Buffer = cluster.Buffer{Size: s.Buffer, Overrun: cluster.OverrunAdapts}
+	}
+	if getenv("TANDEM_DATABASE") == "" {
+		c.databaseFile = os.Getenv("TANDEM_DATABASE_FILE")
+	}
+	return c
+}
+
+func getenv(name string) string { return strings.TrimSpace(os.Getenv(name)) }
+
+// check returns the first mistake in c.
+func (c *Config) check() error {
+	n := &c.Node
+	if n.Join != "" {
+		return errors.New("config has Node.Join, which $TANDEM_CLUSTER sets, too: use Join for a further server, or cluster.Start for a node without one")
+	}
+	for _, field := range []struct {
+		name  string
+		isSet bool
+	}{
+		{"Token", n.Token != ""}, {"Keys", n.Keys != ""}, {"Credentials", n.Credentials != ""},
+		{"Peer", n.Peer != nil}, {"Bus", n.Bus != nil}, {"Control", n.Control != nil},
+		{"StateDir", n.StateDir != ""}, {"Realm", n.Realm != "" && n.Realm != identity.DefaultRealm},
+	} {
+		if field.isSet {
+			return fmt.Errorf("config has Node.%s: leave it out, because the server connects its node", field.name)
+		}
+	}
+	if c.Dir == "" {
+		return errors.New("config has no Dir: give a directory for the keys and the store")
+	}
+	return nil
+}
+
+// database returns the address in Database, or nil for the built-in store.
+func (c *Config) database() (*postgres.Address, error) {
+	if c.Database == "" {
+		return nil, nil
+	}
+	address, err := postgres.ParseAddress(c.Database)
+	if err != nil {
+		return nil, fmt.Errorf("%w: Database: %w", cluster.ErrMisuse, err)
+	}
+	if info, err := os.Stat(c.databaseFile); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
+		address.Reread = func() (string, error) { return postgres.ReadURL(c.databaseFile) }
+	}
+	return address, nil
+}

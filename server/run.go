@@ -1,0 +1,147 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/node/runner"
+	nodeserver "github.com/tandem-actors/tandem/internal/node/server"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+const (
+	// slowStart is the time after which a server says that it waits for the others.
+	slowStart = 5 * time.Second
+	// voteTimeout is how long a start waits until the server has copied the store. It can work without that.
+	voteTimeout = 30 * time.Second
+	startPoll   = 50 * time.Millisecond
+)
+
+// run runs the server of c with that node until ctx is done. It fills in s, and then calls ready.
+func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready func() error) error {
+	if c.err != nil {
+		return c.err
+	}
+	if err := c.check(); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrMisuse, err)
+	}
+	p, err := loadPorts(c.Dir, c.Listen)
+	if err != nil {
+		return err
+	}
+	if err := p.choose(); err != nil {
+		return err
+	}
+	cfg, err := c.settings(&p)
+	if err != nil {
+		return err
+	}
+	log := cmp.Or(node.Logger, slog.New(slog.DiscardHandler))
+	var hasVote func() bool
+	cfg.Registrar.Started = func(f func() bool) { hasVote = f }
+	cfg.Ready = func(self enroll.Server, state *enroll.State) error {
+		s.self, s.state = self, state
+		p.save(c.Dir, log)
+		return nil
+	}
+	cfg.Await = func(ctx context.Context, n *runner.Node) error {
+		s.node = n.Cluster()
+		if err := s.awaitQueue(ctx, node.JoinTimeout, log); err != nil {
+			return err
+		}
+		awaitVote(ctx, hasVote, log)
+		return ready()
+	}
+	srv, err := nodeserver.Open(cfg)
+	if err != nil {
+		return err
+	}
+	defer srv.Close()
+	origin, err := srv.Identify(ctx)
+	if err != nil {
+		return err
+	}
+	if origin == nodeserver.Lost {
+		// Log: An embedded server starts a new cluster, which earlier machines and logins refuse. `hint` says how to undo that.
+		log.Warn("this server has lost its keys", slog.String("hint", "stop it; then "+enroll.HintRestoreKeys(c.Dir)))
+	}
+	node.Direct = cmp.Or(c.Node.Direct, p.at(p.Direct))
+	srv.Configure(&node)
+	return explainPort(srv.Run(ctx, node), c.Dir)
+}
+
+// settings returns the settings of the server at the ports p.
+func (c *Config) settings(p *ports) (cfg nodeserver.Config, err error) {
+	cfg = nodeserver.Defaults()
+	cfg.StateDir = c.Dir
+	cfg.Join, cfg.Token = c.Join, c.Token
+	cfg.Gateway = p.at(p.Gateway)
+	r := &cfg.Registrar
+	r.Name, r.Advertise = c.Node.Name, c.Advertise
+	r.HTTP = p.at(p.API)
+	r.NATSListen, r.NATSClusterPort = p.at(p.NATS), int(p.Route)
+	r.Gossip, r.Ring = p.at(p.Gossip), p.at(p.Ring)
+	r.Fresh = c.Join == "" && !hasServer(c.Dir) // No node has the new keys, so entities need not wait for earlier leases.
+	if c.Listen != "" {
+		cfg.DefaultName = fmt.Sprint(cmp.Or(enroll.HostName(), "server"), "-", p.API)
+	}
+	r.Database, err = c.database()
+	return cfg, err
+}
+
+// hasServer reports whether dir has, or has had, the keys of a server.
+func hasServer(dir string) bool {
+	_, err := enroll.Open(dir)
+	return err == nil || enroll.LastStartIn(dir).Pin != ""
+}
+
+// awaitQueue returns when the dispatcher answers the node of s.
+func (s *Server) awaitQueue(ctx context.Context, timeout time.Duration, log *slog.Logger) error {
+	ctx, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	const hint = "start a majority of the cluster's servers, and their database if they have one"
+	defer time.AfterFunc(slowStart, func() {
+		// Log: An embedded server is not ready without a majority of the servers, or without its database.
+		log.Warn("waiting for the queue", slog.String("hint", hint))
+	}).Stop()
+	for queue.ClientOf(s.node.Journal()).Find(ctx) != nil {
+		if sleep.For(ctx, startPoll) != nil {
+			return usererr.Errorf(usererr.Unreachable, hint, "the queue does not answer")
+		}
+	}
+	return nil
+}
+
+// awaitVote waits until the server counts for the majority of the store. Only then may another one be lost.
+func awaitVote(ctx context.Context, hasVote func() bool, log *slog.Logger) {
+	for begun := time.Now(); !hasVote() && sleep.For(ctx, startPoll) == nil; {
+		if time.Since(begun) > voteTimeout {
+			// Log: An embedded server works, but has no vote yet. Stop no other while `tandem servers` shows it as joining.
+			log.Warn("this server still copies the store")
+			return
+		}
+	}
+}
+
+// explainPort replaces the hint of an error about a port, because that names flags.
+func explainPort(err error, dir string) error {
+	op, isOp := errors.AsType[*net.OpError](err)
+	isListen := isOp && op.Op == "listen"
+	if !isListen && !errors.Is(err, transport.ErrListen) && !errors.As(err, new(*daemon.ListenError)) {
+		return err
+	}
+	hint := "is a server running already? set Listen or $TANDEM_LISTEN to a free port; a server that has run before has its other ports in " + filepath.Join(dir, portsFile)
+	return usererr.Errorf(usererr.Failed, hint, "%w", err)
+}

@@ -1,0 +1,124 @@
+// Package server embeds the server of a cluster in a Go program. It is the one of "tandem server", with the store, the
+// queue, leases, the gateway and the dashboard, so the program needs no other process:
+//
+//	func main() {
+//		server.Main(server.FromEnv(), func(ctx context.Context, node *cluster.Node) error {
+//			_, err := node.Spawn(ctx, "greeter", Greet.Serve(greet))
+//			return err
+//		})
+//	}
+//
+// [Main] takes over the process, as service.Main does. [Start] leaves it to you.
+//
+// # Three copies
+//
+// Three copies of a program form a cluster that survives the loss of one. The first needs no setting, and Main prints
+// TANDEM_JOIN and TANDEM_JOIN_TOKEN for both others. In code, these are [Server.URL] and [Server.ServerToken]. On one
+// host, each copy also needs a Dir and a Listen of its own. Later starts need only Dir, and may come in any order.
+package server
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/node/program"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+)
+
+// A Server is a running server with its node. [Start] makes one. Several goroutines may call its methods at once.
+type Server struct {
+	_ [0]func()
+
+	node  *cluster.Node
+	self  enroll.Server
+	state *enroll.State
+
+	stop context.CancelFunc
+	wg   sync.WaitGroup
+	err  error // why it has ended; read after the wait for wg
+}
+
+// Start starts a server, and returns when its node can queue runs. The caller must close it. ctx bounds only the start.
+// Start handles no signals and prints nothing, and a process may have several servers. "tandem drain" stops the server,
+// but not the process.
+//
+// The queue needs a majority of the cluster's servers, for which Start waits up to ten minutes. So restart the servers of
+// one process concurrently.
+//
+// The error matches [cluster.ErrMisuse] for a mistake in cfg, [cluster.ErrDenied] for a refused token, and
+// [cluster.ErrUnreachable] if the other servers do not answer.
+func Start(ctx context.Context, cfg Config) (*Server, error) {
+	life, stop := context.WithCancel(context.Background())
+	s := &Server{stop: stop}
+	isReady := make(chan struct{})
+	s.wg.Go(func() {
+		defer stop()
+		s.err = program.Explain(s.run(life, cfg, program.Configure(program.Defaults(true), cfg.Node), func() error {
+			close(isReady)
+			return nil
+		}))
+	})
+	select {
+	case <-isReady:
+		return s, nil
+	case <-life.Done():
+		return nil, fmt.Errorf("start server: %w", s.Close())
+	case <-ctx.Done():
+		if err := s.Close(); err != nil {
+			return nil, fmt.Errorf("start server: %w: %w", context.Cause(ctx), err)
+		}
+		return nil, fmt.Errorf("start server: %w", context.Cause(ctx))
+	}
+}
+
+// Node returns the node of the server, on which the program spawns, calls and queues. [Server.Close] closes it.
+func (s *Server) Node() *cluster.Node { return s.node }
+
+// URL returns the address of the server, like https://10.0.0.1:8400. It is for Join in [Config] and [cluster.Config], for
+// clients, and for the dashboard.
+func (s *Server) URL() string { return "https://" + s.self.At(s.self.API) }
+
+// JoinToken makes a token with which machines join for a day, by [cluster.Config] or "tandem join". They may then call
+// and cancel everything.
+func (s *Server) JoinToken(ctx context.Context) (string, error) {
+	return s.makeToken(ctx, httpapi.TokenRequest{Kind: enroll.Join, Expires: time.Now().Add(24 * time.Hour)})
+}
+
+// ServerToken makes a token with which further servers join for an hour. They get all keys of the cluster.
+func (s *Server) ServerToken(ctx context.Context) (string, error) {
+	return s.makeToken(ctx, httpapi.TokenRequest{Kind: enroll.JoinServer, Expires: time.Now().Add(time.Hour)})
+}
+
+// LoginToken makes a token with the scope call, for a client. All that the client starts belongs to owner. The token is
+// stored, and valid until "tandem token revoke", so do not make a new one at each start.
+func (s *Server) LoginToken(ctx context.Context, owner string) (string, error) {
+	if _, err := keys.NewSecret(owner); err != nil {
+		return "", fmt.Errorf("make a token: %w: %w", cluster.ErrMisuse, err)
+	}
+	return s.makeToken(ctx, httpapi.TokenRequest{Kind: enroll.Login, Name: owner, Scopes: []keys.Scope{keys.Call}})
+}
+
+func (s *Server) makeToken(ctx context.Context, r httpapi.TokenRequest) (string, error) {
+	if err := context.Cause(ctx); err != nil {
+		return "", fmt.Errorf("make a token: %w", err)
+	}
+	r.Expires = r.Expires.Truncate(time.Second)
+	made, err := httpapi.LocalTokens{State: s.state, By: "the program of " + s.self.Name}.MakeToken(ctx, r)
+	if err != nil {
+		return "", fmt.Errorf("make a token: %w", err)
+	}
+	return made.Text, nil
+}
+
+// Close closes the node, which cancels its work, and then stops the server. To let the work finish, call
+// [cluster.Node.Drain] first. Queued runs stay in the store. A second call returns the same error.
+func (s *Server) Close() error {
+	s.stop()
+	s.wg.Wait()
+	return s.err
+}
