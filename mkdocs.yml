@@ -51,6 +51,7 @@ nav:
       - workers.md
   - Go:
       - go.md
+      - go-service.md
       - actors.md
       - values.md
   - Operate:
