@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
@@ -20,7 +21,10 @@ const (
 
 // internalEndpoints are those that nodes and pools add to the actors of users. They are listed one by one, because
 // users may have others with the same prefixes.
-var internalEndpoints = []string{"actor:wait", "actor:holder", spread.Endpoint, spread.BacklogEndpoint, spread.WatchEndpoint}
+var internalEndpoints = []string{
+	"actor:wait", "actor:holder", goworker.DescribeEndpoint, goworker.SlotEndpoint,
+	spread.Endpoint, spread.BacklogEndpoint, spread.WatchEndpoint,
+}
 
 // hostEndpoints are all endpoints of an actor that starts others. The actors of users may have its prefix, too.
 var hostEndpoints = []string{"start", "condition", "entity", "owned-entity", "per-owner"}

@@ -97,7 +97,7 @@ var owners = map[string][]string{
 	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers"},
 	"go.opentelemetry.io/otel":          {"internal/command/remote", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers"},
 	"google.golang.org/protobuf":        {"internal/registrar/history/replica", "internal/testkit/otlpsink"},
-	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery", "fault", "internal/base/directory", "internal/base/lease", "internal/base/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
+	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery", "fault", "internal/base/directory", "internal/base/goworker", "internal/base/lease", "internal/base/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
 	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/base/keys", "internal/node/otelsetup"},
 	"github.com/spf13/pflag":            {"internal/command/cli", "internal/command/settings", "internal/command/node"},
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},

@@ -1,4 +1,5 @@
-// Package cron computes the ticks of schedules. It reads no clock.
+// Package cron computes the ticks of schedules. It reads no clock. Package queue links the time zones, so that programs
+// which only check an expression do not grow by them.
 package cron
 
 import (
@@ -7,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	_ "time/tzdata" // Small images and Windows have no time zones.
 
 	"github.com/robfig/cron/v3"
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	_ "time/tzdata" // Small images and Windows have no time zones.
 )
 
 func TestNext_followsTheZone(t *testing.T) {

@@ -26,3 +26,6 @@ var BeginStop func(node any)
 
 // SetCordoned tells a *cluster.Node whether to leave new entities to other nodes. Package cluster sets it.
 var SetCordoned func(node any, isCordoned bool)
+
+// IsCordoned returns what [SetCordoned] has last told a *cluster.Node. Package cluster sets it.
+var IsCordoned func(node any) bool

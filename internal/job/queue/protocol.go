@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -68,7 +69,8 @@ type Answer struct {
 	Tree    TreeState       `cbor:"24,keyasint,omitzero"`
 	Waits   []*journal.Wait `cbor:"25,keyasint,omitempty"` // For each of the Waiters. Nil if it is not known.
 
-	Schedules []ScheduleState `cbor:"40,keyasint,omitempty"`
+	Schedules []ScheduleState   `cbor:"40,keyasint,omitempty"`
+	Receipt   *goworker.Receipt `cbor:"42,keyasint,omitempty"` // After DeclareActors.
 
 	Batch  *Batch  `cbor:"9,keyasint,omitempty"`
 	Status *Status `cbor:"10,keyasint,omitempty"`

@@ -2,13 +2,14 @@ package queue
 
 import (
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Request asks the dispatcher for one thing. Its type is its kind:
 //
 //	starting runs    [*Add], [*Part], [ClaimKey], [Join], [*Size], [*Await]
-//	doing runs       [Declare], [*Exchange], [Fetch], [*Gone], [*Loss]
+//	doing runs       [Declare], [DeclareActors], [*Exchange], [Fetch], [*Gone], [*Loss]
 //	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]
 //	asking           [Ping], [StatusQuery], [Forecast], [Waiters]
 //
@@ -36,6 +37,9 @@ type Declare struct {
 	Pools     []Pool // Nil if the node only repeats its schedules.
 	Schedules *Declared
 }
+
+// A DeclareActors tells the dispatcher about the schedules of the Go actors of a node.
+type DeclareActors struct{ Declaration *goworker.Declaration }
 
 // A CancelRuns cancels the selected runs that have not begun.
 type CancelRuns struct{ Cancel *Cancel }

@@ -2,12 +2,14 @@ package queue
 
 import (
 	"time"
+	_ "time/tzdata" // Small images and Windows have no time zones.
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 )
 
 // RedeclareEvery is how often a node repeats a [Declared] that has schedules.
-const RedeclareEvery = 30 * time.Second
+const RedeclareEvery = goworker.RedeclareEvery
 
 // AppOwner returns the owner of the schedules that a pool declares, and of their runs. No token can have that name.
 func AppOwner(pool string) string { return "app:" + pool }

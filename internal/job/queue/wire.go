@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -34,6 +35,8 @@ type wireRequest struct {
 	Waiters  []Waiter         `cbor:"26,keyasint,omitempty"`
 	Schedule *ScheduleRequest `cbor:"40,keyasint,omitempty"`
 	Declared *Declared        `cbor:"41,keyasint,omitempty"`
+
+	Actors *goworker.Declaration `cbor:"42,keyasint,omitempty"`
 }
 
 func (Ping) putInto(*wireRequest)                 {}
@@ -44,6 +47,7 @@ func (r *Exchange) putInto(w *wireRequest)        { w.Exchange = r }
 func (r CancelRuns) putInto(w *wireRequest)       { w.Cancel = r.Cancel }
 func (r *Await) putInto(w *wireRequest)           { w.Await = r }
 func (r Declare) putInto(w *wireRequest)          { w.Declare, w.Declared = r.Pools, r.Schedules }
+func (r DeclareActors) putInto(w *wireRequest)    { w.Actors = r.Declaration }
 func (r *BatchChange) putInto(w *wireRequest)     { w.Batch = r }
 func (r Release) putInto(w *wireRequest)          { w.Release = new(Selection(r)) }
 func (StatusQuery) putInto(w *wireRequest)        { w.Status = true }
@@ -84,6 +88,9 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	// One request carries a node's pools (Declare) and their schedules (Declared). Either may be missing.
 	if len(w.Declare) > 0 || w.Declared != nil {
 		all = append(all, Declare{w.Declare, w.Declared})
+	}
+	if w.Actors != nil {
+		all = append(all, DeclareActors{w.Actors})
 	}
 	if w.Batch != nil {
 		all = append(all, w.Batch)

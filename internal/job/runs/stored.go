@@ -46,32 +46,14 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 	if size, most := r.Spec.Size(), s.Node.MaxMessage(); size > most {
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
-	q, data := s.queueClient(), queue.Marshal(StoredRequest{r.Spec, traceOf(ctx), work.OriginOf(ctx)})
-	// Checked says that the run was validated against a live actor, which Pool describes. Wanted returns the endpoint
-	// that the actor must declare, and Plan the scheduling options, such as retries and delays.
-	add := &queue.Add{
-		Record:  *RecordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
-		Checked: r.IsChecked,
-		Pool:    r.Pool,
-		Waiting: queue.Waiting{
-			Size: len(data), Endpoint: r.Spec.Wanted(), Replace: r.Spec.Replace, AtOnce: r.Spec.AtOnce, Private: r.IsPrivate,
-			Limits: &queue.Limits{LostAfter: r.Spec.LostAfter, Timeout: cmp.Or(r.Spec.Timeout, DefaultTimeout), IsDefault: r.Spec.Timeout == 0},
-			Plan:   r.Spec.Plan(),
-		},
-	}
-	add.Record.Run.Since = time.Now().UTC()
+	q, add := s.queueClient(), r.Inline(ctx)
 	// Trim the record to the limits of the history and of one message.
 	q.Fit(&add.Record)
-	// Unattended is how long the run may wait without a reader. The queue takes zero for forever. It needs the client's
-	// gateway only so as not to cancel the run while that gateway is down and the client cannot read.
-	if r.Spec.Unattended != Forever {
-		add.Waiting.Unattended = r.Spec.Unattended
-		add.Waiting.Gateway = r.Gateway
-	}
+	data := add.Waiting.Request
 	if len(data) <= queue.MaxInline {
-		add.Waiting.Request = data
 		return add, nil
 	}
+	add.Waiting.Request = nil
 	// Half of a message leaves room for the other fields. Each part names the earlier ones, so that the queue keeps
 	// these during a long upload.
 	for piece := range slices.Chunk(data, min(queue.MaxPart, q.Bus.MaxPayload()/2)) {
@@ -85,6 +67,31 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 		add.Waiting.Parts = append(add.Waiting.Parts, part.ID)
 	}
 	return add, nil
+}
+
+// Inline returns the message that adds r to the queue, with the whole request inside. The run gets the trace of ctx.
+func (r *Addition) Inline(ctx context.Context) *queue.Add {
+	data := queue.Marshal(StoredRequest{r.Spec, traceOf(ctx), work.OriginOf(ctx)})
+	// Checked says that the run was validated against a live actor, which Pool describes. Wanted returns the endpoint
+	// that the actor must declare, and Plan the scheduling options, such as retries and delays.
+	add := &queue.Add{
+		Record:  *RecordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
+		Checked: r.IsChecked,
+		Pool:    r.Pool,
+		Waiting: queue.Waiting{
+			Request: data, Size: len(data), Endpoint: r.Spec.Wanted(), Replace: r.Spec.Replace, AtOnce: r.Spec.AtOnce, Private: r.IsPrivate,
+			Limits: &queue.Limits{LostAfter: r.Spec.LostAfter, Timeout: cmp.Or(r.Spec.Timeout, DefaultTimeout), IsDefault: r.Spec.Timeout == 0},
+			Plan:   r.Spec.Plan(),
+		},
+	}
+	add.Record.Run.Since = time.Now().UTC()
+	// Unattended is how long the run may wait without a reader. The queue takes zero for forever. It needs the client's
+	// gateway only so as not to cancel the run while that gateway is down and the client cannot read.
+	if r.Spec.Unattended != Forever {
+		add.Waiting.Unattended = r.Spec.Unattended
+		add.Waiting.Gateway = r.Gateway
+	}
+	return add
 }
 
 // errNoRunInAnswer says that the dispatcher has neither refused a request about a run, nor returned that run.

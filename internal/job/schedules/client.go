@@ -129,8 +129,7 @@ func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec 
 	if err := job.CheckPublic(actor, spec.Wanted()); err != nil {
 		return nil, err
 	}
-	spec.Unattended, spec.NoInput = runs.Forever, true
-	spec.Group = "schedule " + name
+	spec = forTicks(name, spec)
 	// A fresh context keeps the runs out of the caller's trace. It needs no deadline, because the request of a schedule
 	// is too small for an upload.
 	ctx := work.WithOrigin(context.Background(), origin)
@@ -139,6 +138,13 @@ func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec 
 		return nil, err
 	}
 	return &queue.Schedule{ScheduleKey: c.Key(name, c.By), Timing: timing, Template: *add}, nil
+}
+
+// forTicks returns spec for the runs of the schedule with that name.
+func forTicks(name string, spec job.Spec) job.Spec {
+	spec.Unattended, spec.NoInput = runs.Forever, true
+	spec.Group = "schedule " + name
+	return spec
 }
 
 // askOne sends a request about one schedule, and returns the state of that schedule.

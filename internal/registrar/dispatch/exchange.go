@@ -83,7 +83,7 @@ func (s *queueState) addNeeds(w *queue.Want) {
 		switch {
 		case needs.Lease && (w.Enforces == nil || !w.Enforces.Leases):
 			w.Lacks = append(w.Lacks, name)
-			w.Why = cmp.Or(w.Why, "only pools of this release on Linux enforce lost-after")
+			w.Why = cmp.Or(w.Why, "only Go actors of this release and pools on Linux enforce lost-after")
 		case needs.Avoid == "" || needs.Avoid != w.Actor.Node.Name || w.Run != identity.UUID{}:
 			// w.Run is set if the node asks for one particular run, because a job there waits for it.
 			w.Endpoints = append(w.Endpoints, name)

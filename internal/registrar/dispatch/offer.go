@@ -33,6 +33,7 @@ type offerTable struct {
 	pools  *poolTable
 
 	told         map[order.Subqueue]map[identity.UUID]bool // The actors that know of the runs of a subqueue.
+	ready        map[order.Subqueue]map[string]int         // What was ready when they were last looked at, by endpoint.
 	refused      map[need]*refusals
 	backlogSince map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
 	full         map[recipient]fullReport
@@ -50,6 +51,7 @@ func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poo
 	return &offerTable{
 		round: rd, order: o, health: health, pools: pools,
 		told:         make(map[order.Subqueue]map[identity.UUID]bool),
+		ready:        make(map[order.Subqueue]map[string]int),
 		refused:      make(map[need]*refusals),
 		backlogSince: make(map[order.Subqueue]time.Time),
 		full:         make(map[recipient]fullReport),
@@ -86,12 +88,13 @@ func (ot *offerTable) announce(isMaintenanceDue bool) {
 	}
 	// With true, Subqueues returns only those that may have gained ready runs since the last call.
 	for _, subqueue := range ot.order.Subqueues(!isMaintenanceDue) {
+		ready := ot.noteReady(subqueue)
 		told, actors := ot.told[subqueue], ot.pools.actorsOf(subqueue.Actor)
 		actors = slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return told[a.UUID] })
 		if len(actors) == 0 {
 			continue
 		}
-		ready, maxTold := ot.order.Ready(subqueue), math.MaxInt
+		maxTold := math.MaxInt
 		// Tell one actor per ready run, but at least firstOffers. The offer for the zero actor counts all ready runs.
 		// Actors that were told earlier count toward the limit, because they find the new runs when they ask.
 		if !isMaintenanceDue {
@@ -115,7 +118,23 @@ func (ot *offerTable) announce(isMaintenanceDue bool) {
 }
 
 // repeatAll forgets who has been told, so that all offers are sent again.
-func (ot *offerTable) repeatAll() { clear(ot.told) }
+func (ot *offerTable) repeatAll() {
+	clear(ot.told)
+	clear(ot.ready)
+}
+
+// noteReady returns how many runs of subqueue could begin, by endpoint. If an endpoint is new, the actors must be told
+// again: a Go actor asks only for the endpoints that have free slots.
+func (ot *offerTable) noteReady(subqueue order.Subqueue) map[string]int {
+	ready := ot.order.Ready(subqueue)
+	for endpoint := range ready {
+		if ot.ready[subqueue][endpoint] == 0 {
+			delete(ot.told, subqueue)
+		}
+	}
+	ot.ready[subqueue] = ready
+	return ready
+}
 
 // offerFor returns the message that tells the actor a how many runs it could take, and for which endpoints. subqueue
 // names the owner and the actor of these runs, and ready counts those that can start, by endpoint and requirements. The

@@ -176,6 +176,8 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 			if r.Schedules != nil {
 				st.noteDeclared(r.Schedules)
 			}
+		case queue.DeclareActors:
+			c.answer.Receipt = st.noteActors(r.Declaration)
 		case queue.CancelRuns:
 			st.pauseCanceled(r.Cancel)
 		case *queue.ScheduleRequest:

@@ -29,7 +29,7 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 		st.followDeclarations()
 	}
 	var refused queue.Answer
-	c := st.all[r.Key]
+	c := st.find(r.Key)
 	switch {
 	case r.Action == queue.ListSchedules:
 		return st.list(ctx, r)

@@ -1,13 +1,17 @@
 package dispatch
 
 import (
+	"bytes"
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/schedules"
 )
 
 // declareWithin is how long a live node may say nothing before it is taken to declare no schedules.
@@ -27,6 +31,38 @@ func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
 	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, receivedAt: st.round.now}
 	st.hasNewDeclarations = true
+}
+
+// noteActors remembers which schedules the Go actors of a node declare. Such a node has no pools.
+func (st *scheduleTable) noteActors(d *goworker.Declaration) *goworker.Receipt {
+	declared, receipt := schedules.OfActors(d)
+	for name, all := range declared.Pools {
+		for i := range all {
+			// This makes the name known, so that its actors are found, and its runs are accepted while it has none.
+			st.pools.noteEndpoint(name, all[i].Template.Waiting.Endpoint, true)
+		}
+	}
+	st.noteDeclared(declared)
+	return receipt
+}
+
+// find returns the schedule with that key, or nil. A client that names no owner for ACTOR/ENDPOINT asks for that of a
+// pool. It also gets the schedule of a Go actor, unless several owners have one of that name.
+func (st *scheduleTable) find(key queue.ScheduleKey) (found *schedule) {
+	actor, _, _ := strings.Cut(key.Name, "/")
+	if c := st.all[key]; c != nil || key.Owner != queue.AppOwner(actor) {
+		return c
+	}
+	for _, c := range st.all {
+		if !c.Declared || c.Name != key.Name {
+			continue
+		}
+		if found != nil {
+			return nil
+		}
+		found = c
+	}
+	return found
 }
 
 // followDeclarations makes the stored schedules match those that live pools declare in code. It adds the missing ones,
@@ -120,10 +156,12 @@ func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 			p.isUnsure = c.unconfirmedSince.IsZero() || st.round.now.Sub(c.unconfirmedSince) < declareWithin
 		}
 		for i := range all {
-			if all[i].Name != c.Name {
+			if all[i].ScheduleKey != c.ScheduleKey {
 				continue
 			}
-			if withDefaults(all[i].Timing) == c.Timing {
+			// Only the schedules of Go actors have options.
+			hasSameOptions := c.Owner == queue.AppOwner(pool) || bytes.Equal(all[i].Template.Waiting.Request, c.Template.Waiting.Request)
+			if withDefaults(all[i].Timing) == c.Timing && hasSameOptions {
 				p.isConfirmed = true
 				return p
 			}

@@ -142,7 +142,7 @@ func allowsQueue(message []byte) bool {
 // request is refused until it is listed here.
 func allowsRequest(r queue.Request) bool {
 	switch r := r.(type) {
-	case queue.Declare, *queue.Exchange, queue.Fetch, *queue.Gone: // Doing runs.
+	case queue.Declare, queue.DeclareActors, *queue.Exchange, queue.Fetch, *queue.Gone: // Doing runs.
 		return true
 	case *queue.Add, *queue.Part, queue.ClaimKey, queue.Join: // Starting runs.
 		return true

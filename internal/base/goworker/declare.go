@@ -1,0 +1,61 @@
+package goworker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/transport"
+)
+
+// RedeclareEvery is how often a node repeats its schedules, because a new dispatcher does not know who declares them.
+const RedeclareEvery = 30 * time.Second
+
+// A Schedule is one that an endpoint declares.
+type Schedule struct {
+	Actor, Endpoint         string
+	Cron, Timezone, Overlap string
+	Options                 Options
+}
+
+// A Declaration has the schedules of all Go actors of a node.
+type Declaration struct {
+	Node      identity.NodeID
+	Owner     string
+	Schedules []Schedule
+}
+
+// A Receipt answers a [Declaration].
+type Receipt struct {
+	Invalid map[string]string // By the name of an actor, why one of its schedules is refused.
+}
+
+// Send sends d to the dispatcher once. The messages are those of package queue, which programs do not link.
+func (d *Declaration) Send(ctx context.Context, bus transport.Bus, realm string) (Receipt, error) {
+	request := struct {
+		Sent   time.Time    `cbor:"1,keyasint"`
+		Actors *Declaration `cbor:"42,keyasint"`
+	}{time.Now(), d}
+	subject := namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api.queue"
+	data, err := bus.Request(ctx, subject, must.Get(cbor.Marshal(request)))
+	if err != nil {
+		return Receipt{}, err
+	}
+	var answer struct {
+		Why     string   `cbor:"2,keyasint"`
+		Receipt *Receipt `cbor:"42,keyasint"`
+	}
+	if err := cbor.Unmarshal(data, &answer); err != nil {
+		return Receipt{}, err
+	}
+	if answer.Receipt == nil {
+		return Receipt{}, errors.New(cmp.Or(answer.Why, "the servers are of an earlier release: upgrade them"))
+	}
+	return *answer.Receipt, nil
+}

@@ -1,0 +1,82 @@
+// Package goworker is the protocol by which the endpoints of Go actors do runs.
+//
+// The work of a run is an ordinary call or task, which its manager opens under the id of the run. All else passes
+// through two endpoints that each node answers for its actors, whether the manager is on that node or on another:
+//
+//   - [DescribeEndpoint] says what an actor declares.
+//   - [SlotEndpoint] holds one slot, which is the right to do one run. The actor's node grants it, because several
+//     managers may feed one actor. The manager then names the attempt, and makes the call. The node reports how far the
+//     handler is, until the manager closes its stream.
+//
+// Nodes of release 0.5.0 refuse both, and get only the call. A node sends its schedules to the dispatcher itself, as a
+// [Declaration], because no manager may ever have heard of the actor.
+package goworker
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
+)
+
+const (
+	// DescribeEndpoint takes the UUID of an actor, and returns a [Description].
+	DescribeEndpoint = "actor:describe"
+	// SlotEndpoint is a task that takes an [Ask]. It reads each [Order], and sends a [Report] after a change.
+	SlotEndpoint = "actor:slot"
+)
+
+// A Description has the endpoints of an actor, by name. It is empty for a pool, and for an actor that has ended.
+type Description map[string]*Endpoint
+
+// An Endpoint says how an endpoint does runs.
+type Endpoint struct {
+	Defaults Options
+	// Lane names the slots for which its runs wait. The functions of one mailbox share a lane, unless they have limits of
+	// their own. It is empty if the runs have no limit.
+	Lane       string
+	IsDeclared bool // Its program has declared a limit, defaults or a schedule.
+	IsTask     bool
+	HasMailbox bool
+	Grace      time.Duration // How long it may take to end after a cancel.
+}
+
+// An Ask asks for a slot in the lane of an endpoint. Older nodes refuse an unknown field, so a new one must be omitted
+// while it is zero.
+type Ask struct {
+	Actor    identity.UUID
+	Endpoint string
+}
+
+// An Order is all that a manager wants of a slot so far.
+type Order struct {
+	Attempt *Attempt // Nil while the slot is only reserved.
+	// Lease is for how long from now the handler may go on. Zero is forever.
+	Lease time.Duration
+	// Revoke refuses the run, unless it has begun.
+	Revoke bool
+}
+
+// An Attempt names the call that uses a slot.
+type Attempt struct {
+	Run             identity.UUID
+	Number, Retries int
+	After           *attempt.After
+	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.
+	Timeout time.Duration
+}
+
+// A Report is the state of a slot.
+type Report struct {
+	IsGranted bool
+	IsBound   bool // The node has the Attempt.
+	IsRevoked bool // The handler will not begin.
+	HasBegun  bool
+	IsExpired bool // The node has canceled the handler at the end of its lease.
+	Progress  *attempt.Progress
+
+	HasEnded bool // The handler has returned, and the fields below are set.
+	IsLate   bool // Attempt.Timeout had passed.
+	NoRetry  bool
+	RetryIn  time.Duration
+}

@@ -1,0 +1,59 @@
+package schedules
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+)
+
+// OfActors returns the valid schedules that the Go actors of a node declare, and a receipt that names the others.
+func OfActors(d *goworker.Declaration) (*queue.Declared, *goworker.Receipt) {
+	declared := &queue.Declared{Node: d.Node, Pools: make(map[string][]queue.Schedule)}
+	receipt := &goworker.Receipt{Invalid: make(map[string]string)}
+	for _, s := range d.Schedules {
+		name := s.Actor + "/" + s.Endpoint
+		spec, err := specOf(&s)
+		if err = cmp.Or(err, identity.CheckName(d.Owner)); err != nil {
+			receipt.Invalid[s.Actor] = fmt.Sprintf("schedule %.255q: %v", name, err)
+			continue
+		}
+		run := runs.Addition{By: d.Owner, Actor: s.Actor, Spec: forTicks(name, spec)}
+		declared.Pools[s.Actor] = append(declared.Pools[s.Actor], queue.Schedule{
+			ScheduleKey: queue.ScheduleKey{Owner: job.Owner(d.Owner), Name: name},
+			Timing:      queue.Timing{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap},
+			Template:    *run.Inline(context.Background()),
+		})
+	}
+	return declared, receipt
+}
+
+// specOf checks s, and returns the work of its runs.
+func specOf(s *goworker.Schedule) (job.Spec, error) {
+	o := &s.Options
+	spec := job.Spec{
+		Endpoint: s.Endpoint, Arg: []byte(value.Null),
+		RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter, Priority: o.Priority, Label: o.Label,
+	}
+	if o.Retries != 0 {
+		spec.Retries = new(max(0, o.Retries))
+	}
+	err := cmp.Or(
+		identity.CheckName(s.Actor),
+		identity.CheckName(s.Endpoint),
+		job.CheckPublic(s.Actor, s.Endpoint),
+		cron.Check(s.Cron, s.Timezone, s.Overlap),
+		o.Check(),
+		parse(&spec.RetryOn, "retry on", o.RetryOn, job.ParseRetryOn),
+		runs.CheckLabel(o.Label),
+		runs.CheckOrder(&spec),
+	)
+	return spec, err
+}
