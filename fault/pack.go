@@ -239,9 +239,10 @@ func join(a, b []mark) []mark {
 }
 
 // TypeOf returns the name of err's Go type, which is its label on other nodes. It ignores wrappers
-// made by fmt.Errorf.
+// made by fmt.Errorf, and by Retry and NoRetry of package worker.
 func TypeOf(err error) string {
-	for u := errors.Unwrap(err); u != nil && reflect.TypeOf(err).String() == "*fmt.wrapError"; u = errors.Unwrap(err) {
+	isWrapper := func(name string) bool { return name == "*fmt.wrapError" || name == "*worker.retryHint" }
+	for u := errors.Unwrap(err); u != nil && isWrapper(reflect.TypeOf(err).String()); u = errors.Unwrap(err) {
 		err = u
 	}
 	return reflect.TypeOf(err).String()

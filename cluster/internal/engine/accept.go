@@ -86,7 +86,12 @@ func (n *Node) launch(l *Link, a *Actor, s *driver.Child, e *driver.Endpoint, ch
 		return err
 	}
 	n.Observer.Meter.Running(s.Trail())
-	n.workers.run(job{e, s, mailbox.New(e.Mailbox, chain, a, &s.Trail().About.Peer, e.Name), arg})
+	j := job{e, s, mailbox.New(e.Mailbox, chain, a, &s.Trail().About.Peer, e.Name), arg}
+	if slot := n.Slots.claim(a, s); slot != nil {
+		slot.run(j)
+	} else {
+		n.workers.run(j)
+	}
 	return nil
 }
 
@@ -117,7 +122,7 @@ func (a *Actor) servesDuringDrain() bool {
 // target returns the actor and the endpoint that msg opens. Openers recognize its errors by their texts, which must not
 // change; see nodeRefusal. If only the endpoint is missing or of the wrong kind, a is nil, too.
 func (n *Node) target(msg *actorcontext.Message) (a *Actor, e *driver.Endpoint, err error) {
-	if e = n.monitor.actor.endpoint(msg.Endpoint); e != nil && msg.Kind == actorcontext.Call {
+	if e = n.monitor.actor.endpoint(msg.Endpoint); e != nil && (e.Func != nil) == (msg.Kind == actorcontext.Call) {
 		return n.monitor.actor, e, nil
 	}
 	if a = n.Actor(msg.Target); a == nil {

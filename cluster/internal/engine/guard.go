@@ -46,6 +46,9 @@ func guard[P driver.Peer](a *Actor, e entrant, endpoint func(context.Context, P,
 		if err := t.Check(); err != nil {
 			return nil, err
 		}
+		if err := beginRun(ctx); err != nil {
+			return nil, err
+		}
 		if round > 0 { // The calls that it makes say that the term waits for them.
 			tag := mailbox.NewTag(ctx, t.token(), &a.ID, "the drain")
 			defer tag.End()

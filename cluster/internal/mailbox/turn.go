@@ -113,6 +113,18 @@ func (t *Turn) Release() {
 	}
 }
 
+// Refuse ends the wait of t with why. It does nothing unless t waits in the queue. t may be nil.
+func (t *Turn) Refuse(why error) {
+	if t == nil || t.box == nil {
+		return
+	}
+	t.box.mu.Lock()
+	defer t.box.mu.Unlock()
+	if t.waiter != nil && t.waiter.element != nil {
+		t.box.dequeue(t, why)
+	}
+}
+
 // begin returns nil when the work may begin, or else why it will not.
 func (t *Turn) begin() error {
 	err := t.await()

@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
+)
+
+// WithLimit returns the same endpoint, of which one actor does at most so many runs at once. The others wait in the
+// queue, which costs them no retry and none of their timeout. Zero sets no limit, except that the functions of a
+// [Mailbox] take one run at a time. Calls are never limited, nor is the work of an entity.
+//
+// A run counts until its handler has returned, also while that waits for another run, and after it was abandoned. So a
+// handler must not wait for runs of its own endpoint.
+func (e Endpoint) WithLimit(runs int) Endpoint {
+	return e.withPolicy(func(p *goworker.Policy) error {
+		p.Limit = runs
+		if runs < 0 {
+			return fmt.Errorf("%w: WithLimit: want a positive number, or 0 for no limit, not %d", ErrMisuse, runs)
+		}
+		return nil
+	})
+}
+
+// WithRetries returns the same endpoint, whose failed runs are repeated so many times. It is short for
+// [Endpoint.WithDefaults] with only Retries. Calls are never repeated.
+//
+// With package worker, the handler learns its attempt (JobOf), reports progress (Report), forbids a retry (NoRetry), or
+// asks for a later one (Retry).
+func (e Endpoint) WithRetries(retries int) Endpoint {
+	return e.WithDefaults(RunOptions{Retries: retries})
+}
+
+// WithDefaults returns the same endpoint with options for the runs that do not set them. o may have Retries, RetryOn,
+// RetryDelay, Timeout and LostAfter, and its zero fields keep earlier defaults. With another option or a bad value,
+// spawning the actor fails with [ErrMisuse].
+//
+// Go cannot kill a goroutine. Attempts do not overlap as long as the handler returns within its CancelGrace after a
+// cancel, and its process is not frozen.
+func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
+	return e.withPolicy(func(p *goworker.Policy) error {
+		d := p.Defaults
+		p.Defaults = goworker.Options{
+			Retries: cmp.Or(o.Retries, d.Retries), RetryOn: cmp.Or(o.RetryOn, d.RetryOn), RetryDelay: cmp.Or(o.RetryDelay, d.RetryDelay),
+			Timeout: cmp.Or(o.Timeout, d.Timeout), LostAfter: cmp.Or(o.LostAfter, d.LostAfter),
+		}
+		if err := p.Defaults.Check(); err != nil {
+			return fmt.Errorf("%w: %w", ErrMisuse, err)
+		}
+		return o.checkOnly("WithDefaults", "Retries", "RetryOn", "RetryDelay", "Timeout", "LostAfter")
+	})
+}
+
+// WithSchedule returns the same endpoint, for which the cluster queues a run with the zero argument at each tick of s.
+// All actors of one name share the schedule. It is named ACTOR/ENDPOINT, and belongs to [Config.Owner].
+//
+// The schedule goes on while no such actor is up. It changes when all of them declare another, and is removed about two
+// minutes after none declares it. Spawning the actor fails with [ErrMisuse] if s is invalid, if the endpoint has two
+// schedules, or if the actor is an entity. If no server answers, the node logs that, and keeps trying.
+func (e Endpoint) WithSchedule(s Schedule) Endpoint {
+	return e.withPolicy(func(p *goworker.Policy) error {
+		if p.Schedule != nil {
+			return fmt.Errorf("%w: it declares two schedules: add the second with Func.Schedule", ErrMisuse)
+		}
+		o := s.Options
+		p.Schedule = &goworker.Schedule{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Options: goworker.Options{
+			Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter,
+			Priority: o.Priority, Label: o.Label,
+		}}
+		// The servers check the time zone, because this machine may know none.
+		if err := cmp.Or(cron.Check(s.Cron, "", s.Overlap), p.Schedule.Options.Check()); err != nil {
+			return fmt.Errorf("%w: WithSchedule: %w", ErrMisuse, err)
+		}
+		return o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "Timeout", "LostAfter", "Priority", "Label")
+	})
+}
+
+// withPolicy returns e with a changed copy of its policy, which keeps the error of change for Spawn.
+func (e Endpoint) withPolicy(change func(*goworker.Policy) error) Endpoint {
+	var p goworker.Policy
+	if e.plain.Runs != nil {
+		p = *e.plain.Runs
+	}
+	err := change(&p)
+	p.Err = cmp.Or(p.Err, err)
+	e.plain.Runs = &p
+	return e
+}
+
+// slotStream is the node's side of [goworker.SlotEndpoint].
+type slotStream = Child[None, goworker.Order, goworker.Report]
+
+// serveRuns lets the actors of n do runs. It is called before n connects.
+func serveRuns(n *Node) {
+	const (
+		describe = Func[identity.UUID, goworker.Description](goworker.DescribeEndpoint)
+		slot     = Task[goworker.Ask, None, goworker.Order, goworker.Report, None](goworker.SlotEndpoint)
+	)
+	n.engine.ServeRuns(n.cfg.Realm, n.cfg.Owner, plain([]Endpoint{
+		describe.Serve(func(_ context.Context, actor identity.UUID) (goworker.Description, error) {
+			return n.engine.Actor(actor).Describe(), nil
+		}),
+		slot.Serve(func(ctx context.Context, c *slotStream, ask goworker.Ask) (None, error) {
+			return None{}, serveSlot(ctx, n.engine, c, ask)
+		}).WithBuffer(Buffer{Size: 16, Overrun: OverrunBlocks}),
+	}))
+}
+
+// serveSlot holds a slot for the opener of c, until that closes its stream.
+func serveSlot(ctx context.Context, n *engine.Node, c *slotStream, ask goworker.Ask) error {
+	slot, err := n.Slots.Open(n.Actor(ask.Actor), ask.Endpoint, c.Peer().Node)
+	if err != nil {
+		return err
+	}
+	defer slot.Close()
+	if err := c.Started(ctx, None{}); err != nil {
+		return err
+	}
+	open, stop := context.WithCancel(ctx)
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer stop()
+	reading.Go(func() {
+		defer stop()
+		for order, err := range c.All(open) {
+			if err != nil {
+				return
+			}
+			slot.Apply(order)
+		}
+	})
+	return slot.Serve(open, func(r goworker.Report) error { return c.Send(ctx, r) })
+}

@@ -1,0 +1,29 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/telemetry"
+)
+
+func init() { attempt.CallOf = callOf }
+
+// callOf implements [attempt.CallOf]. It works on demand, so that other calls do not pay for it.
+func callOf(ctx context.Context) *attempt.Call {
+	s := Running(ctx)
+	if s == nil {
+		return nil
+	}
+	c := &attempt.Call{
+		ID: s.ID().String(), Node: s.Me().Node.Name, Caller: s.Peer().Name, CallerID: s.Peer().UUID.String(),
+		Baggage: telemetry.InjectBaggage(ctx), MaxBytes: s.host.Cfg.MaxMessage,
+	}
+	if span := trace.SpanContextFromContext(ctx); span.IsValid() {
+		c.Traceparent = fmt.Sprintf("00-%v-%v-%v", span.TraceID(), span.SpanID(), span.TraceFlags())
+	}
+	return c
+}

@@ -1,0 +1,100 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+)
+
+const (
+	declareTimeout = 3 * time.Second // How long one try waits for the dispatcher.
+	declarePause   = 2 * time.Second // The pause after a try that has failed.
+)
+
+// A declarer tells the dispatcher which schedules the actors of a node declare. Its goroutine begins with the first.
+type declarer struct {
+	node         *Node
+	realm, owner string
+	start        sync.Once
+
+	turn      chan struct{} // A lock that is held during a request. It guards what follows.
+	actors    []*Actor
+	due       time.Time // When the next request is.
+	hasFailed bool      // The last request has failed, and that is logged.
+}
+
+// schedules returns the schedules that the endpoints of a declare.
+func (a *Actor) schedules() (all []goworker.Schedule) {
+	for i := range a.endpoints {
+		if e := &a.endpoints[i]; e.Runs != nil && e.Runs.Schedule != nil {
+			s := *e.Runs.Schedule
+			s.Actor, s.Endpoint = a.ID.Name, e.Name
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// add declares the schedules of a, if it has any. It fails only if the dispatcher refuses one.
+func (d *declarer) add(ctx context.Context, a *Actor) error {
+	if a.schedules() == nil {
+		return nil
+	}
+	d.turn <- struct{}{}
+	defer func() { <-d.turn }()
+	d.actors = append(d.actors, a)
+	d.start.Do(func() { d.node.Go(d.repeat) })
+	if why := d.send(ctx).Invalid[a.ID.Name]; why != "" {
+		return fmt.Errorf("%w: %s", fault.ErrMisuse, why)
+	}
+	return nil
+}
+
+// repeat sends the schedules whenever that is due, until ctx is done.
+func (d *declarer) repeat(ctx context.Context) {
+	for sleep.For(ctx, declarePause) == nil {
+		d.turn <- struct{}{}
+		if !time.Now().Before(d.due) {
+			for _, why := range d.send(ctx).Invalid {
+				d.warn(why)
+			}
+		}
+		<-d.turn
+	}
+}
+
+// send sends the schedules of the live actors once. The caller has the turn.
+func (d *declarer) send(ctx context.Context) goworker.Receipt {
+	if len(d.actors) == 0 {
+		return goworker.Receipt{}
+	}
+	d.actors = slices.DeleteFunc(d.actors, (*Actor).IsEnding)
+	all := goworker.Declaration{Node: d.node.ID.Node, Owner: d.owner}
+	for _, a := range d.actors {
+		all.Schedules = append(all.Schedules, a.schedules()...)
+	}
+	limited, stop := context.WithTimeout(ctx, declareTimeout)
+	defer stop()
+	receipt, err := all.Send(limited, d.node.Bus, d.realm)
+	if err != nil && ctx.Err() == nil && !d.hasFailed {
+		d.warn(err.Error())
+	}
+	d.hasFailed, d.due = err != nil, time.Now()
+	if err == nil {
+		d.due = d.due.Add(goworker.RedeclareEvery)
+	}
+	return receipt
+}
+
+func (d *declarer) warn(why string) {
+	// Log: No server has accepted the schedules of this node's Go endpoints, and the node keeps trying. A cluster in
+	// memory has no schedules.
+	d.node.Cfg.Logger.Warn("schedules not declared", slog.String("reason", why))
+}
