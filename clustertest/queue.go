@@ -77,5 +77,5 @@ func historyConfig(r *discovery.Registrar, bus transport.Bus, log *slog.Logger) 
 
 // startManager lets n queue runs and take them.
 func startManager(n *cluster.Node, log *slog.Logger) (simcluster.Manager, error) {
-	return manager.New(n, manager.Limits{}, cmp.Or(log, slog.New(slog.DiscardHandler)))
+	return manager.New(n, manager.Limits{}, cmp.Or(log, slog.New(slog.DiscardHandler)), manager.WithVirtualTime())
 }

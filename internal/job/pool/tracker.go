@@ -154,13 +154,18 @@ func (t *Tracker) setProgress(p worker.Progress) {
 	if t == nil {
 		return
 	}
-	latest := journal.Progress{Done: p.Done, Total: p.Total, Text: cutText(p.Text, maxProgressText)}
+	latest := ProgressOf(p)
 	t.mu.Lock()
 	t.progress = &latest
 	t.mu.Unlock()
 	if t.attempt.OnProgress != nil {
 		t.attempt.OnProgress(latest)
 	}
+}
+
+// ProgressOf returns p as a run shows it.
+func ProgressOf(p worker.Progress) journal.Progress {
+	return journal.Progress{Done: max(0, p.Done), Total: max(0, p.Total), Text: cutText(p.Text, maxProgressText)}
 }
 
 // cutText returns the first n characters of text as valid UTF-8. It replaces zero bytes, which no variable can hold.

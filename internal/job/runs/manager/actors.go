@@ -3,6 +3,7 @@ package manager
 import (
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -12,6 +13,7 @@ import (
 // An actorCatalog knows the endpoints of the actors that do runs, and the settings of those that are pools of this
 // node. It is safe for concurrent use.
 type actorCatalog struct {
+	node       *cluster.Node
 	pool       func(actor identity.UUID) *pool.Pool // Returns nil unless the actor is a pool of this node.
 	enforcer   func(actor identity.UUID) enforcer   // The same as an interface, which tests replace.
 	isSpawning func(name string) bool               // Reports whether a pool is still starting. It may be nil.

@@ -110,7 +110,6 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 // releaseWorker ends the reservation of a worker for the run, because the run has begun, or never will. It wakes
 // a.reserver, which finds workers for further runs. The manager's lock is held.
 func (a *assignment) releaseWorker() {
-	// Only a pool of this node can reserve a worker. For other actors, a.worker is nil.
 	if a.worker != nil {
 		a.worker.Release()
 	}
@@ -175,7 +174,7 @@ func (c *consumer) appendFinalEnds(list []journal.Run, id identity.UUID) []journ
 }
 
 // useWorker hands the reserved worker to the queued run r. If other work took that worker, r would wait inside the
-// pool, so it is revoked after a moment and returns to the queue. Actors that are not local pools reserve nothing. The
+// pool, so it is revoked after a moment and returns to the queue. It does nothing unless the actor is a local pool. The
 // caller calls done when r has ended. by is the name of the run's submitter.
 func useWorker(r *run, by string) (done func()) {
 	p := r.assignment.reserver.pool

@@ -38,6 +38,9 @@ func policyOf(local enforcer, endpoint string) queue.Policy {
 // therefore refuses input, and uploaded files count as input that forbids a retry. m.mu is held.
 func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	policy := policyOf(r.pool, spec.Wanted())
+	if r.inGo != nil {
+		policy = goPolicy(r.inGo)
+	}
 	// The assignment holds what the queue sent with the run. It is nil if the run is not from the queue.
 	if t := r.assignment; t != nil {
 		r.state = assigned

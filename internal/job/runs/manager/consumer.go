@@ -41,6 +41,8 @@ type runHost interface {
 	roomFor(owner string) int
 	// admit starts a run, or refuses it. The manager's lock is not held.
 	admit(ctx context.Context, by string, s *runs.StartRequest, taken *assignment) (*run, error)
+	// openSlot asks for a slot at an endpoint of a Go actor.
+	openSlot(actor *cluster.Portal, endpoint string) *slot
 	// decide says whether the dispatcher retries a run whose attempt has ended. The manager's lock is held.
 	decide(id identity.UUID, isRetried bool)
 }
@@ -93,7 +95,7 @@ type ended struct {
 // dispatcher gives back those that never arrived. A run's version says which of its assignments is meant. c.mu is held.
 func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	for _, o := range n.Offers {
-		c.takeOffer(ctx, o)
+		c.takeOffer(ctx, o, "")
 	}
 	if n.AsksPosition {
 		c.owesPosition = true
@@ -317,9 +319,10 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 		// retries and timeouts that the endpoints declare.
 		case !isWanted:
 			i, wants[s] = len(req.Wants), len(req.Wants)
+			enforces, defaults := s.terms()
 			req.Wants = append(req.Wants, queue.Want{
-				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Enforces: c.actors.enforcement(s.key.actor, s.serves),
-				Plans: true, Defaults: c.actors.defaults(s.key.actor, s.serves),
+				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Enforces: enforces,
+				Plans: true, Defaults: defaults,
 			})
 			// The number of offers so far later shows whether another offer overtook the answer.
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offerCount)
@@ -334,7 +337,6 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 // giveUp frees the worker of p, which gets no run, and wakes the goroutine that reserved it, so that it can find
 // another. The manager's lock is held.
 func (p *reservation) giveUp() {
-	// Only a local pool holds a worker for a reservation.
 	if p.worker != nil {
 		p.worker.Release()
 	}

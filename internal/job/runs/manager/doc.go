@@ -30,6 +30,7 @@
 // actor, cancel.go cancels it, end.go ends it, and report.go tells the registrars. Each running run has one goroutine,
 // for which [Manager.Wait] waits. attempt.go has what retries need, and enforce.go gives deadlines to the pools.
 // attach.go serves readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
+// goactor.go does the runs of Go endpoints, each in a slot (slot.go) that the actor's node grants.
 //
 // Four parts change together with the state of a run, and so share the manager's lock:
 //

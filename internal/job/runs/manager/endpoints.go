@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
@@ -19,6 +20,7 @@ const maxCached = 1024
 type endpointCache struct {
 	mu        sync.Mutex // Guards what follows.
 	byActor   map[identity.UUID]runs.Endpoints
+	described map[identity.UUID]goworker.Description
 	functions map[function]bool
 }
 
@@ -47,6 +49,24 @@ func (c *endpointCache) addFunction(f function) {
 		c.functions = make(map[function]bool)
 	}
 	c.functions[f] = true
+}
+
+// description returns what an actor declares for runs, if that is known.
+func (c *endpointCache) description(actor identity.UUID) (d goworker.Description, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	d, ok = c.described[actor]
+	return d, ok
+}
+
+// addDescription remembers what an actor declares for runs. A full cache is emptied first.
+func (c *endpointCache) addDescription(actor identity.UUID, d goworker.Description) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.described == nil || len(c.described) >= maxCached {
+		c.described = make(map[identity.UUID]goworker.Description)
+	}
+	c.described[actor] = d
 }
 
 // check returns an error that matches [cluster.ErrNoEndpoint] if the actor of p lacks the endpoint. It asks each actor

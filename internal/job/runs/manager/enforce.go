@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -18,8 +19,8 @@ import (
 )
 
 // The store ends a silent run by its lease or its timeout only if the run says that these are enforced. A manager says
-// so only for work that a shim kills. Other work could go on beside a frozen node, so it has no lease, and a run that
-// asks for one is refused.
+// so only for work that a shim kills, and for Go endpoints; see goactor_lease.go. Other work has no lease, and a run
+// that asks for one is refused.
 
 // An enforcer ends the work of an actor at its deadlines.
 type enforcer interface {
@@ -50,6 +51,10 @@ func WithLostAfter(d time.Duration) Option { return func(m *Manager) { m.actors.
 // Only a run from the queue has an assignment, with the limits that the registrars have stored for it. These override
 // the pool's current settings, and a late start does not postpone them. m.mu is held.
 func (m *Manager) enforceDeadlines(r *run, spec *job.Spec) {
+	if r.inGo != nil {
+		m.enforceInGo(r, spec)
+		return
+	}
 	var policy pool.RunPolicy
 	if r.pool != nil {
 		policy = r.pool.RunPolicy(spec.Wanted())
@@ -92,12 +97,12 @@ func (m *Manager) enforceDeadlines(r *run, spec *job.Spec) {
 	}
 }
 
-// checkLimits refuses a run with a lease or a promised kill time, unless its pool enforces these. Otherwise the store
+// checkLimits refuses a run with a lease or a promised kill time, unless its actor enforces these. Otherwise the store
 // could declare the run lost while it still works. local is nil unless the actor is a pool of this node, and t is nil
 // unless the run is from the queue. A lease (LostAfter) is how long a run may work without contact to the registrars.
-func checkLimits(local enforcer, s *runs.StartRequest, t *assignment) error {
+func checkLimits(local enforcer, inGo *goworker.Endpoint, s *runs.StartRequest, t *assignment) error {
 	switch {
-	case local != nil && local.RunPolicy(s.Spec.Wanted()).IsEnforced:
+	case inGo != nil, local != nil && local.RunPolicy(s.Spec.Wanted()).IsEnforced:
 		return nil
 	// The pool promised these limits when it asked for the run, but a reload removed it since. ErrDraining sends the
 	// run back to the queue.
@@ -127,7 +132,8 @@ func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 	// stored.
 	m.leases.endWork(r.id)
 	// The worker may notice the timeout before the guard does.
-	if passed == nil && errors.Is(err, context.DeadlineExceeded) && m.now() >= r.timeout {
+	isLate := r.inGo == nil && m.now() >= r.timeout
+	if passed == nil && errors.Is(err, context.DeadlineExceeded) && isLate {
 		passed = pool.ErrTimedOut
 	}
 	if err == nil || passed == nil {

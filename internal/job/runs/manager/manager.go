@@ -47,6 +47,8 @@ type Manager struct {
 	successor *succession.Successor // Nil if the node has no state directory.
 	now       func() process.Instant
 	left      context.Context // Done after Leave.
+	taking    context.Context // Done when the node takes no more runs from the queue.
+	endTaking context.CancelFunc
 
 	// The parts, which the package comment describes.
 	logs     logFiles
@@ -91,6 +93,11 @@ func WithSpawning(is func(name string) bool) Option {
 	return func(m *Manager) { m.actors.isSpawning = is }
 }
 
+// WithVirtualTime makes a Manager count leases by package time, which a synctest bubble replaces.
+func WithVirtualTime() Option {
+	return func(m *Manager) { m.now = func() process.Instant { return process.Instant(time.Now().UnixNano()) } }
+}
+
 // New offers the service for runs on n. The caller calls Stop before it closes n, and Wait afterwards.
 func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*Manager, error) {
 	limits = limits.withDefaults(memlimit.Get())
@@ -99,6 +106,8 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	// Unless an option says otherwise, no actor is a local pool.
 	m.actors.pool = func(identity.UUID) *pool.Pool { return nil }
 	m.stopped, m.stop = context.WithCancel(context.Background())
+	m.taking, m.endTaking = context.WithCancel(m.stopped)
+	m.actors.node = n
 	m.dispatcher = queue.ClientOf(n.Journal())
 	// callers checks that the nodes and commands which call m are of a compatible release.
 	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm

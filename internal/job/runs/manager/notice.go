@@ -40,5 +40,6 @@ func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) { m.consumer.takeLent(
 // stopTaking makes the node take no more runs from the queue. m.mu is held.
 func (m *Manager) stopTaking() {
 	m.consumer.close()
+	m.endTaking()
 	m.node.Journal().KeepRuns(m) // This tells the registrars.
 }

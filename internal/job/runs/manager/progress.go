@@ -27,18 +27,26 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	}
 	a.OnOutput = func(o job.Output) { m.print(r, o) }
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
-	// Only a run from the queue has an assignment, and after is set only if the run waited for other work.
+	a.After = r.after()
+	return p.Track(r.Run.By, r.id, a)
+}
+
+// after says how the work has ended for which r has waited. It is zero if there was none. The manager's lock is held.
+func (r *run) after() (a worker.After) {
 	if t := r.assignment; t != nil && t.after != nil {
-		a.After = worker.After{ID: r.Run.After.String(), State: t.after.State, Reason: t.after.Reason}
+		a = worker.After{ID: r.Run.After.String(), State: t.after.State, Reason: t.after.Reason}
 		if by := t.after.Canceller; !by.IsZero() {
-			a.After.Canceller = by.String()
+			a.Canceller = by.String()
 		}
 	}
-	return p.Track(r.Run.By, r.id, a)
+	return a
 }
 
 // untrack closes the tracker of r after its work, and records whether the job forbade a retry or asked for a delay.
 func (m *Manager) untrack(r *run, t *pool.Tracker) {
+	if t == nil {
+		return
+	}
 	noRetry, delay := t.Hint()
 	t.Close()
 	m.mu.Lock()

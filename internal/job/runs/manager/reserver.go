@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -34,6 +35,7 @@ const (
 type offerKey struct {
 	queue.Subqueue
 	actor identity.UUID
+	lane  string // Empty unless they are for those endpoints of a Go actor that share a limit.
 }
 
 // A reserver finds workers for the runs of an offer. The manager's lock guards its fields, but for the first five.
@@ -50,11 +52,14 @@ type reserver struct {
 	serves       []string // The endpoints of the offer that the actor has.
 	reservations int      // Workers that it has found, and for which it has no answer yet.
 	starting     int      // Runs that it has got, and that have not begun.
-	isUnlimited  bool     // The actor has no queue, because it always has room.
+	isUnlimited  bool     // The actor has no queue: it always has room, or it holds slots.
 	pause        bool     // The actor has refused a run.
 	reportedFull time.Time
+	described    goworker.Description // Empty unless it is a Go actor. It is set once, before the first reservation.
+	isDescribed  bool
 
-	changed chan struct{} // Signals that the fields above have changed.
+	changed chan struct{}   // Signals that the fields above have changed.
+	parent  context.Context // That of all reservers.
 	ctx     context.Context
 	stop    context.CancelFunc
 }
@@ -62,14 +67,14 @@ type reserver struct {
 // A reservation is a worker that a reserver has found.
 type reservation struct {
 	reserver *reserver
-	worker   lend.Hold // Nil at other actors, which cannot hold a worker for a caller that is not known yet.
+	worker   lend.Hold // That of a local pool, or the slot of a Go actor with a limit. Otherwise nil.
 	since    time.Time
 }
 
 // takeOffer records that the dispatcher has runs for an actor, and starts to reserve workers for them unless that is
 // under way. It is safe to ignore an offer, because the dispatcher repeats it. c.mu is held.
-func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
-	key := offerKey{o.Subqueue, o.Actor.UUID}
+func (c *consumer) takeOffer(ctx context.Context, o queue.Offer, lane string) {
+	key := offerKey{o.Subqueue, o.Actor.UUID, lane}
 	s := c.reservers[key]
 	if s == nil {
 		// Each reserver is a goroutine that serves one actor and one owner, so their number is limited.
@@ -82,15 +87,21 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer) {
 			return
 		}
 		s = &reserver{consumer: c, key: key, actor: c.node.Portal(o.Actor), pool: c.actors.pool(o.Actor.UUID), changed: make(chan struct{}, 1)}
+		s.parent = ctx
 		s.ctx, s.stop = context.WithCancel(ctx)
 		c.reservers[key] = s
 		c.working.Go(func() { s.run() })
 	}
-	s.offer = o
+	s.setOffer(o)
+}
+
+// setOffer replaces the offer of r. The manager's lock is held.
+func (r *reserver) setOffer(o queue.Offer) {
+	r.offer = r.shareOffer(o)
 	// The count lets others notice a new offer, and the time lets this one expire.
-	s.offerCount++
-	s.offeredAt = time.Now()
-	chans.Signal(s.changed)
+	r.offerCount++
+	r.offeredAt = time.Now()
+	chans.Signal(r.changed)
 }
 
 // takeLent asks the queue for one specific run. A job that waits for this run lends its worker, so that the run can
@@ -105,7 +116,7 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 	// A reserver normally finds workers for the runs that the queue offers. This one is never started. It only holds
 	// the actor and the run that the request to the queue must name.
 	s := &reserver{
-		consumer: c, key: offerKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID}, actor: c.node.Portal(actor), pool: p,
+		consumer: c, key: offerKey{queue.Subqueue{Actor: actor.Name, Owner: l.Work.QueuedBy}, actor.UUID, ""}, actor: c.node.Portal(actor), pool: p,
 		lentTo: l.Work.ID, offer: queue.Offer{Runs: 1}, serves: p.EndpointNames(), reservations: 1,
 	}
 	c.mu.Lock()
@@ -125,7 +136,7 @@ func (r *reserver) run() {
 	r.consumer.fetchCancels(r.ctx)
 	for checked := 0; r.awaitDemand(); {
 		// Skip the offer if the actor serves none of its endpoints. checked remembers which offer was checked last.
-		if !r.checkOffer(&checked) {
+		if !r.learnActor() || !r.checkOffer(&checked) {
 			continue
 		}
 		p, err := r.findWorker()
@@ -158,7 +169,7 @@ func (r *reserver) awaitDemand() bool {
 			delete(r.consumer.reservers, r.key)
 		}
 		// The node is at its limit, or cordoned. Nothing signals new room, so tell the dispatcher and poll.
-		if isWanted && (r.pool.IsCordoned() || r.consumer.host.roomFor(r.key.Owner) <= 0) {
+		if isWanted && (r.isCordoned() || r.consumer.host.roomFor(r.key.Owner) <= 0) {
 			mustPause = true
 			r.reportFull()
 		}
@@ -185,7 +196,7 @@ func (r *reserver) awaitDemand() bool {
 func (r *reserver) reportFull() {
 	if _, hasReason := r.consumer.declined[r.key]; !hasReason && time.Since(r.reportedFull) >= fullEvery {
 		r.reportedFull = time.Now()
-		r.consumer.decline(r.key, queue.Want{Subqueue: r.key.Subqueue, Actor: r.actor.ID(), IsFull: true, IsCordoned: r.pool.IsCordoned()})
+		r.consumer.decline(r.key, queue.Want{Subqueue: r.key.Subqueue, Actor: r.actor.ID(), IsFull: true, IsCordoned: r.isCordoned()})
 	}
 }
 
@@ -228,7 +239,7 @@ func (r *reserver) checkOffer(checked *int) (servesAny bool) {
 	if len(lacking.Lacks) > 0 {
 		r.consumer.decline(r.key, lacking)
 	}
-	if len(serves) == 0 {
+	if len(serves) == 0 && r.offerCount == offers { // A newer offer may have other endpoints.
 		r.offer.Runs = 0
 	}
 	return len(serves) > 0
@@ -252,14 +263,17 @@ func (r *reserver) checkServes(endpoint string) error {
 const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
 
 // findWorker waits until the actor of r has room for a run, or the dispatcher stops announcing that runs wait for it. A
-// local pool holds the free worker for the reservation. Any other actor only says that it has one.
+// local pool holds the free worker for the reservation, and a Go actor the slot. Any other only says that it has one.
 func (r *reserver) findWorker() (_ *reservation, err error) {
 	p := &reservation{reserver: r}
 	ctx, stop := r.whileOffered()
 	defer stop()
-	if r.pool != nil {
+	switch {
+	case r.pool != nil:
 		p.worker, err = r.pool.Reserve(ctx, r.key.Owner)
-	} else {
+	case r.key.lane != "":
+		p.worker, err = r.reserveSlot(ctx)
+	default:
 		err = r.waitInQueue(ctx)
 	}
 	p.since = time.Now()

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,7 +85,8 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	// localPool is nil unless the actor is a pool of this node. Only then can the node promise to kill the work at its
 	// timeout, or after too long without contact to the registrars.
 	localPool := m.actors.enforcer(s.Actor.UUID)
-	if err := checkLimits(localPool, s, t); err != nil {
+	inGo, err := m.actors.goEndpointOf(ctx, s, t)
+	if err = cmp.Or(err, checkLimits(localPool, inGo, s, t)); err != nil {
 		return nil, err
 	}
 	// isLent says that the run got its worker on behalf of a running job that waits for it. A drain waits for that job,
@@ -112,7 +114,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		return nil, err
 	}
 	r := &run{
-		state: starting, argSize: size, pool: localPool,
+		state: starting, argSize: size, pool: localPool, inGo: inGo,
 		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
 		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, firstRecord: new(journal.RunRecord), assignment: t,
 	}
@@ -122,6 +124,13 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	r.ctx, r.stop = context.WithCancelCause(m.node.As(detached(ctx), by, s.ID))
 	m.all[s.ID] = r
 	m.argBytes += size
+	m.launch(r, s)
+	return r, nil
+}
+
+// launch sets the deadlines of the new run r, and starts the goroutine that does its work. m.mu is held.
+func (m *Manager) launch(r *run, s *runs.StartRequest) {
+	t, by := r.assignment, r.Run.By
 	m.enforceDeadlines(r, &s.Spec)
 	release := r.applyTimeout(&s.Spec)
 	// Note the run on disk for crash recovery. The tracker then brings its progress and printed text from the pool.
@@ -137,8 +146,12 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 			// Hand over the reserved worker now. Only the cleanup is deferred.
 			defer useWorker(r, by)()
 		}
+		work := m.work
+		if r.inGo != nil {
+			work = m.workInSlot
+		}
 		// Portal returns a handle for calling the actor. isRefused says that nothing ran, so a repeat would be safe.
-		end, isRefused, err := m.work(r.ctx, r, m.node.Portal(s.Actor), &s.Spec)
+		end, isRefused, err := work(r, m.node.Portal(s.Actor), &s.Spec)
 		if awaitsWork {
 			err = m.awaitGone(r, err)
 		}
@@ -149,7 +162,6 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		// error.
 		m.finish(r, end, isRefused, m.unguard(r, &s.Spec, err))
 	})
-	return r, nil
 }
 
 // isLeaving reports whether the node drains or closes. m.mu is not held.

@@ -33,8 +33,12 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	}
 	// A run may ask to be killed after some time without contact to the registrars. Refuse that if this actor cannot
 	// enforce it. The queue has not assigned the run to a node yet, hence nil.
-	if err := checkLimits(m.actors.enforcer(s.Actor.UUID), &s, nil); err != nil {
-		return run, err
+	if s.Spec.LostAfter > 0 {
+		// An actor that does not answer passes the check.
+		inGo, unknown := m.actors.goEndpointOf(ctx, &s, nil)
+		if err := checkLimits(m.actors.enforcer(s.Actor.UUID), inGo, &s, nil); err != nil && unknown == nil {
+			return run, err
+		}
 	}
 	// IsPrivate keeps the run's arguments out of the history. IsChecked tells the dispatcher that the actor has the
 	// endpoint.

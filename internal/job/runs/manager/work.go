@@ -50,11 +50,11 @@ func timeoutCause(s *job.Spec) error {
 	return timeoutError(timeoutOf(s))
 }
 
-// applyTimeout applies the run's timeout to r.ctx, and returns the function that releases the ctx. If r.guard is set, a
-// helper process of the pool enforces the timeout, and r.ctx gets none. If the node's process is suspended past the
+// applyTimeout applies the run's timeout to r.ctx, and returns the function that releases the ctx. In a local pool, a
+// helper process may enforce the timeout, and r.ctx gets none. If the node's process is suspended past the
 // deadline, the pool can then still accept work that finished in time.
 func (r *run) applyTimeout(s *job.Spec) (release func()) {
-	if r.guard != nil {
+	if r.guard != nil && r.inGo == nil || r.waitsAtActor() {
 		return func() { r.stop(nil) }
 	}
 	r.ctx, release = context.WithTimeoutCause(r.ctx, timeoutOf(s), timeoutCause(s))
@@ -72,17 +72,21 @@ type jobClient struct {
 // work runs spec on the actor that p calls, and returns the result when the work has ended. It first waits until the
 // run is recorded on disk, so that a crash cannot make it run twice. A function does not report its begin, so a quick
 // one is marked as begun afterwards. isRefused says that nothing ran.
-func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
+func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
 	if err := m.outbox.awaitNote(); err != nil {
 		return end, true, err
 	}
 	c := jobClient{m, r, m.actors.pool(p.ID().UUID)}
 	f := function{p.ID().UUID, spec.Endpoint}
+	expect := m.actors.endpoints.expect(f)
+	if r.inGo != nil && !r.inGo.IsTask {
+		expect = job.CallFirst
+	}
 	// The name of an endpoint does not say whether it streams (a task) or answers once (a function), so RunOn may try
 	// both. These calls form one series, so that a refused try is no error in spans and metrics. endSeries sets the
 	// error that these record.
-	trying, endSeries := attempts.Begin(ctx)
-	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: m.actors.endpoints.expect(f), Window: runs.Window, Prepare: c.prepare, Serve: c.serve})
+	trying, endSeries := attempts.Begin(r.ctx)
+	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: expect, Window: runs.Window, Prepare: c.prepare, Serve: c.serve})
 	// A refusal is no failure, because the run goes back to its client or to the queue. A queued run (r.assignment is
 	// set) has no client waiting to be told of a missing endpoint, so that is recorded as an error.
 	if ended.MayHaveBegun || r.assignment != nil && ended.Code == job.CodeEndpointNotFound {
@@ -108,7 +112,7 @@ func (m *Manager) work(ctx context.Context, r *run, p *cluster.Portal, spec *job
 			end.Result = result.OrNull()
 		}
 	}
-	if deadline, ok := ctx.Deadline(); ok && errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
+	if deadline, ok := r.ctx.Deadline(); ok && errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
 		// Report the run's own timeout, even if the actor noticed the deadline first.
 		err = timeoutError(timeoutOf(spec))
 	}
@@ -125,6 +129,10 @@ func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Contex
 	}
 	c.r.isFunction = true
 	close(c.r.inputClosed) // A function takes no input.
+	// The node of a Go actor reports the begin.
+	if c.r.inGo != nil {
+		return ctx, func() {}, nil
+	}
 	return ctx, repeatUntilBegun(refusalTimeout, c.r, func() {
 		if c.pool == nil || c.pool.HasWorker(c.r.id) {
 			c.m.begin(c.r)

@@ -1,0 +1,150 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
+	leases "github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// This file does runs at the endpoints of Go actors, on this node or on another. Package goworker has the protocol.
+
+const describeActor = cluster.Func[identity.UUID, goworker.Description](goworker.DescribeEndpoint)
+
+// describe returns what a Go actor declares. That is empty for pools and entities, and for nodes of release 0.5.0.
+func (c *actorCatalog) describe(ctx context.Context, actor identity.ActorID) (goworker.Description, error) {
+	if c.enforcer(actor.UUID) != nil || leases.IsEntity(actor.Name) {
+		return nil, nil
+	}
+	if d, ok := c.endpoints.description(actor.UUID); ok {
+		return d, nil
+	}
+	p := c.node.Portal(actor)
+	probing, end := attempts.Probing(ctx)
+	defer end()
+	d, err := describeActor.Call(probing, p, actor.UUID)
+	if err != nil && !p.Refused(err, cluster.ErrNoEndpoint) && !p.Refused(err, cluster.ErrNotFound) {
+		return nil, err
+	}
+	c.endpoints.addDescription(actor.UUID, d)
+	return d, nil
+}
+
+// goEndpointOf returns what the endpoint of a run declares, or nil unless it is that of a Go actor. t is nil unless the
+// run is from the queue.
+func (c *actorCatalog) goEndpointOf(ctx context.Context, s *runs.StartRequest, t *assignment) (*goworker.Endpoint, error) {
+	if t != nil {
+		return t.reserver.described[s.Spec.Wanted()], nil
+	}
+	d, err := c.describe(ctx, s.Actor)
+	return d[s.Spec.Wanted()], err
+}
+
+// goPolicy returns the retries and the timeout that e declares.
+func goPolicy(e *goworker.Endpoint) queue.Policy {
+	o := &e.Defaults
+	on, _ := queue.ParseRetryOn(o.RetryOn) // The actor's node has checked it, so it fails only if it is unset.
+	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout)}
+}
+
+// slotFor returns the slot that was reserved for r. If there is none, or it has lapsed, it asks for a new one.
+func (m *Manager) slotFor(r *run, p *cluster.Portal, endpoint string) *slot {
+	if t := r.assignment; t != nil && t.worker != nil {
+		t.worker.Use(r.id)
+		if s, ok := t.worker.(*slot); ok && s.isOpen() {
+			return s
+		}
+	}
+	return m.openSlot(p, endpoint)
+}
+
+// workInSlot is [Manager.work] for the endpoint of a Go actor. It waits for a slot, and follows the handler through it.
+func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
+	s := m.slotFor(r, p, spec.Wanted())
+	defer s.close()
+	if g, ok := r.guard.(*goGuard); ok {
+		g.passOnTo(s)
+	}
+	working, stop := context.WithCancel(r.ctx)
+	defer stop()
+	s.bind(m.goAttempt(r, spec), func(before, now goworker.Report) {
+		if now.HasBegun && !before.HasBegun {
+			m.handlerBegun(working, r, spec)
+		}
+		if now.Progress != nil {
+			m.setProgress(r, pool.ProgressOf(worker.Progress(*now.Progress)))
+		}
+		if now.IsExpired && r.guard != nil {
+			r.guard.Expire()
+		}
+	})
+	if err := s.await(r.ctx, func(now goworker.Report) bool { return now.IsGranted && now.IsBound }); err != nil {
+		return end, true, err
+	}
+	end, isRefused, err = m.work(r, p, spec)
+	stop()
+	// The end of the call may have overtaken the last report. The wait also ends with the link to the actor's node.
+	s.close()
+	_ = s.await(m.left, func(now goworker.Report) bool { return now.HasEnded }) // Without an end, there is no hint.
+	last := s.latest()
+	if last.IsLate && errors.Is(err, context.DeadlineExceeded) {
+		err = timeoutError(timeoutOf(spec))
+	}
+	// A handler that says how its run is retried has failed, even if it wraps an error that would refuse the run.
+	isRefused = isRefused && !last.NoRetry && last.RetryIn == 0
+	if last.HasBegun && !isRefused && !r.inGo.IsTask {
+		m.begin(r)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r.noRetry, r.retryIn = last.NoRetry, max(0, last.RetryIn)
+	return end, isRefused, err
+}
+
+// goAttempt returns what the handler learns about r.
+func (m *Manager) goAttempt(r *run, spec *job.Spec) *goworker.Attempt {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries}
+	if after := r.after(); after != (worker.After{}) {
+		a.After = new(attempt.After(after))
+	}
+	if r.waitsAtActor() {
+		a.Timeout = timeoutOf(spec)
+	}
+	return a
+}
+
+// waitsAtActor reports whether r may have to wait at its Go actor, for a turn or for a slot that was not reserved. Its
+// timeout then counts from the begin of the handler.
+func (r *run) waitsAtActor() bool {
+	if r.inGo == nil {
+		return false
+	}
+	return r.inGo.HasMailbox || r.inGo.Lane != "" && r.assignment == nil
+}
+
+// handlerBegun starts the timers that count from the begin of the handler of r. They stop when working is done.
+func (m *Manager) handlerBegun(working context.Context, r *run, spec *job.Spec) {
+	after := func(d time.Duration, f func()) {
+		timer := time.AfterFunc(d, f)
+		context.AfterFunc(working, func() { timer.Stop() })
+	}
+	if !r.inGo.IsTask { // A function may still refuse its argument. A task reports its start.
+		after(refusalTimeout, func() { m.begin(r) })
+	}
+	if r.waitsAtActor() {
+		after(timeoutOf(spec), func() { r.stop(timeoutCause(spec)) })
+	}
+}

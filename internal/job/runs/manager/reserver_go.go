@@ -1,0 +1,102 @@
+package manager
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/job/lend"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+// Unlike a pool, a Go actor has separate slots for each lane of endpoints. So each lane has a reserver of its own, and a
+// full one holds up no other. The reserver without a lane serves the endpoints that have no limit.
+
+// learnActor finds out what the actor of r declares, unless r knows that. If that fails, it drops the offer, which the
+// dispatcher repeats.
+func (r *reserver) learnActor() (ok bool) {
+	if r.isDescribed { // Only this goroutine sets it.
+		return true
+	}
+	ctx, stop := context.WithTimeout(r.ctx, offerLasts)
+	defer stop()
+	d, err := r.consumer.actors.describe(ctx, r.actor.ID())
+	r.consumer.mu.Lock()
+	defer r.consumer.mu.Unlock()
+	if err != nil {
+		r.offer.Runs = 0
+		return false
+	}
+	r.described, r.isDescribed = d, true
+	if len(d) > 0 {
+		r.isUnlimited = true
+		r.setOffer(r.offer)
+	}
+	return true
+}
+
+// shareOffer passes the endpoints of o that have a limit to the reservers of their lanes, and returns the rest of o.
+// The manager's lock is held.
+func (r *reserver) shareOffer(o queue.Offer) queue.Offer {
+	if r.key.lane != "" || len(r.described) == 0 {
+		return o
+	}
+	byLane := make(map[string][]string)
+	for _, name := range o.Endpoints {
+		var lane string
+		if e := r.described[name]; e != nil {
+			lane = e.Lane
+		}
+		byLane[lane] = append(byLane[lane], name)
+	}
+	for lane, names := range byLane {
+		if lane != "" {
+			o.Endpoints = names
+			r.consumer.takeOffer(r.parent, o, lane)
+		}
+	}
+	o.Endpoints = byLane[""]
+	return o
+}
+
+// reserveSlot waits for a slot in the lane of r.
+func (r *reserver) reserveSlot(ctx context.Context) (lend.Hold, error) {
+	s := r.consumer.host.openSlot(r.actor, r.key.lane)
+	err := s.await(ctx, func(now goworker.Report) bool { return now.IsGranted })
+	if err == nil && r.isCordoned() {
+		err = cluster.ErrBusy
+	}
+	if err != nil {
+		s.Release()
+		return nil, err
+	}
+	time.AfterFunc(slotLasts, s.Release)
+	return s, nil
+}
+
+// isCordoned reports whether the actor of r is on this machine, and that takes no new work.
+func (r *reserver) isCordoned() bool {
+	n := r.consumer.node
+	if r.pool == nil && r.actor.ID().Node == n.ID().Node {
+		return work.IsCordoned(n)
+	}
+	return r.pool.IsCordoned()
+}
+
+// terms returns which limits hold for the runs that r asks for, and the defaults of their endpoints. The manager's lock
+// is held.
+func (r *reserver) terms() (*queue.Enforcement, map[string]queue.Policy) {
+	actors := r.consumer.actors
+	if len(r.described) == 0 {
+		return actors.enforcement(r.key.actor, r.serves), actors.defaults(r.key.actor, r.serves)
+	}
+	defaults := make(map[string]queue.Policy)
+	for _, name := range r.serves {
+		if e := r.described[name]; e != nil && e.IsDeclared {
+			defaults[name] = goPolicy(e)
+		}
+	}
+	return actors.goEnforcement(r.actor.ID(), r.described, r.serves), defaults
+}
