@@ -34,6 +34,8 @@ type wireRoute struct {
 func (p *Portal) marshalRoute(marshal func(any) ([]byte, error)) ([]byte, error) {
 	r := p.route
 	switch {
+	case p.isOfClient():
+		return nil, p.check()
 	case r.Err != nil:
 		return nil, r.Err
 	case r.IsEntity:
@@ -129,6 +131,8 @@ func (p *Portal) check() error {
 	switch {
 	case p == nil:
 		return fmt.Errorf("%w: the Portal is nil", ErrMisuse)
+	case p.isOfClient():
+		return fmt.Errorf("%w: the Portal of a client is only for the methods of a Func: for anything else, start a node", ErrMisuse)
 	case p.node == nil:
 		return fmt.Errorf("%w: this Portal did not arrive in a call or a stream: get one from Node.Portal", ErrMisuse)
 	}

@@ -60,6 +60,17 @@ func Outage(mayHaveActed bool, format string, args ...any) Answer {
 	return a
 }
 
+// DenySchedules returns the answer for a node that may not use the schedules of owner.
+func DenySchedules(owner string) Answer {
+	return Fail(Denied, "this node may use only the schedules of the owner %q, not those of %q: leave Config.Owner empty, declare the schedule with WithSchedule, "+
+		"or use package client with a token from: tandem token login", DefaultOwner, owner)
+}
+
+// Errorf returns an error that matches the error value of kind.
+func Errorf(kind Kind, format string, args ...any) error {
+	return describe(fmt.Sprintf(format, args...), kind.sentinel())
+}
+
 // err returns the error for a failure of r.
 func (f *Failure) err(r *Request) error {
 	bad := &fault.BadMessage{What: "argument", Endpoint: r.Endpoint, Why: f.Text}

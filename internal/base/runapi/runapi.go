@@ -12,8 +12,13 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// DefaultOwner owns the work of nodes that name no owner.
+// DefaultOwner owns the work of nodes that name no owner. Machines may use its schedules, and no others.
 const DefaultOwner = "go"
+
+// CancelGrace is how long a [Call] waits for the end of its work after a cancel.
+//
+// Limit (go): Wait for the end of a canceled call of a client or a program: {}. `Call` returns `*TooSlow`.
+const CancelGrace = 10 * time.Second
 
 // A Backend makes one try to carry out a request; [Do] repeats it. It is safe for concurrent use.
 type Backend interface {
@@ -26,6 +31,8 @@ var (
 	Attach func(node any, b Backend) error
 	// OwnerOf returns the Config.Owner of node.
 	OwnerOf func(node any) string
+	// ReasonOf returns the text of the cause of a cancel, and whether it is a kill.
+	ReasonOf func(cause error) (reason string, isKill bool)
 	// Named and Entity return portals that have no node, and send all their requests to b.
 	Named  func(b Backend, name string) (portal any)
 	Entity func(b Backend, kind, key string) (portal any)

@@ -1,0 +1,187 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// Queue adds a run of the endpoint to the cluster's queue, and returns when the servers have stored it. The run outlasts
+// ctx and this program. p stands for its name: any actor with that name may do the work. An entity takes no runs, and a
+// cluster in memory has no queue; both are [ErrMisuse], as are invalid options.
+//
+// The argument and the result are stored as JSON; see docs/values.md. For a Python function, Arg is a struct of its
+// parameters. A value that does not fit is a [*BadMessage] or a [*TooLarge].
+//
+// The run belongs to [Config.Owner], or to the token of a client. With the ctx of a run's handler, a node queues for the
+// owner of that run instead, and the new run joins its tree. For a new root, use another ctx.
+//
+// The error matches [ErrNotFound] if no actor has ever had the name, [ErrNoEndpoint] if it lacks the endpoint, [ErrBusy]
+// if the queue is full, and [ErrDenied] if a right is missing. Queue outlasts an outage of 30 seconds, and never queues
+// twice. After that, or at the deadline of ctx, the error matches [ErrUnreachable], and says whether the run may exist.
+func (f Func[Arg, Ret]) Queue(ctx context.Context, p *Portal, arg Arg, o RunOptions) (*Run[Ret], error) {
+	r := f.request(ctx, p, runapi.Queue).withOptions(&o).withArg(&arg)
+	r.Run = identity.New()
+	return runOf[Ret](ctx, r)
+}
+
+// FindRun returns the run with that whole id, which another process may have queued. The error matches [ErrNotFound] if
+// the history has no such run, or if the run is of another owner, name or endpoint. So id may come from a user.
+func (f Func[Arg, Ret]) FindRun(ctx context.Context, p *Portal, id string) (*Run[Ret], error) {
+	r := f.request(ctx, p, runapi.Find)
+	r.Run = parseRunID(id)
+	if r.err == nil && r.Run == (identity.UUID{}) {
+		return nil, runapi.Errorf(runapi.NotFound, "no run has the id %.40q: give a whole id, as Run.ID returns it", id)
+	}
+	return runOf[Ret](ctx, r)
+}
+
+// runOf sends r, and returns the run that the answer names.
+func runOf[Ret any](ctx context.Context, r *runRequest) (*Run[Ret], error) {
+	a, err := r.send(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &Run[Ret]{portal: r.portal, endpoint: r.Endpoint, isProgram: r.IsProgram, owner: r.Owner, id: a.Run}, nil
+}
+
+// A Run is a handle on queued work with a result of type Ret; see [Func.Queue]. It is safe for concurrent use, and needs
+// no closing. The methods of a zero Run fail with [ErrMisuse].
+type Run[Ret any] struct {
+	_         [0]func()
+	portal    *Portal
+	endpoint  string
+	isProgram bool
+	owner     string
+	id        identity.UUID
+}
+
+// ID returns the id by which [Func.FindRun], commands and the dashboard know the run.
+func (r *Run[Ret]) ID() string {
+	if r == nil {
+		return ""
+	}
+	return idText(r.id)
+}
+
+// Wait returns the result when the run has ended, after all its retries. It outlasts any outage. If ctx is done first,
+// Wait returns its cause, and the run goes on.
+//
+// The error is a [*RemoteError] if the run has failed, a [*Canceled] if it was canceled, and a [*LinkLost] if it was lost
+// with its node. It matches [context.DeadlineExceeded] after a Timeout or ExpiresIn, and [ErrNotFound] if the result is no
+// longer kept. The types of [Config.Errors] are not stored: compare the Type of the RemoteError.
+func (r *Run[Ret]) Wait(ctx context.Context) (ret Ret, err error) {
+	err = r.request(ctx, runapi.Wait).sendForResult(ctx, &ret)
+	return ret, err
+}
+
+// WaitTree waits until the run and all its descendants have ended. It returns nil if all have succeeded, and else the
+// error that [Run.Wait] gives for one of the others.
+func (r *Run[Ret]) WaitTree(ctx context.Context) error {
+	_, err := r.request(ctx, runapi.WaitTree).send(ctx)
+	return err
+}
+
+// Info returns the current state of the run.
+func (r *Run[Ret]) Info(ctx context.Context) (RunInfo, error) {
+	all, err := r.request(ctx, runapi.Find).sendForInfos(ctx)
+	if err != nil {
+		return RunInfo{}, err
+	}
+	return all[0], nil
+}
+
+// Tree returns the state of the run, and then those of all its descendants, the oldest first.
+func (r *Run[Ret]) Tree(ctx context.Context) ([]RunInfo, error) {
+	return r.request(ctx, runapi.Tree).sendForInfos(ctx)
+}
+
+// Cancel cancels the run and all its descendants because of cause, which may be nil or a [Kill]. It does so even if the
+// run itself has ended, and the tree then takes no new run. The canceller is the owner; see [OnBehalfOf].
+//
+// Cancel returns nil when all that work has ended, and may be repeated. If a node that has some of it stays silent, the
+// error matches [ErrUnreachable], and the servers keep the cancel for that node.
+func (r *Run[Ret]) Cancel(ctx context.Context, cause error) error {
+	_, err := r.request(ctx, runapi.Cancel).withCause(cause).send(ctx)
+	return err
+}
+
+// request returns a request about r, in the name of its owner.
+func (r *Run[Ret]) request(ctx context.Context, op runapi.Op) *runRequest {
+	if r == nil || r.portal == nil {
+		return &runRequest{err: fmt.Errorf("%w: the Run is nil or zero: get one from Queue or FindRun", ErrMisuse)}
+	}
+	request := newRunRequest(ctx, r.portal, op, r.endpoint, r.isProgram)
+	request.Run, request.Owner = r.id, r.owner
+	return request
+}
+
+// withCause gives r the cause of a cancel.
+func (r *runRequest) withCause(cause error) *runRequest {
+	r.Reason, r.Kill = reasonOf(cause)
+	return r
+}
+
+// reasonOf returns the text of the cause of a cancel, which may be empty, and whether it is a [Kill].
+func reasonOf(cause error) (reason string, isKill bool) {
+	c := driver.NewCancel(identity.ActorID{}, cause)
+	if c.Cause != nil {
+		reason = strings.ToValidUTF8(fmt.Sprintf("%.1024s", c.Cause.Error()), "\uFFFD") // Gateways refuse a longer one.
+	}
+	return reason, c.Kill
+}
+
+// RunInfo is the state of a run at one moment.
+type RunInfo struct {
+	ID       string
+	Parent   string // The id of the run or job that has queued it, or empty.
+	Actor    string // The name of the actors that may do it.
+	Endpoint string
+	Label    string
+	// State is "queued", "running", or "unknown" while its node does not answer. After the end, it is "ok", "error",
+	// "canceled", "deadline" or "lost".
+	State     string
+	Reason    string           // Why it was canceled, or what went wrong.
+	Canceller identity.ActorID // Who has asked first for its cancel.
+	Attempt   int              // The number of its latest attempt, from 1.
+	Progress  worker.Progress  // What its handler has last passed to [worker.Report].
+
+	Queued, Begun, Ended time.Time // Each is zero until it has happened.
+
+	_ [0]func()
+}
+
+// sendForInfos sends r, and returns the runs in the answer. There is at least one.
+func (r *runRequest) sendForInfos(ctx context.Context) ([]RunInfo, error) {
+	a, err := r.send(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(a.Runs) == 0 {
+		return nil, errors.New("the answer of the cluster lacks the run")
+	}
+	all := make([]RunInfo, len(a.Runs))
+	for i, run := range a.Runs {
+		all[i] = RunInfo{
+			ID: idText(run.ID), Parent: idText(run.Parent), Actor: run.Actor, Endpoint: run.Endpoint, Label: run.Label,
+			State: run.State, Reason: run.Reason, Canceller: run.Canceller, Attempt: run.Attempt,
+			Progress: worker.Progress(run.Progress), Queued: run.Queued, Begun: run.Begun, Ended: run.Ended,
+		}
+	}
+	return all, nil
+}
+
+// idText returns the text of id, or "" if it is zero.
+func idText(id identity.UUID) string {
+	if id == (identity.UUID{}) {
+		return ""
+	}
+	return id.String()
+}

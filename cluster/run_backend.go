@@ -1,0 +1,165 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster/internal/entity"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// backendService is the service at which a node with a backend carries out the requests of nodes without one.
+	backendService = "run requests"
+	// askBackend is its endpoint. Events, spans and metrics leave out endpoints of this name.
+	askBackend = Func[runapi.Request, runapi.Answer](spread.WatchEndpoint)
+	// backendSearchTimeout is how long a registrar may take to name the nodes that may have a backend.
+	backendSearchTimeout = 10 * time.Second
+)
+
+// init sets the functions of package runapi.
+func init() {
+	runapi.Attach = func(node any, b runapi.Backend) error { return nodeBackend{node.(*Node)}.attach(b) }
+	runapi.OwnerOf = func(node any) string { return node.(*Node).cfg.Owner }
+	runapi.ReasonOf = reasonOf
+	runapi.Named = func(b runapi.Backend, name string) any { return clientPortal(b, &entity.Route{Name: name}) }
+	runapi.Entity = func(b runapi.Backend, kind, key string) any { return clientPortal(b, entity.To(kind, key)) }
+}
+
+func clientPortal(b runapi.Backend, r *entity.Route) *Portal {
+	return &Portal{client: &b, id: identity.ActorID{Name: r.Name}, route: r}
+}
+
+// isOfClient reports whether p is from package client. p may be nil.
+func (p *Portal) isOfClient() bool { return p != nil && p.client != nil }
+
+// backend returns what carries out the requests about runs of p.
+func (p *Portal) backend() runapi.Backend {
+	if p.isOfClient() {
+		return *p.client
+	}
+	return nodeBackend{p.node}
+}
+
+// backends says where the requests of a node go.
+type backends struct {
+	own    atomic.Pointer[runapi.Backend]  // nil unless the node has a manager of runs.
+	chosen atomic.Pointer[identity.NodeID] // Otherwise the node that has answered last, or nil.
+	turn   atomic.Uint32                   // Rises with each search, so that a failing node is not always asked first.
+}
+
+// A nodeBackend passes requests to the node's own backend, or else to that of another node.
+type nodeBackend struct{ *Node }
+
+// attach makes b the backend of n, and offers it to other nodes.
+func (n nodeBackend) attach(b runapi.Backend) error {
+	n.backends.own.Store(&b)
+	return n.Offer(backendService, askBackend.Serve(n.serve).WithCancelGrace(runapi.CancelGrace))
+}
+
+// serve carries out the request of another node. That may be a machine, which must gain no right by asking a server.
+func (n nodeBackend) serve(ctx context.Context, r runapi.Request) (runapi.Answer, error) {
+	if r.Op.IsAboutSchedules() && r.Owner != runapi.DefaultOwner && n.fabric.Keys != "" {
+		return runapi.DenySchedules(r.Owner), nil
+	}
+	a := n.Try(ctx, r)
+	a.IsDraining = n.engine.IsDraining()
+	if a.Failure != nil && n.engine.IsClosed() { // The caller is not closed, and can ask another node.
+		return a, ErrClosed
+	}
+	return a, nil
+}
+
+// Try implements [runapi.Backend]. A wait would hold up a drain, so a node that drains only asks for the current state.
+func (n nodeBackend) Try(ctx context.Context, r runapi.Request) (a runapi.Answer) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(n.engine.Closing, func() { cancel(ErrClosed) })()
+	if n.engine.IsDraining() {
+		r.Poll = 0
+	} else if r.Poll > 0 {
+		defer n.engine.OnDrain(func() { cancel(ErrDraining) })()
+	}
+	switch own := n.backends.own.Load(); {
+	case n.engine.IsClosed():
+		return runapi.Fail(runapi.Closed, "the node %v is closed", n.ID())
+	case len(r.Arg) > n.MaxMessage():
+		return tooLarge(&TooLarge{Size: len(r.Arg), Limit: n.MaxMessage()})
+	case own != nil:
+		return (*own).Try(ctx, r)
+	case n.fabric.Memory != nil:
+		return runapi.Fail(runapi.Misuse, "a cluster in memory has no queue and no pools: set Config.Join, embed a server with package server, or use clustertest with Options.Queue")
+	}
+	return n.tryElsewhere(ctx, r)
+}
+
+// tryElsewhere sends r to the first node that offers a backend.
+func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.Answer {
+	nodes, err := n.candidates(ctx)
+	if err != nil {
+		return runapi.Outage(false, "no registrar answers: %v", err)
+	}
+	a := runapi.Outage(false, "no node takes the requests of Go programs about runs: start a server with tandem server, or upgrade the servers")
+	for _, node := range nodes {
+		p := n.Service(node, backendService)
+		if r.Op == runapi.Call {
+			p = p.WithCancelGrace(runapi.CancelGrace)
+		}
+		answer, err := askBackend.Call(ctx, p, r)
+		if err == nil {
+			n.choose(node, &answer)
+			return answer
+		}
+		n.backends.chosen.Store(nil)
+		if large, ok := errors.AsType[*TooLarge](err); ok {
+			return tooLarge(large)
+		}
+		if errors.As(err, new(*BadMessage)) {
+			return runapi.Fail(runapi.Misuse, "the node %v cannot take this request: %v", node, err)
+		}
+		if p.Refused(err, ErrNotFound) { // It is of an earlier release.
+			continue
+		}
+		isRefused := p.Refused(err, ErrUnreachable) || p.Refused(err, ErrBusy) || p.Refused(err, ErrClosed)
+		a = runapi.Outage(!isRefused, "ask the node %v: %v", node, err)
+		if !isRefused {
+			break
+		}
+	}
+	return a
+}
+
+// choose sends the next requests to node, unless its answer shows that another one may do better.
+func (n nodeBackend) choose(node identity.NodeID, a *runapi.Answer) {
+	if a.IsDraining || a.Failure != nil && a.Failure.IsTemporary {
+		n.backends.chosen.Store(nil)
+		return
+	}
+	n.backends.chosen.Store(&node)
+}
+
+// candidates returns the chosen node, or else some nodes with a manager of runs.
+func (n nodeBackend) candidates(ctx context.Context) ([]identity.NodeID, error) {
+	if chosen := n.backends.chosen.Load(); chosen != nil {
+		return []identity.NodeID{*chosen}, nil
+	}
+	ctx, stop := context.WithTimeout(ctx, backendSearchTimeout)
+	defer stop()
+	list, err := n.Journal().FindRuns(ctx, journal.RunQuery{Limit: 1})
+	if err != nil || len(list.Keepers) == 0 {
+		return nil, err
+	}
+	first := (n.backends.turn.Add(1) - 1) % uint32(len(list.Keepers))
+	return append(list.Keepers[first:], list.Keepers[:first]...), nil
+}
+
+func tooLarge(e *TooLarge) runapi.Answer {
+	text := fmt.Sprintf("%v: pass a path or a URL instead of the data", e)
+	return runapi.Answer{Failure: &runapi.Failure{Kind: runapi.TooLarge, Text: text, Size: e.Size, Limit: e.Limit}}
+}

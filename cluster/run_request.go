@@ -1,0 +1,142 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/tandem-actors/tandem/cluster/internal/entity"
+	"github.com/tandem-actors/tandem/identity"
+	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/base/work"
+)
+
+// A runRequest is a request for the backend of a portal. It has no type parameters, so its code is compiled once.
+type runRequest struct {
+	runapi.Request
+	portal  *Portal
+	argType reflect.Type // nil if the request has no argument.
+	err     error        // The first mistake in building it, which send returns.
+}
+
+// request begins a request about f at p.
+func (f Func[Arg, Ret]) request(ctx context.Context, p *Portal, op runapi.Op) *runRequest {
+	if f.isProgram() {
+		return newRunRequest(ctx, p, op, strings.TrimSuffix(string(f), spread.ProgramSuffix), true)
+	}
+	return newRunRequest(ctx, p, op, string(f), false)
+}
+
+// callBackend is [Func.Call] for a client or a program.
+func (f Func[Arg, Ret]) callBackend(ctx context.Context, p *Portal, arg Arg) (ret Ret, err error) {
+	err = f.request(ctx, p, runapi.Call).withArg(&arg).sendForResult(ctx, &ret)
+	return ret, err
+}
+
+func newRunRequest(ctx context.Context, p *Portal, op runapi.Op, endpoint string, isProgram bool) *runRequest {
+	r := &runRequest{portal: p, Request: runapi.Request{Op: op, Endpoint: endpoint, IsProgram: isProgram}}
+	if !p.isOfClient() {
+		if r.err = p.check(); r.err != nil {
+			return r
+		}
+		r.Sender = p.node.sender(ctx, op)
+	}
+	if user, ok := ctx.Value(userKey{}).(string); ok {
+		r.User = user
+	}
+	r.Actor = p.id.Name
+	err := identity.CheckName(r.Actor)
+	if endpoint != "" || !isProgram {
+		err = cmp.Or(err, identity.CheckName(endpoint))
+	}
+	switch {
+	case lease.IsEntity(r.Actor) && op != runapi.Call:
+		err = errors.New("an entity takes no runs or schedules: queue a function that calls it")
+	case p.route != nil && (p.route.Arg != nil || p.route.Err != nil):
+		err = errors.New("only a node can start an entity with an argument: leave out WithArg")
+	case p.route != nil && p.route.IsEntity: // Its name may be cut.
+		r.Actor = entity.Address(p.route.Kind, p.route.Key)
+	}
+	if err != nil {
+		r.err = fmt.Errorf("%w: %w", ErrMisuse, err)
+	}
+	return r
+}
+
+// sender returns in whose name n does op in ctx. Schedules outlast any run, so they are always those of the node's owner.
+func (n *Node) sender(ctx context.Context, op runapi.Op) runapi.Sender {
+	parent := runattempt.Of(ctx)
+	if parent == nil || op.IsAboutSchedules() {
+		return runapi.Sender{Owner: n.cfg.Owner}
+	}
+	owner, user, _ := strings.Cut(parent.By, "/")
+	return runapi.Sender{Owner: owner, User: user, Parent: parent.Run, Origin: work.OriginOf(ctx)}
+}
+
+func (r *runRequest) withOptions(o *RunOptions) *runRequest {
+	if r.err == nil {
+		r.Options, r.err = o.plain()
+	}
+	return r
+}
+
+// withArg gives r the argument that pointer points to.
+func (r *runRequest) withArg(pointer any) *runRequest {
+	r.argType = reflect.TypeOf(pointer).Elem()
+	if command, ok := pointer.(*Command); ok && r.IsProgram {
+		r.Command = command.plain()
+		return r
+	}
+	if _, isNone := pointer.(*None); isNone {
+		r.Arg = []byte(value.Null)
+		return r
+	}
+	payload, err := value.EncodeJSON(reflect.ValueOf(pointer).Elem().Interface())
+	if err == nil {
+		r.Arg, err = value.DecodeJSON(payload, nil)
+	}
+	if err != nil && r.err == nil {
+		r.err = badMessage(pointer, argument, r.Endpoint, err)
+	}
+	return r
+}
+
+// send has the backend carry out r.
+func (r *runRequest) send(ctx context.Context) (runapi.Answer, error) {
+	if r.err != nil {
+		return runapi.Answer{}, r.err
+	}
+	a, err := runapi.Do(ctx, r.portal.backend(), r.Request)
+	if bad, ok := errors.AsType[*BadMessage](err); ok && bad.Want == "" && r.argType != nil {
+		bad.Want = r.argType.String()
+	}
+	return a, err
+}
+
+// sendForResult sends r, and decodes the result into the pointer into. A program has its output also after an error.
+func (r *runRequest) sendForResult(ctx context.Context, into any) error {
+	a, err := r.send(ctx)
+	if output, ok := into.(*Output); ok && r.IsProgram {
+		*output = Output{Stdout: a.Output.Stdout, Stderr: a.Output.Stderr, ExitCode: a.Output.ExitCode}
+		return err
+	}
+	if _, isNone := into.(*None); isNone || err != nil {
+		return err
+	}
+	payload, err := value.JSON(a.Result).Encode(false)
+	if err == nil {
+		err = value.Decode(payload, into, false, nil)
+	}
+	if err != nil {
+		return badMessage(into, result, r.Endpoint, err)
+	}
+	portals.Each(into, func(p *Portal) { p.node = r.portal.node })
+	return nil
+}
