@@ -78,4 +78,6 @@ type ScheduleState struct {
 	LastState string        `json:"last_state,omitempty" cbor:"13,keyasint,omitempty" doc:"The stored state of that run, while the history has it."`
 	Skipped   int           `json:"skipped,omitempty" cbor:"14,keyasint,omitempty" doc:"How many ticks were skipped because that run had not ended."`
 	Reason    string        `json:"reason,omitempty" cbor:"15,keyasint,omitempty" doc:"Who has paused it, why it cannot queue a run now, or a warning about its expression."`
+
+	Options ScheduleOptions `json:"options,omitzero" cbor:"30,keyasint,omitzero" doc:"What it sets for its runs."`
 }

@@ -22,8 +22,9 @@ import (
 )
 
 const (
+	// MaxRequest is the size of the largest encoded work of a schedule.
 	// Limit (runs): Arguments and options of a schedule: {bytes}. Status 400.
-	maxRequest = 4 << 10
+	MaxRequest = 4 << 10
 	maxName    = 100 // Bytes.
 )
 
@@ -35,6 +36,7 @@ type Definition struct {
 	Arg        json.RawMessage   `json:"arg,omitempty" doc:"The argument of the endpoint. The default is null."`
 	Args       []string          `json:"args,omitempty" doc:"In place of arg, the arguments of a program."`
 	Env        map[string]string `json:"env,omitempty" doc:"More variables for the program. Its pool must allow them."`
+	Dir        string            `json:"dir,omitempty" doc:"The working directory of the program. Its pool must allow that."`
 	Timeout    string            `json:"timeout,omitempty" doc:"How long each run may work, like 10m."`
 	Retries    *int              `json:"retries,omitempty" doc:"As the header X-Tandem-Retries."`
 	RetryOn    string            `json:"retry_on,omitempty" doc:"As the header X-Tandem-Retry-On."`
@@ -50,11 +52,11 @@ func (d *Definition) Check(name string) error {
 	return err
 }
 
-// work validates d, and returns the work that its runs do. Args or Env select a program, and Arg a function. With none
+// work validates d, and returns the work that its runs do. Args, Env or Dir select a program, and Arg a function. With none
 // of these, the work is tried as a program first, and then as a function with the argument null.
 func (d *Definition) work(name string) (*job.Work, error) {
 	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg, Retries: d.Retries, Priority: d.Priority, Label: d.Label}}
-	isProgram := len(d.Args)+len(d.Env) > 0
+	isProgram := len(d.Args)+len(d.Env)+len(d.Dir) > 0
 	switch {
 	// An entity is an actor that keeps the state of one key. It is only called directly, and a schedule queues its
 	// runs.
@@ -63,7 +65,7 @@ func (d *Definition) work(name string) (*job.Work, error) {
 	case isProgram && d.Arg != nil:
 		return nil, errors.New("give either JSON for an endpoint, or arguments and variables for a program")
 	case d.Arg == nil:
-		w.Program = &job.ExecArgs{Env: d.Env}
+		w.Program = &job.ExecArgs{Env: d.Env, Dir: d.Dir}
 	}
 	for _, arg := range d.Args {
 		w.Program.Args = append(w.Program.Args, []byte(arg))
@@ -73,8 +75,8 @@ func (d *Definition) work(name string) (*job.Work, error) {
 		w.Instead = func(context.Context) (value.JSON, error) { return value.JSON(value.Null), nil }
 	}
 	// The arguments and options are stored with the schedule and with each of its runs, so they must be small.
-	if size := len(queue.Marshal(w.Spec)); size > maxRequest {
-		return nil, fmt.Errorf("the arguments and options of a schedule may have %d bytes, and these have %d; let the job load its data", maxRequest, size)
+	if size := len(queue.Marshal(w.Spec)); size > MaxRequest {
+		return nil, fmt.Errorf("the arguments and options of a schedule may have %d bytes, and these have %d; let the job load its data", MaxRequest, size)
 	}
 	// Each parse fills in one option of w, and the first error is returned. withUnit reads a plain number as seconds.
 	return w, cmp.Or(

@@ -15,7 +15,7 @@ func FuzzDefinition_staysValidAsJSON(f *testing.F) {
 			return
 		}
 		sent, err := json.Marshal(d)
-		if err := errors.Join(err, json.Unmarshal(sent, &again), again.Check("name")); err != nil && len(sent) < maxRequest/2 {
+		if err := errors.Join(err, json.Unmarshal(sent, &again), again.Check("name")); err != nil && len(sent) < MaxRequest/2 {
 			t.Errorf("%s: %v", sent, err)
 		}
 	})

@@ -217,7 +217,7 @@ func (st *scheduleTable) describe(ctx context.Context, some ...*schedule) (a que
 		state := queue.ScheduleState{
 			ScheduleKey: c.ScheduleKey, Timing: c.Timing, Actor: run.Actor.Name, Endpoint: run.Endpoint, Declared: c.Declared,
 			Paused: c.Paused != "", Reason: c.reason(), Next: c.nextTick(st.round.now),
-			LastRun: c.LastRun, LastAt: c.LastAt, Skipped: c.Skipped,
+			LastRun: c.LastRun, LastAt: c.LastAt, Skipped: c.Skipped, Options: c.Options(),
 		}
 		if last[i].Record != nil {
 			state.LastState = last[i].State()
