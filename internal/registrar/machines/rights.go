@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -151,6 +152,17 @@ func allowsRequest(r queue.Request) bool {
 	// The cancel must name a run or a batch. Otherwise it would select all work of an owner.
 	case queue.CancelRuns:
 		return r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{}
+	case *queue.ScheduleRequest:
+		return allowsSchedule(r)
 	}
 	return false
+}
+
+// allowsSchedule allows the schedules of the owner that Go programs share by default. Those of other owners stay closed,
+// because a schedule names its last run.
+func allowsSchedule(r *queue.ScheduleRequest) bool {
+	if r.Action != queue.PutSchedule {
+		return r.Key.Owner == runapi.DefaultOwner
+	}
+	return r.Put != nil && r.Put.Owner == runapi.DefaultOwner && journal.IsOwnedBy(r.Put.Template.Record.Run.By, runapi.DefaultOwner)
 }
