@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -37,6 +38,9 @@ const lineageTimeout = 2 * time.Second
 // lineageOf returns the lineage of the job that has sent the request of ctx, if there is one. It fails only for a queued
 // run, which the cancel of its tree would otherwise miss.
 func (g *Gateway) lineageOf(ctx context.Context, n *cluster.Node, isQueued bool) (journal.Lineage, error) {
+	if run := senderOf(ctx).Parent; run != (identity.UUID{}) { // The dispatcher knows the ancestors of a run.
+		return journal.Lineage("").With(run), nil
+	}
 	sender, ok := parent.Of(ctx)
 	if !ok {
 		return "", nil

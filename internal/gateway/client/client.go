@@ -1,4 +1,4 @@
-// Package client uses the HTTP API of a gateway, for the commands.
+// Package client uses the HTTP API of a gateway, for the commands and for Go programs.
 package client
 
 import (
@@ -54,9 +54,9 @@ type Client struct {
 	isExpected         atomic.Bool // The address is known to be right.
 	hasAnswered        atomic.Bool
 
-	further  []string     // The gateways to try if base cannot serve.
-	failover web.Failover // Its server 0 is base, and the others are those of further.
-	holders  sync.Map     // By the id of work whose stream is open, the URL of its gateway.
+	further  atomic.Pointer[[]string] // The gateways to try if base cannot serve.
+	failover web.Failover             // Its server 0 is base, and the others are those of further.
+	holders  sync.Map                 // By the id of work whose stream is open, the URL of its gateway.
 }
 
 // New returns a client of the gateway at addr, a URL or host:port. claim names the person for whom the client acts, and
@@ -320,6 +320,8 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	req.URL.RawQuery = r.query.Encode()
 	maps.Copy(req.Header, r.header)
 	req.Header.Set(web.HeaderFor, c.claim)
+	more, _ := ctx.Value(headerKey{}).(http.Header)
+	maps.Copy(req.Header, more)
 	if !r.isForAnyPart {
 		req.Header.Set(web.HeaderPart, web.PartGateway)
 	}

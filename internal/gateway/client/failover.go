@@ -13,14 +13,14 @@ import (
 
 // FailOverTo names further gateways of the same cluster. A request goes to the next one if it gets no connection or is
 // refused, so it never runs twice. URLs without https are left out, because nothing proves that they are of that cluster.
-// FailOverTo must be called before the first request.
 func (c *Client) FailOverTo(gateways []string) {
-	c.further = nil
+	var further []string
 	for _, text := range gateways {
 		if base, err := web.ParseBaseURL(text); err == nil && base.Scheme == "https" {
-			c.further = append(c.further, strings.TrimRight(base.String(), "/"))
+			further = append(further, strings.TrimRight(base.String(), "/"))
 		}
 	}
+	c.further.Store(&further)
 }
 
 // hold sends all requests about the work with that id to the gateway at base, until release is called.
@@ -62,7 +62,13 @@ func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base
 	return resp, base, failure
 }
 
-func (c *Client) gateways() []string { return append([]string{c.base}, c.further...) }
+func (c *Client) gateways() []string {
+	all := []string{c.base}
+	if further := c.further.Load(); further != nil {
+		all = append(all, *further...)
+	}
+	return all
+}
 
 // Prefer makes requests try that gateway first, if the client knows it.
 func (c *Client) Prefer(gateway string) {
@@ -71,8 +77,9 @@ func (c *Client) Prefer(gateway string) {
 
 // Preferred returns the further gateway that requests try first, or "" for the client's own.
 func (c *Client) Preferred() string {
-	if first := c.failover.First.Load(); first > 0 {
-		return c.further[first-1]
+	all := c.gateways()
+	if first := int(c.failover.First.Load()) % len(all); first > 0 {
+		return all[first]
 	}
 	return ""
 }

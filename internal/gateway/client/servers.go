@@ -29,6 +29,7 @@ type Servers struct {
 // A clusterInfo is what a server says about its cluster. The server that answers names itself first.
 type clusterInfo struct {
 	Advertised string
+	Port       string // It is "all" at a port that has both the API and the gateway.
 	Servers    []struct {
 		Host         string
 		API, Gateway int
@@ -52,7 +53,7 @@ func (c *Client) Servers(ctx context.Context) (all Servers, err error) {
 	// The first server goes last, because it is mostly the client's own by another name.
 	for _, s := range slices.Concat(info.Servers[1:], info.Servers[:1]) {
 		url := urlAt(s.Host, s.Gateway)
-		if s.HasOnePort && strings.HasSuffix(c.base, belowAPI) {
+		if s.HasOnePort && (strings.HasSuffix(c.base, belowAPI) || info.Port == "all") {
 			url = urlAt(s.Host, s.API) + belowAPI
 		}
 		if url != c.base {
@@ -99,14 +100,14 @@ func (c *Client) Registrar(ctx context.Context) (string, error) {
 	case info.Port == "gateway":
 		all, err := c.Servers(ctx)
 		return append(all.Registrars, bare)[0], err
-	case isAway(err):
+	case IsAway(err):
 		return bare, err
 	}
 	return "", nil
 }
 
-// isAway reports whether err says that no server has got a request, or that it cannot answer just now.
-func isAway(err error) bool {
+// IsAway reports whether err says that no server has got a request, or that it cannot answer just now.
+func IsAway(err error) bool {
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		return p.Status >= http.StatusInternalServerError
 	}

@@ -1,0 +1,133 @@
+package gateway
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
+)
+
+// Limit (go): Open requests about runs at one node: {}. `Queue` fails with `ErrBusy`, and `Wait` asks again.
+const maxProgramRequests = 100_000
+
+// senderKey is the context key of [WithSender].
+type senderKey struct{}
+
+// WithSender returns a ctx whose requests to [ForPrograms] act for s.
+func WithSender(ctx context.Context, s runapi.Sender) context.Context {
+	return context.WithValue(ctx, senderKey{}, s)
+}
+
+// senderOf returns the sender of the request of ctx. It is zero at all other gateways.
+func senderOf(ctx context.Context) runapi.Sender {
+	s, _ := ctx.Value(senderKey{}).(runapi.Sender)
+	return s
+}
+
+// ForPrograms returns the gateway at which Go programs use runs through n. It has no socket, and needs no closing. Unlike
+// [InProcess], it answers exactly as any gateway answers a token with the scope call; [WithSender] names the owner.
+func ForPrograms(n *cluster.Node) http.RoundTripper {
+	return pipeTransport(sync.OnceValue(func() http.Handler { // Building the routes takes milliseconds.
+		g := newGateway(Config{MaxContexts: maxProgramRequests, MaxBody: int64(n.MaxMessage())})
+		g.node.Store(n)
+		mux := http.NewServeMux()
+		g.register(web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version, ""))
+		mux.HandleFunc("/", web.NotFound(mux))
+		guard := &web.Guard{Where: "node", Delegates: admitSender}
+		return guard.Protect(traced(mux), g.cfg.Logger)
+	}))
+}
+
+// admitSender implements [web.Guard].Delegates.
+func admitSender(ctx context.Context, _ string) (_ context.Context, caller string, refusal *web.Problem) {
+	s := senderOf(ctx)
+	if s.Owner == "" { // To some routes, that would mean all owners.
+		return nil, "", web.Problemf(http.StatusUnauthorized, "token", "the request names no owner")
+	}
+	return work.WithOrigin(ctx, s.Origin), s.Owner, nil
+}
+
+// A pipeTransport passes requests to the handler that it returns.
+type pipeTransport func() http.Handler
+
+// RoundTrip implements [http.RoundTripper]. Closing the body of the answer cancels the handler, and waits for it. If the
+// request is canceled before there is an answer, the handler is left to end by its own deadline, as on a server: the
+// start and the cancel of a run go on without their client.
+func (t pipeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	// The handler gets no other value of the caller, which may be an endpoint or the handler of another server.
+	ctx, cancel := context.WithCancel(WithSender(context.Background(), senderOf(r.Context())))
+	reader, writer := io.Pipe()
+	body := &pipeBody{PipeReader: reader, cancel: cancel}
+	w := &pipeResponse{header: make(http.Header), body: writer, head: make(chan *http.Response, 1)}
+	unwatch := context.AfterFunc(r.Context(), body.disconnect)
+	body.handler.Go(func() {
+		defer unwatch()
+		t().ServeHTTP(w, r.Clone(ctx))
+		w.WriteHeader(http.StatusOK)
+		_ = writer.Close() // It never fails.
+	})
+	select {
+	case resp := <-w.head:
+		resp.Body, resp.Request = body, r
+		return resp, nil
+	case <-r.Context().Done():
+		return nil, context.Cause(r.Context())
+	}
+}
+
+// A pipeBody is the body of an answer of a [pipeTransport].
+type pipeBody struct {
+	*io.PipeReader
+	cancel  context.CancelFunc
+	handler sync.WaitGroup
+}
+
+func (b *pipeBody) disconnect() {
+	b.cancel()
+	_ = b.PipeReader.Close() // It never fails.
+}
+
+// Close implements [io.Closer].
+func (b *pipeBody) Close() error {
+	b.disconnect()
+	b.handler.Wait()
+	return nil
+}
+
+// A pipeResponse is the [http.ResponseWriter] of a [pipeTransport].
+type pipeResponse struct {
+	header  http.Header
+	body    *io.PipeWriter
+	head    chan *http.Response // Gets the status and the header, once.
+	hasHead bool
+}
+
+func (w *pipeResponse) Header() http.Header { return w.header }
+
+func (w *pipeResponse) WriteHeader(status int) {
+	if !w.hasHead && status >= http.StatusOK {
+		w.hasHead = true
+		w.head <- &http.Response{Status: http.StatusText(status), StatusCode: status, Header: w.header.Clone()}
+	}
+}
+
+func (w *pipeResponse) Write(data []byte) (int, error) {
+	w.WriteHeader(http.StatusOK)
+	return w.body.Write(data)
+}
+
+// Flush implements [http.Flusher]. A pipe has no buffer, so only the header can be unsent.
+func (w *pipeResponse) Flush() { w.WriteHeader(http.StatusOK) }
+
+// SetReadDeadline has no effect, because the request is in memory.
+func (*pipeResponse) SetReadDeadline(time.Time) error { return nil }
+
+// SetWriteDeadline has no effect, because the client reads until it closes the body.
+func (*pipeResponse) SetWriteDeadline(time.Time) error { return nil }
