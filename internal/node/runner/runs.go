@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/gateway/backend"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 )
@@ -43,6 +44,9 @@ func (n *Node) newManager() (*manager.Manager, error) {
 	limits := manager.Limits{
 		Runs: n.cfg.MaxRuns, Queued: n.cfg.MaxQueued, Output: int(n.cfg.RunOutput), Memory: int(n.cfg.RunMemory),
 		OwnerRuns: n.cfg.OwnerRuns, OwnerArgs: int(n.cfg.OwnerMemory),
+	}
+	if err := backend.Attach(n.cluster); err != nil { // First, because Go programs ask any node with a manager.
+		return nil, err
 	}
 	m, err := manager.New(n.cluster, limits, n.log, manager.WithLogs(n.runLogs), manager.WithPools(n.pools.Find), manager.WithSpawning(n.pools.IsSpawning),
 		manager.WithNotes(n.successor), manager.WithLostAfter(time.Duration(n.cfg.LostAfter)))

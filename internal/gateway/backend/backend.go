@@ -1,0 +1,128 @@
+// Package backend carries out the requests of Go programs about runs and schedules; see package runapi. It uses the HTTP
+// API of a gateway, in this process or behind HTTPS, so all programs get the same checks and the same errors.
+package backend
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/propagation"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/telemetry"
+)
+
+// answerTimeout is how long one try waits for a gateway that makes no progress. It leaves time for another gateway.
+const answerTimeout = 20 * time.Second
+
+// Attach lets n, which has a manager of runs, carry out its own requests and those of other nodes.
+func Attach(n *cluster.Node) error { return runapi.Attach(n, Backend{client.ForPrograms(n)}) }
+
+// A Backend implements [runapi.Backend]. If a request has an Owner, it sees only that owner's runs and schedules, whatever
+// the token of Gateway allows.
+type Backend struct{ Gateway *client.Client }
+
+// A try is one request on its way.
+type try struct {
+	runapi.Request
+	gw *client.Client
+}
+
+// Try implements [runapi.Backend].
+func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
+	t := &try{r, b.Gateway}
+	ctx = client.WithHeader(gateway.WithSender(ctx, r.Sender), t.header(ctx))
+	if r.Op != runapi.Call && r.Op != runapi.Cancel { // These last as long as the work, which the gateway limits.
+		limited, stop := lag.WithTimeout(ctx, r.Poll+answerTimeout)
+		defer stop()
+		ctx = limited
+	}
+	a, err := t.do(ctx)
+	if err != nil {
+		a.Failure = t.failureOf(err)
+	}
+	return a
+}
+
+// do carries out the request. Its error is that of the gateway's client; other failures are in the answer.
+func (t *try) do(ctx context.Context) (runapi.Answer, error) {
+	if t.Op.IsAboutSchedules() {
+		return t.onSchedules(ctx)
+	}
+	if t.Op != runapi.Call && t.Run == (identity.UUID{}) { // A list would take that for all runs.
+		return runapi.Fail(runapi.Misuse, "the request %.40q names no run", t.Op), nil
+	}
+	switch t.Op {
+	case runapi.Call:
+		return t.call(ctx)
+	case runapi.Queue:
+		return t.queue(ctx)
+	case runapi.Find:
+		return t.find(ctx)
+	case runapi.Wait:
+		return t.wait(ctx)
+	case runapi.WaitTree:
+		return t.waitTree(ctx)
+	case runapi.Tree:
+		return t.tree(ctx)
+	case runapi.Cancel:
+		_, err := t.gw.CancelRun(ctx, t.Run.String(), gateway.Why{Reason: t.Reason, Kill: t.Kill, Tree: true})
+		return runapi.Answer{}, err
+	default:
+		return runapi.Fail(runapi.Misuse, "this release does not know the request %.40q: upgrade the servers", t.Op), nil
+	}
+}
+
+// header returns the user, the key and the trace of the request.
+func (t *try) header(ctx context.Context) http.Header {
+	h := http.Header{web.HeaderFor: {t.User}}
+	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
+	if baggage := telemetry.InjectBaggage(ctx); baggage != "" {
+		h.Set("Baggage", baggage)
+	}
+	if key := t.Options.IdempotencyKey; key != "" {
+		// A header cannot hold every text. Plain keys stay as they are, so that other clients can repeat them.
+		if strings.Contains(key, "%") || identity.CheckName(key) != nil {
+			key = url.PathEscape(key)
+		}
+		h.Set("Idempotency-Key", key)
+	}
+	return h
+}
+
+// isFor reports whether a run or a schedule with that owner, actor and endpoint is one that the request may see.
+func (t *try) isFor(by, actor, endpoint string) bool {
+	if actor != t.Actor || t.Owner != "" && job.Owner(by) != t.Owner {
+		return false
+	}
+	if t.IsProgram {
+		endpoint = strings.TrimSuffix(endpoint, spread.ProgramSuffix)
+	}
+	if t.Endpoint == "" {
+		return endpoint == job.DefaultEndpoint || endpoint == actor
+	}
+	return endpoint == t.Endpoint
+}
+
+// spec returns the work of the request, without its options.
+func (t *try) spec() job.Spec {
+	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, NoInput: true}
+	if c := t.Command; c != nil {
+		spec.Program = &job.ExecArgs{Args: c.Args, Dir: string(c.Dir), Env: make(map[string]string)}
+		for name, text := range c.Env {
+			spec.Program.Env[name] = string(text)
+		}
+	}
+	return spec
+}

@@ -1,0 +1,181 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// queue adds the run under the id that the caller has made, so another try adds no second one.
+func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
+	spec, wrong := t.runSpec()
+	if wrong != nil {
+		return runapi.Fail(runapi.Misuse, "RunOptions: %v", wrong), nil
+	}
+	run, err := t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
+	if err == nil && run.ID != t.Run && !t.isFor(run.By, run.Actor.Name, run.Endpoint) { // Its result may have another type.
+		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"
+		return runapi.Fail(runapi.Misuse, text, run.ID, run.Actor.Name, run.Endpoint), nil
+	}
+	a.Run = run.ID
+	return a, err
+}
+
+// runSpec returns the work of the request with its options. It checks those, because a gateway's errors name headers.
+func (t *try) runSpec() (spec job.Spec, err error) {
+	work, o := t.spec(), &t.Options
+	spec = job.Spec{
+		Endpoint: work.Endpoint, Arg: work.Arg, Program: work.Program, NoInput: true, Unattended: runs.Forever,
+		Retries: retriesOf(o), RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter,
+		Delay: o.Delay, At: o.At, ExpiresIn: o.ExpiresIn, Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
+		Unique: o.Unique, After: o.After, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
+	}
+	if o.RetryOn != "" {
+		if spec.RetryOn, err = job.ParseRetryOn(o.RetryOn); err != nil {
+			return spec, fmt.Errorf("RetryOn %.40q: %w", o.RetryOn, err)
+		}
+	}
+	return spec, runs.CheckSpec(&spec)
+}
+
+// retriesOf returns the retries of o as in [job.Spec], where nil leaves them to the endpoint.
+func retriesOf(o *runapi.Options) *int {
+	if o.Retries == 0 {
+		return nil
+	}
+	return new(max(0, o.Retries))
+}
+
+// find returns the state of the run. It first asks for a list, which has neither the argument nor the result.
+func (t *try) find(ctx context.Context) (a runapi.Answer, err error) {
+	list, err := t.gw.Runs(ctx, journal.RunQuery{ID: t.Run.String(), Limit: 1})
+	if err != nil {
+		return a, err
+	}
+	if len(list.Runs) == 0 { // Only this request tells whether the run may exist all the same.
+		list.Runs = make([]journal.Run, 1)
+		list.Runs[0], err = t.gw.Run(ctx, t.Run.String())
+	}
+	isOfOther := hasCode(err, codeScope) // The token could list its own runs.
+	if err != nil && !isOfOther && !hasCode(err, codeRunNotFound) {
+		return a, err
+	}
+	run := &list.Runs[0]
+	if err != nil || !t.isFor(run.By, run.Actor.Name, run.Endpoint) {
+		return runapi.Fail(runapi.NotFound, "the history has no run %v of this owner for %s/%s; see its runs with: tandem runs", t.Run, t.Actor, t.Endpoint), nil
+	}
+	return runapi.Answer{Run: run.ID, Runs: []runapi.Run{plainRun(run)}}, nil
+}
+
+func (t *try) wait(ctx context.Context) (a runapi.Answer, err error) {
+	state, err := t.gw.Await(ctx, t.Run, t.Poll, false)
+	if err != nil || !state.IsOver() {
+		return runapi.Answer{IsOpen: true}, err
+	}
+	if t.IsProgram && !state.Begun.IsZero() && state.State != journal.RunLost {
+		return t.outputOf(ctx, &state)
+	}
+	if state.State == journal.RunOK && state.ResultGone {
+		return runapi.Fail(runapi.NotFound, "the run %v has succeeded, but its result is no longer kept: store large results elsewhere, and return their address", t.Run), nil
+	}
+	return runapi.Answer{Result: state.Result, Failure: failureOfRun(&state)}, nil
+}
+
+// waitTree waits for the end of the tree. If the root has succeeded, the failure is that of the newest run that has not.
+func (t *try) waitTree(ctx context.Context) (a runapi.Answer, err error) {
+	state, err := t.gw.Await(ctx, t.Run, t.Poll, true)
+	if err != nil || state.Tree == nil || !state.Tree.Over {
+		return runapi.Answer{IsOpen: true}, err
+	}
+	if state.State == journal.RunOK && state.Tree.Failed > 0 {
+		failed, err := t.gw.Runs(ctx, journal.RunQuery{Tree: t.Run, States: "failed", Limit: 1})
+		if err != nil || len(failed.Runs) == 0 { // This registrar is behind.
+			return runapi.Answer{IsOpen: true}, err
+		}
+		if state, err = t.gw.Await(ctx, failed.Runs[0].ID, 0, false); err != nil {
+			return a, err
+		}
+	}
+	return runapi.Answer{IsOpen: !state.IsOver(), Failure: failureOfRun(&state)}, nil
+}
+
+func (t *try) tree(ctx context.Context) (a runapi.Answer, err error) {
+	// The root comes first: if it has ended, the list then has all its children.
+	if a, err = t.find(ctx); err != nil || a.Failure != nil {
+		return a, err
+	}
+	list, err := t.gw.Runs(ctx, journal.RunQuery{Tree: t.Run, Limit: math.MaxInt32})
+	// A silent node hides no queued run. HTTP has only the text of that doubt.
+	isAboutNode := strings.HasPrefix(list.Doubt, "node ") && strings.HasSuffix(list.Doubt, " does not answer")
+	if err == nil && list.Doubt != "" && !isAboutNode {
+		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil
+	}
+	for _, run := range slices.Backward(list.Runs) {
+		if run.ID != t.Run {
+			a.Runs = append(a.Runs, plainRun(&run))
+		}
+	}
+	return a, err
+}
+
+func plainRun(r *journal.Run) runapi.Run {
+	plain := runapi.Run{
+		ID: r.ID, Parent: r.Parent, Actor: r.Actor.Name, Endpoint: strings.TrimSuffix(r.Endpoint, spread.ProgramSuffix), Label: r.Label,
+		State: r.State, Reason: r.Reason, Canceller: r.Canceller, Attempt: max(1, r.Attempt), Queued: r.Since, Begun: r.Begun, Ended: r.Ended,
+	}
+	if r.Progress != nil {
+		plain.Progress = runapi.Progress(*r.Progress)
+	}
+	return plain
+}
+
+// failureOfRun returns how a run has ended, or nil if it has succeeded or is still open.
+func failureOfRun(s *gateway.RunState) *runapi.Failure {
+	if s.State == journal.RunOK || !s.IsOver() {
+		return nil
+	}
+	f := &runapi.Failure{Kind: runapi.Failed, Text: s.Reason, Source: s.Actor, Canceller: s.Canceller}
+	if s.Actor.IsZero() { // It has ended in the queue.
+		f.Source = parseActor(s.Actor.Name)
+	}
+	switch s.State {
+	case journal.RunCanceled:
+		f.Kind = runapi.Canceled
+	case journal.RunDeadline:
+		f.Kind, f.Text = runapi.Deadline, fmt.Sprintf("the run %v was not done in time: %s", s.ID, s.Reason)
+	case journal.RunLost:
+		f.Kind, f.Text = runapi.Lost, fmt.Sprintf("the run %v is lost: %s", s.ID, s.Reason)
+		f.Source.Node = cmp.Or(s.Actor.Node, s.Node)
+	}
+	if e := s.Error; e != nil {
+		f.Type, f.Stack = e.Type, e.Stack
+		if e.Source != "" && e.Source != s.Actor.String() {
+			f.Source = parseActor(e.Source)
+		}
+		f.Text = strings.TrimPrefix(e.Message, f.Source.String()+": ")
+	}
+	return f
+}
+
+// parseActor returns the actor NAME@NODE, which is all that a problem says about it. An actor without a UUID would count as
+// nobody, so it gets one from its names.
+func parseActor(text string) identity.ActorID {
+	sum := sha256.Sum256([]byte(text))
+	id := identity.ActorID{Name: text, UUID: identity.UUID(sum[:])}
+	if i := strings.LastIndexByte(text, '@'); i > 0 {
+		id.Name, id.Node.Name = text[:i], text[i+1:]
+	}
+	return id
+}

@@ -1,0 +1,107 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/schedules"
+)
+
+// onSchedules carries out a request about schedules. A change first lists them, so that it touches none of another endpoint.
+func (t *try) onSchedules(ctx context.Context) (a runapi.Answer, err error) {
+	if t.Op == runapi.PutSchedule {
+		return t.putSchedule(ctx)
+	}
+	gw := client.Schedules{Client: t.gw}
+	all, err := gw.List(ctx, t.Owner)
+	if err != nil {
+		a.Failure = t.failureOf(err)
+		a.Failure.MayHaveActed = false
+		return a, nil
+	}
+	all = slices.DeleteFunc(all, func(s queue.ScheduleState) bool { return !t.isFor(s.Owner, s.Actor, s.Endpoint) })
+	if t.Op == runapi.ListSchedules {
+		for _, s := range all {
+			a.Schedules = append(a.Schedules, plainSchedule(&s))
+		}
+		return a, nil
+	}
+	i := slices.IndexFunc(all, func(s queue.ScheduleState) bool { return s.Name == t.Schedule })
+	if i < 0 {
+		return runapi.Fail(runapi.NotFound, "this owner has no schedule %.255q for %s/%s; see all with: tandem schedule list", t.Schedule, t.Actor, t.Endpoint), nil
+	}
+	actions := map[runapi.Op]queue.ScheduleAction{
+		runapi.PauseSchedule: queue.PauseSchedule, runapi.ResumeSchedule: queue.ResumeSchedule,
+		runapi.RunSchedule: queue.RunSchedule, runapi.RemoveSchedule: queue.RemoveSchedule,
+	}
+	state, err := gw.Change(ctx, t.Schedule, all[i].Owner, actions[t.Op])
+	return runapi.Answer{Run: state.LastRun}, err
+}
+
+func (t *try) putSchedule(ctx context.Context) (a runapi.Answer, err error) {
+	spec, o := t.spec(), &t.Options
+	if size := len(queue.Marshal(spec)); size > schedules.MaxRequest {
+		a = runapi.Fail(runapi.TooLarge, "the argument of a schedule may have %d bytes, and this has %d: let the run load its data", schedules.MaxRequest, size)
+		a.Failure.Size, a.Failure.Limit = size, schedules.MaxRequest
+		return a, nil
+	}
+	d := &schedules.Definition{
+		Timing: queue.Timing(t.Timing), Actor: t.Actor, Endpoint: t.Endpoint, Arg: tagged.Escape(t.Arg),
+		Retries: retriesOf(o), RetryOn: o.RetryOn, RetryDelay: durationText(o.RetryDelay), Timeout: durationText(o.Timeout),
+		LostAfter: job.LostAfter(o.LostAfter).String(), Priority: o.Priority, Label: o.Label,
+	}
+	if spec.Program != nil && !setProgram(d, spec.Program) {
+		return runapi.Fail(runapi.BadArgument, "the Command of a schedule must be UTF-8: encode other bytes as hex"), nil
+	}
+	if wrong := d.Check(t.Schedule); wrong != nil {
+		return runapi.Fail(runapi.Misuse, "%v", wrong), nil
+	}
+	_, err = client.Schedules{Client: t.gw}.Put(ctx, t.Schedule, d)
+	return a, err
+}
+
+// setProgram makes d run p, and reports whether JSON can hold all texts of p.
+func setProgram(d *schedules.Definition, p *job.ExecArgs) (isValid bool) {
+	d.Arg = nil
+	d.Env, d.Dir = p.Env, p.Dir
+	isValid = utf8.ValidString(p.Dir)
+	for _, arg := range p.Args {
+		d.Args = append(d.Args, string(arg))
+		isValid = isValid && utf8.Valid(arg)
+	}
+	for _, text := range p.Env {
+		isValid = isValid && utf8.ValidString(text)
+	}
+	return isValid
+}
+
+// durationText returns the text of d, or "" if d is not set.
+func durationText(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return d.String()
+}
+
+func plainSchedule(s *queue.ScheduleState) runapi.Schedule {
+	plain := runapi.Schedule{Name: s.Name, Timing: runapi.Timing(s.Timing), Paused: s.Paused, Next: s.Next, LastRun: s.LastRun}
+	from := s.Options
+	o := runapi.Options{RetryOn: from.RetryOn, Priority: from.Priority, Label: from.Label}
+	if from.Retries != nil {
+		o.Retries = cmp.Or(*from.Retries, -1)
+	}
+	// Only an empty text fails here, and leaves the option zero.
+	o.RetryDelay, _ = time.ParseDuration(from.RetryDelay)
+	o.Timeout, _ = time.ParseDuration(from.Timeout)
+	o.LostAfter, _ = job.ParseLostAfter(from.LostAfter)
+	plain.Options = o
+	return plain
+}
