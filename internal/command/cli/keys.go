@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 )
 
@@ -135,7 +136,7 @@ func (b *Bearer) Equip(c Client) error {
 	case trust != nil:
 		trust.NextProtos = encrypted.Protocols()
 	case b.savedCA != "":
-		if trust, err = trustOnly(b.savedCA, b.acceptsAnyName); err != nil {
+		if trust, err = logins.TrustOnly(b.savedCA, b.acceptsAnyName); err != nil {
 			return err
 		}
 		if gateway, ok := c.(failoverClient); ok {
@@ -144,7 +145,7 @@ func (b *Bearer) Equip(c Client) error {
 			b.equipped = gateway
 		}
 	case hasPin:
-		trust = trustPinned(pin, c.Hosts(), nil)
+		trust = logins.TrustPinned(pin, c.Hosts(), nil)
 	}
 	c.Authorize(token)
 	c.Trust(trust)

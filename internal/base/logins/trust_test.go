@@ -1,4 +1,4 @@
-package cli
+package logins
 
 import (
 	"crypto/tls"
@@ -48,7 +48,7 @@ func TestTrustPinned_takesTheClusterUnderAnyName_andOthersOnlyUnderTheirs(t *tes
 	} {
 		// Anybody can show the certificate of the cluster's authority.
 		state := tls.ConnectionState{ServerName: c.name, PeerCertificates: []*x509.Certificate{c.leaf, cluster}}
-		err := trustPinned(keys.PinOf(cluster), []string{c.host}, system).VerifyConnection(state)
+		err := TrustPinned(keys.PinOf(cluster), []string{c.host}, system).VerifyConnection(state)
 		if (err == nil) != c.isTrusted || err != nil && usererr.AboutKeys(err) == nil {
 			t.Errorf("case %d: got %v", i, err)
 		}

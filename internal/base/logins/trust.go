@@ -1,4 +1,4 @@
-package cli
+package logins
 
 import (
 	"crypto/tls"
@@ -11,12 +11,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 )
 
-// trustOnly returns the configuration of a client that trusts only one authority, which is in PEM. With anyName, a
+// TrustOnly returns the configuration of a client that trusts only one authority, which is in PEM. With anyName, a
 // server's certificate need not have the name by which the client has reached it.
-func trustOnly(authority string, anyName bool) (*tls.Config, error) {
+func TrustOnly(authority string, anyName bool) (*tls.Config, error) {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(authority)) {
-		return nil, Errorf(Permission, "log in with the PEM text of its certificate", "the authority of the cluster has no certificate")
+		return nil, usererr.Errorf(usererr.Permission, "log in with the PEM text of its certificate", "the authority of the cluster has no certificate")
 	}
 	trust := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, NextProtos: keys.ProtocolsFor(authority)}
 	if anyName {
@@ -26,10 +26,10 @@ func trustOnly(authority string, anyName bool) (*tls.Config, error) {
 	return trust, nil
 }
 
-// trustPinned returns the TLS configuration for a client of hosts. It trusts the cluster's authority, whose fingerprint
+// TrustPinned returns the TLS configuration for a client of hosts. It trusts the cluster's authority, whose fingerprint
 // is pin, under any host name. It trusts the authorities in system, as for a proxy, only with the right name. Outside of
 // tests, system is nil, which means those of this machine.
-func trustPinned(pin keys.Pin, hosts []string, system *x509.CertPool) *tls.Config {
+func TrustPinned(pin keys.Pin, hosts []string, system *x509.CertPool) *tls.Config {
 	verify := func(s tls.ConnectionState) error {
 		if pin.IssuerOf(s.PeerCertificates) != nil {
 			return nil
