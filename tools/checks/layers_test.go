@@ -28,6 +28,7 @@ var uses = map[string][]string{
 	"cluster":       libraryAnd("internal/enroll"),
 	"clustertest":   libraryAnd("internal/simcluster", "internal/job", "internal/gateway", "internal/registrar"),
 	"builtin":       library,
+	"client":        libraryAnd("internal/job", "internal/gateway"),
 
 	"internal/serve":     library,
 	"internal/job":       library,
