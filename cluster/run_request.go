@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/identity"
 	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
@@ -116,6 +117,10 @@ func (r *runRequest) send(ctx context.Context) (runapi.Answer, error) {
 	a, err := runapi.Do(ctx, r.portal.backend(), r.Request)
 	if bad, ok := errors.AsType[*BadMessage](err); ok && bad.Want == "" && r.argType != nil {
 		bad.Want = r.argType.String()
+	}
+	// An endpoint that returned a plain ErrBusy would say that it has done nothing, and its work would begin again.
+	if endpoint := driver.Running(ctx); endpoint != nil && errors.Is(err, ErrBusy) {
+		err = endpoint.AsNode(err)
 	}
 	return a, err
 }
