@@ -1,0 +1,148 @@
+//go:build unix
+
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/server"
+	"github.com/tandem-actors/tandem/service"
+)
+
+func TestMain(m *testing.M) {
+	switch os.Getenv("TEST_MAIN") {
+	case "server":
+		server.Main(server.FromEnv(), setup)
+	case "service":
+		service.Main(cluster.FromEnv(), setup)
+	}
+	testkit.Parallel(4)
+	m.Run()
+}
+
+// setup spawns an actor that greets Ann only when its node drains, and nobody else.
+func setup(ctx context.Context, node *cluster.Node) error {
+	_, err := node.Spawn(ctx, "late", Greet.Serve(func(ctx context.Context, name string) (string, error) {
+		slog.InfoContext(ctx, "begun")
+		for node.Err() == nil || name != "Ann" {
+			if err := sleep.For(ctx, 10*time.Millisecond); err != nil {
+				return "", err
+			}
+		}
+		return greet(ctx, name)
+	}))
+	return err
+}
+
+// A process runs the Main of a package.
+type process struct {
+	*exec.Cmd
+	t      *testing.T
+	output string // path
+}
+
+func startMain(t *testing.T, pkg string, env ...string) *process {
+	t.Helper()
+	self, err := os.Executable()
+	noError(t, err)
+	home := t.TempDir()
+	out, err := os.Create(filepath.Join(home, "output"))
+	noError(t, err)
+	defer out.Close()
+	p := &process{exec.CommandContext(testkit.Soon(t), self), t, out.Name()}
+	p.Dir = home
+	p.Env = append([]string{"TEST_MAIN=" + pkg, "HOME=" + home, "TANDEM_HTTP=" + anyPort, "TANDEM_LISTEN=" + anyPort}, env...)
+	p.Stdout, p.Stderr = out, out
+	noError(t, p.Start())
+	t.Cleanup(func() { _ = p.Wait() }) // The end of the test has killed it.
+	return p
+}
+
+// await waits for output that matches pattern, and returns its last group.
+func (p *process) await(pattern string) string {
+	p.t.Helper()
+	var match []string
+	testkit.Retry(p.t, func() error {
+		text, err := os.ReadFile(p.output)
+		if match = regexp.MustCompile(pattern).FindStringSubmatch(string(text)); match == nil {
+			return fmt.Errorf("no %s in:\n%s", pattern, text)
+		}
+		return err
+	})
+	return match[len(match)-1]
+}
+
+func (p *process) exits(code int) {
+	p.t.Helper()
+	if err := p.Wait(); p.ProcessState.ExitCode() != code {
+		p.t.Fatalf("got %v, want the exit code %d:\n%s", err, code, p.await("(?s).*"))
+	}
+}
+
+// startService starts a service beside a server, and returns when it works on a run with that argument.
+func startService(t *testing.T, pkg, arg string, env ...string) (*process, *cluster.Run[string]) {
+	t.Helper()
+	s := start(t, server.Config{Dir: t.TempDir(), Listen: anyPort})
+	token, err := s.JoinToken(t.Context())
+	noError(t, err)
+	p := startMain(t, pkg, append(env, "TANDEM_CLUSTER="+s.URL(), "TANDEM_JOIN_TOKEN="+token)...)
+	p.await("service ready")
+	run, err := Greet.Queue(testkit.Soon(t), s.Node().Named("late"), arg, cluster.RunOptions{})
+	noError(t, err)
+	p.await(`"msg":"begun"`)
+	return p, run
+}
+
+func TestMain_aSignalLetsRunsFinishAndExportsTelemetry(t *testing.T) {
+	t.Parallel()
+	p, run := startService(t, "service", "Ann", "OTEL_TRACES_EXPORTER=console", "OTEL_BSP_SCHEDULE_DELAY=3600000")
+	res, err := http.Get(p.await(`"probes","url":"(.*?)"`) + "/metrics")
+	noError(t, err)
+	defer res.Body.Close()
+	if page, err := io.ReadAll(res.Body); !strings.Contains(string(page), "tandem_node_start_time") {
+		t.Errorf("the metrics are %s, %v", page, err)
+	}
+	noError(t, p.Process.Signal(syscall.SIGTERM))
+	p.exits(0)
+	p.await("SpanContext")
+	_, err = run.Wait(testkit.Soon(t))
+	noError(t, err)
+}
+
+func TestMain_aSecondSignalAborts(t *testing.T) {
+	t.Parallel()
+	p, _ := startService(t, "server", "Bob", "TANDEM_LIMITS_DRAIN_GRACE=1h")
+	p.await("no server is embedded")
+	noError(t, p.Process.Signal(syscall.SIGINT))
+	noError(t, p.Process.Signal(syscall.SIGTERM))
+	p.exits(1)
+	p.await("a second signal")
+}
+
+func TestMain_printsWhatStartsFurtherCopies(t *testing.T) {
+	t.Parallel()
+	first := startMain(t, "server")
+	second := startMain(t, "server", strings.Fields(first.await(`TANDEM_JOIN=.*\n`))...)
+	second.await("(?s)two servers.*For tokens.*service ready")
+	noError(t, second.Process.Signal(syscall.SIGTERM))
+	second.exits(0)
+
+	mistaken := startMain(t, "server", "TANDEM_STATE_DIR="+filepath.Join(second.Dir, "tandem-data"), "TANDEM_CLUSTER="+first.await(`https://\S+ `))
+	mistaken.exits(1)
+	mistaken.await("has the state of a server")
+}
