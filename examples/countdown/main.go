@@ -1,7 +1,7 @@
 // Countdown is the program of the tutorial in docs/go.md. One process counts, and another one watches. Run each of
 // these commands in a terminal of its own:
 //
-//	go run ./cmd/tandem local                         # prints what to export in the others
+//	go run ./cmd/tandem local
 //	go run ./examples/countdown -name base
 //	go run ./examples/countdown -name ann -from 10
 package main
@@ -31,12 +31,10 @@ func main() {
 func run(name string, from int) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	node, err := cluster.Start(ctx, cluster.Config{
-		Name:   name,
-		Join:   os.Getenv("TANDEM_CLUSTER"),
-		Keys:   os.Getenv("TANDEM_KEYS"),
-		Errors: []fault.Registration{fault.Value("countdown.too_high", errTooHigh)},
-	})
+	cfg := cluster.FromEnv()
+	cfg.Name = name
+	cfg.Errors = []fault.Registration{fault.Value("countdown.too_high", errTooHigh)}
+	node, err := cluster.Start(ctx, cfg)
 	if err != nil {
 		return err
 	}

@@ -84,6 +84,9 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 		Name: m.Name, Join: cmp.Or(m.serverURLs, m.URL), Keys: m.Keys, Credentials: m.Credentials, Realm: m.Realm, Ring: m.Ring, Direct: m.Direct, StateDir: m.StateDir,
 		CancelGrace: m.CancelGrace, LinkTimeout: m.LinkTimeout, OpenTimeout: openTimeout, MaxTasks: m.MaxTasks, Buffer: cluster.Buffer{Size: m.Buffer, Overrun: cluster.OverrunAdapts}, MaxMessage: int(m.MaxMessage), Logger: log,
 	}
+	if m.Direct == "" && m.Ring == "" { // A command only dials out, unless its user opens a port.
+		cfg.Direct = "127.0.0.1:0"
+	}
 	if m.Program != nil {
 		if m.serverURLs == "" {
 			return cluster.Start(ctx, *m.Program) // Its errors name fields, and not flags.

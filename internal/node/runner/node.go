@@ -108,7 +108,7 @@ func (n *Node) GatewayURL() string { return n.http.url }
 
 // Run joins the cluster, and takes work until ctx is done or an operator has drained the node. It may be called once,
 // and again after a [JoinError].
-func (n *Node) Run(ctx context.Context, uplink Uplink) error {
+func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 	n.uplink = uplink
 	n.cfg.serverURLs = uplink.URLs
 	n.cfg.Keys = cmp.Or(uplink.Keys, n.cfg.Keys)
@@ -133,6 +133,8 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) error {
 	if n.cluster, err = n.cfg.Join(ctx, n.log); err != nil {
 		return &JoinError{err}
 	}
+	ctx, release := n.adoptMachine(ctx)
+	defer func() { err = cmp.Or(release(), err) }()
 	n.pools = poolset.New(n.cluster, n.log)
 	unfollow, err := n.followPolicy(ctx)
 	if err != nil {

@@ -19,12 +19,6 @@ import (
 
 func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 	t.Parallel()
-	succeed := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	var addr, token string
 	cfg, own := Defaults(), NodeDefaults()
 	cfg.StateDir = t.TempDir()
@@ -36,7 +30,7 @@ func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 		return err
 	}
 	s, err := Open(cfg)
-	succeed(err)
+	succeed(t, err)
 	t.Cleanup(s.Close)
 	s.Configure(&own)
 	start(t, own, s.Run)
@@ -45,7 +39,7 @@ func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 	boot := func(dir, name, token, want string, wantsOriginal bool) {
 		t.Helper()
 		j, err := joiner.Open(joiner.Config{StateDir: dir, Name: name, Addrs: []string{addr}, Token: token})
-		succeed(err)
+		succeed(t, err)
 		node := joiner.NodeDefaults()
 		j.Configure(&node)
 		start(t, node, j.Run)
@@ -57,7 +51,7 @@ func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 	image := t.TempDir()
 	clone := func(leftOut string) string {
 		dir := t.TempDir()
-		succeed(os.CopyFS(enroll.KeysIn(dir), os.DirFS(enroll.KeysIn(image))))
+		succeed(t, os.CopyFS(enroll.KeysIn(dir), os.DirFS(enroll.KeysIn(image))))
 		files, _ := filepath.Glob(filepath.Join(enroll.KeysIn(dir), "*"))
 		for _, file := range files {
 			os.Chmod(file, 0o600)
@@ -80,11 +74,11 @@ func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 	boot(clone(""), "tokenless", "", "tokenless", true)
 	boot(clone("origin.json"), "earlier", token, "earlier", false)
 	_, err = s.service.State.Revoke(token, "ann")
-	succeed(err)
+	succeed(t, err)
 	boot(clone(""), "late", token, "late", true)
 
 	member, err := enroll.OpenMember(first)
-	succeed(err)
+	succeed(t, err)
 	testkit.Eventually(t, "the use of the key in another boot", func() bool {
 		isUsed, _ := member.IsUsedElsewhere(t.Context(), "other")
 		return isUsed
@@ -95,8 +89,8 @@ func TestServer_givesEachCloneItsOwnKey(t *testing.T) {
 	reboot := func() {
 		origin := filepath.Join(enroll.KeysIn(first), "origin.json")
 		text, err := os.ReadFile(origin)
-		succeed(err)
-		succeed(os.WriteFile(origin, bytes.ReplaceAll(text, []byte(process.BootID()), []byte("earlier")), 0o600))
+		succeed(t, err)
+		succeed(t, os.WriteFile(origin, bytes.ReplaceAll(text, []byte(process.BootID()), []byte("earlier")), 0o600))
 	}
 	reboot()
 	boot(first, "rebooted", "", "first", false)

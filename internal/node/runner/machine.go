@@ -1,0 +1,29 @@
+package runner
+
+import (
+	"context"
+
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
+)
+
+// adoptMachine sets the uplink of a program that has joined a server through its own [cluster.Config]. Its node then obeys
+// the policy of its machine. The returned ctx ends if that is removed, and release then returns the reason.
+func (n *Node) adoptMachine(ctx context.Context) (_ context.Context, release func() error) {
+	u := membership.TakeOver(n.cluster)
+	if u == nil {
+		return ctx, func() error { return nil }
+	}
+	n.cfg.Keys = u.Keys
+	n.uplink = Uplink{
+		IsTunneled: u.IsTunneled, Boot: u.Boot, Removed: u.Removed.Done(),
+		Policy: func(context.Context) (enroll.Policy, error) { return u.Policy, nil },
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	unwatch := context.AfterFunc(u.Removed, func() { stop(context.Cause(u.Removed)) })
+	return ctx, func() error {
+		unwatch()
+		stop(nil)
+		return context.Cause(u.Removed)
+	}
+}
