@@ -17,7 +17,7 @@ import (
 func goEnv(t *testing.T) []string {
 	t.Helper()
 	// With an empty cache, this would take longer than a command of a page may.
-	build := exec.CommandContext(t.Context(), "go", "build", "../../clustertest", "go.opentelemetry.io/otel/exporters/stdout/stdouttrace")
+	build := exec.CommandContext(t.Context(), "go", "build", "../../clustertest", "../../server", "../../service", "go.opentelemetry.io/otel/exporters/stdout/stdouttrace")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the library: %v\n%s", err, out)
 	}
@@ -41,7 +41,7 @@ func fetchModules(t *testing.T, root string) error {
 	for name, text := range map[string]string{
 		"go.mod":   fmt.Sprintf("module page\ngo 1.26.0\nreplace %s => %q\n", module, root),
 		"go.sum":   read(t, "go.sum"),
-		"page.go":  fmt.Sprintf("package main\nimport _ %q\n", module+"/clustertest"),
+		"page.go":  fmt.Sprintf("package main\nimport _ %q\nimport _ %q\n", module+"/clustertest", module+"/server"),
 		"trace.go": read(t, "examples/peers/trace.go"),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
