@@ -77,7 +77,7 @@ func TestLostAfter_isCheckedAndIsPartOfAKey(t *testing.T) {
 	t.Parallel()
 	w := newRegistered(t, Config{Insecure: true})
 	const double, key = "POST /v1/actors/math/double", "Idempotency-Key: k"
-	w.expect(501, "cannot enforce a lease", double+"?lost_after=90", "1", queued, key) // It is an actor in Go.
+	w.expect(202, "", double+"?lost_after=90", "1", queued) // It is an actor in Go.
 	w.expect(202, "", double+"?lost_after=never", "1", queued, key)
 	w.expect(202, "", double+"?lost_after=Never", "1", queued, key)
 	for _, query := range []string{"", "?lost_after=91"} {

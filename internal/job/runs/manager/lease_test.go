@@ -125,6 +125,7 @@ func TestLease_isTheFirstThatIsSet(t *testing.T) {
 func TestLease_isNotDeclaredForWorkThatNoShimKills(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
+		w.withoutSlots()
 		w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000"), Group: "g"}).heard()
 		e := w.manager.actors.enforcement(w.actor.ID().UUID, []string{"count"})
 		if run := w.manager.Runs()[0]; run.LostAfter != 0 || run.KilledAfter != 0 || e.Leases || e.Timeouts {
@@ -136,6 +137,7 @@ func TestLease_isNotDeclaredForWorkThatNoShimKills(t *testing.T) {
 func TestLease_isRefusedForWorkThatNoShimKills(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
+		w.withoutSlots()
 		const why = "math on node far cannot enforce a lease"
 		if _, err := w.try(leased); !job.IsRefusal(w.actor, &leased, err) || !strings.Contains(err.Error(), why) {
 			w.Errorf("a start gets %v, want a refusal", err)
