@@ -112,10 +112,18 @@ func (g *Gateway) changeSchedule(ctx context.Context, in *changeScheduleInput, a
 		return nil, err
 	}
 	c := schedulesOf(ctx, n)
-	if refusal := web.RequireOwner(ctx, c.Key(in.Name, in.By).Owner, others); refusal != nil {
+	owner := in.By
+	refusal := web.RequireOwner(ctx, c.Key(in.Name, owner).Owner, others)
+	if refusal != nil && (owner != "" || web.RequireOwner(ctx, c.By, others) != nil) {
 		return nil, refusal
 	}
-	state, err := c.Change(ctx, in.Name, in.By, action)
+	if refusal != nil { // The name is like that of a pool's schedule, but a Go actor may declare it for this client.
+		owner = c.By
+	}
+	state, err := c.Change(ctx, in.Name, owner, action)
+	if refusal != nil && queue.IsRefused(err, queue.Unknown) {
+		return nil, refusal
+	}
 	return &output[Schedule]{Schedule{apiVersion, state}}, explainSchedule(err)
 }
 

@@ -1,9 +1,13 @@
 package gateway
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 const yearly = `{"cron": "@yearly", "actor": "math", "endpoint": "double", "arg": 21}`
@@ -42,6 +46,23 @@ func TestSchedules_belongToTheirOwner(t *testing.T) {
 	w.expect(200, `"schedule":"s"`, "GET /v1/runs", "", as("alice"))
 	w.expect(200, "", "DELETE /v1/contexts?by=alice", "", as("alice"))
 	w.expect(200, `"paused":true`, "GET /v1/schedules", "", as("alice"))
+}
+
+func TestSchedules_ofAGoActorBelongToTheOwnerOfItsNode(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	w.expect(200, "", "GET /v1/schedules", "", as("alice")) // It waits for the dispatcher.
+	n, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "shop", Join: w.join, Owner: "alice"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	e := double.Serve(func(context.Context, int) (int, error) { return 0, nil })
+	if _, err := n.Spawn(testkit.Soon(t), "shop", e.WithSchedule(cluster.Schedule{Cron: "@yearly"})); err != nil {
+		t.Fatal(err)
+	}
+	w.expect(403, "", "POST /v1/schedules/shop%2Fdouble/pause", "", as("bob"))
+	w.expect(200, `"paused":true`, "POST /v1/schedules/shop%2Fdouble/pause", "", as("alice"))
 }
 
 func TestSchedules_refuseWhatCannotRun(t *testing.T) {

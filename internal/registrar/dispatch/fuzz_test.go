@@ -96,6 +96,7 @@ func sampleRequests() []queue.Request {
 		queue.Waiters{{Run: fuzzWaiting, Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Batch: fuzzBatch, Wanted: "job"}},
 		queue.Forecast(ids),
 		queue.StatusQuery{},
+		declaresInGo(fuzzActor, "alice"),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -176,6 +177,26 @@ func TestSchedule_S5FollowsTheNodesThatAreUp(t *testing.T) {
 		w.declaresCron(updated, "")
 		w.declaresCron(old, "@hourly") // Its pool is gone.
 		w.hasCron("")
+	})
+}
+
+// declaresInGo returns the request by which the Go actor a declares the schedule farm/job.
+func declaresInGo(a identity.ActorID, owner string) queue.DeclareActors {
+	all := []goworker.Schedule{{Actor: "farm", Endpoint: "job", Cron: "@hourly"}}
+	return queue.DeclareActors{Declaration: &goworker.Declaration{Node: a.Node, Owner: owner, Schedules: all}}
+}
+
+func TestSchedule_ofAGoActorNeedsItsOwnerOnlyIfThereAreSeveral(t *testing.T) {
+	inWorld(t, func(w *world) {
+		pauses := func(owner string) *queue.ScheduleRequest {
+			return &queue.ScheduleRequest{Action: queue.PauseSchedule, ID: identity.New(), Key: queue.ScheduleKey{Owner: owner, Name: "farm/job"}}
+		}
+		w.expect(0, declaresInGo(w.join("a", "job"), "alice"))
+		w.expect(queue.Unknown, pauses("bob"))
+		w.expect(0, pauses(queue.AppOwner("farm")))
+		w.expect(0, declaresInGo(w.join("b", "job"), "bob"))
+		w.expect(0, pauses("bob"))
+		w.expect(queue.Unknown, pauses(queue.AppOwner("farm")))
 	})
 }
 
