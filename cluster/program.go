@@ -1,8 +1,12 @@
 package cluster
 
 import (
+	"context"
+	"fmt"
 	"strings"
 
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
@@ -37,6 +41,13 @@ type Output struct {
 // isProgram reports whether f is from [Program].
 func (f Func[Arg, Ret]) isProgram() bool {
 	return strings.HasSuffix(string(f), spread.ProgramSuffix) && is[*Arg, *Command]()
+}
+
+// refusedProgram returns an endpoint with which no actor can be spawned.
+func refusedProgram(name string) Endpoint {
+	err := fmt.Errorf("%w: only a pool can serve a Program: declare a Func of your own", ErrMisuse)
+	refuse := func(context.Context, driver.Peer, []byte) ([]byte, error) { return nil, err }
+	return Endpoint{driver.Endpoint{Name: name, Func: refuse, Runs: &goworker.Policy{Err: err}}}
 }
 
 func (c *Command) plain() *runapi.Command {
