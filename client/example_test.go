@@ -1,0 +1,34 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/client"
+	"github.com/tandem-actors/tandem/cluster"
+)
+
+func Example() {
+	// In Python: def resize(url: str, width: int) -> str
+	type Picture struct {
+		URL   string `json:"url"`
+		Width int    `json:"width"`
+	}
+	const Resize = cluster.Func[Picture, string]("resize")
+
+	c, err := client.New(client.Config{}) // The cluster of $TANDEM_GATEWAY, tandem local or tandem login.
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close() //nolint:errcheck // It never fails.
+
+	ctx := context.Background()
+	run, err := Resize.Queue(ctx, c.Named("pictures"), Picture{"s3://photos/1.jpg", 640}, cluster.RunOptions{Retries: 3})
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(run.Wait(ctx))
+
+	const Total = cluster.Func[cluster.None, int]("total")
+	fmt.Println(Total.Call(ctx, c.Entity("cart", "ann"), cluster.None{}))
+}
