@@ -108,6 +108,7 @@ func (b assignment) start(cfg Config) (*childProcess, error) {
 	cfg.Credentials = b.Credentials
 	cfg.Realm = b.Realm
 	cfg.Name = b.Name
+	cfg.Owner = b.RunOwner
 	cfg.CancelGrace = b.CancelGrace
 	cfg.OpenTimeout = b.OpenTimeout
 	cfg.Heartbeat = b.Heartbeat

@@ -24,6 +24,7 @@ type assignment struct {
 	Join, Keys, Credentials string
 	Realm, Name, Kind       string
 	Owner                   identity.NodeID // The only node that may order the actor.
+	RunOwner                string          // Config.Owner.
 	CancelGrace             time.Duration
 	OpenTimeout             time.Duration
 	Heartbeat               time.Duration
@@ -213,6 +214,7 @@ func (n *Node) assignment(name string, kind Kind) assignment {
 	}
 	return assignment{
 		Join: n.fabric.Join, Keys: n.fabric.Keys, Credentials: n.fabric.Credentials, Realm: n.cfg.Realm, Name: name, Kind: kind.Name, Owner: n.engine.ID.Node, Level: level,
+		RunOwner:    n.cfg.Owner,
 		CancelGrace: n.cfg.CancelGrace, OpenTimeout: n.cfg.OpenTimeout, Direct: n.cfg.directOfChild(),
 		Heartbeat: n.cfg.Heartbeat, LinkTimeout: n.cfg.LinkTimeout, ResumeGrace: n.cfg.ResumeGrace,
 	}
