@@ -2,8 +2,10 @@ package gateway
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -69,9 +71,8 @@ func (t pipeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	unwatch := context.AfterFunc(r.Context(), body.disconnect)
 	body.handler.Go(func() {
 		defer unwatch()
+		defer func() { w.finish(recover()) }()
 		t().ServeHTTP(w, r.Clone(ctx))
-		w.WriteHeader(http.StatusOK)
-		_ = writer.Close() // It never fails.
 	})
 	select {
 	case resp := <-w.head:
@@ -121,6 +122,16 @@ func (w *pipeResponse) WriteHeader(status int) {
 func (w *pipeResponse) Write(data []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
 	return w.body.Write(data)
+}
+
+// finish ends the answer. As on a server, a panic of the handler breaks off only that answer.
+func (w *pipeResponse) finish(panicked any) {
+	var err error
+	if panicked != nil {
+		err = fmt.Errorf("panic: %v\n%s", panicked, debug.Stack())
+	}
+	w.WriteHeader(http.StatusOK)
+	_ = w.body.CloseWithError(err) // It never fails.
 }
 
 // Flush implements [http.Flusher]. A pipe has no buffer, so only the header can be unsent.
