@@ -33,6 +33,15 @@
 // messages may wait at a subscription. A write never blocks. There is one registrar,
 // so there is no gossip between registrars.
 //
+// # Runs and schedules
+//
+// With [Options].Queue, the registrar has the real queue, history and schedules, and each node takes runs. Delays,
+// retries and ticks use virtual time, and all faults apply. A node that closes reports the ends of its runs, and a killed
+// one does not. The history is a temporary file.
+//
+// Heartbeats go on while a test waits, so hours of virtual time take seconds. To reach a nightly tick in milliseconds,
+// sleep before you call [New], as the example Queue does, or fire the tick with [cluster.Func.RunSchedule].
+//
 // # Replay
 //
 // [Options].Seed decides which messages a random fault hits: say, the third and the

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -73,6 +74,7 @@ type Cluster struct {
 type member struct {
 	node        *cluster.Node // nil for the registrar
 	manager     Manager
+	stopRuns    func() // stops the manager, once
 	bus         *transport.MemoryBus
 	reconnectAt time.Time // when the member reconnects; zero while it is connected
 	killed      bool
@@ -150,6 +152,15 @@ func (c *Cluster) Start(cfg cluster.Config) *cluster.Node {
 	defer c.mu.Unlock()
 	m := c.find(bus)
 	m.node, m.manager = n, manager
+	m.stopRuns = sync.OnceFunc(func() { manager.Stop(cluster.ErrClosed) })
+	work.BeforeClose(n, func() { // The test may close the node itself.
+		c.mu.Lock()
+		isKilled := m.killed
+		c.mu.Unlock()
+		if !isKilled { // Otherwise its tasks must be canceled without a delay.
+			m.stopRuns()
+		}
+	})
 	return n
 }
 
@@ -197,7 +208,7 @@ func (c *Cluster) close() {
 	nodes := slices.DeleteFunc(c.endFaults(), func(m *member) bool { return m.node == nil || m.killed })
 	var stopping sync.WaitGroup
 	for _, m := range nodes { // All at once, or one would begin the runs that another gives back.
-		stopping.Go(func() { m.manager.Stop(cluster.ErrClosed) })
+		stopping.Go(m.stopRuns)
 	}
 	stopping.Wait()
 	if !c.t.Failed() {

@@ -92,7 +92,7 @@ func (c *Cluster) Kill(n *cluster.Node) {
 	if n != nil {
 		c.dying.Go(func() { _ = n.Close() }) // Ends within twice its CancelGrace.
 		c.dying.Go(func() {
-			m.manager.Stop(cluster.ErrClosed) // Its reports reach nobody.
+			m.stopRuns() // Its reports reach nobody.
 			m.manager.Wait()
 		})
 	}

@@ -24,6 +24,10 @@ func StopID(node identity.UUID) identity.UUID {
 // then. Package cluster sets it.
 var BeginStop func(node any)
 
+// BeforeClose makes the Close of a *cluster.Node call f first. It must be called before the node is shared. Package
+// cluster sets it.
+var BeforeClose func(node any, f func())
+
 // SetCordoned tells a *cluster.Node whether to leave new entities to other nodes. Package cluster sets it.
 var SetCordoned func(node any, isCordoned bool)
 
