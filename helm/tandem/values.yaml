@@ -182,14 +182,26 @@ registrar:
 node:
   # Deployment or StatefulSet. In a StatefulSet, a replaced pod keeps its name and its volumes.
   kind: Deployment
-  # Number of nodes. With 0, a group with pools is installed without pods, and its runs wait; any other group is left out,
-  # for example if your own programs are the nodes. Set it to null if something else scales these nodes, such as KEDA or
+  # Number of nodes. With 0, a group with pools or a Go program is installed without pods, and its runs wait; any other
+  # group is left out. Set it to null if something else scales these nodes, such as KEDA or
   # your own HorizontalPodAutoscaler. If nodes are already running, all but one may be drained at first.
   replicas: 3
   # Actors that each node starts, as in `tandem start --actor`.
   actors: [echo]
   # [Python apps](#a-python-app) that each node serves, as MODULE:APP. They need an image of your own.
   apps: []
+  # [Your Go program](#a-go-program) in place of `tandem start`.
+  go:
+    # Run the program of `image`, which calls `service.Main` or `server.Main`.
+    enabled: false
+    # A port at which the program listens. It gets a service with the name of the Deployment. If 0, there is none.
+    port: 0
+    # That service, with the same fields as gateway.service.
+    service: {type: ClusterIP, annotations: {}}
+    # An Ingress for it, with the same fields as registrar.ingress.
+    ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
+    # An HTTPRoute for it, with the same fields as registrar.httpRoute.
+    httpRoute: {enabled: false, annotations: {}, parentRefs: [], hostnames: []}
   # More settings, as in the file of `tandem start --config`: pools, tools, limits, log_level, state_dir and run_log_dir.
   # Settings that the chart itself makes are rejected. The two directories last as long as the pod, unless you mount a
   # volume there.
@@ -219,9 +231,9 @@ node:
   # [Another image](#your-own-workers), if the programs of a pool need one. Empty fields are taken from `image`.
   image: {repository: "", tag: ""}
   # The command in that image, like `[/bin/tandem]`. If empty, that for apps and in the Tandem image of this version,
-  # and otherwise `[/bin/node]`.
+  # the image's own for a Go program, and otherwise `[/bin/node]`.
   command: []
-  # Extra arguments for `tandem start`.
+  # Extra arguments for `tandem start`, or the arguments of a Go program.
   extraArgs: []
   # Fields that replace those of `securityContext` for the container of a node. A pool with a `user` needs some; see
   # "Separating jobs" above.

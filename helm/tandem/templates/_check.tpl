@@ -32,6 +32,9 @@
 {{- if and .enabled $.Values.insecure $.Values.serviceMonitor.enabled (not .httpFrom) (not .extraFrom) }}
 {{- fail "serviceMonitor: with insecure=true not everybody may come in to collect metrics; say in networkPolicy.httpFrom where Prometheus is" }}
 {{- end }}
+{{- if and .enabled $.Values.serviceMonitor.enabled (not .httpFrom) (not .extraFrom) (include "tandem.goGroups" $ | fromJsonArray) }}
+{{- fail "serviceMonitor: the metrics of a Go program need no token, so they are not open to everybody; say in networkPolicy.httpFrom where Prometheus is" }}
+{{- end }}
 {{- end }}
 {{- with .Values.networkPolicy.egress }}
 {{- if and .enabled (not $.Values.networkPolicy.enabled) }}
@@ -48,6 +51,7 @@
 {{- $gateway := false }}
 {{- range $name, $group := include "tandem.groups" . | fromJson }}
 {{- $gateway = or $gateway (and .on .gateway) }}
+{{- include "tandem.checkGo" . }}
 {{- if .exists }}
 {{- include "tandem.checkResources" (list (printf "nodes.%s" $name) .resources) }}
 {{- end }}

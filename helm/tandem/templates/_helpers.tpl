@@ -181,6 +181,15 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 {{- range $name, $own := .Values.nodes }}
 {{- $own = default dict $own -}}
 {{- $group := mergeOverwrite (deepCopy $.Values.node) $own -}}
+{{- $_ := set $group "isGo" (not (empty (default dict $group.go).enabled)) -}}
+{{- if $group.isGo }}
+{{- if not (default dict $.Values.node.go).enabled }}{{/* These defaults are meant for tandem start. */}}
+{{- $group = mergeOverwrite (omit $group "image" "command" "extraArgs" "config" "apps") $own }}
+{{- end }}
+{{- $_ := set (set $group "gateway" false) "actors" list }}
+{{- else if and $own.go (not (hasKey $own.go "enabled")) }}
+{{- fail (printf "nodes.%s.go has no effect without nodes.%s.go.enabled=true" $name $name) }}
+{{- end }}
 {{- if hasKey $own "podDisruptionBudget" }}
 {{- $_ := set $group "podDisruptionBudget" $own.podDisruptionBudget }}
 {{- end }}
@@ -204,7 +213,7 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 {{- fail (printf "nodes.%s: the pods of %q would have names that are too long: choose a shorter name, or set fullnameOverride" $name $full) }}
 {{- end }}
 {{- $on := or $group.autoscaling.enabled (not (hasKey $group "replicas")) (gt (int $group.replicas) 0) -}}
-{{- $_ := set $group "exists" (or $on $group.hasPools) -}}
+{{- $_ := set $group "exists" (or $on $group.hasPools $group.isGo) -}}
 {{- $_ := set $group "stays" (gt (int (ternary $group.autoscaling.minReplicas $group.replicas (not (empty $group.autoscaling.enabled)))) 0) -}}
 {{- $_ := set $group "serviceAccount" (default dict $group.serviceAccount) -}}
 {{- $account := default (ternary "" $full (not $group.serviceAccount.create)) $group.serviceAccount.name -}}
@@ -219,9 +228,9 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 {{- range .extraVolumes }}{{ if hasKey . "emptyDir" }}true{{ end }}{{ end }}
 {{- end }}
 
-{{/* Not empty if any group has a pool. */}}
+{{/* Not empty if any group has a pool, or a Go program, which takes runs as a pool does. */}}
 {{- define "tandem.hasPools" -}}
-{{- range include "tandem.groups" . | fromJson }}{{ if .hasPools }}true{{ end }}{{ end }}
+{{- range include "tandem.groups" . | fromJson }}{{ if or .hasPools .isGo }}true{{ end }}{{ end }}
 {{- end }}
 
 {{/* The names of the pools of the groups that may have no pod, as one line of CSV. A change replaces the registrars, so

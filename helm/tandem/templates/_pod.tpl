@@ -77,12 +77,16 @@ initContainers: {{- toYaml . | nindent 2 }}
 {{- $root := index . 0 -}}
 {{- $values := index . 1 -}}
 {{- $tls := ternary "" ", scheme: HTTPS" (empty (or $values.isServer (include "tandem.tls" $root))) -}}
+{{- $port := ternary (printf "http%s" $tls) "http-go" (empty $values.isGo) -}}
 env:
   - name: POD_NAME
     valueFrom: {fieldRef: {fieldPath: metadata.name}}
   - name: POD_IP
     valueFrom: {fieldRef: {fieldPath: status.podIP}}
   {{- include "tandem.environment" $root | nindent 2 }}
+  {{- if $values.isGo }}
+  {{- include "tandem.goEnvironment" . | nindent 2 }}
+  {{- end }}
   {{- if hasKey $values "direct" }}
   {{- /* Not a flag, which images of earlier releases would refuse. */}}
   - {name: TANDEM_DIRECT, value: {{ eq (toString $values.direct) "false" | ternary "off" "[$(POD_IP)]:7949" | quote }}}
@@ -123,15 +127,15 @@ envFrom: {{- toYaml . | nindent 2 }}
 {{- end }}
 startupProbe:
   {{- /* A server has this route once all of its parts run. A node imports its apps before it listens. */}}
-  httpGet: {path: {{ ternary "/livez" "/v1/cluster" (empty $values.isServer) }}, port: http{{ $tls }}}
+  httpGet: {path: {{ ternary "/livez" "/v1/cluster" (empty $values.isServer) }}, port: {{ $port }}}
   periodSeconds: 1
   failureThreshold: {{ if $values.apps }}900{{ else if or $values.handoverService $values.isServer }}240{{ else }}60{{ end }}
 livenessProbe:
-  httpGet: {path: /livez, port: http{{ $tls }}}
+  httpGet: {path: /livez, port: {{ $port }}}
   periodSeconds: 10
   timeoutSeconds: 3
 readinessProbe:
-  httpGet: {path: /readyz, port: http{{ $tls }}}
+  httpGet: {path: /readyz, port: {{ $port }}}
   periodSeconds: 2
   timeoutSeconds: 2
   failureThreshold: 2

@@ -38,6 +38,7 @@ spec:
     {{- toYaml . | nindent 4 }}
     {{- end }}
   {{- end }}
+{{- $goGroups := include "tandem.goGroups" . | fromJsonArray }}
 {{- range $component, $ports := dict "registrar" (ternary (list 8400) (list 4222 8400) (not (empty .Values.nats.url))) "node" (list 8080) }}
 {{- $values := ternary $.Values.registrar $.Values.gateway (eq $component "registrar") }}
 ---
@@ -50,6 +51,10 @@ spec:
     matchLabels:
       {{- include "tandem.selectorLabels" $ | nindent 6 }}
       app.kubernetes.io/component: {{ $component }}
+    {{- if and $goGroups (eq $component "node") }}
+    matchExpressions: # In a Go program, port 8080 is no gateway, and may ask for no token.
+      - {key: tandem-group, operator: NotIn, values: {{ toJson $goGroups }}}
+    {{- end }}
   policyTypes: [Ingress]
   ingress:
     - from:

@@ -22,6 +22,9 @@ spec:
     app.kubernetes.io/component: node
   ports:
     - {name: {{ ternary "http" "http-plain" (not .Values.server.enabled) }}, port: 8080, targetPort: http}
+    {{- if include "tandem.goGroups" . | fromJsonArray }}
+    - {name: http-go, port: 8401, targetPort: http-go}
+    {{- end }}
 {{- end }}
 {{- if $gateway }}
 ---

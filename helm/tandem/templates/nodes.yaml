@@ -48,6 +48,14 @@ spec:
         - name: node
           image: {{ include "tandem.image" (list $ .image) | quote }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          {{- if .isGo }}
+          {{- with .command }}
+          command: {{ toJson . }}
+          {{- end }}
+          {{- with .extraArgs }}
+          args: {{ toJson . }}
+          {{- end }}
+          {{- else }}
           command: {{ include "tandem.command" (list $ .) }}
           args:
             - run
@@ -84,8 +92,16 @@ spec:
             {{- with .extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- end }}
           ports:
+            {{- if .isGo }}
+            - {name: http-go, containerPort: 8401}
+            {{- else }}
             - {name: http, containerPort: 8080}
+            {{- end }}
+            {{- if and .isGo .go.port }}
+            - {name: app, containerPort: {{ int .go.port }}}
+            {{- end }}
             - {name: ring, containerPort: 7947}
             - {name: ring-udp, containerPort: 7947, protocol: UDP}
             - {name: direct, containerPort: 7949}

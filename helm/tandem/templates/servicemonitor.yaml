@@ -30,5 +30,12 @@ spec:
       interval: {{ . }}
       {{- end }}
     {{- end }}
+    {{- if include "tandem.goGroups" $ | fromJsonArray }}
+    - port: http-go
+      path: /metrics
+      {{- with .interval }}
+      interval: {{ . }}
+      {{- end }}
+    {{- end }}
 {{- end }}
 {{- end }}

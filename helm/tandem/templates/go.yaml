@@ -1,0 +1,44 @@
+{{- include "tandem.complete" . }}
+{{- range $group := include "tandem.groups" . | fromJson }}
+{{- if .isGo }}
+{{- $selector := merge (dict "app.kubernetes.io/component" "node" "tandem-group" .group) (include "tandem.selectorLabels" $ | fromYaml) }}
+{{- $ports := dict "8401" false }}
+{{- if .go.port }}
+{{- $_ := set $ports (toString (int .go.port)) (include "tandem.goIsPublic" .go) }}
+---
+# The port of the Go program itself.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "tandem.metadata" (list $ .name "node" (dig "service" "annotations" dict .go)) | nindent 2 }}
+spec:
+  type: {{ dig "service" "type" "ClusterIP" .go }}
+  selector: {{- toYaml $selector | nindent 4 }}
+  ports:
+    - {name: app, port: {{ int .go.port }}, targetPort: app}
+{{ include "tandem.expose" (list $ .go .name (int .go.port) "node") }}
+{{- end }}
+{{- if $.Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "tandem.metadata" (list $ (printf "%s-go-%s" (include "tandem.fullname" $) .group) "node") | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {{- toYaml $selector | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    {{- range $port, $isPublic := $ports }}
+    - ports: [{port: {{ $port }}}]
+      {{- if or $.Values.networkPolicy.httpFrom (not $isPublic) }}
+      from:
+        {{- include "tandem.friends" $ | nindent 8 }}
+        {{- with $.Values.networkPolicy.httpFrom }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- end }}
+    {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
