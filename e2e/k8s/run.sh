@@ -7,7 +7,10 @@ cd "$(dirname "$0")/../.."
 skip() { echo "e2e-k8s: skipped: $*"; exit 0; }
 [ "$(uname -s)" = Linux ] || skip 'it needs Linux'
 [ "$(id -u)" = 0 ] || skip 'it needs root, for networks and mounts of its own'
-for tool in containerd runc ctr ip nft openssl setpriv buildah mmdebstrap /usr/lib/cni/bridge; do
+# The tests of the Go program need neither Python nor the last release, which take minutes to build.
+builders=(buildah mmdebstrap)
+[[ $* =~ -run[=\ ](Test)?GoProgram[A-Za-z_]*($|\ ) ]] && builders=()
+for tool in containerd runc ctr ip nft openssl setpriv "${builders[@]}" /usr/lib/cni/bridge; do
 	command -v $tool >/dev/null || skip "no $tool; on Debian: apt-get install containerd runc containernetworking-plugins iproute2 nftables openssl buildah mmdebstrap"
 done
 
@@ -36,6 +39,10 @@ tag=$(sed -n 's/^appVersion: "\(.*\)"/\1/p' helm/tandem/Chart.yaml)
 image -o "$RIG/images/tandem.tar" -name "ghcr.io/tandem-actors/tandem:$tag" "${product[@]}"
 image -o "$RIG/images/e2e.tar" -name localhost/tandem-e2e:v1 "${product[@]}" ./e2e/k8s/load ./e2e/k8s/tree
 image -o "$RIG/images/pause.tar" -name $PAUSE -run tree ./e2e/k8s/tree
+for n in 1 2; do image -o "$RIG/images/scans-$n.tar" -name registry.example.com/scans:$n -run scans ./examples/scans; done
+
+tests=(go test -exec "$PWD/e2e/k8s/rig.sh run" -count=1 -v -timeout=60m "$@" ./e2e/k8s)
+((${#builders[@]})) || exec "${tests[@]}"
 
 # The rig has no registry, so Debian with Python stands in for the base image of the chart's recipes. It has what
 # pip would download.
@@ -55,4 +62,4 @@ else
 	go build -C "$EARLIER" -tags grpcnotrace -trimpath -buildvcs=false -ldflags='-s -w' -o bin/ ./cmd/...
 fi
 
-go test -exec "$PWD/e2e/k8s/rig.sh run" -count=1 -v -timeout=60m "$@" ./e2e/k8s
+"${tests[@]}"
