@@ -52,7 +52,7 @@ type taskCase struct {
 // verifyTasks reports every task that has broken a rule, and counts the allowances and the violations.
 func (h *history) verifyTasks(lists map[string]historyList, allowed map[allowance]int, violations map[string]int) {
 	h.Helper()
-	proof := make(map[string]int)
+	ofPools, ofGo := make(map[string]int), make(map[string]int)
 	for _, c := range h.taskCases(lists, allowed) {
 		found := c.verify()
 		if slices.ContainsFunc(found, func(what string) bool { return violations[what] < maxExamples }) {
@@ -60,6 +60,10 @@ func (h *history) verifyTasks(lists map[string]historyList, allowed map[allowanc
 		}
 		for _, what := range found {
 			violations[what]++
+		}
+		proof := ofPools
+		if c.isGo {
+			proof = ofGo
 		}
 		for _, r := range c.runs {
 			proof[c.kind+" "+r.State]++
@@ -72,10 +76,19 @@ func (h *history) verifyTasks(lists map[string]historyList, allowed map[allowanc
 			proof["acknowledged cancels of "+c.kind]++
 		}
 	}
-	h.Logf("tasks: %v", proof)
-	for _, what := range []string{"attempt error", "long ok", "unique ok", "schedule ok", "queued by jobs"} {
+	h.checkProof("tasks", ofPools, "attempt error", "long ok", "unique ok", "schedule ok", "queued by jobs")
+	if h.hasServers {
+		h.checkProof("Go tasks", ofGo, "attempt error", "unique ok", "queued by jobs")
+	}
+}
+
+// checkProof prints how often each thing has happened to some tasks, and fails if a needed one never has.
+func (h *history) checkProof(tasks string, proof map[string]int, needed ...string) {
+	h.Helper()
+	h.Logf("%s: %v", tasks, proof)
+	for _, what := range needed {
 		if proof[what] == 0 {
-			h.Errorf("the tasks have no %q, so the history proves too little", what)
+			h.Errorf("the %s have no %q, so the history proves too little", tasks, what)
 		}
 	}
 }
@@ -137,6 +150,9 @@ func (h *history) taskRuns(lists map[string]historyList, logbook map[string]logb
 		}
 		a := taskAttempt{number: number(h.T, parts[2]), host: parts[3]}
 		c := &healingCase{job: &historyJob{id: parts[0]}, logbook: entry, faults: h.spans, lostAt: r.givenUpAt(a.number)}
+		if r.Actor.Name == goTaskActor {
+			c.faults = h.spans.forGo(parts[0], entry)
+		}
 		c.Node.Name = a.host
 		c.allow = allowFor(id)
 		a.logbook = c.excuseSleep()

@@ -344,6 +344,9 @@ func (h *history) heal(f *historyFault) bool {
 	case "slow":
 		h.speedUp(m)
 	case "kill", "kill-shims", "drain":
+		if m.isGoRunning() {
+			return false
+		}
 		select {
 		case <-m.process.done:
 			h.boot(m)

@@ -163,7 +163,8 @@ func (h *history) awaitExec(m *historyMachine) {
 		h.supervise(m)
 		// The command line appears when the program is loaded.
 		command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", m.process.cmd.Process.Pid)) // It may have ended.
-		return bytes.HasPrefix(command, []byte(bin))
+		isGoStarting := m.isGoRunning() && !hasBinary(m.goProcess.cmd.Process.Pid, bin)
+		return bytes.HasPrefix(command, []byte(bin)) && !isGoStarting
 	})
 }
 

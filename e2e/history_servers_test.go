@@ -49,8 +49,8 @@ func hostsFor(servers int) (names []string) {
 			names = append(names, w.router)
 		}
 	}
-	// These spot machines never return. Four are a mass failure even after the other machines are back.
-	return append(names, "s1", "s2", "s3", "s4")
+	// These spot machines never return. Five are a mass failure even after the other machines are back.
+	return append(names, "s1", "s2", "s3", "s4", "s5")
 }
 
 // foundCluster sets up the cluster as the README does: a first server, and tokens for all others.
@@ -140,13 +140,18 @@ func (h *history) startOn(m *historyMachine, binary string, args []string) *prog
 	if !*historyDirect {
 		args = append(args, "--direct", "off")
 	}
-	wrapper := []string{"netns", "exec", m.ns(), "unshare", "--uts", "sh", "-ec", ownMachine, "sh", m.name, filepath.Join(bin, binary)}
 	env := append(ownHome(m.home), "TANDEM_JOIN_TIMEOUT=10m")
-	cmd := exec.Command("ip", append(wrapper, args...)...)
+	cmd := m.command(binary, args...)
 	if m.name[0] == 'r' { // Linux shares the processors among sessions, so the jobs cannot starve the servers.
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	}
 	return launch(h.T, env, cmd)
+}
+
+// command returns a command that takes m for a computer of its own.
+func (m *historyMachine) command(binary string, args ...string) *exec.Cmd {
+	wrapper := []string{"netns", "exec", m.ns(), "unshare", "--uts", "sh", "-ec", ownMachine, "sh", m.name, filepath.Join(bin, binary)}
+	return exec.Command("ip", append(wrapper, args...)...)
 }
 
 // ownHome returns the variables of a command that keeps all its files in home, and uses no proxy of the tester.

@@ -57,6 +57,7 @@ fi
 type historyTask struct {
 	label string
 	kind  string // retried, long, tree, unique, after or schedule
+	isGo  bool   // Its client and its endpoint are in Go.
 
 	lines, failures, retries, depth int
 	lock                            string // All processes of an attempt hold it.
@@ -91,11 +92,16 @@ func (t *historyTask) body() string {
 	return fmt.Sprintf(`{"args": [%q, "%d", "%d", %q, "%d"]}`, t.label, t.lines, t.failures, t.lock, t.depth)
 }
 
-func (r *historyRun) isTask() bool { return r.Actor.Name == taskPool || r.Actor.Name == longTaskPool }
+func (r *historyRun) isTask() bool {
+	return slices.Contains([]string{taskPool, longTaskPool, goTaskActor}, r.Actor.Name)
+}
 
 // askFor sends a request about a task to any gateway, and records it. Only a wrong clock may make it the client's mistake.
 func (h *history) askFor(task *historyTask, method, path, body string, headers ...string) historyReply {
 	via, asked := h.anyGateway(), time.Now()
+	if task.isGo {
+		via = historyAPI{name: "the Go client", url: "http://" + goRelayAddr}
+	}
 	reply := h.ask(requestTimeout, via, method, path, body, headers...)
 	task.events = append(task.events, fmt.Sprintf("%s %s %s at %s, asked at %s: %v", h.clock(time.Now()), method, path, via.name, h.clock(asked), reply))
 	isExcused := reply.status == http.StatusTooManyRequests || reply.code == "schedule-not-found" || strings.Contains(string(reply.body), "check both clocks")

@@ -53,6 +53,7 @@ const (
 // the lists of runs that each gateway and registrar gave meanwhile.
 //
 // Other clients queue tasks: runs with retries, which may be unique, form trees, wait for others, or come from a schedule.
+// A Go client queues such tasks for Go endpoints.
 //
 // Before the random faults, a few stay until work has gone on in spite of them. In the end, tandem check must pass.
 //
@@ -123,6 +124,8 @@ type historyMachine struct {
 	starts  atomic.Int32 // A gateway forgets its idempotency keys with each start.
 	disk    string       // Its state directory.
 	node    string       // The name of its last "node run".
+
+	goProcess *program // Its Go service, or nil.
 
 	home     string           // It has the ids of the computer and of its boot.
 	router   *host            // Not nil if it is behind NAT. Its ip is then that of the router.
@@ -309,6 +312,9 @@ func (h *history) bootWith(m *historyMachine, registrar string) {
 		m.process = h.startServer(m, registrar)
 	default:
 		m.process = h.startJoin(m)
+		if slices.Contains(goWorkers, m.name) {
+			h.bootGo(m)
+		}
 	}
 	if m.name[0] == 'w' {
 		h.workers = append(h.workers, m.process)
@@ -369,7 +375,7 @@ func (h *history) isReady(m *historyMachine) bool {
 	case m.name[0] == 'r':
 		return answers(h.api(m)) && answers(m.serverGateway())
 	}
-	return m.hasJoined()
+	return m.hasJoined() && m.isGoReady()
 }
 
 func (h *history) awaitReady(roles string) {
@@ -392,6 +398,7 @@ func (h *history) supervise(m *historyMachine) {
 			h.boot(m)
 		}
 	default:
+		h.superviseGo(m)
 	}
 }
 
@@ -406,9 +413,12 @@ func (h *history) checkExit(m *historyMachine) {
 	}
 }
 
-// signal sends a signal to the process of m, unless the start of that has just failed.
+// signal sends a signal to the processes of m, unless their start has just failed.
 func (h *history) signal(m *historyMachine, sig syscall.Signal) {
 	h.Helper()
+	if m.goProcess != nil {
+		_ = m.goProcess.cmd.Process.Signal(sig) // Its start may have failed, too.
+	}
 	if m.process.cmd.Process.Signal(sig) != nil {
 		h.checkExit(m)
 	}
@@ -471,6 +481,10 @@ func (h *history) record(seed uint64) map[string]historyList {
 	}
 	// All clients together saturate a small machine, and the lasting faults would measure that. So most begin later.
 	startClients(h.runJob, h.runBatch, h.runInGroup, h.runLong, h.runRetried, h.runTree, h.runUnique)
+	if h.hasServers {
+		h.startGoClient()
+		startClients(h.runGo, h.runLongGo)
+	}
 	schedule := h.addSchedule([]string{"wait", "skip", "replace"}[seed%3])
 	h.awaitLongJobs()
 	h.injectLastingFaults(rand.New(rand.NewPCG(seed, 0)))

@@ -98,6 +98,7 @@ func build(m *testing.M) (int, error) {
 	if os.Getenv("TANDEM_TEST_LONG") != "" {
 		// Releases have this tag. With it, Go compiles gRPC and all that imports it once more.
 		cmd.Args = append(cmd.Args, "-tags=grpcnotrace")
+		cmd.Args = append(cmd.Args, "./gotasks") // Only a long trial runs it.
 	}
 	cmd.Args = append(cmd.Args, "../cmd/...", "../examples/search", "./peer")
 	cmd.Env = append(os.Environ(), "GOGC=400") // The linker then spends less time on garbage.
