@@ -52,6 +52,7 @@ nav:
   - Go:
       - go.md
       - go-service.md
+      - go-background.md
       - actors.md
       - values.md
   - Operate:

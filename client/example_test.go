@@ -20,7 +20,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	defer c.Close() //nolint:errcheck // It never fails.
+	defer c.Close()
 
 	ctx := context.Background()
 	run, err := Resize.Queue(ctx, c.Named("pictures"), Picture{"s3://photos/1.jpg", 640}, cluster.RunOptions{Retries: 3})
@@ -28,6 +28,9 @@ func Example() {
 		panic(err)
 	}
 	fmt.Println(run.Wait(ctx))
+
+	out, err := cluster.Program("").Call(ctx, c.Named("ffmpeg"), cluster.Command{Args: []string{"-version"}})
+	fmt.Println(string(out.Stdout), out.ExitCode, err)
 
 	const Total = cluster.Func[cluster.None, int]("total")
 	fmt.Println(Total.Call(ctx, c.Entity("cart", "ann"), cluster.None{}))
