@@ -164,5 +164,8 @@ func allowsSchedule(r *queue.ScheduleRequest) bool {
 	if r.Action != queue.PutSchedule {
 		return r.Key.Owner == runapi.DefaultOwner
 	}
-	return r.Put != nil && r.Put.Owner == runapi.DefaultOwner && journal.IsOwnedBy(r.Put.Template.Record.Run.By, runapi.DefaultOwner)
+	if r.Put == nil || strings.Contains(r.Put.Name, "/") { // That is the name of a declared schedule.
+		return false
+	}
+	return r.Put.Owner == runapi.DefaultOwner && journal.IsOwnedBy(r.Put.Template.Record.Run.By, runapi.DefaultOwner)
 }

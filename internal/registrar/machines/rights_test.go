@@ -141,7 +141,10 @@ func TestRights_M1_openOnlyTheSchedulesOfTheDefaultOwner(t *testing.T) {
 		r.Put.Owner, r.Put.Template.Record.Run.By = owner, by
 		return r
 	}
+	declared := put("go", "go")
+	declared.Put.Name = "scans/nightly"
 	for r, want := range map[*queue.ScheduleRequest]bool{
+		declared:   false,
 		list("go"): true, list(""): false, list("alice"): false,
 		put("go", "go/ann"): true, put("alice", "go"): false, put("go", "alice"): false, {Action: queue.PutSchedule}: false,
 	} {
