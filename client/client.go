@@ -7,13 +7,17 @@
 //	run, err := SendMail.Queue(ctx, c.Named("mailer"), mail, cluster.RunOptions{Retries: 3})
 //
 // The portals of a client work with the methods of [cluster.Func], and give the same errors as those of a node. Values
-// travel as JSON, also in a call; see docs/values.md. A call does not wait for a name to appear, and its errors have the
-// names of actors, but not their real UUIDs.
+// travel as JSON, except a whole []byte in a call; see docs/values.md. A call does not wait for a name to appear, and its
+// errors have the names of actors, but not their real UUIDs.
+//
+// In a program that a pool runs for one job, new work joins the tree of that job. If the pool has the setting calls, the
+// zero Config uses the token of the job.
 package client
 
 import (
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -23,6 +27,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/gateway/backend"
 	gateway "github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 )
 
 const (
@@ -106,13 +111,14 @@ func openSession(cfg Config) (*session, error) {
 	}
 	gw.Authorize(login.Token)
 	gw.Trust(trust)
+	gw.WorkFor(gateway.ParentOfProcess())
 	gw.Expect() // A program may start before its servers.
 	s := &session{gateway: gw, knowsAuthority: trust != nil && strings.HasPrefix(login.Gateway, "https://")}
 	if s.knowsAuthority {
 		gw.FailOverTo(login.Gateways)
 		gw.Prefer(login.Preferred)
 	}
-	if name, _, hasName := strings.Cut(login.Token, "~"); hasName {
+	if name, _, hasName := strings.Cut(login.Token, "~"); hasName && !gw.IsAt(os.Getenv(grant.EnvGateway)) {
 		s.owner = name
 	}
 	s.life, s.end = context.WithCancel(context.Background())

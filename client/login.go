@@ -22,6 +22,9 @@ const (
 
 // findLogin returns the cluster and the token that cfg and the environment name.
 func findLogin(cfg Config) (login logins.Cluster, err error) {
+	if job, ok := jobLogin(cfg); ok {
+		return job, nil
+	}
 	token, err := findToken(cfg)
 	if err != nil {
 		return login, err
@@ -37,6 +40,16 @@ func findLogin(cfg Config) (login logins.Cluster, err error) {
 	}
 	login.Token = cmp.Or(token, strings.TrimSpace(login.Token))
 	return login, nil
+}
+
+// jobLogin returns the gateway and the token of the job that runs this process, unless another login is named.
+func jobLogin(cfg Config) (_ logins.Cluster, ok bool) {
+	job := logins.Cluster{Gateway: os.Getenv(grant.EnvGateway), Token: os.Getenv(grant.EnvToken)}
+	other := cfg.URL + cfg.Token
+	if use := os.Getenv("TANDEM_USE"); use != "job" {
+		other += use + os.Getenv("TANDEM_GATEWAY") + os.Getenv("TANDEM_TOKEN") + os.Getenv("TANDEM_TOKEN_FILE")
+	}
+	return job, job.Gateway != "" && job.Token != "" && other == ""
 }
 
 // findToken returns the token of cfg or of the environment, or "".

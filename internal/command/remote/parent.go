@@ -2,8 +2,6 @@ package remote
 
 import (
 	"context"
-	"net/url"
-	"os"
 	"sync"
 	"time"
 
@@ -20,24 +18,14 @@ import (
 // lineageTimeout is how long a call waits for the lineage of its job, before it begins without one.
 const lineageTimeout = 2 * time.Second
 
-// parentOfProcess returns the job of which this process is a part, according to the variables that pools set. It is
-// zero outside of a job.
-func parentOfProcess() client.Parent {
-	job := os.Getenv("TANDEM_JOB_ID") + "@" + url.PathEscape(os.Getenv("TANDEM_JOB_NODE"))
-	if _, err := parent.Parse(job); err != nil {
-		return client.Parent{}
-	}
-	return client.Parent{Job: job, Traceparent: os.Getenv("TRACEPARENT"), Baggage: os.Getenv("BAGGAGE")}
-}
-
 // WithParent leaves the rest to the gateway, which learns of the parent from each request.
 func (c viaGateway) WithParent(ctx context.Context, _ bool) (context.Context, func()) {
-	c.gw.WorkFor(parentOfProcess())
+	c.gw.WorkFor(client.ParentOfProcess())
 	return ctx, func() {}
 }
 
 func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, func()) {
-	n, p := c.node, parentOfProcess()
+	n, p := c.node, client.ParentOfProcess()
 	job, err := parent.Parse(p.Job)
 	if err != nil {
 		return ctx, func() {}

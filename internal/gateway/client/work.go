@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -23,6 +25,16 @@ import (
 type Parent struct {
 	Job                  string // JOB_ID@NODE
 	Traceparent, Baggage string
+}
+
+// ParentOfProcess returns the job of which this process is a part, according to the variables that pools set. It is
+// zero outside of a job.
+func ParentOfProcess() Parent {
+	job := os.Getenv("TANDEM_JOB_ID") + "@" + url.PathEscape(os.Getenv("TANDEM_JOB_NODE"))
+	if _, err := parent.Parse(job); err != nil {
+		return Parent{}
+	}
+	return Parent{Job: job, Traceparent: os.Getenv("TRACEPARENT"), Baggage: os.Getenv("BAGGAGE")}
 }
 
 // WorkFor makes all work that c starts belong to the trace and the tree of p. Unless the work is a run, it also ends with that job.
