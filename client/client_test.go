@@ -5,6 +5,8 @@ package client_test
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,9 @@ import (
 	"github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/logins"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/gateway/backend"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -22,6 +27,7 @@ func TestClient_calls(t *testing.T) {
 	ctx, jobs := testkit.Soon(t), c.Named("jobs")
 	equal(t, must(double.Call(ctx, jobs, 2))(t), 4)
 	equal(t, string(must(raw.Call(ctx, jobs, []byte("\x00\xff")))(t)), "\x00\xff")
+	equal(t, len(must(raw.Call(ctx, jobs, nil))(t)), 0)
 	for _, key := range []string{"", "a/b: 100%", strings.Repeat("é", 200)} {
 		equal(t, must(keyOf.Call(ctx, c.Entity("room", key), cluster.None{}))(t), key)
 	}
@@ -63,8 +69,11 @@ func TestClient_rightsAndFailover(t *testing.T) {
 	proxy.Close()
 	equal(t, must(run.Wait(ctx))(t), 2)
 
-	shared := w.machine(t, "web").Named("jobs")
+	machine := w.machine(t, "web")
+	shared := machine.Named("jobs")
 	must(double.FindRun(ctx, shared, run.ID()))(t)
+	wantIs(t, errOf(double.Schedules(ctx, shared)), cluster.ErrDenied)
+	wantIs(t, backend.Attach(machine), nil)
 	wantIs(t, errOf(double.Schedules(ctx, shared)), cluster.ErrDenied)
 }
 
@@ -103,4 +112,21 @@ func TestNew_findsTheClusterAsTheCommandDoes(t *testing.T) {
 	wantIs(t, call(), cluster.ErrDenied)
 	t.Setenv("TANDEM_TOKEN", token)
 	wantIs(t, call(), nil)
+}
+
+func TestQueue_aFullQueueIsBusy_butNoRefusalOfTheHandler(t *testing.T) {
+	t.Parallel()
+	full := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		api.Problem(&queue.RefusedError{Refusal: queue.Full, Why: "the queue is full"}).Write(w)
+	}))
+	defer full.Close()
+	c := connect(t, client.Config{URL: full.URL, Token: "web~x"})
+	n := must(cluster.Start(t.Context(), cluster.Config{}))(t)
+	defer func() { wantIs(t, n.Close(), nil) }()
+	p := must(n.Spawn(t.Context(), "relay", double.Serve(func(ctx context.Context, arg int) (int, error) {
+		return 0, errOf(double.Queue(ctx, c.Named("jobs"), arg, options{}))
+	})))(t)
+	_, err := double.Call(t.Context(), p, 1)
+	wantIs(t, err, cluster.ErrBusy)
+	equal(t, p.Refused(err, cluster.ErrBusy), false)
 }

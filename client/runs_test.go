@@ -4,9 +4,13 @@ package client_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -16,6 +20,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/gateway/backend"
+	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -32,14 +38,17 @@ type path struct {
 func TestRuns_behaveAlikeOnEveryPath(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
+	service := w.machine(t, "")
+	wantIs(t, backend.Attach(service), nil)
 	for _, p := range []path{
+		{w, "machine", "go", service.Named},
 		{w, "in-process", "go", w.Node().Named},
 		{w, "other-node", "go", w.machine(t, "").Named},
 		{w, "https", "web", w.client(t, "web").Named},
 	} {
 		for name, test := range map[string]func(*testing.T){
 			"values": p.values, "ends": p.ends, "refusals": p.refusals, "bad options": p.badOptions, "duplicates": p.duplicates,
-			"order": p.order, "tree": p.tree, "schedules": p.schedules, "programs": p.programs,
+			"order": p.order, "tree": p.tree, "schedules": p.schedules, "programs": p.programs, "python": p.python,
 		} {
 			t.Run(p.name+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -212,4 +221,28 @@ func (p path) programs(t *testing.T) {
 	brief, stop := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer stop()
 	wantIs(t, errOf(program.Call(brief, sh, cluster.Command{Args: []string{"sleep 1000"}})), context.DeadlineExceeded)
+}
+
+func (p path) python(t *testing.T) {
+	python, err := exec.LookPath(cmp.Or(os.Getenv("PYTHON"), "python3"))
+	if err != nil {
+		t.Skip(err)
+	}
+	const source = `import worker
+def half(job, arg): return {"width": arg["width"] // 2}
+def kind(job, arg): return type(arg).__name__
+worker.serve(half, kind)`
+	ctx, name := testkit.Soon(t), "python-"+p.name
+	env := map[string]string{"PYTHONPATH": must(filepath.Abs("../worker"))(t)}
+	workers := must(pool.Start(ctx, pool.Config{Command: []string{python, "-Bc", source}, Env: env, Workers: 1}, nil))(t)
+	t.Cleanup(func() { wantIs(t, workers.Close(context.Background()), nil) })
+	must(p.Node().Spawn(ctx, name, workers.Endpoints()...))(t)
+
+	type picture struct {
+		Width int `json:"width,omitempty"`
+	}
+	const half, kind = cluster.Func[picture, picture]("half"), cluster.Func[[]byte, string]("kind")
+	equal(t, must(outcome(t, half, p.named(name), picture{8}, options{}))(t), picture{4})
+	equal(t, wantAs[*cluster.RemoteError](t, errOf(outcome(t, half, p.named(name), picture{}, options{})), "width").Type, "KeyError")
+	equal(t, must(kind.Call(ctx, p.named(name), []byte{0xff}))(t), "bytes")
 }

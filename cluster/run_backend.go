@@ -25,8 +25,7 @@ const (
 
 // init sets the functions of package runapi.
 func init() {
-	runapi.Attach = func(node any, b runapi.Backend) error { return nodeBackend{node.(*Node)}.attach(b) }
-	runapi.OwnerOf = func(node any) string { return node.(*Node).cfg.Owner }
+	runapi.Attach = attachBackends
 	runapi.ReasonOf = reasonOf
 	runapi.Named = func(b runapi.Backend, name string) any { return clientPortal(b, &entity.Route{Name: name}) }
 	runapi.Entity = func(b runapi.Backend, kind, key string) any { return clientPortal(b, entity.To(kind, key)) }
@@ -44,7 +43,7 @@ func (p *Portal) backend() runapi.Backend {
 	if p.isOfClient() {
 		return *p.client
 	}
-	return nodeBackend{p.node}
+	return nodeBackend{p.node, p.node.backends.own.Load()}
 }
 
 // backends says where the requests of a node go.
@@ -55,12 +54,20 @@ type backends struct {
 }
 
 // A nodeBackend passes requests to the node's own backend, or else to that of another node.
-type nodeBackend struct{ *Node }
+type nodeBackend struct {
+	*Node
+	own *runapi.Backend // It may be nil.
+}
 
-// attach makes b the backend of n, and offers it to other nodes.
-func (n nodeBackend) attach(b runapi.Backend) error {
-	n.backends.own.Store(&b)
-	return n.Offer(backendService, askBackend.Serve(n.serve).WithCancelGrace(runapi.CancelGrace))
+// attachBackends implements [runapi.Attach]. During a drain, the node's own work may still wait for workers. Other nodes
+// must do that elsewhere.
+func attachBackends(node any, newBackend func(mayWait context.Context) runapi.Backend) error {
+	n := node.(*Node)
+	n.backends.own.Store(new(newBackend(context.Background())))
+	mayWait, refuseWaiting := context.WithCancel(context.Background())
+	n.engine.OnDrain(refuseWaiting)
+	forOthers := nodeBackend{n, new(newBackend(mayWait))}
+	return n.Offer(backendService, askBackend.Serve(forOthers.serve).WithCancelGrace(runapi.CancelGrace))
 }
 
 // serve carries out the request of another node. That may be a machine, which must gain no right by asking a server.
@@ -86,13 +93,13 @@ func (n nodeBackend) Try(ctx context.Context, r runapi.Request) (a runapi.Answer
 	} else if r.Poll > 0 {
 		defer n.engine.OnDrain(func() { cancel(ErrDraining) })()
 	}
-	switch own := n.backends.own.Load(); {
+	switch {
 	case n.engine.IsClosed():
 		return runapi.Fail(runapi.Closed, "the node %v is closed", n.ID())
 	case len(r.Arg) > n.MaxMessage():
 		return tooLarge(&TooLarge{Size: len(r.Arg), Limit: n.MaxMessage()})
-	case own != nil:
-		return (*own).Try(ctx, r)
+	case n.own != nil:
+		return (*n.own).Try(ctx, r)
 	case n.fabric.Memory != nil:
 		return runapi.Fail(runapi.Misuse, "a cluster in memory has no queue and no pools: set Config.Join, embed a server with package server, or use clustertest with Options.Queue")
 	}
@@ -126,7 +133,7 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 		if p.Refused(err, ErrNotFound) { // It is of an earlier release.
 			continue
 		}
-		isRefused := p.Refused(err, ErrUnreachable) || p.Refused(err, ErrBusy) || p.Refused(err, ErrClosed)
+		isRefused := p.Refused(err, ErrUnreachable) || p.Refused(err, ErrBusy) || p.Refused(err, ErrDraining)
 		a = runapi.Outage(!isRefused, "ask the node %v: %v", node, err)
 		if !isRefused {
 			break
@@ -160,6 +167,6 @@ func (n nodeBackend) candidates(ctx context.Context) ([]identity.NodeID, error) 
 }
 
 func tooLarge(e *TooLarge) runapi.Answer {
-	text := fmt.Sprintf("%v: pass a path or a URL instead of the data", e)
+	text := fmt.Sprintf("%v: pass a path or a URL in place of large values, or raise Config.MaxMessage", e)
 	return runapi.Answer{Failure: &runapi.Failure{Kind: runapi.TooLarge, Text: text, Size: e.Size, Limit: e.Limit}}
 }

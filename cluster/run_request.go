@@ -95,6 +95,10 @@ func (r *runRequest) withArg(pointer any) *runRequest {
 		r.Command = command.plain()
 		return r
 	}
+	if data, ok := pointer.(*[]byte); ok && r.Op == runapi.Call {
+		r.Arg, r.IsBytes = *data, true
+		return r
+	}
 	if _, isNone := pointer.(*None); isNone {
 		r.Arg = []byte(value.Null)
 		return r

@@ -35,10 +35,12 @@ func senderOf(ctx context.Context) runapi.Sender {
 
 // ForPrograms returns the gateway at which Go programs use runs through n. It has no socket, and needs no closing. Unlike
 // [InProcess], it answers exactly as any gateway answers a token with the scope call; [WithSender] names the owner.
-func ForPrograms(n *cluster.Node) http.RoundTripper {
+// When mayWait is done, it refuses the work that waits for a worker.
+func ForPrograms(mayWait context.Context, n *cluster.Node) http.RoundTripper {
 	return pipeTransport(sync.OnceValue(func() http.Handler { // Building the routes takes milliseconds.
 		g := newGateway(Config{MaxContexts: maxProgramRequests, MaxBody: int64(n.MaxMessage())})
 		g.node.Store(n)
+		g.jobs.Draining = mayWait
 		mux := http.NewServeMux()
 		g.register(web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version, ""))
 		mux.HandleFunc("/", web.NotFound(mux))

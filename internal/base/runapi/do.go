@@ -43,6 +43,9 @@ func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 		if !f.IsTemporary {
 			return a, finalError(ctx, &r, f, mayHaveActed)
 		}
+		if pause == firstPause && (r.Op == Call || r.Op == Cancel) { // That try may have waited for the work, which is no outage.
+			begun = time.Now()
+		}
 		mayHaveActed = mayHaveActed || f.MayHaveActed
 		couldActTwice := mayHaveActed && (r.Op == Call || r.Op == RunSchedule)
 		if couldActTwice || time.Since(begun) >= MaxOutage || sleep.For(ctx, pause) != nil {
@@ -99,6 +102,8 @@ func outageError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool)
 		text += fmt.Sprintf("; the run %v may exist: ask FindRun, or use an IdempotencyKey to repeat Queue safely", r.Run)
 	case r.Op == Queue:
 		text += "; nothing was queued"
+	case r.Op == Cancel && mayHaveActed:
+		text += "; the cancel may have arrived, but the work is not known to have ended"
 	case r.Op == RunSchedule && mayHaveActed:
 		text += "; a run may have been queued, which Schedules then shows as LastRun"
 	}

@@ -71,3 +71,22 @@ func TestDo_endsAnOutageWithItsContext(t *testing.T) {
 		}
 	})
 }
+
+// A slowScript takes an hour for each answer.
+type slowScript struct{ script }
+
+func (s *slowScript) Try(ctx context.Context, r Request) Answer {
+	time.Sleep(time.Hour)
+	return s.script.Try(ctx, r)
+}
+
+func TestDo_failsOverAfterALongWaitForWork(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for _, op := range []Op{Call, Cancel} {
+			if _, err := Do(t.Context(), &slowScript{script{Outage(false, "draining"), {}}}, Request{Op: op}); err != nil {
+				t.Errorf("%s: %v", op, err)
+			}
+		}
+	})
+}

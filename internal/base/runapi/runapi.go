@@ -27,10 +27,9 @@ type Backend interface {
 
 // Package cluster sets these functions. node is a *cluster.Node, and a portal is a *cluster.Portal.
 var (
-	// Attach makes b carry out the requests of node, and those of nodes without a backend.
-	Attach func(node any, b Backend) error
-	// OwnerOf returns the Config.Owner of node.
-	OwnerOf func(node any) string
+	// Attach lets node carry out its requests, and those of nodes without a backend. When its mayWait is done, a backend
+	// refuses the calls that wait for a worker.
+	Attach func(node any, newBackend func(mayWait context.Context) Backend) error
 	// ReasonOf returns the text of the cause of a cancel, and whether it is a kill.
 	ReasonOf func(cause error) (reason string, isKill bool)
 	// Named and Entity return portals that have no node, and send all their requests to b.
@@ -81,6 +80,7 @@ type Request struct {
 	IsProgram bool
 
 	Arg     []byte   // JSON.
+	IsBytes bool     // Arg is raw bytes instead, which only a Call can have.
 	Command *Command // In place of Arg, for a program.
 	Options Options
 

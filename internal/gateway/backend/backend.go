@@ -27,7 +27,9 @@ import (
 const answerTimeout = 20 * time.Second
 
 // Attach lets n, which has a manager of runs, carry out its own requests and those of other nodes.
-func Attach(n *cluster.Node) error { return runapi.Attach(n, Backend{client.ForPrograms(n)}) }
+func Attach(n *cluster.Node) error {
+	return runapi.Attach(n, func(mayWait context.Context) runapi.Backend { return Backend{client.ForPrograms(mayWait, n)} })
+}
 
 // A Backend implements [runapi.Backend]. If a request has an Owner, it sees only that owner's runs and schedules, whatever
 // the token of Gateway allows.
@@ -84,12 +86,15 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 	}
 }
 
-// header returns the user, the key and the trace of the request.
+// header returns the user, the type, the key and the trace of the request.
 func (t *try) header(ctx context.Context) http.Header {
 	h := http.Header{web.HeaderFor: {t.User}}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
 	if baggage := telemetry.InjectBaggage(ctx); baggage != "" {
 		h.Set("Baggage", baggage)
+	}
+	if t.IsBytes {
+		h.Set("Content-Type", web.Bytes)
 	}
 	if key := t.Options.IdempotencyKey; key != "" {
 		// A header cannot hold every text. Plain keys stay as they are, so that other clients can repeat them.

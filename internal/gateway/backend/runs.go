@@ -29,6 +29,9 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"
 		return runapi.Fail(runapi.Misuse, text, run.ID, run.Actor.Name, run.Endpoint), nil
 	}
+	if hasCode(err, "invalid") && strings.HasPrefix(err.Error(), "X-Tandem-Run:") { // Only the time in the id can be wrong.
+		return runapi.Fail(runapi.Misuse, "the clock of this machine is more than a minute ahead of the server's: set both clocks"), nil
+	}
 	a.Run = run.ID
 	return a, err
 }
@@ -61,14 +64,15 @@ func retriesOf(o *runapi.Options) *int {
 // find returns the state of the run. It first asks for a list, which has neither the argument nor the result.
 func (t *try) find(ctx context.Context) (a runapi.Answer, err error) {
 	list, err := t.gw.Runs(ctx, journal.RunQuery{ID: t.Run.String(), Limit: 1})
-	if err != nil {
+	mayList := err == nil
+	if !mayList && !hasCode(err, codeScope) { // The token of a job can ask only by id.
 		return a, err
 	}
 	if len(list.Runs) == 0 { // Only this request tells whether the run may exist all the same.
 		list.Runs = make([]journal.Run, 1)
 		list.Runs[0], err = t.gw.Run(ctx, t.Run.String())
 	}
-	isOfOther := hasCode(err, codeScope) // The token could list its own runs.
+	isOfOther := mayList && hasCode(err, codeScope)
 	if err != nil && !isOfOther && !hasCode(err, codeRunNotFound) {
 		return a, err
 	}
@@ -101,6 +105,11 @@ func (t *try) waitTree(ctx context.Context) (a runapi.Answer, err error) {
 	}
 	if state.State == journal.RunOK && state.Tree.Failed > 0 {
 		failed, err := t.gw.Runs(ctx, journal.RunQuery{Tree: t.Run, States: "failed", Limit: 1})
+		if hasCode(err, codeScope) { // The token of a job cannot list them.
+			a = runapi.Fail(runapi.Failed, "%d runs in the tree of %v have not succeeded", state.Tree.Failed, t.Run)
+			a.Failure.Source = state.Actor
+			return a, nil
+		}
 		if err != nil || len(failed.Runs) == 0 { // This registrar is behind.
 			return runapi.Answer{IsOpen: true}, err
 		}

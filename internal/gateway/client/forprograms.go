@@ -13,8 +13,8 @@ import (
 )
 
 // ForPrograms returns a client of [gateway.ForPrograms]. It need not be closed.
-func ForPrograms(n *cluster.Node) *Client {
-	return &Client{base: "http://in-process", inProcess: gateway.ForPrograms(n)}
+func ForPrograms(mayWait context.Context, n *cluster.Node) *Client {
+	return &Client{base: "http://in-process", inProcess: gateway.ForPrograms(mayWait, n)}
 }
 
 // headerKey is the context key of [WithHeader].
