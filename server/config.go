@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/nodeenv"
+	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 )
 
@@ -45,8 +48,9 @@ type Config struct {
 	// [Start] refuses Join, Token, Keys, Credentials, Peer, Bus, Control, StateDir and another Realm than the default.
 	Node cluster.Config
 
-	databaseFile string // has the URL in Database, and is read again when the password changes
-	err          error  // of FromEnv
+	dashboardURL, traceURL string
+	databaseFile           string // has the URL in Database, and is read again when the password changes
+	err                    error  // of FromEnv
 
 	_ [0]func()
 }
@@ -60,7 +64,8 @@ type Config struct {
 //	TANDEM_JOIN_TOKEN[_FILE]  Token
 //	TANDEM_DATABASE[_FILE]    Database
 //
-// Node gets its Name, Owner, Direct and limits as in [cluster.FromEnv].
+// Node gets its Name, Owner, Direct and limits as in [cluster.FromEnv]. TANDEM_DASHBOARD_URL and TANDEM_TRACE_URL mean
+// the same as for "tandem server".
 //
 // If TANDEM_CLUSTER is set, as under the Helm chart, the cluster has its servers already. The Config then has only Node,
 // which is that of cluster.FromEnv, and Main embeds no server.
@@ -78,6 +83,7 @@ func FromEnv() Config {
 			Name: s.Name, Owner: s.Owner, Direct: getenv("TANDEM_DIRECT"),
 			CancelGrace: s.CancelGrace, LinkTimeout: s.LinkTimeout, MaxTasks: s.MaxTasks, MaxMessage: s.MaxMessage,
 		},
+		dashboardURL: getenv("TANDEM_DASHBOARD_URL"), traceURL: getenv("TANDEM_TRACE_URL"),
 		err: errors.Join(badLimits, badToken, badDatabase),
 	}
 	if s.Buffer > 0 {
@@ -92,7 +98,7 @@ func FromEnv() Config {
 func getenv(name string) string { return strings.TrimSpace(os.Getenv(name)) }
 
 // check returns the first mistake in c.
-func (c *Config) check() error {
+func (c *Config) check(ctx context.Context) error {
 	n := &c.Node
 	if n.Join != "" {
 		return errors.New("config has Node.Join, which $TANDEM_CLUSTER sets, too: use Join for a further server, or cluster.Start for a node without one")
@@ -112,7 +118,24 @@ func (c *Config) check() error {
 	if c.Dir == "" {
 		return errors.New("config has no Dir: give a directory for the keys and the store")
 	}
-	return nil
+	if c.dashboardURL != "" && c.dashboardURL != daemon.NoLinks {
+		if _, err := weblink.Parse(c.dashboardURL); err != nil {
+			return fmt.Errorf("$TANDEM_DASHBOARD_URL: %w", err)
+		}
+	}
+	return checkNode(ctx, c.Node)
+}
+
+// checkNode tries cfg in memory. The real node starts only when its server counts for the majority, where a mistake would
+// hold up the others.
+func checkNode(ctx context.Context, cfg cluster.Config) error {
+	cfg.Ring, cfg.Direct = "", cluster.DirectOff
+	cfg.Logger = nil
+	n, err := cluster.Start(context.WithoutCancel(ctx), cfg)
+	if err != nil {
+		return err
+	}
+	return n.Close()
 }
 
 // database returns the address in Database, or nil for the built-in store.

@@ -4,6 +4,7 @@ package server_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -37,6 +38,9 @@ func TestMain(m *testing.M) {
 
 // setup spawns an actor that greets Ann only when its node drains, and nobody else.
 func setup(ctx context.Context, node *cluster.Node) error {
+	if os.Getenv("TANDEM_JOIN_TOKEN") != "" {
+		return errors.New("child processes would inherit the token")
+	}
 	_, err := node.Spawn(ctx, "late", Greet.Serve(func(ctx context.Context, name string) (string, error) {
 		slog.InfoContext(ctx, "begun")
 		for node.Err() == nil || name != "Ann" {
@@ -141,6 +145,7 @@ func TestMain_printsWhatStartsFurtherCopies(t *testing.T) {
 	second.await("(?s)two servers.*For tokens.*service ready")
 	noError(t, second.Process.Signal(syscall.SIGTERM))
 	second.exits(0)
+	second.await("the other server needs this one")
 
 	mistaken := startMain(t, "server", "TANDEM_STATE_DIR="+filepath.Join(second.Dir, "tandem-data"), "TANDEM_CLUSTER="+first.await(`https://\S+ `))
 	mistaken.exits(1)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -34,7 +35,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	if c.err != nil {
 		return c.err
 	}
-	if err := c.check(); err != nil {
+	if err := c.check(ctx); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrMisuse, err)
 	}
 	p, err := loadPorts(c.Dir, c.Listen)
@@ -62,6 +63,9 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 			return err
 		}
 		awaitVote(ctx, hasVote, log)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		return ready()
 	}
 	srv, err := nodeserver.Open(cfg)
@@ -79,7 +83,20 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	}
 	node.Direct = cmp.Or(c.Node.Direct, p.at(p.Direct))
 	srv.Configure(&node)
+	defer s.warnIfNeeded(log)
 	return explainPort(srv.Run(ctx, node), c.Dir)
+}
+
+// warnIfNeeded says so if the end of s leaves the only other server without a majority.
+func (s *Server) warnIfNeeded(log *slog.Logger) {
+	if s.state == nil {
+		return
+	}
+	if ledger, err := s.state.Ledger(); err == nil && len(ledger.Others(s.self.Name)) == 1 {
+		hint := "start it again with the same directory; if it is gone for good, run: tandem servers recover " + ledger.Others(s.self.Name)[0].Name
+		// Log: An embedded server has stopped, and was one of two. The queue waits until it is back.
+		log.Warn("the other server needs this one", slog.String("hint", hint))
+	}
 }
 
 // settings returns the settings of the server at the ports p.
@@ -94,6 +111,8 @@ func (c *Config) settings(p *ports) (cfg nodeserver.Config, err error) {
 	r.NATSListen, r.NATSClusterPort = p.at(p.NATS), int(p.Route)
 	r.Gossip, r.Ring = p.at(p.Gossip), p.at(p.Ring)
 	r.Fresh = c.Join == "" && !hasServer(c.Dir) // No node has the new keys, so entities need not wait for earlier leases.
+	r.MaxLease = min(max(c.Node.Lease, lease.Default), lease.Max)
+	r.DashboardURL, r.TraceURL = c.dashboardURL, c.traceURL
 	if c.Listen != "" {
 		cfg.DefaultName = fmt.Sprint(cmp.Or(enroll.HostName(), "server"), "-", p.API)
 	}

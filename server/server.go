@@ -14,7 +14,8 @@
 //
 // Three copies of a program form a cluster that survives the loss of one. The first needs no setting, and Main prints
 // TANDEM_JOIN and TANDEM_JOIN_TOKEN for both others. In code, these are [Server.URL] and [Server.ServerToken]. On one
-// host, each copy also needs a Dir and a Listen of its own. Later starts need only Dir, and may come in any order.
+// host, each copy also needs a Dir and a Listen of its own. Later starts need only Dir, and Database if there is one. They
+// may come in any order.
 package server
 
 import (

@@ -127,7 +127,7 @@ func TestStart_errorsSayWhatToDo(t *testing.T) {
 		{func(c *server.Config) { c.Database = "mysql:" }, cluster.ErrMisuse, "Database"},
 		{func(c *server.Config) { c.Node.Join = s.URL() }, cluster.ErrMisuse, "Node.Join"},
 		{func(c *server.Config) { c.Node.Peer = s.Node() }, cluster.ErrMisuse, "Node.Peer"},
-		{func(c *server.Config) { c.Node.MaxTasks = -1 }, nil, "MaxTasks"},
+		{func(c *server.Config) { c.Node.MaxTasks = -1 }, cluster.ErrMisuse, "MaxTasks"},
 		{func(c *server.Config) { c.Join = s.URL() }, cluster.ErrMisuse, "both Join and a token"},
 		{func(c *server.Config) { c.Join, c.Token = s.URL(), foreign }, cluster.ErrDenied, "token"},
 		{func(c *server.Config) { c.Join, c.Token = testkit.FreeAddr(t), token }, cluster.ErrUnreachable, "check that"},
