@@ -2,6 +2,7 @@ package program
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"strings"
 
@@ -19,7 +20,10 @@ func Explain(err error) error {
 	if errors.As(err, new(*fs.PathError)) { // No server has refused anything.
 		code = usererr.Failed
 	}
-	return usererr.ForProgram(&usererr.Error{Code: code, Err: renamedError{err}, Hint: nameFields(e.Hint)})
+	if e.Hint != "" {
+		err = fmt.Errorf("%w (%s)", err, e.Hint)
+	}
+	return usererr.ForProgram(&usererr.Error{Code: code, Err: renamedError{err}})
 }
 
 // nameFields replaces the flags in text. Those of a command that the text recommends stay.

@@ -70,6 +70,10 @@ func (p Program) runProcess() error {
 	}
 	cluster.RunChild(p.Node) // A child handles signals by itself, and must not take the port of the probes.
 	otelsetup.ReportStart()
+	// The Config has these secrets, and the program's child processes must not inherit them.
+	if err := errors.Join(os.Unsetenv("TANDEM_JOIN_TOKEN"), os.Unsetenv("TANDEM_DATABASE")); err != nil {
+		return err
+	}
 
 	ctx, stop := stopsignal.Notify(context.Background(), func(os.Signal) { exit(errAborted) })
 	defer stop()

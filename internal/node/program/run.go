@@ -66,13 +66,21 @@ func (p Program) setUp(running context.Context, s *sources, n *runner.Node) bool
 	if p.Setup == nil {
 		return true
 	}
-	defer context.AfterFunc(running, func() { s.endLife(context.Cause(running)) })()
 	defer time.AfterFunc(slowSetup, func() {
 		// Log: A Go service is ready only when its setup has returned. Give what blocks to `service.HTTP` or `service.Go`.
 		s.log.Warn("setup has not returned", slog.String("reason", "it must not block; see service.HTTP and service.Go"))
 	}).Stop()
-	if err := p.Setup(s.life, n.Cluster()); isFailure(s.life, err) {
-		s.fail(fmt.Errorf("set up the service: %w", err))
+	returned := make(chan struct{})
+	s.start(func() { // As a task, a setup that blocks cannot keep the node from draining.
+		defer close(returned)
+		if err := p.Setup(s.life, n.Cluster()); isFailure(s.life, err) {
+			s.fail(fmt.Errorf("set up the service: %w", err))
+		}
+	})
+	select {
+	case <-returned:
+	case <-running.Done():
+		s.endLife(context.Cause(running))
 	}
 	return running.Err() == nil
 }

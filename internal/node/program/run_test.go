@@ -138,6 +138,7 @@ func TestRun_results(t *testing.T) {
 		"no setup":                {nil, true, ""},
 		"setup fails":             {func(context.Context, *cluster.Node) error { return io.EOF }, false, "set up the service: EOF"},
 		"signal in setup":         {func(ctx context.Context, _ *cluster.Node) error { <-ctx.Done(); return ctx.Err() }, true, ""},
+		"setup blocks":            {func(context.Context, *cluster.Node) error { time.Sleep(3 * time.Minute); return nil }, true, "has not ended"},
 		"task ends":               {withTask(func(context.Context) error { return nil }), true, ""},
 		"task fails":              {withTask(func(context.Context) error { return io.EOF }), false, "has failed: EOF"},
 		"task fails late":         {withTask(func(ctx context.Context) error { <-ctx.Done(); return io.EOF }), true, "has failed: EOF"},

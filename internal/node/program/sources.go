@@ -163,7 +163,7 @@ func (s *sources) wait() error {
 	select {
 	case <-s.ended:
 	case <-time.After(lastWait):
-		s.fail(errors.New("a task of service.Go has not ended; it must return when its ctx is done"))
+		s.fail(errors.New("the setup or a task of service.Go has not ended; each must return when its ctx is done"))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

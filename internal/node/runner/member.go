@@ -88,10 +88,7 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 		cfg.Direct = "127.0.0.1:0"
 	}
 	if m.Program != nil {
-		if m.serverURLs == "" {
-			return cluster.Start(ctx, *m.Program) // Its errors name fields, and not flags.
-		}
-		cfg = m.programOnServer(cfg)
+		cfg = m.programConfig(cfg)
 	}
 	n, err := m.awaitServer(ctx, log, func() (*cluster.Node, error) { return cluster.Start(ctx, cfg) })
 	if err != nil {
@@ -99,7 +96,7 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 	}
 	if registrars := queue.ClientOf(n.Journal()); compat.HasOldRegistrars(ctx, registrars.Bus, registrars.Realm) {
 		_ = n.Close() // It has no work, and the refusal matters more.
-		return nil, usererr.Errorf(usererr.Failed, "", "%w", release.TooOld("the registrar at "+address.Hide(cmp.Or(m.serverURLs, m.URL))))
+		return nil, usererr.Errorf(usererr.Failed, "", "%w", release.TooOld("the registrar at "+address.Hide(cfg.Join)))
 	}
 	return n, nil
 }

@@ -211,6 +211,11 @@ func (n *Node) serve(ctx context.Context) error {
 func (n *Node) spawn(ctx context.Context) error {
 	n.warnOf(n.cfg.Workload)
 	n.pools.Register = func(try func(context.Context) error) error { return register(ctx, n.cfg.JoinTimeout, n.log, try) }
+	if n.cfg.Program != nil && n.cfg.serverURLs == "" {
+		if err := n.pools.Register(n.askRegistrar); err != nil {
+			return err
+		}
+	}
 	for _, actor := range n.cfg.Actors {
 		err := n.pools.Register(func(ctx context.Context) error {
 			_, err := n.cluster.Spawn(ctx, actor.Name, actor.Endpoints...)

@@ -9,15 +9,24 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 )
 
-// programOnServer returns the Config of a program that embeds a server. own has what the server has chosen for its node.
-func (m *Member) programOnServer(own cluster.Config) cluster.Config {
+// programConfig returns the Config of a program. own has what its embedded server, if any, has chosen for the node.
+func (m *Member) programConfig(own cluster.Config) cluster.Config {
 	cfg := *m.Program
+	cfg.OpenTimeout = cmp.Or(cfg.OpenTimeout, own.OpenTimeout) // Jobs may wait in a pool.
+	if m.serverURLs == "" {
+		return cfg
+	}
 	cfg.Name = own.Name
 	cfg.Join, cfg.Keys = own.Join, own.Keys
 	cfg.StateDir = own.StateDir
 	cfg.Direct = own.Direct
-	cfg.OpenTimeout = cmp.Or(cfg.OpenTimeout, own.OpenTimeout) // Calls through the gateway may wait in a pool.
 	return cfg
+}
+
+// askRegistrar returns nil if a registrar answers. A program spawns its actors by itself, and tries that only once.
+func (n *Node) askRegistrar(ctx context.Context) error {
+	_, err := n.cluster.Expects(ctx, "any")
+	return err
 }
 
 // drainWork drains the node once: first the caller's own sources of work, then the runs and actors.
