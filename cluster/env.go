@@ -106,6 +106,9 @@ func (c Config) findCluster() (membership.Found, error) {
 // lacks the settings of the one that was found, whose keys must not go elsewhere.
 func (c Config) settleEnv() (Config, error) {
 	found := c.env.found
+	if c.Token != "" && c.Keys == found.Keys {
+		c.Keys = ""
+	}
 	if c.Join == found.Join && c.Peer == nil && c.Bus == nil {
 		return c, cmp.Or(c.env.mistake, c.env.notFound)
 	}

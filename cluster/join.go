@@ -2,13 +2,18 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/fabric"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // This file lets a node join through the one port of a server.
@@ -53,12 +58,24 @@ func (c Config) checkServer() error {
 	return fmt.Errorf("%w: %s", ErrMisuse, mistake)
 }
 
-// limitJoin returns ctx with a deadline, if c joins a server.
-func (c Config) limitJoin(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, hasDeadline := ctx.Deadline(); hasDeadline || !c.joinsServer() {
-		return ctx, func() {}
+// startAtServer starts a node that joins a server. It begins again if the connection breaks, as when that server restarts.
+func startAtServer(ctx context.Context, cfg Config) (*Node, error) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = time.Now().Add(joinTimeout)
 	}
-	return context.WithTimeout(ctx, joinTimeout)
+	ctx, stop := context.WithDeadline(ctx, deadline)
+	defer stop()
+	for {
+		n, err := startOnce(ctx, cfg)
+		if errors.Is(err, transport.ErrDisconnected) && sleep.For(ctx, fabric.RetryPause) == nil {
+			continue
+		}
+		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			err = usererr.Mark(err, ErrUnreachable)
+		}
+		return n, err
+	}
 }
 
 // followMachine describes a node with an uplink to the servers, and closes it if they remove its machine.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/transport"
@@ -18,6 +19,9 @@ import (
 
 // lookupTimeout is how long OwnHost may take to resolve names.
 const lookupTimeout = 2 * time.Second
+
+// RetryPause is the time between two tries to connect to a server.
+const RetryPause = time.Second
 
 // OpenAtServer is Open for the cluster of a server, which it joins through that server's one port. ctx must have a deadline.
 func OpenAtServer(ctx context.Context, r membership.Request) (*Fabric, error) {
@@ -36,6 +40,9 @@ func OpenAtServer(ctx context.Context, r membership.Request) (*Fabric, error) {
 // dial connects to NATS. A refusal matches [fault.ErrDenied], and the lack of an answer [fault.ErrUnreachable].
 func (f *Fabric) dial(ctx context.Context, cfg transport.DialConfig) (*transport.NATS, error) {
 	bus, err := transport.Dial(ctx, cfg)
+	for f.Uplink != nil && isOutOfDate(err) && sleep.For(ctx, RetryPause) == nil {
+		bus, err = transport.Dial(ctx, cfg)
+	}
 	if errors.Is(err, transport.ErrRefused) && f.Uplink != nil && f.Uplink.RejoinIfExpired(ctx) {
 		bus, err = transport.Dial(ctx, cfg)
 	}
@@ -48,6 +55,13 @@ func (f *Fabric) dial(ctx context.Context, cfg transport.DialConfig) (*transport
 		return nil, usererr.Mark(err, fault.ErrUnreachable)
 	}
 	return bus, err
+}
+
+// isOutOfDate reports whether a certificate is not valid by this machine's clock. After a power failure, that passes once
+// the clocks of both sides are set.
+func isOutOfDate(err error) bool {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	return ok && invalid.Reason == x509.Expired
 }
 
 // OwnHost returns the address from which this host reaches a server, or that of the loopback interface if it needs no other.

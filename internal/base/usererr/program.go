@@ -17,7 +17,8 @@ func ForProgram(err error) error {
 	}
 	if e.Hint != "" {
 		fields := strings.NewReplacer("--state-dir", "StateDir", "--keys", "Keys", "--nats-creds", "Credentials")
-		err = fmt.Errorf("%w (%s)", err, fields.Replace(e.Hint))
+		advice, _, _ := strings.Cut(e.Hint, ": tandem ") // A command keeps its flags.
+		err = fmt.Errorf("%w (%s%s)", err, fields.Replace(advice), e.Hint[len(advice):])
 	}
 	return Mark(err, map[Code]error{Permission: fault.ErrDenied, Unreachable: fault.ErrUnreachable, Usage: fault.ErrMisuse}[e.Code])
 }

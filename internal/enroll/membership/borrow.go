@@ -15,7 +15,7 @@ func (j *Joiner) connectWithKeys(ctx context.Context, dir string) (Access, error
 		return Access{}, usererr.ExplainKeys(err)
 	}
 	hasServers := len(m.Servers) > 0
-	err = j.awaitServer(ctx, func(ctx context.Context) (isFinal bool, err error) { return hasServers, m.Move(ctx, j.addrs) })
+	err = j.awaitServer(ctx, func(ctx context.Context) (isFinal bool, err error) { return hasServers, j.move(ctx, m) })
 	switch {
 	case hasServers && isAway(err): // Another server may answer.
 		j.warnOfWait(j.addrs[0], err)

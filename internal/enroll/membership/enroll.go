@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,7 +84,7 @@ func (j *Joiner) findServers(ctx context.Context) (err error) {
 	if j.addrs == nil {
 		err = j.member.Resume(ctx)
 	} else {
-		err = j.member.Move(ctx, j.addrs)
+		err = j.move(ctx, j.member)
 	}
 	switch {
 	case errors.Is(err, enroll.ErrFalseServer):
@@ -95,6 +96,16 @@ func (j *Joiner) findServers(ctx context.Context) (err error) {
 		j.warnOfWait(j.member.URLs(), err)
 	}
 	return nil
+}
+
+// move tells m the server that the user has named. If m knows others, that one gets only a part of the time.
+func (j *Joiner) move(ctx context.Context, m *enroll.Member) error {
+	if deadline, ok := ctx.Deadline(); ok && len(m.Servers) > 1 {
+		limited, stop := context.WithTimeoutCause(ctx, time.Until(deadline)/3, enroll.ErrUnreachable)
+		defer stop()
+		return m.Move(limited, j.addrs)
+	}
+	return m.Move(ctx, j.addrs)
 }
 
 // enroll exchanges the token for a key.
@@ -183,7 +194,7 @@ func isAway(err error) bool {
 
 func (j *Joiner) warnOfWait(url string, err error) {
 	j.absence = err
-	hint := "if it has a new address, restart this machine's node with: tandem join SERVER"
+	hint := "if it has a new address, " + cmp.Or(j.moveHint, "restart this machine's node with: tandem join SERVER")
 	if p, ok := errors.AsType[*webcore.Problem](err); ok && p.Code != "" { // A proxy's own answer has no code.
 		hint = "the server answers, and this machine tries again; if that lasts, run: tandem check"
 	}

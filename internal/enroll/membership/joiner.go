@@ -41,11 +41,12 @@ type Joiner struct {
 	// ExpectsServer makes a new machine wait for a server at whose address nothing listens yet. Set it before Connect.
 	ExpectsServer bool
 
-	cfg     Config
-	lock    io.Closer // nil unless cfg.IsExclusive
-	nodeDir string    // the state directory of the node; empty unless cfg.IsExclusive
-	timeout time.Duration
-	log     *slog.Logger
+	cfg      Config
+	lock     io.Closer // nil unless cfg.IsExclusive
+	nodeDir  string    // the state directory of the node; empty unless cfg.IsExclusive
+	timeout  time.Duration
+	log      *slog.Logger
+	moveHint string // how a program gets a new address; empty in a command
 
 	dir     string         // has the directory of keys; empty if the keys are borrowed
 	hostDir string         // with a shared home, where this host may get keys of its own; otherwise empty

@@ -32,8 +32,9 @@ type Request struct {
 // use, and their errors are for programs.
 type Uplink struct {
 	Access
-	// Policy is that of the machine when it connected.
-	Policy enroll.Policy
+	// Policy is that of the machine when it connected. If no server has said it, PolicyErr is the reason.
+	Policy    enroll.Policy
+	PolicyErr error
 	// Ends lets nodes reach those of servers through their one port.
 	Ends tunneling.Ends
 	// Server is the address of the server that the program has named.
@@ -60,12 +61,17 @@ var TakeOver func(node any) *Uplink
 // Dial joins the cluster of a server, and waits for that until the deadline of ctx. The caller must close the result.
 func Dial(ctx context.Context, r Request) (*Uplink, error) {
 	deadline, _ := ctx.Deadline()
-	j := &Joiner{ExpectsServer: true, timeout: time.Until(deadline), log: r.Logger}
+	j := &Joiner{ExpectsServer: true, timeout: time.Until(deadline), log: r.Logger, moveHint: "put that into Join or $TANDEM_CLUSTER"}
 	j.cfg = Config{Token: strings.TrimSpace(r.Token), Name: r.Name}
 	u := &Uplink{joiner: j, Server: address.Hide(r.Join), Ends: j.TunnelEnds(), nodes: make(map[identity.UUID]transport.Bus)}
 	u.Removed, u.remove = context.WithCancelCause(context.Background())
 	if err := u.connect(ctx, r); err != nil {
 		return nil, errors.Join(u.Explain(ctx, err), u.Close())
+	}
+	if j.absence != nil { // The named server may have said nothing, so ask all.
+		limited, stop := context.WithTimeout(ctx, time.Until(deadline)/3)
+		defer stop()
+		u.PolicyErr = j.member.Refresh(limited)
 	}
 	u.Policy, u.Hops = j.policy(), j.member.Hops()
 	return u, nil
@@ -105,6 +111,8 @@ func (u *Uplink) Explain(ctx context.Context, err error) error {
 	case errors.Is(err, transport.ErrRefused):
 		const hint = "if this machine was removed, or the cluster's keys were replaced, join with a new token; "
 		err = usererr.Errorf(usererr.Permission, hint+enroll.TokenHint(enroll.Join), "%w", err)
+	case usererr.AboutKeys(err) != nil:
+		err = usererr.ExplainKeys(err)
 	case isLate:
 		const hint = "check that the server runs, that this is its address, and that its firewall opens this port"
 		err = usererr.Errorf(usererr.Unreachable, hint, "no server answers at %s: %w", u.Server, cmp.Or(u.joiner.absence, err))

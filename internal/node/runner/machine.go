@@ -17,7 +17,7 @@ func (n *Node) adoptMachine(ctx context.Context) (_ context.Context, release fun
 	n.cfg.Keys = u.Keys
 	n.uplink = Uplink{
 		IsTunneled: u.IsTunneled, Boot: u.Boot, Removed: u.Removed.Done(),
-		Policy: func(context.Context) (enroll.Policy, error) { return u.Policy, nil },
+		Policy: func(context.Context) (enroll.Policy, error) { return u.Policy, u.PolicyErr },
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	unwatch := context.AfterFunc(u.Removed, func() { stop(context.Cause(u.Removed)) })

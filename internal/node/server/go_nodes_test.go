@@ -201,12 +201,17 @@ func TestGoNode_goesOnWithAnotherServer(t *testing.T) {
 	t.Parallel()
 	first := serve(t, nil)
 	second := serve(t, first)
-	cfg := cluster.Config{Join: first.addr, Token: first.token, StateDir: t.TempDir()}
+	token := first.mint(t, enroll.Token{Kind: enroll.Join, RemoveAfter: time.Hour})
+	cfg := cluster.Config{Join: first.addr, Token: token, StateDir: t.TempDir()}
 	running := joinGo(t, cfg)
 	first.stop()
 	callEcho(t, second.node, running)
 	succeed(t, running.Close())
-	callEcho(t, second.node, joinGo(t, cfg))
+	restarted := joinGo(t, cfg)
+	callEcho(t, second.node, restarted)
+	if u := membership.TakeOver(restarted); u.PolicyErr != nil || u.Policy.RemoveAfter != time.Hour {
+		t.Errorf("the other server has given the policy %+v, %v", u.Policy, u.PolicyErr)
+	}
 	callEcho(t, second.node, joinGo(t, cluster.Config{Join: "https://" + first.addr, Keys: enroll.KeysIn(cfg.StateDir)}))
 	callEcho(t, second.node, joinGo(t, cluster.Config{Join: first.addr + "," + second.addr, Token: second.token}))
 }
@@ -250,4 +255,8 @@ func TestGoNode_findsTheClusterOfItsMachine(t *testing.T) {
 		t.Setenv("TANDEM_STATE_DIR", env[1])
 		callEcho(t, s.node, joinGo(t, cluster.FromEnv()))
 	}
+	t.Setenv("TANDEM_STATE_DIR", "")
+	cfg := cluster.FromEnv()
+	cfg.Token = s.token // It replaces the keys that were found.
+	joinGo(t, cfg)
 }
