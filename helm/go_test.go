@@ -71,13 +71,14 @@ func TestGo_opensItsPortOnlyOnRequest(t *testing.T) {
 
 func TestGo_refusesWhatCannotWork(t *testing.T) {
 	t.Parallel()
-	const app = "nodes.a.go.enabled=true,nodes.a.image.repository=app,"
+	const app = "nodes.a.go.enabled=true,nodes.a.image.repository=app:1,"
 	for set, want := range map[string]string{
 		"nodes.a.go.enabled=true":               "nodes.a: name the image of your program",
 		"nodes.a.go.port=80":                    "without nodes.a.go.enabled=true",
 		app + "nodes.a.apps={a:app}":            "reads neither config nor apps",
 		app + "nodes.a.go.port=8401":            "choose another go.port",
 		app + "nodes.a.go.ingress.enabled=true": "say in go.port",
+		app + "nodes.a.image.repository=app":    "in image.tag",
 		app + "serviceMonitor.enabled=true":     "where Prometheus is",
 	} {
 		refused(t, []string{set}, want)

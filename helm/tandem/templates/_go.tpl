@@ -23,9 +23,6 @@
 {{- with $group.linkTimeout }}
 - {name: TANDEM_LIMITS_LINK_TIMEOUT, value: {{ quote . }}}
 {{- end }}
-{{- if $root.Values.insecure }}
-- {name: TANDEM_INSECURE, value: "true"}
-{{- end }}
 {{- end }}
 
 {{/* Not empty if the program's port is offered outside of Kubernetes. The argument is the value go of a group. */}}
@@ -40,6 +37,7 @@
 {{- if .isGo }}
 {{- range list
   (list (not (default dict .image).repository) "name the image of your program in image.repository")
+  (list (not (or (dig "image" "tag" "" .) (regexMatch "[:@][^/]*$" (dig "image" "repository" "" .)))) "give the version of your program in image.tag")
   (list (or .config .apps) "a Go program reads neither config nor apps; give pools a group of their own, and set limits in env")
   (list (has (int $go.port) (list 7947 7949 8401)) "the ports 7947, 7949 and 8401 belong to the node; choose another go.port")
   (list (and (include "tandem.goIsPublic" $go) (not $go.port)) "say in go.port where your program listens") }}
