@@ -32,8 +32,10 @@ var goWorkers = []string{"w1", "w2", "w3"}
 func (h *history) bootGo(m *historyMachine) {
 	h.Helper()
 	if m.goProcess != nil {
-		_ = m.goProcess.cmd.Process.Kill() // Usually a fault has ended it.
-		m.goProcess.wait()
+		_ = m.goProcess.cmd.Process.Kill()        // Usually a fault has ended it.
+		if code := m.goProcess.wait(); code > 1 { // A fault may fail its start or its drain, with 1.
+			h.Errorf("before %s, the Go service of %s has exited with %d", h.clock(time.Now()), m.name, code)
+		}
 	}
 	env := append(ownHome(m.home),
 		"TANDEM_CLUSTER="+m.entrance, "TANDEM_JOIN_TOKEN="+h.joinToken, "TANDEM_STATE_DIR="+filepath.Join(m.home, "go"),

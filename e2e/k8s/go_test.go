@@ -39,6 +39,7 @@ func (r *release) updateScans(t *testing.T, value string) {
 	run(t, "helm", deploy...)
 	site := scansSite("http://" + frontHost + ":" + r.kubectl(t, "get", "service", "tandem-node-scans", "--output=jsonpath={..nodePort}"))
 	timeUntil(t, "the service answers", func() error { return site.ask(http.MethodPost, "/preview", "", new(int)) })
+	r.checkRestarts(t)
 
 	stop, begin := site.load(t), time.Now()
 	run(t, "helm", append(deploy, "--set-string=nodes.scans.image.tag=2")...)
@@ -53,10 +54,15 @@ func (r *release) updateScans(t *testing.T, value string) {
 	for _, id := range stop() {
 		site.checkUpload(t, id)
 	}
+	r.checkRestarts(t)
+	run(t, "helm", "test", "tandem", "--namespace="+r.namespace)
+}
+
+func (r *release) checkRestarts(t *testing.T) {
+	t.Helper()
 	if restarts := r.kubectl(t, "get", "pods", scansPods, "--output=jsonpath={..restartCount}"); restarts != "0 0 0" {
 		t.Errorf("the restarts of the pods are %q, want three pods without any", restarts)
 	}
-	run(t, "helm", "test", "tandem", "--namespace="+r.namespace)
 }
 
 // A scansSite is the URL of examples/scans.
@@ -101,7 +107,7 @@ func (s scansSite) load(t *testing.T) (stop func() []string) {
 	requests.Go(func() {
 		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
 			var id string
-			if err := s.ask(http.MethodPost, "/scans", strings.Repeat(strings.Repeat("word ", 30)+"\n", 2), &id); err != nil {
+			if err := s.ask(http.MethodPost, "/scans", strings.Repeat(strings.Repeat("word ", 20)+"\n", 2), &id); err != nil {
 				t.Error(err)
 				continue
 			}
