@@ -132,7 +132,9 @@ func checkPages(t *testing.T, pages []cluster.RunInfo, killed, others string) {
 		finished := strings.Count(killed+others, "finished "+p.ID)
 		isRead := p.State == "ok" && finished == 1
 		isStopped := p.State == "canceled" && p.Canceller.Name == "go/omar" && strings.Contains(p.Reason, "pressed Stop")
-		if !isRead && !isStopped || finished > 1 {
+		// Nobody knows how a page has ended on the killed copy, and Stop forbids its retry.
+		isLost := p.State == "lost" && strings.Contains(killed, p.ID+" attempt 1") && !strings.Contains(others, "reading "+p.ID)
+		if isRight := isRead || isStopped || isLost; !isRight || finished > 1 {
 			t.Errorf("a page was finished %d times, and is %+v", finished, p)
 		}
 		if strings.Count(killed, "reading "+p.ID) > 1 || strings.Count(others, "reading "+p.ID) > 1 {
