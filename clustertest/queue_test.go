@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/worker"
@@ -28,6 +29,7 @@ func TestQueue_retriesANightlyJob(t *testing.T) {
 
 func TestQueue_endsWithOpenRuns(t *testing.T) {
 	t.Parallel()
+	identity.New() // As after a test in real time, all further ids are years ahead of the virtual clock.
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
 		spawnRest(t.Context(), c.Node("a"))
 		bed := spawnRest(t.Context(), c.Node("b"))

@@ -71,6 +71,10 @@ func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
 	return id, nil
 }
 
+// TrustIDTime accepts any time in the header X-Tandem-Run, because a node has made that id. The ids of a process keep
+// rising when its clock goes back, as it does for each test in virtual time.
+func (h *Headers) TrustIDTime() { h.isFromNode = true }
+
 // parseUsersID returns the id in the header X-Tandem-Run. Its problems do not have [CodeRunID], because the client must
 // not try again without the id.
 func (h *Headers) parseUsersID() (identity.UUID, error) {
@@ -80,7 +84,7 @@ func (h *Headers) parseUsersID() (identity.UUID, error) {
 		err = errors.New("the parameter run gives an id, too; leave out one of the two")
 	case err != nil || !isVersion7(id):
 		err = errors.New("want a UUID of version 7, because runs are ordered by the time in their ids")
-	case time.Until(identity.Born(id)) > clockError:
+	case !h.isFromNode && time.Until(identity.Born(id)) > clockError:
 		err = errors.New("its time is ahead of the gateway's clock; check both clocks")
 	}
 	return id, inHeader("X-Tandem-Run", h.ID, err)

@@ -35,6 +35,8 @@ type Headers struct {
 	Call       bool   `query:"call" doc:"The work waits in the queue as a run, but ends with its client and its parent, like any call. The answer is the stream of that run. Gateways up to release 0.4 refuse the parameter."`
 	OrderHeaders
 	PlanHeaders
+
+	isFromNode bool // See [Headers.TrustIDTime].
 }
 
 // A Mode is what a request says about its run.
