@@ -93,10 +93,10 @@ func (c Client) awaitList(ctx context.Context, f Filter) ([]Item, position, erro
 		case errors.Is(ctx.Err(), context.Canceled):
 			return nil, at, context.Cause(ctx)
 		case cause != nil:
-			return nil, at, fmt.Errorf("%w: no registrar has answered in time (%w); %s", fault.ErrUnreachable, cause, hint)
+			return nil, at, fmt.Errorf("%w: no registrar has given the list (%s): %w; %s", fault.ErrUnreachable, err.Error(), cause, hint)
 		case time.Now().After(deadline):
 			// The timeout of a request must not look like that of ctx, so err is not wrapped.
-			return nil, at, fmt.Errorf("%w: no registrar has answered for %v (%s); %s", fault.ErrUnreachable, listTimeout, err.Error(), hint)
+			return nil, at, fmt.Errorf("%w: no registrar has given the list for %v (%s); %s", fault.ErrUnreachable, listTimeout, err.Error(), hint)
 		}
 	}
 }
