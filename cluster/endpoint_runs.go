@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/identity"
@@ -17,7 +18,8 @@ import (
 // [Mailbox] take one run at a time. Calls are never limited, nor is the work of an entity.
 //
 // A run counts until its handler has returned, also while that waits for another run, and after it was abandoned. So a
-// handler must not wait for runs of its own endpoint.
+// handler must not wait for runs of its own endpoint or mailbox. A draining node begins no run, even if one of its
+// handlers waits for it.
 func (e Endpoint) WithLimit(runs int) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		p.Limit = runs
@@ -73,8 +75,11 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 			Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter,
 			Priority: o.Priority, Label: o.Label,
 		}}
-		// The servers check the time zone, because this machine may know none.
-		if err := cmp.Or(cron.Check(s.Cron, "", s.Overlap), p.Schedule.Options.Check()); err != nil {
+		zone := s.Timezone
+		if _, err := time.LoadLocation("Europe/London"); err != nil { // This machine knows no zones, so only servers can tell.
+			zone = ""
+		}
+		if err := cmp.Or(cron.Check(s.Cron, zone, s.Overlap), p.Schedule.Options.Check()); err != nil {
 			return fmt.Errorf("%w: WithSchedule: %w", ErrMisuse, err)
 		}
 		return o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "Timeout", "LostAfter", "Priority", "Label")

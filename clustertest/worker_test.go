@@ -410,6 +410,10 @@ func TestSpawn_refusesBadOptionsForRuns(t *testing.T) {
 				s.Errorf("%s: %v", want, err)
 			}
 		}
+		bad := cluster.Schedule{Cron: "@daily", Options: cluster.RunOptions{Priority: 1 << 30}}
+		if _, err := s.back.Spawn(s.Context(), "shop", e.WithSchedule(daily), polish.Serve(s.work).WithSchedule(bad)); err == nil || len(s.schedules()) > 0 {
+			s.Errorf("a Spawn returns %v, and leaves %+v", err, s.schedules())
+		}
 		s.spawn(s.back, e.WithSchedule(daily))
 	})
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -10,12 +11,16 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
 const (
-	declareTimeout = 3 * time.Second // How long one try waits for the dispatcher.
-	declarePause   = 2 * time.Second // The pause after a try that has failed.
+	// Registrars ignore a request until they have a dispatcher, so it is repeated. Its timeout doubles between these.
+	firstDeclareTimeout = 250 * time.Millisecond
+	lastDeclareTimeout  = 2 * time.Second
+
+	declarePause = 2 * time.Second // The pause after a failure.
 )
 
 // A declarer tells the dispatcher which schedules the actors of a node declare. Its goroutine begins with the first.
@@ -42,12 +47,17 @@ func (a *Actor) schedules() (all []goworker.Schedule) {
 	return all
 }
 
-// add declares the schedules of a, if it has any. It fails only if the dispatcher refuses one.
+// add declares the schedules of a, if it has any. It fails only if the dispatcher refuses one, or if ctx ends
+// before its turn.
 func (d *declarer) add(ctx context.Context, a *Actor) error {
 	if a.schedules() == nil {
 		return nil
 	}
-	d.turn <- struct{}{}
+	select {
+	case d.turn <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	defer func() { <-d.turn }()
 	d.actors = append(d.actors, a)
 	d.start.Do(func() { d.node.Go(d.repeat) })
@@ -70,7 +80,7 @@ func (d *declarer) repeat(ctx context.Context) {
 	}
 }
 
-// send sends the schedules of the live actors once. The caller has the turn.
+// send sends the schedules of the live actors. The caller has the turn.
 func (d *declarer) send(ctx context.Context) goworker.Receipt {
 	if len(d.actors) == 0 {
 		return goworker.Receipt{}
@@ -80,9 +90,7 @@ func (d *declarer) send(ctx context.Context) goworker.Receipt {
 	for _, a := range d.actors {
 		all.Schedules = append(all.Schedules, a.schedules()...)
 	}
-	limited, stop := context.WithTimeout(ctx, declareTimeout)
-	defer stop()
-	receipt, err := all.Send(limited, d.node.Bus, d.realm)
+	receipt, err := d.ask(ctx, &all)
 	if err != nil && ctx.Err() == nil && !d.hasFailed {
 		d.warn(err.Error())
 	}
@@ -91,6 +99,19 @@ func (d *declarer) send(ctx context.Context) goworker.Receipt {
 		d.due = d.due.Add(goworker.RedeclareEvery)
 	}
 	return receipt
+}
+
+// ask sends all until it gets an answer, for a few seconds at most.
+func (d *declarer) ask(ctx context.Context, all *goworker.Declaration) (goworker.Receipt, error) {
+	for timeout := firstDeclareTimeout; ; timeout *= 2 {
+		limited, stop := lag.WithTimeout(ctx, timeout)
+		receipt, err := all.Send(limited, d.node.Bus, d.realm)
+		isLate := err != nil && errors.Is(limited.Err(), context.DeadlineExceeded)
+		stop()
+		if !isLate || timeout >= lastDeclareTimeout || ctx.Err() != nil {
+			return receipt, err
+		}
+	}
 }
 
 func (d *declarer) warn(why string) {

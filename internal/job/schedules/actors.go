@@ -14,7 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
-// OfActors returns the valid schedules that the Go actors of a node declare, and a receipt that names the others.
+// OfActors returns the schedules that the Go actors of a node declare. It leaves out the actors that have an invalid
+// one, which the receipt names.
 func OfActors(d *goworker.Declaration) (*queue.Declared, *goworker.Receipt) {
 	declared := &queue.Declared{Node: d.Node, Pools: make(map[string][]queue.Schedule)}
 	receipt := &goworker.Receipt{Invalid: make(map[string]string)}
@@ -31,6 +32,9 @@ func OfActors(d *goworker.Declaration) (*queue.Declared, *goworker.Receipt) {
 			Timing:      queue.Timing{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap},
 			Template:    *run.Inline(context.Background()),
 		})
+	}
+	for actor := range receipt.Invalid { // Its Spawn fails, so its other schedules must not stay behind.
+		delete(declared.Pools, actor)
 	}
 	return declared, receipt
 }

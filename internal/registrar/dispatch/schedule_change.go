@@ -149,7 +149,7 @@ func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused 
 		st.save(c)
 	case queue.RemoveSchedule:
 		if c.Declared && st.compareDeclarations(c).mayDeclare() {
-			return refusal(queue.Invalid, "a pool that is up declares the schedule %q; pause it, or take it out of the code", c.Name)
+			return refusal(queue.Invalid, "a Go actor or a pool that is up declares the schedule %q; pause it, or take it out of the code", c.Name)
 		}
 		st.remove(c)
 		// Only about as many ids are kept as the dispatcher handles requests in one commit.

@@ -126,6 +126,9 @@ func (c *consumer) holds(id identity.UUID) bool { return c.held[id] }
 // addReservation makes the next request ask for a run for the reserved worker. c.mu is held.
 func (c *consumer) addReservation(p *reservation) {
 	c.reservations = append(c.reservations, p)
+	if p.reserver.key.lane != "" {
+		time.AfterFunc(holdLasts, func() { c.dropUnsent(p) })
+	}
 	chans.Signal(c.wake)
 }
 

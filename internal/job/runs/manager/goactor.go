@@ -58,11 +58,10 @@ func goPolicy(e *goworker.Endpoint) queue.Policy {
 	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout)}
 }
 
-// slotFor returns the slot that was reserved for r. If there is none, or it has lapsed, it asks for a new one.
+// slotFor returns the slot that was reserved for r. If there is none, it asks for a new one.
 func (m *Manager) slotFor(r *run, p *cluster.Portal, endpoint string) *slot {
-	if t := r.assignment; t != nil && t.worker != nil {
-		t.worker.Use(r.id)
-		if s, ok := t.worker.(*slot); ok && s.isOpen() {
+	if t := r.assignment; t != nil {
+		if s, ok := t.worker.(*slot); ok {
 			return s
 		}
 	}

@@ -15,14 +15,14 @@ import (
 // Nothing can kill a goroutine, so the lease and the timeout of a Go endpoint only cancel it. The store relies on them
 // all the same, because the runs of a dead program would otherwise stay unknown for a week.
 
-// goEnforcement returns which limits hold for these endpoints of a Go actor. If the actor is on another node and the
+// goEnforcement returns which limits hold for the endpoints in a lane of a Go actor. If the actor is on another node and the
 // endpoints declare nothing, a run gets no limit that it has not asked for.
-func (c *actorCatalog) goEnforcement(actor identity.ActorID, d goworker.Description, endpoints []string) *queue.Enforcement {
+func (c *actorCatalog) goEnforcement(actor identity.ActorID, d goworker.Description, lane string) *queue.Enforcement {
 	e := &queue.Enforcement{Leases: true, ByEndpoint: make(map[string]time.Duration)}
 	isLocal := actor.Node == c.node.ID().Node
 	hasDefaults, hasMailbox := isLocal, false
-	for _, name := range endpoints {
-		if declared := d[name]; declared != nil {
+	for name, declared := range d {
+		if declared != nil && declared.Lane == lane {
 			hasDefaults = hasDefaults || declared.IsDeclared
 			hasMailbox = hasMailbox || declared.HasMailbox
 			e.Ladder = max(e.Ladder, declared.Grace)
@@ -47,7 +47,7 @@ func (m *Manager) enforceInGo(r *run, spec *job.Spec) {
 		confirmed = t.confirmed
 	} else {
 		name := spec.Wanted()
-		e := m.actors.goEnforcement(r.Run.Actor, goworker.Description{name: r.inGo}, []string{name})
+		e := m.actors.goEnforcement(r.Run.Actor, goworker.Description{name: r.inGo}, r.inGo.Lane)
 		e.Apply(&r.Run, &queue.Waiting{Endpoint: name, Limits: &queue.Limits{LostAfter: spec.LostAfter, Timeout: timeoutOf(spec)}})
 	}
 	l := m.leases.add(&r.Run, confirmed)

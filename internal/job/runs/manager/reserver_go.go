@@ -2,7 +2,7 @@ package manager
 
 import (
 	"context"
-	"time"
+	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
@@ -72,8 +72,18 @@ func (r *reserver) reserveSlot(ctx context.Context) (lend.Hold, error) {
 		s.Release()
 		return nil, err
 	}
-	time.AfterFunc(slotLasts, s.Release)
 	return s, nil
+}
+
+// dropUnsent gives up p, unless a request has asked for a run for it. Unlike the worker of a pool, a slot does not lapse
+// by itself, and the next request may be far off.
+func (c *consumer) dropUnsent(p *reservation) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i := slices.Index(c.reservations, p); i >= 0 {
+		c.reservations = slices.Delete(c.reservations, i, i+1)
+		p.giveUp()
+	}
 }
 
 // isCordoned reports whether the actor of r is on this machine, and that takes no new work.
@@ -98,5 +108,5 @@ func (r *reserver) terms() (*queue.Enforcement, map[string]queue.Policy) {
 			defaults[name] = goPolicy(e)
 		}
 	}
-	return actors.goEnforcement(r.actor.ID(), r.described, r.serves), defaults
+	return actors.goEnforcement(r.actor.ID(), r.described, r.key.lane), defaults
 }

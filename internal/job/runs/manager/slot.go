@@ -10,15 +10,11 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 const slotTask = cluster.Task[goworker.Ask, cluster.None, goworker.Order, goworker.Report, cluster.None](goworker.SlotEndpoint)
 
 type slotStream = cluster.Parent[goworker.Order, goworker.Report, cluster.None]
-
-// slotLasts is how long a granted slot is held without a run. That covers an exchange with the dispatcher.
-const slotLasts = holdLasts + queue.AnswerTimeout
 
 // A slot is the right to do one run at a Go actor; see package goworker. It implements [lend.Hold]. It is safe for
 // concurrent use, and only await blocks.
@@ -150,13 +146,6 @@ func (s *slot) extend(left time.Duration) { s.change(func() { s.leaseEnd = time.
 func (s *slot) revoke() { s.change(func() { s.order.Revoke = true }) }
 
 func (s *slot) close() { s.change(func() { s.isClosed = true }) }
-
-// isOpen reports whether s has been neither closed nor released.
-func (s *slot) isOpen() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.isClosed
-}
 
 // Use keeps Release from closing s.
 func (s *slot) Use(identity.UUID) {
