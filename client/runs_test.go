@@ -116,9 +116,9 @@ func (p path) badOptions(t *testing.T) {
 		{Label: "\xff"}, {IdempotencyKey: strings.Repeat("k", 256)}, {AfterAny: true}, {After: []string{""}}, {After: []string{id, id}},
 		{After: []string{id}},
 	} {
-		_, err := double.Queue(testkit.Soon(t), p.named("jobs"), 1, o)
-		t.Log(err)
-		wantIs(t, err, cluster.ErrMisuse)
+		if _, err := double.Queue(testkit.Soon(t), p.named("jobs"), 1, o); !errors.Is(err, cluster.ErrMisuse) {
+			t.Errorf("%+v: got %v, want ErrMisuse", o, err)
+		}
 	}
 }
 
@@ -230,7 +230,7 @@ func (p path) python(t *testing.T) {
 	}
 	const source = `import worker
 def half(job, arg): return {"width": arg["width"] // 2}
-def kind(job, arg): return type(arg).__name__
+def kind(job, arg: bytes): return type(arg).__name__
 worker.serve(half, kind)`
 	ctx, name := testkit.Soon(t), "python-"+p.name
 	env := map[string]string{"PYTHONPATH": must(filepath.Abs("../worker"))(t)}
@@ -245,4 +245,5 @@ worker.serve(half, kind)`
 	equal(t, must(outcome(t, half, p.named(name), picture{8}, options{}))(t), picture{4})
 	equal(t, wantAs[*cluster.RemoteError](t, errOf(outcome(t, half, p.named(name), picture{}, options{})), "width").Type, "KeyError")
 	equal(t, must(kind.Call(ctx, p.named(name), []byte{0xff}))(t), "bytes")
+	equal(t, must(outcome(t, kind, p.named(name), []byte{0xff}, options{}))(t), "bytes")
 }
