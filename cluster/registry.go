@@ -139,6 +139,9 @@ func askRegistry(ctx context.Context, n *Node, f directory.Filter, ask func(cont
 			return fmt.Errorf("%w: the filter has %.40q, but a name is at most %d bytes of UTF-8", ErrMisuse, name, identity.MaxName)
 		}
 	}
+	if n.engine.Closing.Err() != nil {
+		return ErrClosed
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(n.engine.Closing, func() { cancel(ErrClosed) })()
