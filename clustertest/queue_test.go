@@ -66,14 +66,15 @@ func TestQueue_learnsHowTheRunsOfAClosedNodeHaveEnded(t *testing.T) {
 	}
 }
 
-func TestQueue_delaysARunForAnHour(t *testing.T) {
+func TestQueue_delaysARun(t *testing.T) {
 	t.Parallel()
+	const delay = 5 * time.Minute
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
-		ctx, stop := context.WithTimeout(t.Context(), time.Hour+time.Minute)
+		ctx, stop := context.WithTimeout(t.Context(), delay+time.Minute)
 		defer stop()
 		start := time.Now()
-		run := must.Get(rest.Queue(ctx, spawnRest(ctx, c.Node("a")), 0, cluster.RunOptions{Delay: time.Hour}))
-		if _, err := run.Wait(ctx); err != nil || time.Since(start) < time.Hour {
+		run := must.Get(rest.Queue(ctx, spawnRest(ctx, c.Node("a")), 0, cluster.RunOptions{Delay: delay}))
+		if _, err := run.Wait(ctx); err != nil || time.Since(start) < delay {
 			t.Errorf("got %v after %v", err, time.Since(start))
 		}
 	})
