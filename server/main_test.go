@@ -93,7 +93,8 @@ func (p *process) await(pattern string) string {
 
 func (p *process) exits(code int) {
 	p.t.Helper()
-	if err := p.Wait(); p.ProcessState.ExitCode() != code {
+	err := p.Wait()
+	if p.ProcessState.ExitCode() != code {
 		p.t.Fatalf("got %v, want the exit code %d:\n%s", err, code, p.await("(?s).*"))
 	}
 }

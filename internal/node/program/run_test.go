@@ -111,7 +111,8 @@ func TestRun_tasksGetHalfOfTheGrace(t *testing.T) {
 			return errors.Join(err, Go(life, func(ctx context.Context) error {
 				<-ctx.Done()
 				begun := time.Now()
-				if _, err := work.Call(life, slow, ""); time.Since(begun).Round(time.Second) != 30*time.Second {
+				_, err := work.Call(life, slow, "")
+				if time.Since(begun).Round(time.Second) != 30*time.Second {
 					t.Errorf("the call ends after %v with %v, want the whole grace", time.Since(begun), err)
 				}
 				return context.Cause(ctx)
