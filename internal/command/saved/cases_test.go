@@ -29,7 +29,7 @@ var caseErrors = map[string]string{
 	"version":          `\.json has version 2`,
 	"unreadable":       `local\.json.*make it readable`,
 	"damaged":          `\.json is damaged`,
-	"no gateway":       `has no gateway in .*logins.Saved\.json`,
+	"no gateway":       `has no gateway in .*clusters\.json`,
 	"token file":       `save your token in a file of its own`,
 	"open file":        `every user of this host can read it`,
 	"no job":           `this process has no token of a job hint: in a worker, set \$TANDEM_JOB_TOKEN`,
