@@ -145,7 +145,7 @@
 //	registrar.go         the loop around the core
 //	registrar_probe.go   the probe itself, and the broker's reports of closed connections
 //	registrar_state.go   what is saved over a restart
-//	*_directory.go       the lists and watches for which nodes ask
+//	registrar_items.go   what nodes list and watch; registrar_directory.go serves it
 //	group*.go            one memberlist, on which both gossip groups are built
 //	gossip.go            the group of registrars: broadcasts, direct messages and state exchanges
 //	ring*.go             the ring of all processes, its guests, and which nodes may join it

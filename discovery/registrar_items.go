@@ -10,6 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/directory"
 )
 
+// This file reads the registry for package directory. Its functions run on the loop, but the core never calls them.
+
 // nodeItem returns the state of any node, as other nodes are told.
 func (r *registry) nodeItem(node identity.NodeID) directory.Item {
 	inst := r.instances[node.UUID]
