@@ -99,7 +99,7 @@ func (g *gate) wantLookups(want int64) {
 
 func TestGuard_M1_refusesOnlyMachinesAndSaysWhy(t *testing.T) {
 	atGate(t, func(g *gate) {
-		open := strings.Fields("find list diff lease holder dashboard token")
+		open := strings.Fields("find list diff directory lease holder dashboard token")
 		for _, topic := range Topics() {
 			g.want("handled", topic, trustedInbox, []byte("abcdef12"))
 			if slices.Contains(open, strings.TrimSuffix(topic, hedge.ToAll)) {
