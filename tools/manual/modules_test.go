@@ -21,12 +21,12 @@ func goEnv(t *testing.T) []string {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the library: %v\n%s", err, out)
 	}
-	out, err := exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE", "GOFLAGS").Output()
+	out, err := exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE", "GOFLAGS", "CGO_ENABLED").Output()
 	if err != nil {
 		t.Fatalf("go env: %v", err)
 	}
 	v := strings.Split(string(out), "\n")
-	return []string{"GOCACHE=" + v[0], "GOMODCACHE=" + v[1], "GOFLAGS=-vet=off " + v[2], "GOPROXY=off", "GOSUMDB=off"}
+	return []string{"GOCACHE=" + v[0], "GOMODCACHE=" + v[1], "GOFLAGS=-vet=off " + v[2], "CGO_ENABLED=" + v[3], "GOPROXY=off", "GOSUMDB=off"}
 }
 
 var isFailedDownload = regexp.MustCompile(`GOPROXY=off|Get "http|reading http`).Match
