@@ -21,8 +21,8 @@ import (
 // parameters. A whole []byte reaches Go unchanged, but other languages as base64. A value that does not fit is a
 // [*BadMessage] or a [*TooLarge].
 //
-// Runs of one owner and priority begin in the order of their ids, which have the time of this machine. A clock that is
-// more than a minute ahead of the server's is [ErrMisuse].
+// Runs of one owner and priority begin in the order of their ids, which have the time of this machine. For a client, a
+// clock that is more than a minute ahead of the server's is [ErrMisuse].
 //
 // The run belongs to [Config.Owner], or to the token of a client. With the ctx of a run's handler, a node queues for the
 // owner of that run instead, and the new run joins its tree. For a new root, use another ctx.
