@@ -36,7 +36,7 @@ func (t *try) failureOf(err error) *runapi.Failure {
 	}
 	switch lost, ok := errors.AsType[*client.ConnectionError](err); {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return runapi.Fail(runapi.Denied, "%v; check that the URL and the token are of the same cluster", err).Failure
+		return runapi.Fail(runapi.Denied, "cannot verify the server: check that the token is whole, and that the URL and the token are of the same cluster (%v)", err).Failure
 	case ok && lost.IsLasting:
 		return runapi.Fail(runapi.Unreachable, "%v; check that the URL is that of a server or a gateway", err).Failure
 	default:
