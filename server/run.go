@@ -25,7 +25,7 @@ import (
 const (
 	// slowStart is the time after which a server says that it waits for the others.
 	slowStart = 5 * time.Second
-	// voteTimeout is how long a start waits until the server has copied the store. It can work without that.
+	// voteTimeout is how long a start waits for each vote of the server. It can work without them.
 	voteTimeout = 30 * time.Second
 	startPoll   = 50 * time.Millisecond
 )
@@ -50,8 +50,8 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 		return err
 	}
 	log := cmp.Or(node.Logger, slog.New(slog.DiscardHandler))
-	var hasVote func() bool
-	cfg.Registrar.Started = func(f func() bool) { hasVote = f }
+	var votes daemon.Votes
+	cfg.Registrar.Started = func(v daemon.Votes) { votes = v }
 	cfg.Ready = func(self enroll.Server, state *enroll.State) error {
 		s.self, s.state = self, state
 		p.save(c.Dir, log)
@@ -62,7 +62,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 		if err := s.awaitQueue(ctx, node.JoinTimeout, log); err != nil {
 			return err
 		}
-		awaitVote(ctx, hasVote, log)
+		awaitVotes(ctx, votes, len(c.Node.Kinds) > 0, log)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -143,15 +143,27 @@ func (s *Server) awaitQueue(ctx context.Context, timeout time.Duration, log *slo
 	return nil
 }
 
-// awaitVote waits until the server counts for the majority of the store. Only then may another one be lost.
-func awaitVote(ctx context.Context, hasVote func() bool, log *slog.Logger) {
+// awaitVotes waits until the server counts for the majority of the store. Only then may another one be lost. With
+// entities, it also waits until they can start.
+func awaitVotes(ctx context.Context, votes daemon.Votes, hasEntities bool, log *slog.Logger) {
+	if timesOut(ctx, votes.OnStore) {
+		// Log: An embedded server works, but has no vote yet. Stop no other while `tandem servers` shows it as joining.
+		log.Warn("this server still copies the store")
+	}
+	if hasEntities && timesOut(ctx, votes.OnNames) {
+		// Log: An embedded server works, but new entities may wait. A shorter `Lease` shortens that.
+		log.Warn("this server still waits for earlier leases")
+	}
+}
+
+// timesOut waits until hasVote holds or ctx is done, and reports whether voteTimeout has passed first.
+func timesOut(ctx context.Context, hasVote func() bool) bool {
 	for begun := time.Now(); !hasVote() && sleep.For(ctx, startPoll) == nil; {
 		if time.Since(begun) > voteTimeout {
-			// Log: An embedded server works, but has no vote yet. Stop no other while `tandem servers` shows it as joining.
-			log.Warn("this server still copies the store")
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // explainPort replaces the hint of an error about a port, because that names flags.

@@ -49,7 +49,8 @@ type Server struct {
 // but not the process.
 //
 // The queue needs a majority of the cluster's servers, for which Start waits up to ten minutes. So restart the servers of
-// one process concurrently.
+// one process concurrently. With Node.Kinds, Start also waits until entities can start. That takes about one Lease,
+// except for the first server of a new cluster.
 //
 // The error matches [cluster.ErrMisuse] for a mistake in cfg, [cluster.ErrDenied] for a refused token, and
 // [cluster.ErrUnreachable] if the other servers do not answer.

@@ -103,6 +103,21 @@ func TestStart_threeSurviveTheLossOfOne(t *testing.T) {
 	}
 }
 
+func TestStart_entitiesAnswerOnceItReturns(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	node := cluster.Config{Kinds: []cluster.Kind{{Name: "guest", Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
+		return []cluster.Endpoint{Greet.Serve(greet)}, nil
+	}}}}
+	a := start(t, server.Config{Dir: t.TempDir(), Listen: anyPort, Node: node})
+	token, err := a.ServerToken(t.Context())
+	noError(t, err)
+	node.OpenTimeout = 6 * time.Second // Shorter than the wait for earlier leases.
+	b := start(t, server.Config{Dir: t.TempDir(), Listen: anyPort, Node: node, Join: a.URL(), Token: token})
+	_, err = Greet.Call(testkit.Soon(t), b.Node().Entity("guest", "ann"), "Ann")
+	noError(t, err)
+}
+
 func TestStart_errorsSayWhatToDo(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

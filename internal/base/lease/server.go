@@ -98,6 +98,13 @@ func (s *Server) Close() {
 	s.wg.Wait()
 }
 
+// IsStarting reports whether the voter grants no new name, because earlier leases may not have expired.
+func (s *Server) IsStarting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.start) < s.voter.ready
+}
+
 func (s *Server) receive(subject, _ string, data []byte) {
 	var r request
 	if cbor.Unmarshal(data, &r) != nil {

@@ -104,8 +104,8 @@ type Config struct {
 	Abort <-chan struct{}
 	// Ready is called once, when all parts are ready. If nil, it is not called.
 	Ready func(Ready) error
-	// Started is called before Ready. hasVote reports whether the registrar counts for the majority of the store. It may be nil.
-	Started func(hasVote func() bool)
+	// Started is called before Ready. It may be nil.
+	Started func(Votes)
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, there are no
 	// links to traces.
 	TraceURL string

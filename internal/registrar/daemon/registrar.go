@@ -60,7 +60,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	if cfg.Started != nil {
-		cfg.Started(func() bool { return cfg.Database != nil || !r.history.Replication().Of(r.cfg.Name).IsJoining })
+		cfg.Started(Votes{r})
 	}
 	if err := cfg.Ready(r.addresses()); err != nil {
 		return fmt.Errorf("announce registrar: %w", err)

@@ -23,6 +23,17 @@ func (r *registrar) startVoter() (err error) {
 	return err
 }
 
+// Votes tells for which majorities a running registrar counts.
+type Votes struct{ r *registrar }
+
+// OnStore reports whether the registrar has copied the store, or needs no copy.
+func (v Votes) OnStore() bool {
+	return v.r.cfg.Database != nil || !v.r.history.Replication().Of(v.r.cfg.Name).IsJoining
+}
+
+// OnNames reports whether the registrar grants new names, which entities need to start.
+func (v Votes) OnNames() bool { return !v.r.voter.IsStarting() }
+
 // othersOf returns the names of the other registrars in s: those that are alive, and those that vanished without
 // announcing it. A member at this registrar's own address, addr, is left out. It is a dead predecessor, which gossip
 // still lists as alive.
