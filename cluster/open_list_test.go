@@ -171,6 +171,15 @@ var excepted = map[string][]string{
 	"internal/base/process/shim/shim_linux.go": {"os.Stderr", "os.Exit"},                           // The process between a program and its host.
 	"internal/base/process/shim/shim_other.go": {"os.Stderr", "os.Exit"},                           // The same.
 	"cluster/internal/stacks/stacks.go":        {"imports runtime/pprof"},                          // Where abandoned tasks are (J-22, J-28).
+
+	// A program asks for these with FromEnv.
+	"cluster/env.go":                     {"os.Getenv"},
+	"internal/base/logins/file.go":       {"os.Getenv"},
+	"internal/base/nodeenv/nodeenv.go":   {"os.Getenv"},
+	"internal/enroll/membership/dirs.go": {"os.Getenv"},
+	// Only the worker processes of a pool get here.
+	"worker/endpoint.go": {"os.Getenv"},
+	"worker/serve.go":    {"os.Getenv", "os.Stderr"},
 }
 
 // forbidden are what stops a program, or talks to a terminal: none of them is
