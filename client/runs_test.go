@@ -112,8 +112,17 @@ func (p path) refusals(t *testing.T) {
 func (p path) badOptions(t *testing.T) {
 	id := identity.New().String()
 	for _, o := range []options{
-		{Delay: 1, At: time.Now()}, {Timeout: -1}, {Retries: 1 << 20}, {RetryOn: "always"}, {LostAfter: time.Second}, {Replace: true},
-		{Label: "\xff"}, {IdempotencyKey: strings.Repeat("k", 256)}, {AfterAny: true}, {After: []string{""}}, {After: []string{id, id}},
+		{Delay: 1, At: time.Now()},
+		{Timeout: -1},
+		{Retries: 1 << 20},
+		{RetryOn: "always"},
+		{LostAfter: time.Second},
+		{Replace: true},
+		{Label: "\xff"},
+		{IdempotencyKey: strings.Repeat("k", 256)},
+		{AfterAny: true},
+		{After: []string{""}},
+		{After: []string{id, id}},
 		{After: []string{id}},
 	} {
 		if _, err := double.Queue(testkit.Soon(t), p.named("jobs"), 1, o); !errors.Is(err, cluster.ErrMisuse) {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -79,7 +80,7 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 		if _, err := time.LoadLocation("Europe/London"); err != nil { // This machine knows no zones, so only servers can tell.
 			zone = ""
 		}
-		if err := cmp.Or(cron.Check(s.Cron, zone, s.Overlap), p.Schedule.Options.Check()); err != nil {
+		if err := errors.Join(cron.Check(s.Cron, zone, s.Overlap), p.Schedule.Options.Check()); err != nil {
 			return fmt.Errorf("%w: WithSchedule: %w", ErrMisuse, err)
 		}
 		return o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "Timeout", "LostAfter", "Priority", "Label")

@@ -123,7 +123,7 @@ func TestRun_misuse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.Close() //nolint:errcheck // It has no actors.
+	defer n.Close()
 	errOf := func(_ any, err error) error { return err }
 	for name, err := range map[string]error{
 		"a cluster in memory": errOf(doze.Queue(ctx, n.Named("dozer"), 0, cluster.RunOptions{})),

@@ -288,7 +288,7 @@ func (r *simRegistrar) replay(e Event) {
 		r.actors[e.Actor.UUID] = e.Node
 	case EventActorDeregistered, EventActorCanceled, EventActorEvicted:
 		delete(r.actors, e.Actor.UUID)
-	case EventNodeUp, EventReset:
+	case EventNodeUp, EventReset, eventNodeDraining:
 	}
 	if e.Type != EventActorRegistered && e.Type != EventActorDeregistered {
 		r.w.log("%v: %s %v %s", r, e.Type, r.w.instances[id], e.Reason)

@@ -107,9 +107,14 @@ func (c *Config) check(ctx context.Context) error {
 		name  string
 		isSet bool
 	}{
-		{"Token", n.Token != ""}, {"Keys", n.Keys != ""}, {"Credentials", n.Credentials != ""},
-		{"Peer", n.Peer != nil}, {"Bus", n.Bus != nil}, {"Control", n.Control != nil},
-		{"StateDir", n.StateDir != ""}, {"Realm", n.Realm != "" && n.Realm != identity.DefaultRealm},
+		{"Token", n.Token != ""},
+		{"Keys", n.Keys != ""},
+		{"Credentials", n.Credentials != ""},
+		{"Peer", n.Peer != nil},
+		{"Bus", n.Bus != nil},
+		{"Control", n.Control != nil},
+		{"StateDir", n.StateDir != ""},
+		{"Realm", n.Realm != "" && n.Realm != identity.DefaultRealm},
 	} {
 		if field.isSet {
 			return fmt.Errorf("config has Node.%s: leave it out, because the server connects its node", field.name)

@@ -30,11 +30,11 @@ type Parent struct {
 // ParentOfProcess returns the job of which this process is a part, according to the variables that pools set. It is
 // zero outside of a job.
 func ParentOfProcess() Parent {
-	job := os.Getenv("TANDEM_JOB_ID") + "@" + url.PathEscape(os.Getenv("TANDEM_JOB_NODE"))
-	if _, err := parent.Parse(job); err != nil {
+	id := os.Getenv("TANDEM_JOB_ID") + "@" + url.PathEscape(os.Getenv("TANDEM_JOB_NODE"))
+	if _, err := parent.Parse(id); err != nil {
 		return Parent{}
 	}
-	return Parent{Job: job, Traceparent: os.Getenv("TRACEPARENT"), Baggage: os.Getenv("BAGGAGE")}
+	return Parent{Job: id, Traceparent: os.Getenv("TRACEPARENT"), Baggage: os.Getenv("BAGGAGE")}
 }
 
 // WorkFor makes all work that c starts belong to the trace and the tree of p. Unless the work is a run, it also ends with that job.

@@ -3,6 +3,7 @@ package schedules
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -22,7 +23,7 @@ func OfActors(d *goworker.Declaration) (*queue.Declared, *goworker.Receipt) {
 	for _, s := range d.Schedules {
 		name := s.Actor + "/" + s.Endpoint
 		spec, err := specOf(&s)
-		if err = cmp.Or(err, identity.CheckName(d.Owner)); err != nil {
+		if err = errors.Join(err, identity.CheckName(d.Owner)); err != nil {
 			receipt.Invalid[s.Actor] = fmt.Sprintf("schedule %.255q: %v", name, err)
 			continue
 		}

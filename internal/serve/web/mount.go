@@ -56,7 +56,7 @@ type prefixKey struct{}
 // a mux would leave out the prefix.
 func Below(prefix string, h http.Handler) Mount {
 	h = http.StripPrefix(prefix, h)
-	return Mount{prefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return Mount{Path: prefix, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		route, hasPrefix := strings.CutPrefix(r.URL.EscapedPath(), prefix)
 		if clean := cleanPath(route); hasPrefix && clean != route {
 			query := url.URL{RawQuery: r.URL.RawQuery}

@@ -11,7 +11,7 @@ import (
 )
 
 // A Problem is an error as clients get it.
-type Problem = webcore.Problem
+type Problem = webcore.Problem //nolint:errname // The word of the RFC.
 
 // Problemf returns an error that clients can tell by its code. A new code needs its line in codes.txt.
 func Problemf(status int, code, format string, args ...any) *Problem {

@@ -40,7 +40,7 @@ func logged(t *testing.T) func(method, path, token, form string) string {
 		Tokens: tokens, Sessions: keys.NewSessions(ring, tokens),
 		Needs:  func(*http.Request) keys.Scope { return keys.Call },
 		Defers: func(r *http.Request) bool { return r.URL.Path == "/deferred" },
-		Open:   Mount{"/open", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })},
+		Open:   Mount{Path: "/open", Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })},
 	}
 	var log bytes.Buffer
 	h := g.Protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,7 +1,6 @@
 package manager
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,7 +85,10 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	// timeout, or after too long without contact to the registrars.
 	localPool := m.actors.enforcer(s.Actor.UUID)
 	inGo, err := m.actors.goEndpointOf(ctx, s, t)
-	if err = cmp.Or(err, checkLimits(localPool, inGo, s, t)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := checkLimits(localPool, inGo, s, t); err != nil {
 		return nil, err
 	}
 	// isLent says that the run got its worker on behalf of a running job that waits for it. A drain waits for that job,
