@@ -20,6 +20,6 @@
 //
 // format.go has the bytes, file.go takes notes, and write.go has the two goroutines that write and sync them, for which
 // [File.Close] waits. dir.go reads other files, and package provenance decides what they prove. default.go finds a directory
-// for a node that was given none. origin.go tells by the same evidence whether a state directory is that of a clone.
+// for a node that was given none.
 // position.go keeps the latest position of the store that a node has seen.
 package notes
