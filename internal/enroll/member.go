@@ -49,6 +49,13 @@ func Borrow(dir string) (*Member, error) {
 	return &Member{Pin: pinOf(authority), dir: dir, isBorrowed: true}, nil
 }
 
+// Copy returns a member for another goroutine, which writes no file.
+func (m *Member) Copy() *Member {
+	c := *m
+	c.Servers, c.isBorrowed = slices.Clone(m.Servers), true
+	return &c
+}
+
 func openMemberAt(dir string) (*Member, error) {
 	m := &Member{dir: dir}
 	if err := checkKeys(m.dir, clusterFile, "a machine that has joined"); err != nil {

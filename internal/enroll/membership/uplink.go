@@ -44,8 +44,9 @@ type Uplink struct {
 	// Removed is canceled when the servers have removed the machine. Its cause says so.
 	Removed context.Context //nolint:containedctx // It is an event with a cause.
 
-	joiner  *Joiner // Once a node is added, only the goroutine in Stay changes it.
-	tempDir string  // has the key of a machine without a state directory
+	joiner  *Joiner        // Once a node is added, only the goroutine in Stay changes it.
+	atStart *enroll.Member // The joiner's member when it connected. It never changes.
+	tempDir string         // has the key of a machine without a state directory
 	remove  context.CancelCauseFunc
 	wg      sync.WaitGroup
 
@@ -74,7 +75,17 @@ func Dial(ctx context.Context, r Request) (*Uplink, error) {
 		u.PolicyErr = j.member.Refresh(limited)
 	}
 	u.Policy, u.Hops = j.policy(), j.member.Hops()
+	u.atStart = j.member.Copy()
 	return u, nil
+}
+
+// AskPolicy returns Policy if a server has said it. Otherwise it asks the servers again, like [Joiner.AskPolicy].
+func (u *Uplink) AskPolicy(ctx context.Context) (enroll.Policy, error) {
+	if u.PolicyErr == nil {
+		return u.Policy, nil
+	}
+	j := Joiner{member: u.atStart.Copy(), cfg: Config{RemoveAfter: u.Policy.RemoveAfter}}
+	return j.AskPolicy(ctx)
 }
 
 // connect sets u.Access, from the keys or the token of r.

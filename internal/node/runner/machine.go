@@ -3,7 +3,6 @@ package runner
 import (
 	"context"
 
-	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 )
 
@@ -15,10 +14,7 @@ func (n *Node) adoptMachine(ctx context.Context) (_ context.Context, release fun
 		return ctx, func() error { return nil }
 	}
 	n.cfg.Keys = u.Keys
-	n.uplink = Uplink{
-		IsTunneled: u.IsTunneled, Boot: u.Boot, Removed: u.Removed.Done(),
-		Policy: func(context.Context) (enroll.Policy, error) { return u.Policy, u.PolicyErr },
-	}
+	n.uplink = Uplink{IsTunneled: u.IsTunneled, Boot: u.Boot, Removed: u.Removed.Done(), Policy: u.AskPolicy}
 	ctx, stop := context.WithCancelCause(ctx)
 	unwatch := context.AfterFunc(u.Removed, func() { stop(context.Cause(u.Removed)) })
 	return ctx, func() error {

@@ -199,6 +199,17 @@ func TestGoNode_isToldWhyItCannotJoin(t *testing.T) {
 	}
 }
 
+func TestGoNode_asksAgainForAPolicyThatItHasMissed(t *testing.T) {
+	t.Parallel()
+	s := serve(t, nil)
+	token := s.mint(t, enroll.Token{Kind: enroll.Join, RemoveAfter: time.Hour})
+	u := membership.TakeOver(joinGo(t, cluster.Config{Join: s.addr, Token: token, StateDir: t.TempDir()}))
+	u.Policy, u.PolicyErr = enroll.Policy{}, context.DeadlineExceeded
+	if policy, err := u.AskPolicy(testkit.Soon(t)); err != nil || policy.RemoveAfter != time.Hour {
+		t.Errorf("got %+v, %v, want the policy of the token", policy, err)
+	}
+}
+
 func TestGoNode_goesOnWithAnotherServer(t *testing.T) {
 	t.Parallel()
 	first := serve(t, nil)
