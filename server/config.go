@@ -12,6 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/nodeenv"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/node/program"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 )
@@ -49,8 +51,11 @@ type Config struct {
 	Node cluster.Config
 
 	dashboardURL, traceURL string
-	databaseFile           string // has the URL in Database, and is read again when the password changes
-	err                    error  // of FromEnv
+	queueFor               []string
+	isStateTemporary       bool
+	envNode                *runner.Config // the settings that Node has no fields for; nil without FromEnv
+	databaseFile           string         // has the URL in Database, and is read again when the password changes
+	err                    error          // of FromEnv
 
 	_ [0]func()
 }
@@ -64,8 +69,10 @@ type Config struct {
 //	TANDEM_JOIN_TOKEN[_FILE]  Token
 //	TANDEM_DATABASE[_FILE]    Database
 //
-// Node gets its Name, Owner, Direct and limits as in [cluster.FromEnv]. TANDEM_DASHBOARD_URL and TANDEM_TRACE_URL mean
-// the same as for "tandem server".
+// Node gets its Name, Owner, Direct and limits as in [cluster.FromEnv]. These mean the same as for "tandem server":
+// TANDEM_QUEUE_FOR, TANDEM_DASHBOARD_URL, TANDEM_TRACE_URL, TANDEM_ALLOW_ORIGINS, TANDEM_LOST_AFTER, TANDEM_RUN_LOG_DIR,
+// TANDEM_JOIN_TIMEOUT and all TANDEM_LIMITS_*. Only Main reads TANDEM_HTTP and TANDEM_LOG_LEVEL. The log warns of variables
+// that do not apply, such as TANDEM_CONFIG.
 //
 // If TANDEM_CLUSTER is set, as under the Helm chart, the cluster has its servers already. The Config then has only Node,
 // which is that of cluster.FromEnv, and Main embeds no server.
@@ -92,7 +99,33 @@ func FromEnv() Config {
 	if getenv("TANDEM_DATABASE") == "" {
 		c.databaseFile = os.Getenv("TANDEM_DATABASE_FILE")
 	}
+	if err := c.readServerEnv(); err != nil {
+		c.err = errors.Join(c.err, fmt.Errorf("%w: %w", cluster.ErrMisuse, err))
+	}
 	return c
+}
+
+// readServerEnv reads the variables for the queue, the gateway and runs.
+func (c *Config) readServerEnv() error {
+	node, badNode := program.NodeFromEnv(os.Getenv, true)
+	c.envNode = &node
+	var r daemon.Config
+	if err := daemon.ReadQueueEnv(&r); err != nil {
+		return errors.Join(badNode, fmt.Errorf("$%s: %w", daemon.QueueForVar, err))
+	}
+	c.queueFor, c.isStateTemporary = r.QueueFor, r.IsStateTemporary
+	return badNode
+}
+
+// nodeForStart returns the settings of the node of [Start].
+func (c *Config) nodeForStart() runner.Config {
+	if c.envNode == nil {
+		return program.Configure(program.Defaults(true), c.Node)
+	}
+	if c.Node.Logger != nil {
+		program.WarnOfIgnored(c.Node.Logger, os.Getenv, true)
+	}
+	return program.Configure(*c.envNode, c.Node)
 }
 
 func getenv(name string) string { return strings.TrimSpace(os.Getenv(name)) }

@@ -141,7 +141,8 @@ func TestMain_aSecondSignalAborts(t *testing.T) {
 
 func TestMain_printsWhatStartsFurtherCopies(t *testing.T) {
 	t.Parallel()
-	first := startMain(t, "server")
+	first := startMain(t, "server", "TANDEM_CONFIG=node.yaml", "TANDEM_REALM=shop")
+	first.await("does not use TANDEM_CONFIG, TANDEM_REALM")
 	second := startMain(t, "server", strings.Fields(first.await(`TANDEM_JOIN=.*\n`))...)
 	second.await("(?s)two servers.*For tokens.*service ready")
 	noError(t, second.Process.Signal(syscall.SIGTERM))

@@ -113,6 +113,8 @@ func (c *Config) settings(p *ports) (cfg nodeserver.Config, err error) {
 	r.Fresh = c.Join == "" && !hasServer(c.Dir) // No node has the new keys, so entities need not wait for earlier leases.
 	r.MaxLease = min(max(c.Node.Lease, lease.Default), lease.Max)
 	r.DashboardURL, r.TraceURL = c.dashboardURL, c.traceURL
+	r.QueueFor, r.IsStateTemporary = c.queueFor, c.isStateTemporary
+	r.Actions = true // The buttons do only what the user's token may do through the API.
 	if c.Listen != "" {
 		cfg.DefaultName = fmt.Sprint(cmp.Or(enroll.HostName(), "server"), "-", p.API)
 	}

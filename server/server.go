@@ -60,7 +60,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	isReady := make(chan struct{})
 	s.wg.Go(func() {
 		defer stop()
-		s.err = program.Explain(s.run(life, cfg, program.Configure(program.Defaults(true), cfg.Node), func() error {
+		s.err = program.Explain(s.run(life, cfg, cfg.nodeForStart(), func() error {
 			close(isReady)
 			return nil
 		}))

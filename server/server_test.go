@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 	"github.com/tandem-actors/tandem/server"
 )
 
@@ -101,6 +102,29 @@ func TestStart_threeSurviveTheLossOfOne(t *testing.T) {
 	for _, dir := range dirs[1:] {
 		wg.Go(func() { awaitGreeting(t, start(t, server.Config{Dir: dir}).Node().Named("greeter"), id) })
 	}
+}
+
+func TestStart_threeShareAPostgreSQLDatabase(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	database, dir := pgtest.URL(t), t.TempDir()
+	a := start(t, server.Config{Dir: dir, Listen: anyPort, Database: database})
+	before := queueGreeting(t, a.Node().Named("greeter"))
+	if got := pgtest.Exec(t, database, "SELECT actor FROM tandem_runs"); got != "greeter" {
+		t.Errorf("the database has a run of %q, want greeter", got)
+	}
+	token, err := a.ServerToken(t.Context())
+	noError(t, err)
+	b := start(t, server.Config{Dir: t.TempDir(), Listen: anyPort, Database: database, Join: a.URL(), Token: token})
+	c := start(t, server.Config{Dir: t.TempDir(), Listen: anyPort, Database: database, Join: a.URL(), Token: token})
+	noError(t, a.Close())
+	meanwhile := queueGreeting(t, c.Node().Named("greeter"))
+	awaitGreeting(t, b.Node().Named("greeter"), before)
+
+	if _, err := server.Start(testkit.Soon(t), server.Config{Dir: dir}); err == nil || !strings.Contains(err.Error(), "Database") {
+		t.Fatalf("a restart without the database: %v", err)
+	}
+	awaitGreeting(t, start(t, server.Config{Dir: dir, Database: database}).Node().Named("greeter"), meanwhile)
 }
 
 func TestStart_entitiesAnswerOnceItReturns(t *testing.T) {

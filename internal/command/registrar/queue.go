@@ -2,17 +2,13 @@ package registrar
 
 import (
 	"context"
-	"encoding/csv"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -20,11 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
-const (
-	queueForVar = "TANDEM_QUEUE_FOR"
-	// temporaryVar says that the state directory ends with the machine, as in a pod without a volume.
-	temporaryVar = "TANDEM_STATE_TEMPORARY"
-)
+const queueForVar = daemon.QueueForVar
 
 // AddQueueFlag adds --queue-for. The command must call [CheckQueueFlag].
 func AddQueueFlag(cmd *cobra.Command, cfg *daemon.Config) {
@@ -33,19 +25,8 @@ func AddQueueFlag(cmd *cobra.Command, cfg *daemon.Config) {
 }
 
 // CheckQueueFlag adds what the variables say about the queue to cfg. It returns an error for a name that no pool can have.
-func CheckQueueFlag(cfg *daemon.Config) (err error) {
-	cfg.IsStateTemporary = os.Getenv(temporaryVar) == "true"
-	if text := os.Getenv(queueForVar); text != "" {
-		var more []string
-		more, err = csv.NewReader(strings.NewReader(text)).Read() // As the flag does.
-		cfg.QueueFor = append(cfg.QueueFor, more...)
-	}
-	for _, name := range cfg.QueueFor {
-		if err == nil {
-			err = identity.CheckName(name)
-		}
-	}
-	if err != nil {
+func CheckQueueFlag(cfg *daemon.Config) error {
+	if err := daemon.ReadQueueEnv(cfg); err != nil {
 		return cli.Errorf(cli.Usage, "give the names of pools, like transcode,model", "--queue-for or $%s: %w", queueForVar, err)
 	}
 	return nil

@@ -3,15 +3,9 @@ package program
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"log/slog"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/node/runner"
@@ -59,39 +53,4 @@ func ownsMachine(c *cluster.Config) bool {
 	}
 	_, err := enroll.OpenMember(c.StateDir)
 	return err == nil || c.Token != ""
-}
-
-// An environment has the variables that [Program.Main] reads, whatever the program's Config is.
-type environment struct {
-	node   runner.Config
-	probes string // their host:port, or ""
-	level  slog.Level
-}
-
-// readEnv returns the settings in the environment, or an error that names each invalid variable.
-func readEnv(getenv func(string) string, isServer bool) (environment, error) {
-	env := environment{node: Defaults(isServer), probes: strings.TrimSpace(getenv("TANDEM_HTTP"))}
-	var errs []error
-	read := func(name, want string, set func(string) error) {
-		if text := strings.TrimSpace(getenv(name)); text != "" && set(text) != nil {
-			errs = append(errs, fmt.Errorf("$%s is %.40q: want %s", name, text, want))
-		}
-	}
-	read("TANDEM_LOG_LEVEL", "debug, info, warn or error", func(text string) error { return env.level.UnmarshalText([]byte(text)) })
-	read("TANDEM_JOIN_TIMEOUT", "a duration, like 2m", setAtLeast(&env.node.JoinTimeout, 1, duration.Parse))
-	read("TANDEM_LOST_AFTER", "a duration like 5m, or never", env.node.LostAfter.Set)
-	read("TANDEM_LIMITS_DRAIN_GRACE", "a duration like 30s, or 0", setAtLeast(&env.node.DrainGrace, 0, duration.Parse))
-	read("TANDEM_LIMITS_MAX_RUNS", "a positive number", setAtLeast(&env.node.MaxRuns, 1, strconv.Atoi))
-	read("TANDEM_LIMITS_MAX_QUEUED", "a positive number", setAtLeast(&env.node.MaxQueued, 1, strconv.Atoi))
-	return env, errors.Join(errs...)
-}
-
-// setAtLeast returns a function that parses a text into v, and refuses a value below lowest.
-func setAtLeast[T cmp.Ordered](v *T, lowest T, parse func(string) (T, error)) func(string) error {
-	return func(text string) (err error) {
-		if *v, err = parse(text); err == nil && *v < lowest {
-			return strconv.ErrRange
-		}
-		return err
-	}
 }

@@ -26,11 +26,16 @@ func Explain(err error) error {
 	return usererr.ForProgram(&usererr.Error{Code: code, Err: renamedError{err}})
 }
 
-// nameFields replaces the flags in text. Those of a command that the text recommends stay.
+// nameFields replaces the flags in text with fields or variables. Those of a command that the text recommends stay.
 func nameFields(text string) string {
 	fields := strings.NewReplacer(
 		"--state-dir", "Dir", "--advertise", "Advertise", "--join", "Join", "--token", "Token", "--database", "Database",
 		"--name", "Name", "--realm", "Realm", "--direct", "Direct", "--max-message", "MaxMessage", "this command", "this program",
+		"--max-runs", "$TANDEM_LIMITS_MAX_RUNS", "--max-queued", "$TANDEM_LIMITS_MAX_QUEUED",
+		"--http-memory", "$TANDEM_LIMITS_HTTP_MEMORY", "--owner-runs", "$TANDEM_LIMITS_OWNER_RUNS",
+		"--owner-requests", "$TANDEM_LIMITS_OWNER_REQUESTS", "--owner-memory", "$TANDEM_LIMITS_OWNER_MEMORY",
+		"--run-output", "$TANDEM_LIMITS_RUN_OUTPUT", "--run-memory", "$TANDEM_LIMITS_RUN_MEMORY",
+		"--run-log-size", "$TANDEM_LIMITS_RUN_LOG_SIZE", "--run-log-dir", "$TANDEM_RUN_LOG_DIR",
 	)
 	if at := strings.Index(text, ": tandem "); at >= 0 {
 		return fields.Replace(text[:at]) + text[at:]

@@ -70,6 +70,7 @@ func (p Program) runProcess() error {
 	}
 	cluster.RunChild(p.Node) // A child handles signals by itself, and must not take the port of the probes.
 	otelsetup.ReportStart()
+	WarnOfIgnored(p.Node.Logger, os.Getenv, p.IsServer)
 	// The Config has these secrets, and the program's child processes must not inherit them.
 	if err := errors.Join(os.Unsetenv("TANDEM_JOIN_TOKEN"), os.Unsetenv("TANDEM_DATABASE")); err != nil {
 		return err
