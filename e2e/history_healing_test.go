@@ -110,6 +110,7 @@ type healingCase struct {
 	logbook   logbookEntry
 	lostAt    time.Time // When somebody first said that it is lost, or zero.
 	stoppedAt time.Time // When its node began to stop the job, or zero.
+	hasLease  bool      // Whether its machine has historyLease.
 	faults    faultLog
 
 	allow func(a allowance, gap time.Duration)
@@ -180,7 +181,7 @@ func (c *healingCase) verifySuccess() []string {
 	}
 	death, hasDied := c.faults.deathAfter(c.host(), start)
 	isKilled := hasDied && death.kind != "drain"
-	_, hasSlept := c.faults.first(func(f faultSpan) bool {
+	sleep, hasSlept := c.faults.first(func(f faultSpan) bool {
 		return f.kind == "sleep" && slices.Contains(f.caught, c.job.id) && end.Before(f.to)
 	})
 	stopped := cmp.Or(c.stoppedAt, c.Ended)
@@ -188,7 +189,7 @@ func (c *healingCase) verifySuccess() []string {
 	switch {
 	case isKilled && end.After(death.halted):
 		c.allow(endedAfterNode, end.Sub(death.halted))
-	case isKilled && slices.Contains(death.caught, c.job.id), hasSlept && c.isLeaseLoss():
+	case isKilled && slices.Contains(death.caught, c.job.id), hasSlept && c.hasExpiredIn(sleep):
 		c.allow(hadNotExited, 0)
 	case isKilled && untilDeath < limit:
 		c.allow(endedJustBefore, untilDeath)
@@ -198,6 +199,16 @@ func (c *healingCase) verifySuccess() []string {
 		return []string{"it has worked to its end, but is listed as " + c.State}
 	}
 	return nil
+}
+
+// hasExpiredIn reports whether the lease has ended a job that had processes during a sleep. The kernel kills its frozen
+// shim, so the node has to search for these processes after waking, and does not end the run within lingerTime. The run
+// is then lost, or canceled if a cancel reaches the job during that search.
+func (c *healingCase) hasExpiredIn(sleep faultSpan) bool {
+	if c.State != "canceled" {
+		return c.isLeaseLoss()
+	}
+	return c.hasLease && sleep.to.Sub(sleep.halted) > historyLease && c.stoppedAt.After(sleep.to)
 }
 
 // hasLostItsLease reports whether the run was lost by its lease, and a fault explains that. A cluster needs time to recover
@@ -285,6 +296,33 @@ func TestHealingEvidence_allowsOnlyTheInevitable(t *testing.T) {
 		got = slices.Concat(got, found, trueKeys(map[string]bool{"late": r.logbook.hasAfter(r.lostAt, "work"), "overlap": len(r.logbook["overlap"]) > 0}))
 		if strings.Join(got, "; ") != string(c.want) {
 			t.Errorf("case %d: got %q, want %q", i, got, c.want)
+		}
+	}
+}
+
+// The job a has worked to its end just before a sleep, and a cancel reaches it 3 seconds after that sleep.
+func TestHealingEvidence_allowsALateCancelOnlyAfterTheLease(t *testing.T) {
+	t.Parallel()
+	asleep := time.Unix(5, 0)
+	for _, c := range []struct {
+		lasts               time.Duration
+		caught              string
+		hasLease, isAllowed bool
+	}{
+		{2 * historyLease, "a", true, true},
+		{2 * historyLease, "a", false, false},
+		{2 * historyLease, "b", true, false},
+		{historyLease / 2, "a", true, false},
+	} {
+		sleep := faultSpan{kind: "sleep", host: "w1", from: asleep, halted: asleep, to: asleep.Add(c.lasts), caught: []string{c.caught}}
+		r := &healingCase{
+			historyRun: historyRun{State: "canceled", Node: identity.NodeID{Name: "w1"}},
+			job:        &historyJob{id: "a"}, logbook: logbookEntry{"start": {time.Unix(1, 0)}, "end": {asleep}},
+			stoppedAt: sleep.to.Add(3 * time.Second), hasLease: c.hasLease, faults: faultLog{sleep},
+			allow: func(allowance, time.Duration) {},
+		}
+		if found := r.verifySuccess(); (len(found) == 0) != c.isAllowed {
+			t.Errorf("%+v: the violations are %q", c, found)
 		}
 	}
 }

@@ -146,6 +146,7 @@ func (h *history) healingCases(lists map[string]historyList, evidence map[string
 		c := &healingCase{historyRun: byLabel[j.id], job: j, logbook: logbook[j.id], faults: h.spans}
 		c.lostAt = evidence[j.id].firstSeen(func(state string) bool { return state == "lost" })
 		c.stoppedAt = stops[c.ID]
+		c.hasLease = slices.ContainsFunc(h.machines, func(m *historyMachine) bool { return m.name == c.host() && m.hasLease })
 		c.allow = func(a allowance, gap time.Duration) { allow(j, a, gap) }
 		c.logbook = c.excuseSleep()
 		all = append(all, c)
