@@ -81,6 +81,9 @@ func (r *Run[Ret]) ID() string {
 // The error is a [*RemoteError] if the run has failed, a [*Canceled] if it was canceled, and a [*LinkLost] if it was lost
 // with its node. It matches [context.DeadlineExceeded] after a Timeout or ExpiresIn, and [ErrNotFound] if the result is no
 // longer kept. The types of [Config.Errors] are not stored: compare the Type of the RemoteError.
+//
+// A run that is lost before its cancel is confirmed may have succeeded, so its error is a LinkLost, too. Its text and
+// [Run.Info] name the canceller and the reason.
 func (r *Run[Ret]) Wait(ctx context.Context) (ret Ret, err error) {
 	err = r.request(ctx, runapi.Wait).sendForResult(ctx, &ret)
 	return ret, err

@@ -150,7 +150,7 @@ func (x *Explanation) summary() string {
 	if why == "" && x.Waits != nil {
 		why = x.Waits.Text
 	}
-	if !who.IsZero() {
+	if !who.IsZero() && x.Outcome != RunLost { // The reason of a lost run names its cancel.
 		text += " by " + who.String()
 	}
 	if why != "" {

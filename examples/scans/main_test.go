@@ -131,10 +131,11 @@ func checkPages(t *testing.T, pages []cluster.RunInfo, killed, others string) {
 		states[p.State]++
 		finished := strings.Count(killed+others, "finished "+p.ID)
 		isRead := p.State == "ok" && finished == 1
-		isStopped := p.State == "canceled" && p.Canceller.Name == "go/omar" && strings.Contains(p.Reason, "pressed Stop")
-		// Nobody knows how a page has ended on the killed copy, and Stop forbids its retry.
+		namesStop := p.Canceller.Name == "go/omar" && strings.Contains(p.Reason, "pressed Stop")
+		// Nobody has seen a page end on the killed copy, so it is lost. It must name the Stop like any other.
 		isLost := p.State == "lost" && strings.Contains(killed, p.ID+" attempt 1") && !strings.Contains(others, "reading "+p.ID)
-		if isRight := isRead || isStopped || isLost; !isRight || finished > 1 {
+		isStopped := namesStop && (p.State == "canceled" || isLost)
+		if isRight := isRead || isStopped; !isRight || finished > 1 {
 			t.Errorf("a page was finished %d times, and is %+v", finished, p)
 		}
 		if strings.Count(killed, "reading "+p.ID) > 1 || strings.Count(others, "reading "+p.ID) > 1 {

@@ -59,6 +59,7 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
 		return true
 	}
+	s.nameCancel(r)
 	// Merge keeps whichever state is the later one.
 	if a == nil || a.run.Node != r.Node {
 		s.round.write(store.Merge(s.round.entries[r.ID], end))

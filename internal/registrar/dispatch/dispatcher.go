@@ -36,6 +36,8 @@ type Config struct {
 	Room func() (bytes int64, lasts bool)
 	// Gone carries out the word that a node has ended, and then calls answer, unless it has failed. It must not block.
 	Gone func(g queue.Gone, answer func(queue.Answer))
+	// KeptCancels returns the cancels that clients have left for a silent node. It may be nil.
+	KeptCancels func(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error)
 
 	started time.Time // When Start was called.
 }

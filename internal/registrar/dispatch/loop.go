@@ -155,6 +155,11 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 	if err := s.readRelatives(ctx, calls); err != nil {
 		return err
 	}
+	for _, l := range callsOf[*queue.Loss](calls) {
+		if err := s.readKeptCancels(ctx, l.Node); err != nil {
+			return err
+		}
+	}
 	if err := s.waits.resolveDue(ctx); err != nil {
 		return err
 	}

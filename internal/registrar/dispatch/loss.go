@@ -122,8 +122,15 @@ func (s *queueState) loseOverdue(ctx context.Context) error {
 			return err
 		}
 		for _, id := range ids {
+			e := s.round.runAt(id)
+			if e == nil || s.round.isFull() {
+				continue
+			}
+			if err := s.readKeptCancels(ctx, e.Record.Run.Node.UUID); err != nil {
+				return err
+			}
 			// loseIfDue checks again with the stored run, which may have begun or ended since the detector last saw it.
-			if e := s.round.runAt(id); !s.round.isFull() && s.loseIfDue(e) {
+			if s.loseIfDue(e) {
 				lost[e.Record.Run.Node]++
 			}
 		}
@@ -137,10 +144,10 @@ func (s *queueState) loseOverdue(ctx context.Context) error {
 }
 
 // loseIfDue ends the attempt e as lost, and reports whether it has. It asks the failure detector again first, because
-// the entry may have changed since the detector last saw it. e may be nil.
+// the entry may have changed since the detector last saw it.
 func (s *queueState) loseIfDue(e *store.Entry) bool {
 	// Only an unfinished run on a node can be lost.
-	if e == nil || !e.IsOpen() || e.IsWaiting() {
+	if !e.IsOpen() || e.IsWaiting() {
 		return false
 	}
 	r := &e.Record.Run
@@ -155,6 +162,31 @@ func (s *queueState) loseIfDue(e *store.Entry) bool {
 	lost.Record.NoRetry = cause == detector.Silence
 	s.endAttempt(lost)
 	return true
+}
+
+// readKeptCancels loads the cancels that wait for node into the round, once. The queue hears of no other cancel for a
+// run that has begun its last attempt.
+func (s *queueState) readKeptCancels(ctx context.Context, node identity.UUID) (err error) {
+	if _, isRead := s.round.keptCancels[node]; isRead || s.cfg.KeptCancels == nil {
+		return nil
+	}
+	if s.round.keptCancels == nil {
+		s.round.keptCancels = make(map[identity.UUID][]journal.KeptCancel)
+	}
+	s.round.keptCancels[node], err = s.cfg.KeptCancels(ctx, node)
+	return err
+}
+
+// nameCancel makes r name its first cancel, if it is lost.
+func (s *queueState) nameCancel(r *journal.Run) {
+	if r.State != journal.RunLost {
+		return
+	}
+	cancels := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
+	if a := s.assigned.of(r.ID); a != nil {
+		cancels = append(cancels, a.cancel, s.markers.cancelOf(r))
+	}
+	queue.NameCancel(r, cancels...)
 }
 
 // lossReason returns what follows the name of the node in the reason of the lost run r.

@@ -36,6 +36,8 @@ type round struct {
 	writes       map[identity.UUID]*store.Entry
 	writtenBytes int                             // Bytes of the writes.
 	notices      map[identity.UUID]*queue.Notice // By node.
+
+	keptCancels map[identity.UUID][]journal.KeptCancel // By node, for those that lose runs in this round.
 }
 
 // begin starts a new round, the transaction for one batch of requests. It forgets the previous round's reads, writes
@@ -45,6 +47,7 @@ func (rd *round) begin(now time.Time) {
 	rd.entries = make(map[identity.UUID]*store.Entry)
 	rd.writes = make(map[identity.UUID]*store.Entry)
 	rd.notices = make(map[identity.UUID]*queue.Notice)
+	rd.keptCancels = nil
 	rd.ahead.expire(now)
 }
 

@@ -100,6 +100,13 @@ func (h *History) deliverCancels(node identity.NodeID) {
 	})
 }
 
+// keptCancels returns the cancels that wait for a node, so that its lost runs can name them.
+func (h *History) keptCancels(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error) {
+	const limit = 4096
+	cancels, _, err := h.entries.CancelsFor(ctx, node, limit)
+	return cancels, err
+}
+
 // dropCancels stops keeping the cancels for a node that has ended.
 func (h *History) dropCancels(node identity.UUID) {
 	h.releaseCancels(node, func([]journal.KeptCancel) bool { return true })

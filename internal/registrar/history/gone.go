@@ -109,8 +109,7 @@ func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err erro
 			h.dropCancels(node)
 			return lost, nil
 		}
-		// Runs with retries left go to the dispatcher first, which can queue them again. Once a page has no such run
-		// (errNoRetries), its runs are marked here.
+		// The dispatcher comes first. What it leaves (errNoRetries) is marked here.
 		n, err := h.loseAttempts(open, how)
 		if errors.Is(err, errNoRetries) {
 			n, err = h.lose(open, time.Now(), how)
@@ -124,14 +123,18 @@ func (h *History) loseRunsOf(node identity.UUID, how string) (lost int, err erro
 
 var errNoRetries = errors.New("no run may be retried")
 
-// loseAttempts reports the runs with retries left to the dispatcher as lost, and returns how many of them the
-// dispatcher ended or queued again. runs must belong to one node, and not be empty. The error is errNoRetries if none
-// may be retried. how describes the node's end, such as "has died".
+// loseAttempts reports the runs of the queue and of trees to the dispatcher as lost, because it retries them and knows
+// their cancels. It returns how many the dispatcher ended or queued again. runs must belong to one node, and not be
+// empty. The error is errNoRetries if the dispatcher took none, and none may be retried. how describes the node's end,
+// such as "has died".
 func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err error) {
 	node := runs[0].Record.Run.Node
 	loss := queue.Loss{Node: node.UUID, How: how}
+	mayRetry := false
 	for _, e := range runs {
-		if e.Record.Run.MayRetry() {
+		r := &e.Record.Run
+		mayRetry = mayRetry || r.MayRetry()
+		if r.MayRetry() || r.Stored || r.Ancestors != "" {
 			loss.Runs = append(loss.Runs, e.ID())
 		}
 	}
@@ -141,6 +144,9 @@ func (h *History) loseAttempts(runs []*store.Entry, how string) (lost int, err e
 	a, err := (&queue.Client{Bus: h.cfg.Bus, Realm: h.cfg.Realm}).Ask(h.lifetime, &loss)
 	// If the node is alive after all, fetching its runs again cancels the lost attempts.
 	h.scheduleRefetch(node)
+	if a.Count == 0 && !mayRetry {
+		return 0, errNoRetries
+	}
 	return a.Count, err
 }
 
@@ -153,8 +159,16 @@ func (h *History) lose(runs []*store.Entry, ended time.Time, how string) (lost i
 		return 0, err
 	}
 	verdicts := make([]*store.Entry, len(runs))
+	cancels := make(map[identity.NodeID][]journal.KeptCancel)
 	for i, e := range runs {
 		verdicts[i] = e.Lose(ended, how)
+		r := &verdicts[i].Record.Run
+		if _, isRead := cancels[r.Node]; !isRead {
+			if cancels[r.Node], err = h.keptCancels(h.lifetime, r.Node.UUID); err != nil {
+				return 0, err
+			}
+		}
+		queue.NameCancel(r, queue.CancelsOf(r, cancels[r.Node])...)
 	}
 	if err := h.entries.Write(h.lifetime, verdicts); err != nil {
 		return 0, err

@@ -223,3 +223,64 @@ func TestLoseByTime_leavesADoubtUntilTheNodeReports(t *testing.T) {
 		t.Errorf("after its cancel, the run is %q, want it lost without a doubt", got.Verdict())
 	}
 }
+
+func TestLoss_namesTheCancel(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ isTree, isStored, isReported bool }{
+		{false, false, false},
+		{false, false, true},
+		{false, true, true},
+		{true, true, false},
+		{true, true, true},
+	} {
+		inWorld(t, func(w *world) {
+			k, client := w.node("work"), w.node("client")
+			start := func() journal.Run {
+				run := k.keep(journal.Run{ID: identity.New(), By: "omar", State: journal.RunRunning, Begun: time.Now(), KilledAfter: time.Minute, Stored: c.isStored})
+				k.Report(journal.RunRecord{Run: run})
+				return run
+			}
+			run, other := start(), start()
+			w.pass(5 * time.Second)
+			k.kill()
+			w.setAlive(k, false)
+			omar := identity.ActorID{Name: "omar", UUID: identity.New()}
+			cancel := journal.KeptCancel{ID: identity.New(), Node: k.id, Run: run.ID, By: omar, Reason: "wrong file" + strings.Repeat("é", 500)}
+			if c.isTree {
+				_, err := w.client().Ask(w.Context(), &queue.Tree{Root: run.ID, Cancel: &cancel})
+				w.check(err)
+			} else {
+				w.check(client.KeepCancels(w.Context(), []journal.KeptCancel{cancel}))
+			}
+			if c.isReported {
+				w.check(w.succeed(k))
+			}
+			w.pass(2 * time.Minute)
+			got := w.runAt("r0", run.ID)
+			if got.Canceller != omar || !strings.Contains(got.Reason, "wrong file") || queue.IsLostByTime(&got) == c.isReported {
+				w.Errorf("%+v: the run is %q, with the canceller %v", c, got.Verdict(), got.Canceller)
+			}
+			if line := got.Explain().Lines()[1]; !strings.HasPrefix(line, "lost: its node") {
+				w.Errorf("%+v: the run is explained as %q", c, line)
+			}
+			if got = w.runAt("r0", other.ID); got.State != journal.RunLost || !got.Canceller.IsZero() {
+				w.Errorf("%+v: the run that nobody canceled is %q", c, got.Verdict())
+			}
+		})
+	}
+}
+
+func TestLoss_keepsItsCancelWhileTheRunStaysLost(t *testing.T) {
+	t.Parallel()
+	run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunRunning}
+	verdict := reportOf(run).LoseByTime(time.Now(), "is silent")
+	omar := identity.ActorID{Name: "omar", UUID: identity.New()}
+	queue.NameCancel(&verdict.Record.Run, &journal.KeptCancel{By: omar, Reason: "wrong file"})
+	for state, reason := range map[string]string{journal.RunCanceled: store.VerdictCancel, journal.RunLost: "its lease is over", journal.RunOK: ""} {
+		run.State, run.Reason = state, reason
+		got, isLost := store.Merge(verdict, reportOf(run)).Record.Run, state != journal.RunOK
+		if (got.Canceller == omar) != isLost || strings.HasSuffix(got.Reason, "(wrong file)") != isLost {
+			t.Errorf("reported as %s, the run is %q, with the canceller %v", state, got.Verdict(), got.Canceller)
+		}
+	}
+}

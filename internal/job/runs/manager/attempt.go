@@ -98,6 +98,9 @@ func (r *run) forbidsRetry(err error) bool {
 // the dispatcher has yet to decide about a retry, that end is marked as final. m.mu is held.
 func (m *Manager) cancelForGood(r *run, why error) {
 	r.isCanceled = true
+	if c, ok := errors.AsType[*cluster.Canceled](why); ok && r.canceledBy == nil && !c.Canceller.Equal(m.node.ID()) {
+		r.canceledBy = &journal.KeptCancel{By: c.Origin().Canceller, Reason: c.Origin().Reason()}
+	}
 	r.stop(why)
 	if r.undecidedEnd != nil {
 		m.consumer.forbidRetry(r.id)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -67,6 +68,25 @@ func TestAttempt_R15EndsOnlyWhenItsWorkIsGone(t *testing.T) {
 			time.Sleep(30 * time.Second)
 		}, options...)
 	}
+}
+
+func TestAttempt_thatIsAbandonedNamesItsCancel(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.actor, _ = w.far.Spawn(w.Context(), "slow", task("tidy", func(ctx context.Context, _ *counter, _ int) (int, error) {
+			<-ctx.Done()
+			time.Sleep(30 * time.Second)
+			return 0, context.Cause(ctx)
+		}))
+		d := w.offerAttempt(job.Spec{Endpoint: "tidy", Arg: []byte("0")})
+		omar := identity.ActorID{Name: "omar", UUID: identity.New()}
+		w.notify(queue.Notice{Cancels: []journal.KeptCancel{{Run: d.run.ID, By: omar, Reason: "wrong file"}}})
+		w.manager.Stop(errors.New("maintenance"))
+		if _, ended := d.heard(); len(ended) != 1 || ended[0].Run.Canceller != omar || !strings.HasSuffix(ended[0].Run.Reason, "(wrong file)") {
+			w.Errorf("the ends are %+v, want a lost one that names the cancel", ended)
+		}
+		time.Sleep(30 * time.Second)
+	})
 }
 
 func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -105,6 +106,7 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	end.Run.Ended = time.Now().UTC()
 	// The wave is the id of the cancel that ended the run, if one did.
 	r.wave = setOutcome(&end, err)
+	queue.NameCancel(&end.Run, r.canceledBy)
 	// A run counts as replaced by a newer run of its group only if that cancel really ended it.
 	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
 	isStopped := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause)

@@ -21,7 +21,7 @@ export function explanation(x, what) {
 function verdict(x, what) {
   if (x.outcome === 'running') return 'It is running. Nobody has canceled it.';
   if (x.outcome === 'unknown') return 'It is unknown whether it has ended.';
-  if (!x.canceller) return [name(what), x.outcome === 'ok' ? ' succeeded.' : ` ended: ${words(x.outcome)}.`];
+  if (!x.canceller || x.outcome === 'lost') return [name(what), x.outcome === 'ok' ? ' succeeded.' : ` ended: ${words(x.outcome)}.`];
   const first = x.origin && x.origin.uuid !== x.canceller.uuid ? x.origin : x.canceller;
   return [
     name(who(first), { className: 'canceller' }), ' canceled ', name(x.of === 'cancel' && x.path?.length ? who(x.path[0].actor) : what),

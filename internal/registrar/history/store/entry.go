@@ -248,7 +248,7 @@ func mergeRuns(old, next *Entry) *Entry {
 		// The run gets the node's output, but stays lost for the old reason.
 		return complete(next, old).lostUnder(old)
 	case next.Version() > old.Version():
-		return complete(next, old)
+		return complete(next, old).withCancelOf(old)
 	case old.hasDamagedBody && isWhole && next.Version() == old.Version():
 		return next
 	}

@@ -81,14 +81,26 @@ const VerdictCancel = "the registrars have declared it lost"
 
 // lostUnder returns a copy of the canceled run e that keeps its output, but is lost for the reason in verdict, the
 // entry that declared it lost. It applies when a silent node returns and cancels such a run as it was told to. That
-// cancel only follows from the loss, so no canceller is named. It also proves that the run did not succeed, so the
-// warning that it may have is dropped.
+// cancel only follows from the loss, so the canceller is that of verdict, if any. It also proves that the run did not
+// succeed, so the warning that it may have is dropped.
 func (e *Entry) lostUnder(verdict *Entry) *Entry {
 	lost := *e
 	// Entries are immutable, so copy the record. Given says that the registrars declared the loss, not the node.
 	lost.Record, lost.Verdict = new(*e.Record), Given
 	r := &lost.Record.Run
 	r.State, r.Reason = journal.RunLost, strings.TrimSuffix(verdict.Record.Run.Reason, queue.MayHaveSucceeded)
-	r.Canceller = identity.ActorID{}
+	r.Canceller = verdict.Record.Run.Canceller
 	return &lost
+}
+
+// withCancelOf returns e with the cancel that earlier names, if both are lost. A node that was cut off reports the loss
+// of a run without having heard of its cancel.
+func (e *Entry) withCancelOf(earlier *Entry) *Entry {
+	if e.Record.Run.State != journal.RunLost || earlier.Record.Run.Canceller.Name == "" {
+		return e
+	}
+	named := *e
+	named.Record = new(*e.Record) // Entries are immutable.
+	queue.InheritCancel(&named.Record.Run, &earlier.Record.Run)
+	return &named
 }

@@ -1,0 +1,69 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// A run that is canceled and then lost stays lost, because nobody has seen the cancel end its work. This file makes it
+// name that cancel all the same.
+
+// canceledBy begins the part of a lost run's reason that names its cancel. It is stored, and must not change.
+const canceledBy = "; it was canceled by "
+
+// NameCancel gives the lost run r the canceller and the reason of the oldest of cancels. It skips those that are nil or
+// in nobody's name. A run that is not lost, or has a canceller, stays as it is.
+func NameCancel(r *journal.Run, cancels ...*journal.KeptCancel) {
+	var first *journal.KeptCancel
+	for _, c := range cancels {
+		if c == nil || c.By.Name == "" {
+			continue
+		}
+		if first == nil || identity.Born(c.ID).Before(identity.Born(first.ID)) {
+			first = c
+		}
+	}
+	if first == nil {
+		return
+	}
+	// Lists cut a long reason, which would lose MayHaveSucceeded.
+	const maxReason = 200
+	reason := cmp.Or(first.Reason, "requested")
+	if len(reason) > maxReason {
+		reason = strings.ToValidUTF8(reason[:maxReason], "") + "…"
+	}
+	addCancel(r, first.By, fmt.Sprintf("%v (%s)", first.By, reason))
+}
+
+// InheritCancel gives the lost run r the cancel that [NameCancel] has put into an earlier record of it, if any.
+func InheritCancel(r, earlier *journal.Run) {
+	if _, text, ok := strings.Cut(earlier.Reason, canceledBy); ok && earlier.Canceller.Name != "" {
+		addCancel(r, earlier.Canceller, strings.TrimSuffix(text, MayHaveSucceeded))
+	}
+}
+
+// addCancel keeps the start of the reason and its last warning in place, because clients look for them there.
+func addCancel(r *journal.Run, by identity.ActorID, text string) {
+	if r.State != journal.RunLost || r.Canceller.Name != "" {
+		return
+	}
+	loss, isByTime := strings.CutSuffix(r.Reason, MayHaveSucceeded)
+	r.Canceller, r.Reason = by, loss+canceledBy+text
+	if isByTime {
+		r.Reason += MayHaveSucceeded
+	}
+}
+
+// CancelsOf returns those of cancels that select r.
+func CancelsOf(r *journal.Run, cancels []journal.KeptCancel) (found []*journal.KeptCancel) {
+	for i := range cancels {
+		if cancels[i].Selects(r) {
+			found = append(found, &cancels[i])
+		}
+	}
+	return found
+}
