@@ -9,7 +9,9 @@ import (
 )
 
 // The range of FreePort. As many ports after it serve as claims.
-const firstPort, ports = 10_000, 10_000
+// All stay below 20,000, where embedded servers choose theirs. A claim there could take the port
+// of a server that restarts.
+const firstPort, ports = 10_000, 5_000
 
 // tried holds the ports that FreePort has already considered.
 var tried sync.Map
