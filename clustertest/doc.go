@@ -39,7 +39,7 @@
 // retries and ticks use virtual time, and all faults apply. A node that closes reports the ends of its runs, and a killed
 // one does not. The history is a temporary file.
 //
-// Heartbeats go on while a test waits, so a virtual hour takes over a second. To reach a nightly tick in milliseconds,
+// Heartbeats go on while a test waits, so a virtual hour takes about a second. To reach a nightly tick in milliseconds,
 // sleep before you call [New], as the example Queue does, or fire the tick with [cluster.Func.RunSchedule].
 //
 // # Replay

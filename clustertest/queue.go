@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
@@ -55,13 +56,14 @@ func startHistory(r *discovery.Registrar, bus transport.Bus, log *slog.Logger) (
 	return stop, nil
 }
 
-// historyConfig describes the history of the only registrar. Its file is temporary, so no write waits for the disk.
+// historyConfig describes the history of the only registrar. Its file is temporary, so no write waits for the disk. No fault
+// changes its group, so it rarely polls that, which makes idle time cheaper.
 func historyConfig(r *discovery.Registrar, bus transport.Bus, log *slog.Logger) history.Config {
 	return history.Config{
 		Store: store.Config{Logger: log},
 		Bus:   bus,
 		Self:  history.Registrar{Name: "registrar", ID: r.Status().ID},
-		Group: func() history.Group { return history.Group{Size: 1, IsReady: true} },
+		Group: func() history.Group { return history.Group{Size: 1, IsReady: true, PollEvery: time.Minute} },
 		Actors: func(is func(identity.ActorID) bool) []identity.ActorID {
 			_, actors := r.Match(is)
 			return actors

@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,14 +31,23 @@ func TestQueue_retriesANightlyJob(t *testing.T) {
 func TestQueue_endsWithOpenRuns(t *testing.T) {
 	t.Parallel()
 	identity.New() // As after a test in real time, all further ids are years ahead of the virtual clock.
+	var begun, ended atomic.Int32
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
-		spawnRest(t.Context(), c.Node("a"))
-		bed := spawnRest(t.Context(), c.Node("b"))
+		e := rest.Serve(func(ctx context.Context, seconds int) (int, error) {
+			begun.Add(1)
+			defer ended.Add(1)
+			return 0, sleep.For(ctx, time.Duration(seconds)*time.Second)
+		}).WithLimit(1)
+		must.Get(c.Node("a").Spawn(t.Context(), "bed", e))
+		bed := must.Get(c.Node("b").Spawn(t.Context(), "bed", e))
 		for range 4 {
 			must.Get(rest.Queue(t.Context(), bed, 3600, cluster.RunOptions{Retries: 3}))
 		}
-		time.Sleep(time.Second)
+		time.Sleep(5 * time.Second)
 	})
+	if begun.Load() != 2 || ended.Load() != 2 {
+		t.Errorf("%d runs have begun and %d have ended, want one on each node", begun.Load(), ended.Load())
+	}
 }
 
 func TestQueue_learnsHowTheRunsOfAClosedNodeHaveEnded(t *testing.T) {
@@ -64,6 +74,23 @@ func TestQueue_learnsHowTheRunsOfAClosedNodeHaveEnded(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The history polls its group only once a minute, which must delay neither its start nor its recovery.
+func TestQueue_worksSoonAfterItsStartAndAfterABlip(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
+		bed := spawnRest(t.Context(), c.Node("a"))
+		for round := range 3 {
+			start := time.Now()
+			run := must.Get(rest.Queue(t.Context(), bed, 0, cluster.RunOptions{}))
+			if _, err := run.Wait(t.Context()); err != nil || time.Since(start) > 10*time.Second {
+				t.Errorf("after %d blips: got %v after %v", round, err, time.Since(start))
+			}
+			c.Blip(70 * time.Second)
+			time.Sleep(70 * time.Second)
+		}
+	})
 }
 
 func TestQueue_delaysARun(t *testing.T) {

@@ -110,7 +110,10 @@ func TestRun_waitHoldsNoDrainAndEndsWithItsNode(t *testing.T) {
 		if _, err := d.queue(time.Second, cluster.RunOptions{}).Wait(t.Context()); err != nil {
 			t.Errorf("on a drained node: %v", err)
 		}
-		if err := errors.Join(d.front.Close(), <-ended); !errors.Is(err, cluster.ErrClosed) {
+		if err := d.front.Close(); err != nil {
+			t.Error(err)
+		}
+		if err := <-ended; !errors.Is(err, cluster.ErrClosed) {
 			t.Errorf("got %v, want ErrClosed", err)
 		}
 	})

@@ -56,7 +56,7 @@ func (s *Store) watchGroup() {
 		// An empty, non-urgent write probes the leader, which keeps the status current while nothing else is written.
 		s.records.Put(nil, false, nil)
 		if v.allAnswered() && v.count(func(h hello) bool { return !h.IsServed || !h.Log.IsVoter() }) == 0 {
-			pause(s.life, pollEvery, change)
+			pause(s.life, cmp.Or(v.PollEvery, pollEvery), change)
 		} else {
 			pause(s.life, retryPause, change)
 		}

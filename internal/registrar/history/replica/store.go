@@ -39,6 +39,9 @@ type Group struct {
 	IsReady bool        // This one has joined them, and its NATS reaches theirs.
 	// List says what to do about lost registrars.
 	List serverlist.List
+	// PollEvery is the time between two polls while all is well. If zero, it is a second. Only a group that can never
+	// change may take longer.
+	PollEvery time.Duration
 }
 
 // A Store is one registrar's part of the store. It is safe for concurrent use.
