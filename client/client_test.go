@@ -66,6 +66,7 @@ func TestClient_rightsAndFailover(t *testing.T) {
 	proxy := testkit.NewProxy(t, strings.TrimPrefix(w.URL(), "https://"))
 	jobs := connect(t, client.Config{URL: proxy.Addr, Token: token}).Named("jobs")
 	run := must(double.Queue(ctx, jobs, 1, options{}))(t)
+	must(run.Info(ctx))(t) // On a busy machine, the first request may go on without the list of servers.
 	proxy.Close()
 	equal(t, must(run.Wait(ctx))(t), 2)
 

@@ -147,7 +147,7 @@ func (p path) duplicates(t *testing.T) {
 func (p path) order(t *testing.T) {
 	ctx, jobs := testkit.Soon(t), p.named("jobs")
 	first := must(hang.Queue(ctx, jobs, t.Name(), options{Group: t.Name()}))(t)
-	<-p.hanging(t.Name())
+	testkit.Receive(t, "the first run", p.hanging(t.Name()))
 	after := must(double.Queue(ctx, jobs, 2, options{After: []string{first.ID()}, AfterAny: true, Label: "é 1%"}))(t)
 	wantIs(t, errOf(outcome(t, double, jobs, 1, options{Group: t.Name(), ExpiresIn: 50 * time.Millisecond})), context.DeadlineExceeded)
 	info := must(after.Info(ctx))(t)
@@ -221,7 +221,6 @@ func (p path) programs(t *testing.T) {
 	wantFailure(outcome(t, program, sh, fails, options{Retries: 1, RetryDelay: time.Millisecond}))
 	wantIs(t, errOf(program.Call(ctx, sh, cluster.Command{Env: map[string]string{"A": "b"}})), cluster.ErrDenied)
 	wantIs(t, errOf(program.Call(ctx, p.named("jobs"), fails)), cluster.ErrNoEndpoint)
-	wantAs[*cluster.TooLarge](t, errOf(program.Call(ctx, sh, cluster.Command{Args: []string{"yes"}})), "bytes")
 
 	wantIs(t, program.Schedule(ctx, sh, "sh-"+p.name, cluster.Command{Args: []string{"echo hi"}}, cluster.Schedule{Cron: "@every 100h"}), nil)
 	id := must(program.RunSchedule(ctx, sh, "sh-"+p.name))(t).ID()
@@ -230,6 +229,10 @@ func (p path) programs(t *testing.T) {
 	brief, stop := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer stop()
 	wantIs(t, errOf(program.Call(brief, sh, cluster.Command{Args: []string{"sleep 1000"}})), context.DeadlineExceeded)
+
+	long, stopLong := context.WithTimeout(t.Context(), 3*testkit.Timeout) // With the race detector, 32 MiB take long.
+	defer stopLong()
+	wantAs[*cluster.TooLarge](t, errOf(program.Call(long, sh, cluster.Command{Args: []string{"yes " + strings.Repeat("y", 1000)}})), "bytes")
 }
 
 func (p path) python(t *testing.T) {

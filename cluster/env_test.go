@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/logins"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // setOnly leaves the test with an empty home, and of Tandem's variables only with the given ones.
@@ -89,7 +90,8 @@ func TestFromEnv_findsTheLocalClusterOrFails(t *testing.T) {
 
 func TestStart_refusesWhatDoesNotFitAServer(t *testing.T) {
 	t.Parallel()
-	const server = "https://127.0.0.1:1"
+	addr := testkit.FreeAddr(t)
+	server := "https://" + addr
 	for i, cfg := range []cluster.Config{
 		{Token: "t"},
 		{Join: server},
@@ -97,7 +99,7 @@ func TestStart_refusesWhatDoesNotFitAServer(t *testing.T) {
 		{Join: server, Token: "t", Keys: "k"},
 		{Join: server, Token: "t", Realm: "r"},
 		{Join: server, Token: "t", Credentials: "c"},
-		{Join: "nats://127.0.0.1:1", Token: "t"},
+		{Join: "nats://" + addr, Token: "t"},
 		{Join: "https://", Token: "t"},
 	} {
 		if _, err := cluster.Start(t.Context(), cfg); !errors.Is(err, cluster.ErrMisuse) {

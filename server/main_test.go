@@ -68,12 +68,20 @@ func startMain(t *testing.T, pkg string, env ...string) *process {
 	out, err := os.Create(filepath.Join(home, "output"))
 	noError(t, err)
 	defer out.Close()
-	p := &process{exec.CommandContext(testkit.Soon(t), self), t, out.Name()}
+	life, kill := context.WithTimeout(t.Context(), 4*testkit.Timeout) // It spans several waits of the test.
+	t.Cleanup(kill)
+	p := &process{exec.CommandContext(life, self), t, out.Name()}
 	p.Dir = home
 	p.Env = append([]string{"TEST_MAIN=" + pkg, "HOME=" + home, "TANDEM_HTTP=" + anyPort, "TANDEM_LISTEN=" + anyPort}, env...)
 	p.Stdout, p.Stderr = out, out
 	noError(t, p.Start())
-	t.Cleanup(func() { _ = p.Wait() }) // The end of the test has killed it.
+	t.Cleanup(func() {
+		_ = p.Wait() // The end of the test has killed it.
+		// The race detector changes only an exit code of 0.
+		if text := p.await("(?s).*"); strings.Contains(text, "DATA RACE") {
+			t.Error(text)
+		}
+	})
 	return p
 }
 

@@ -20,9 +20,11 @@ func TestWatchActors_ofAMachineOutlastsARestartOfTheServer(t *testing.T) {
 	node, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "machine", Join: s.URL(), Token: token})
 	noError(t, err)
 	defer node.Close()
-	if nodes, err := node.Nodes(testkit.Soon(t)); len(nodes) != 2 {
-		t.Errorf("Nodes() = %v, %v, want the machine and the server", nodes, err)
-	}
+	testkit.Eventually(t, "a list with the machine and the server", func() bool {
+		nodes, err := node.Nodes(testkit.Soon(t))
+		noError(t, err)
+		return len(nodes) == 2
+	})
 	first, hasLeft := s.Node().ID().Node, false
 	for actor, err := range node.WatchActors(testkit.Soon(t), cluster.ActorFilter{Name: "greeter"}) {
 		noError(t, err)

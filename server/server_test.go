@@ -168,7 +168,7 @@ func TestStart_errorsSayWhatToDo(t *testing.T) {
 		{func(c *server.Config) { c.Dir = dir }, nil, "its own Dir"},
 		{func(c *server.Config) { c.Listen = "8400" }, cluster.ErrMisuse, "like :8400"},
 		{func(c *server.Config) { c.Listen = strings.TrimPrefix(s.URL(), "https://") }, nil, "set Listen"},
-		{func(c *server.Config) { c.Advertise = "127.0.0.1:1" }, cluster.ErrMisuse, "Advertise"},
+		{func(c *server.Config) { c.Advertise = testkit.FreeAddr(t) }, cluster.ErrMisuse, "Advertise"},
 		{func(c *server.Config) { c.Database = "mysql:" }, cluster.ErrMisuse, "Database"},
 		{func(c *server.Config) { c.Node.Join = s.URL() }, cluster.ErrMisuse, "Node.Join"},
 		{func(c *server.Config) { c.Node.Peer = s.Node() }, cluster.ErrMisuse, "Node.Peer"},

@@ -191,11 +191,14 @@ func TestGoNode_isToldWhyItCannotJoin(t *testing.T) {
 	defer silent.Close()
 	addr := silent.Addr().String()
 	for _, cfg := range []cluster.Config{{Join: addr, Token: s.token}, {Join: "https://" + addr, Keys: otherKeys}, {Join: addr}} {
-		ctx, stop := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		if _, err := cluster.Start(ctx, cfg); !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), addr) {
-			t.Errorf("got %v, want ErrUnreachable with the address", err)
-		}
-		stop()
+		testkit.WithSlack(t, func(slack time.Duration) error { // The deadline must not pass before the node dials.
+			ctx, stop := context.WithTimeout(t.Context(), slack/10)
+			defer stop()
+			if _, err := cluster.Start(ctx, cfg); !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), addr) {
+				return errors.Join(errors.New("want ErrUnreachable with the address"), err)
+			}
+			return nil
+		})
 	}
 }
 
