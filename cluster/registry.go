@@ -15,8 +15,8 @@ import (
 type NodeInfo struct {
 	ID identity.NodeID
 	// State is "up", or "suspect" while the node does not answer. A watch also reports "left" when the node has closed,
-	// and "evicted" when it was declared dead or no registrar remembers its end.
-	// An evicted node that was only cut off is "up" again when it returns.
+	// "evicted" when it was declared dead, and "unknown" when the registrar has neither the node nor a record of its end.
+	// A node that was only cut off is "up" again when it returns.
 	State string
 	// Reason tells people why the node is not up.
 	Reason string

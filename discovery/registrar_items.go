@@ -26,7 +26,7 @@ func (r *registry) nodeItem(node identity.NodeID) directory.Item {
 	case isDead:
 		item.State, item.Reason = directory.Evicted, ts.Reason
 	case inst == nil:
-		item.State, item.Reason = directory.Evicted, "the registrar no longer knows it"
+		item.State, item.Reason = directory.Unknown, "the registrar no longer knows it"
 	case inst.isSuspect():
 		item.State, item.Reason = directory.Suspect, inst.reason
 	}

@@ -31,7 +31,7 @@ func (r fixedRegistry) IsComplete() bool { return !time.Now().Before(r.completeA
 func (r fixedRegistry) Nodes() []Item { return r.where(Item.isNode) }
 
 func (r fixedRegistry) Node(id identity.NodeID) Item {
-	return append(r.where(func(i Item) bool { return i.Node == id }), Item{Node: id, State: Evicted})[0]
+	return append(r.where(func(i Item) bool { return i.Node == id }), Item{Node: id, State: Unknown})[0]
 }
 
 func (r fixedRegistry) Actors(node identity.NodeID, f Filter, after identity.UUID) []Item {
@@ -200,4 +200,12 @@ func FuzzMessages(f *testing.F) {
 			newView(Filter{Actors: true}).apply(a.Items)
 		}
 	})
+}
+
+func TestView_dropsANodeThatNoRegistrarKnows(t *testing.T) {
+	t.Parallel()
+	v, a := newView(Filter{}), newNode("a")
+	if news := v.apply([]Item{a, a.in(Unknown, "")}); len(news) != 2 || len(v.byNode) != 0 {
+		t.Errorf("the view reports %v, and keeps %v", news, v.byNode)
+	}
 }

@@ -27,6 +27,7 @@ const (
 	Suspect = "suspect"
 	Left    = "left"
 	Evicted = "evicted"
+	Unknown = "unknown" // The registrar has neither the node nor a record of its end.
 )
 
 // PageItems is the most items in one answer.
@@ -48,7 +49,7 @@ type Item struct {
 
 func (i Item) isNode() bool { return i.Actor == identity.UUID{} }
 
-func (i Item) isGone() bool { return i.State == Left || i.State == Evicted }
+func (i Item) isGone() bool { return i.State == Left || i.State == Evicted || i.State == Unknown }
 
 // size returns an upper bound of the bytes that i takes in an answer.
 func (i Item) size() int { return 80 + len(i.Node.Name) + len(i.Name) + len(i.Reason) }
