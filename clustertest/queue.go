@@ -24,7 +24,11 @@ import (
 
 // startHistory gives the registrar r a history and a dispatcher, and the services by which nodes find runs.
 func startHistory(r *discovery.Registrar, bus transport.Bus, log *slog.Logger) (stop func() error, err error) {
-	h := history.Open(historyConfig(r, bus, log))
+	return serveHistory(history.Open(historyConfig(r, bus, log)), r, bus, log)
+}
+
+// serveHistory starts the services of h. stop also closes h, as a failure does.
+func serveHistory(h *history.History, r *discovery.Registrar, bus transport.Bus, log *slog.Logger) (stop func() error, err error) {
 	collector, err := journal.Collect(journal.CollectorConfig{Bus: bus, Logger: log, History: h})
 	if err != nil {
 		return nil, errors.Join(err, h.Close())
