@@ -31,7 +31,16 @@ func Example() {
 
 	out, err := cluster.Program("").Call(ctx, c.Named("ffmpeg"), cluster.Command{Args: []string{"-version"}})
 	fmt.Println(string(out.Stdout), out.ExitCode, err)
+}
 
+func ExampleClient_Entity() {
+	c, err := client.New(client.Config{})
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close()
+
+	ctx := context.Background()
 	const Total = cluster.Func[cluster.None, int]("total")
 	fmt.Println(Total.Call(ctx, c.Entity("cart", "ann"), cluster.None{}))
 }

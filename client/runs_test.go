@@ -256,6 +256,13 @@ worker.serve(half, kind)`
 	const half, kind = cluster.Func[picture, picture]("half"), cluster.Func[[]byte, string]("kind")
 	equal(t, must(outcome(t, half, p.named(name), picture{8}, options{}))(t), picture{4})
 	equal(t, wantAs[*cluster.RemoteError](t, errOf(outcome(t, half, p.named(name), picture{}, options{})), "width").Type, "KeyError")
+	const wrong = cluster.Func[int, string](kind)
+	wantAs[*cluster.BadMessage](t, errOf(outcome(t, wrong, p.named(name), 1, options{})), "must be bytes")
+	_, err = wrong.Call(ctx, p.named(name), 1)
+	equal(t, wantAs[*cluster.RemoteError](t, err, "must be bytes").Type, worker.CodeBadRequest)
+	if p.name == "https" {
+		wantAs[*cluster.BadMessage](t, err, "compare the argument")
+	}
 	equal(t, must(kind.Call(ctx, p.named(name), []byte{0xff}))(t), "bytes")
 	equal(t, must(outcome(t, kind, p.named(name), []byte{0xff}, options{}))(t), "bytes")
 }

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 )
 
@@ -81,7 +82,7 @@ func (o *RunOptions) checkOnly(what string, fields ...string) error {
 	return nil
 }
 
-// plain returns o for a request. It refuses only what a request cannot express; the backend checks the ranges.
+// plain returns o for a request. The backend checks the ranges that plain does not.
 func (o *RunOptions) plain() (runapi.Options, error) {
 	plain := runapi.Options{
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter,
@@ -108,6 +109,10 @@ func (o *RunOptions) plain() (runapi.Options, error) {
 		return plain, fmt.Errorf("%w: AfterTree and AfterAny need an id in After", ErrMisuse)
 	case len(o.After) == 1 && plain.After == identity.UUID{}:
 		return plain, fmt.Errorf("%w: After: %.40q is not the whole id of a run", ErrMisuse, o.After[0])
+	}
+	ranged := goworker.Options{Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, LostAfter: o.LostAfter}
+	if err := ranged.Check(); err != nil {
+		return plain, fmt.Errorf("%w: RunOptions: %w", ErrMisuse, err)
 	}
 	return plain, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -93,11 +94,19 @@ func finalError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool) 
 // outageError returns the error for a request that is given up after the failure f. It says what may have happened.
 func outageError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool) error {
 	cause, text := context.Cause(ctx), f.Text
+	if cause != nil { // A try that ctx has ended names the cause, too.
+		text = strings.TrimSuffix(text, ": "+cause.Error())
+		if text == cause.Error() {
+			text = "no server has answered"
+		}
+	}
 	switch {
 	case r.Op == Call && mayHaveActed && cause != nil:
 		return cause
 	case r.Op == Call && mayHaveActed:
 		return describe(text+"; the work may or may not have been done", &fault.LinkLost{Why: text})
+	case r.Op == Call:
+		text += "; the work has not begun"
 	case r.Op == Queue && mayHaveActed:
 		text += fmt.Sprintf("; the run %v may exist: ask FindRun, or use an IdempotencyKey to repeat Queue safely", r.Run)
 	case r.Op == Queue:
@@ -107,12 +116,15 @@ func outageError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool)
 	case r.Op == RunSchedule && mayHaveActed:
 		text += "; a run may have been queued, which Schedules then shows as LastRun"
 	}
+	const hint = "; try again, or see what is wrong with: tandem check"
 	if cause == nil {
-		return describe(text+"; try again, or see what is wrong with: tandem check", fault.ErrUnreachable)
+		return describe(text+hint, fault.ErrUnreachable)
 	}
-	text = cause.Error() + ": " + text
+	if !strings.Contains(text, cause.Error()) {
+		text = cause.Error() + ": " + text
+	}
 	if errors.Is(ctx.Err(), context.Canceled) { // A handler that returns this error is canceled, and has not failed.
 		return describe(text, cause)
 	}
-	return describe(text, fault.ErrUnreachable, cause)
+	return describe(text+hint, fault.ErrUnreachable, cause)
 }

@@ -90,3 +90,18 @@ func TestDo_failsOverAfterALongWaitForWork(t *testing.T) {
 		}
 	})
 }
+
+func TestDo_namesItsDeadlineOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		late := context.DeadlineExceeded.Error()
+		for _, text := range []string{"away", late, "ask a node: " + late, late + ": no answer"} {
+			ctx, stop := context.WithTimeout(t.Context(), time.Second)
+			_, err := Do(ctx, &script{Outage(true, "%s", text)}, Request{Op: Queue})
+			stop()
+			if strings.Count(fmt.Sprint(err), late) != 1 {
+				t.Errorf("after %q: got %v", text, err)
+			}
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
@@ -34,6 +35,9 @@ const (
 	Lost     Kind = "lost"
 	TooSlow  Kind = "too-slow"
 )
+
+// typeBadRequest is the type of the error with which the worker of a pool refuses an argument.
+const typeBadRequest = "bad_request"
 
 // A Failure is an error as plain data. So it becomes the same Go error, whichever way it has come.
 type Failure struct {
@@ -74,11 +78,15 @@ func Errorf(kind Kind, format string, args ...any) error {
 // err returns the error for a failure of r.
 func (f *Failure) err(r *Request) error {
 	bad := &fault.BadMessage{What: "argument", Endpoint: r.Endpoint, Why: f.Text}
+	hint := fmt.Sprintf("; compare the argument with what %s takes", strings.TrimSuffix(r.Actor+"/"+r.Endpoint, "/"))
 	switch f.Kind {
 	case Failed:
 		remote := &fault.RemoteError{Type: f.Type, Message: f.Text, Source: f.Source, Stack: f.Stack}
-		if f.Type == bad.ErrorType() { // Only the endpoint can tell that a queued argument does not fit.
-			return describe(remote.Error(), remote, bad)
+		if f.Type == bad.ErrorType() || f.Type == typeBadRequest { // Only the endpoint could tell that the argument does not fit.
+			if r.Op == WaitTree { // The failure may be that of another endpoint.
+				hint = ""
+			}
+			return describe(remote.Error()+hint, remote, bad)
 		}
 		return remote
 	case Canceled:
@@ -94,7 +102,7 @@ func (f *Failure) err(r *Request) error {
 	case TooLarge:
 		return describe(f.Text, &fault.TooLarge{Size: f.Size, Limit: f.Limit})
 	case BadArgument:
-		return describe(f.Text, bad)
+		return describe(f.Text+hint, bad)
 	default:
 		return describe(f.Text, f.Kind.sentinel())
 	}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http/httptrace"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/runapi"
@@ -20,6 +22,9 @@ const maxOutput = 32 << 20
 // call does the work at once. When ctx is done, it cancels the work by its id and goes on reading: a closed connection
 // would end the work too, but without the reason, and without proof of its end.
 func (t *try) call(ctx context.Context) (a runapi.Answer, err error) {
+	if ctx.Err() != nil { // A client may have used up the time in asking for its servers.
+		return runapi.Outage(false, "no server has answered"), nil
+	}
 	spec := t.spec()
 	if deadline, ok := ctx.Deadline(); ok {
 		spec.Timeout = max(time.Millisecond, time.Until(deadline))
@@ -30,7 +35,9 @@ func (t *try) call(ctx context.Context) (a runapi.Answer, err error) {
 	defer abort()
 	ids := make(chan string, 1)
 	wg.Go(func() { t.passCancel(ctx, request, ids, abort) })
-	s, err := t.gw.Open(request, t.Actor, spec, false)
+	opening, stop := abortUnconnected(ctx, request)
+	defer stop()
+	s, err := t.gw.Open(opening, t.Actor, spec, false)
 	if err != nil {
 		return a, err
 	}
@@ -50,6 +57,25 @@ func (t *try) call(ctx context.Context) (a runapi.Answer, err error) {
 	}
 	a.Result = end.Result
 	return a, err
+}
+
+// abortUnconnected returns a child of request that ends with ctx if it then still waits for its first connection. There
+// is no work to cancel in that case, so the caller need not wait for the grace period.
+func abortUnconnected(ctx, request context.Context) (_ context.Context, stop func()) {
+	var needsConnection, hasConnection atomic.Bool // A gateway in this process needs none.
+	request, abort := context.WithCancelCause(httptrace.WithClientTrace(request, &httptrace.ClientTrace{
+		GetConn: func(string) { needsConnection.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { hasConnection.Store(true) },
+	}))
+	stopWatching := context.AfterFunc(ctx, func() {
+		if needsConnection.Load() && !hasConnection.Load() {
+			abort(context.Cause(ctx))
+		}
+	})
+	return request, func() {
+		stopWatching()
+		abort(nil)
+	}
 }
 
 // passCancel cancels the work whose id arrives on ids when ctx is done, and calls abort after the grace period. It returns

@@ -3,6 +3,7 @@ package backend
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -30,7 +31,11 @@ func (t *try) onSchedules(ctx context.Context) (a runapi.Answer, err error) {
 	all = slices.DeleteFunc(all, func(s queue.ScheduleState) bool { return !t.isFor(s.Owner, s.Actor, s.Endpoint) })
 	if t.Op == runapi.ListSchedules {
 		for _, s := range all {
-			a.Schedules = append(a.Schedules, plainSchedule(&s))
+			plain, wrong := plainSchedule(&s)
+			if wrong != nil {
+				return runapi.Fail(runapi.Misuse, "cannot read the schedule %q: %v; build this program with the release of the servers", s.Name, wrong), nil
+			}
+			a.Schedules = append(a.Schedules, plain)
 		}
 		return a, nil
 	}
@@ -91,17 +96,29 @@ func durationText(d time.Duration) string {
 	return d.String()
 }
 
-func plainSchedule(s *queue.ScheduleState) runapi.Schedule {
+func plainSchedule(s *queue.ScheduleState) (runapi.Schedule, error) {
 	plain := runapi.Schedule{Name: s.Name, Timing: runapi.Timing(s.Timing), Paused: s.Paused, Next: s.Next, LastRun: s.LastRun}
 	from := s.Options
 	o := runapi.Options{RetryOn: from.RetryOn, Priority: from.Priority, Label: from.Label}
 	if from.Retries != nil {
 		o.Retries = cmp.Or(*from.Retries, -1)
 	}
-	// Only an empty text fails here, and leaves the option zero.
-	o.RetryDelay, _ = time.ParseDuration(from.RetryDelay)
-	o.Timeout, _ = time.ParseDuration(from.Timeout)
-	o.LostAfter, _ = job.ParseLostAfter(from.LostAfter)
+	err := cmp.Or(
+		readDuration(&o.RetryDelay, "RetryDelay", from.RetryDelay, time.ParseDuration),
+		readDuration(&o.Timeout, "Timeout", from.Timeout, time.ParseDuration),
+		readDuration(&o.LostAfter, "LostAfter", from.LostAfter, job.ParseLostAfter),
+	)
 	plain.Options = o
-	return plain
+	return plain, err
+}
+
+// readDuration sets an option from its text, unless that is empty.
+func readDuration(option *time.Duration, name, text string, parse func(string) (time.Duration, error)) (err error) {
+	if text == "" {
+		return nil
+	}
+	if *option, err = parse(text); err != nil {
+		return fmt.Errorf("%s %.40q: %w", name, text, err)
+	}
+	return nil
 }

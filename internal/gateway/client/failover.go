@@ -51,7 +51,7 @@ func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base
 				c.transport.CloseIdleConnections() // They may lead to the same server.
 			}
 			return web.Refused
-		case !errors.As(err, new(unconnectedError)) || errors.Is(ctx.Err(), context.Canceled):
+		case !errors.As(err, new(unconnectedError)) || isCanceled(ctx):
 			failure = err
 			return web.Final
 		case ctx.Err() != nil, try.Server == 0 && failure == nil:
@@ -89,3 +89,8 @@ type unconnectedError struct{ error }
 
 // Unwrap returns why there was no connection.
 func (e unconnectedError) Unwrap() error { return e.error }
+
+// isCanceled reports whether ctx has ended for another cause than a deadline. That says nothing about a gateway.
+func isCanceled(ctx context.Context) bool {
+	return errors.Is(ctx.Err(), context.Canceled) && !errors.Is(context.Cause(ctx), context.DeadlineExceeded)
+}

@@ -1,0 +1,20 @@
+package backend
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+func TestPlainSchedule_reportsADurationThatItCannotRead(t *testing.T) {
+	t.Parallel()
+	for want, o := range map[string]queue.ScheduleOptions{
+		"<nil>": {}, "RetryDelay": {RetryDelay: "soon"}, "Timeout": {Timeout: "soon"}, "LostAfter": {LostAfter: "soon"},
+	} {
+		if _, err := plainSchedule(&queue.ScheduleState{Options: o}); !strings.HasPrefix(fmt.Sprint(err), want) {
+			t.Errorf("%+v: got %v, want %s", o, err, want)
+		}
+	}
+}
