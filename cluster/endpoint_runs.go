@@ -19,8 +19,10 @@ import (
 // [Mailbox] take one run at a time. Calls are never limited, nor is the work of an entity.
 //
 // A run counts until its handler has returned, also while that waits for another run, and after it was abandoned. So a
-// handler must not wait for runs of its own endpoint or mailbox. A draining node begins no run, even if one of its
-// handlers waits for it.
+// handler should not wait for runs of its own endpoint or mailbox. If such waits hold the whole limit or the mailbox, and
+// no other actor has the name, the newest fails with [ErrMisuse] after about a second. Its run stays queued. A deadlock
+// through several actors or limits, or through a client, lasts until a timeout. A draining node begins no run, even if
+// one of its handlers waits for it.
 func (e Endpoint) WithLimit(runs int) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		p.Limit = runs

@@ -84,15 +84,23 @@ func (r *Run[Ret]) ID() string {
 //
 // A run that is lost before its cancel is confirmed may have succeeded, so its error is a LinkLost, too. Its text and
 // [Run.Info] name the canceller and the reason.
+//
+// A handler whose wait keeps the run from beginning gets [ErrMisuse]; see [Endpoint.WithLimit].
 func (r *Run[Ret]) Wait(ctx context.Context) (ret Ret, err error) {
-	err = r.request(ctx, runapi.Wait).sendForResult(ctx, &ret)
+	request := r.request(ctx, runapi.Wait)
+	ctx, stop := request.watchForDeadlock(ctx)
+	defer stop()
+	err = request.sendForResult(ctx, &ret)
 	return ret, err
 }
 
 // WaitTree waits until the run and all its descendants have ended. It returns nil if all have succeeded, and else the
 // error that [Run.Wait] gives for one of the others.
 func (r *Run[Ret]) WaitTree(ctx context.Context) error {
-	_, err := r.request(ctx, runapi.WaitTree).send(ctx)
+	request := r.request(ctx, runapi.WaitTree)
+	ctx, stop := request.watchForDeadlock(ctx)
+	defer stop()
+	_, err := request.send(ctx)
 	return err
 }
 

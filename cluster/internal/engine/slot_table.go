@@ -21,10 +21,14 @@ func (n *Node) ServeRuns(realm, owner string, endpoints []driver.Endpoint) {
 	n.declarer = &declarer{node: n, realm: realm, owner: owner, turn: make(chan struct{}, 1)}
 }
 
-// checkPolicy returns an error if a cannot have an endpoint with the policy p, which may be nil.
-func (a *Actor) checkPolicy(p *goworker.Policy) error {
+// checkPolicy returns an error if a cannot have what e declares for runs.
+func (a *Actor) checkPolicy(e *driver.Endpoint) error {
+	p := e.Runs
 	if p == nil {
 		return nil
+	}
+	if e.LacksHandler {
+		return fmt.Errorf("%w: its handler is nil: pass a function to Serve", fault.ErrMisuse)
 	}
 	if p.Schedule != nil && lease.IsEntity(a.ID.Name) {
 		return fmt.Errorf("%w: an entity takes no queued runs: schedule a function that calls it", fault.ErrMisuse)
@@ -76,6 +80,8 @@ type SlotTable struct {
 	open     int
 	lanes    map[laneKey]*lane // Only those in use.
 	expected map[callKey]*Slot // The slots whose calls have yet to arrive.
+
+	claimed map[identity.UUID]*Slot // The open slots whose calls have arrived, by run.
 }
 
 type laneKey struct {
@@ -93,7 +99,8 @@ type callKey struct {
 type lane struct {
 	key   laneKey
 	taken chan struct{}
-	users int // The slots that have a place in taken, or wait for one.
+	users int        // The slots that have a place in taken, or wait for one.
+	waits []*RunWait // The oldest first.
 }
 
 // Open returns a slot for an endpoint of a, which is not granted yet. The caller must close it. If a is nil or lacks the
@@ -149,8 +156,11 @@ func (t *SlotTable) expect(s *Slot) {
 	t.expecting.Store(int32(len(t.expected)))
 }
 
-// forget undoes expect. A run that has returned to the queue may have a newer slot already. t.mu is held.
+// forget undoes expect and claim. A run that has returned to the queue may have a newer slot already. t.mu is held.
 func (t *SlotTable) forget(s *Slot) {
+	if t.claimed[s.key.run] == s {
+		delete(t.claimed, s.key.run)
+	}
 	if t.expected[s.key] == s {
 		delete(t.expected, s.key)
 		t.expecting.Store(int32(len(t.expected)))
@@ -168,7 +178,7 @@ func (t *SlotTable) claim(a *Actor, call *driver.Child) *Slot {
 	s := t.expected[callKey{a, caller.Node.UUID, caller.UUID}]
 	if s != nil {
 		t.forget(s)
-		s.call = call
+		s.call, t.claimed[s.key.run] = call, s
 	}
 	return s
 }

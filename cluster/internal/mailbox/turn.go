@@ -113,6 +113,16 @@ func (t *Turn) Release() {
 	}
 }
 
+// Holds reports whether t has the turn of b. Both may be nil.
+func (t *Turn) Holds(b *Box) bool {
+	if t == nil || b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.holder == t
+}
+
 // Refuse ends the wait of t with why. It does nothing unless t waits in the queue. t may be nil.
 func (t *Turn) Refuse(why error) {
 	if t == nil || t.box == nil {
