@@ -19,7 +19,8 @@ const deadlockPause = time.Second
 // watchForDeadlock returns the ctx for the wait r, which ends with [ErrMisuse] if the handler in ctx keeps the run from
 // ever beginning. The caller must call stop.
 func (r *runRequest) watchForDeadlock(ctx context.Context) (_ context.Context, stop func()) {
-	if r.err != nil || r.portal.isOfClient() {
+	isDetached := ctx.Done() == nil // Such a wait is meant to outlast its handler.
+	if r.err != nil || r.portal.isOfClient() || isDetached {
 		return ctx, func() {}
 	}
 	n, handler := r.portal.node, driver.Running(ctx)

@@ -69,3 +69,24 @@ func TestWait_goesOnIfAReplicaCanTakeTheRun(t *testing.T) {
 		s.wantResult(1, s.queue(grind, 0, cluster.RunOptions{}), s.queue(grind, 1, cluster.RunOptions{}))
 	})
 }
+
+func TestWait_thatIsDetachedFromItsHandlerIsNoDeadlock(t *testing.T) {
+	inShop(t, func(s *shop) {
+		ended := make(chan error, 1)
+		s.spawn(s.back, grind.Serve(func(ctx context.Context, depth int) (int, error) {
+			if depth > 0 {
+				run, err := grind.Queue(ctx, s.back.Named("shop"), 0, cluster.RunOptions{})
+				if err != nil {
+					return 0, err
+				}
+				go func() {
+					_, err := run.Wait(context.WithoutCancel(ctx))
+					ended <- err
+				}()
+			}
+			return s.work(ctx, 5)
+		}).WithLimit(1))
+		s.wantResult(1, s.queue(grind, 1, cluster.RunOptions{}))
+		s.must(<-ended)
+	})
+}

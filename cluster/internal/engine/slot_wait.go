@@ -75,19 +75,19 @@ func (t *SlotTable) Blocked(w *RunWait) (unseen []*RunWait, isBlocked bool) {
 		}
 		return []*RunWait{w}, w.turn.Holds(w.box)
 	}
-	if l.waits[len(l.waits)-1] != w {
-		return nil, false
-	}
+	var live []*RunWait
+	var newest *RunWait
 	isWaiting := make(map[*Slot]bool)
 	for _, other := range l.waits {
 		if other.slot.lane == l { // Otherwise the wait has outlasted its handler.
 			isWaiting[other.slot] = true
+			live, newest = append(live, other), other
 		}
 	}
-	for _, other := range l.waits {
-		if !isWaiting[t.claimed[other.Run]] {
-			unseen = append(unseen, other)
+	for _, other := range live {
+		if !isWaiting[t.claimed[other.Run]] { // Rather refuse this wait than one for a run that has begun.
+			unseen, newest = append(unseen, other), other
 		}
 	}
-	return unseen, isWaiting[w.slot] && len(isWaiting) == cap(l.taken)
+	return unseen, newest == w && len(isWaiting) == cap(l.taken)
 }
