@@ -121,7 +121,7 @@ func TestStart_threeShareAPostgreSQLDatabase(t *testing.T) {
 	meanwhile := queueGreeting(t, c.Node().Named("greeter"))
 	awaitGreeting(t, b.Node().Named("greeter"), before)
 
-	if _, err := server.Start(testkit.Soon(t), server.Config{Dir: dir}); err == nil || !strings.Contains(err.Error(), "Database") {
+	if _, err := server.Start(testkit.Soon(t), server.Config{Dir: dir}); err == nil || !strings.Contains(err.Error(), "the same database") {
 		t.Fatalf("a restart without the database: %v", err)
 	}
 	awaitGreeting(t, start(t, server.Config{Dir: dir, Database: database}).Node().Named("greeter"), meanwhile)
