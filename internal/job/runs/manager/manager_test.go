@@ -146,6 +146,7 @@ func (w *world) read(run journal.Run, v runs.View, d time.Duration) (values []st
 // is fails the test unless run has that verdict now.
 func (w *world) is(run journal.Run, want string) {
 	w.Helper()
+	synctest.Wait() // The start of a quick run may return an instant before its end.
 	if end, err := w.Attacher().Await(w.Context(), run, 0); err != nil || end.Run.Verdict() != want {
 		w.Errorf("the run is %q, %v; want %q", end.Run.Verdict(), err, want)
 	}
