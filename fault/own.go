@@ -47,12 +47,16 @@ func (e *Overrun) Error() string {
 func (*Overrun) ErrorType() string { return "overrun" }
 
 // A Lagged says that a slow reader missed messages at this point. Reading continues after the gap.
+// In a topic, a Missed of zero says that values may be missing, and that their number is unknown.
 type Lagged struct {
 	Missed uint64 `cbor:"1,keyasint"`
 }
 
 // Error says how many messages are missing.
 func (e *Lagged) Error() string {
+	if e.Missed == 0 {
+		return "may have missed messages: a publisher's node was out of reach"
+	}
 	return fmt.Sprintf("missed %d messages: the reader is behind", e.Missed)
 }
 

@@ -34,6 +34,7 @@ type Term struct {
 
 	isDismissed    bool // Somebody has canceled it by its name.
 	hasEndedItself bool // One of its own calls has asked for its end.
+	hasPublished   bool // It has published in a topic.
 	isNeeded       bool // The node drains, and has begun it for its work. It never changes.
 }
 
@@ -221,10 +222,21 @@ func (t *Term) Leave() {
 	t.mu.Lock()
 	t.users--
 	isLast, ending := t.users == 0, t.ending
+	hasPublished := t.hasPublished
 	t.mu.Unlock()
-	if !isLast {
-		return
+	switch {
+	case isLast && hasPublished: // The values of its successor must not overtake its own.
+		t.node.tasks.Go(func() {
+			t.node.Topics.flush()
+			t.giveBack(ending)
+		})
+	case isLast:
+		t.giveBack(ending)
 	}
+}
+
+// giveBack releases the name of a term that has no users. ending may be nil.
+func (t *Term) giveBack(ending *ending) {
 	t.hold.Release(t.reason())
 	t.node.terms.remove(t)
 	if ending != nil {

@@ -115,6 +115,7 @@ func newMonitor(n *Node) *monitor {
 	m.actor.endpoints = []driver.Endpoint{
 		{Name: observe.WaitEndpoint, Func: m.serveWait},
 		{Name: observe.HolderEndpoint, Func: n.terms.serveHolder},
+		{Name: observe.TopicEndpoint, Task: n.Topics.serve, Buffer: actorcontext.Buffer{Overrun: actorcontext.OverrunBlocks}},
 	}
 	return m
 }
