@@ -2,6 +2,7 @@ package supervision
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -198,7 +199,27 @@ func (m *Machine) count(now time.Time, c *child, isLoss bool) bool {
 	}
 	m.counted++
 	m.recent = append(m.recent, restart{now, m.counted, c.id, isLoss})
+	if m.policy.Max == math.MaxInt {
+		m.trim(c.id)
+	}
 	return true
+}
+
+// maxDoublings is after how many restarts any pause has reached its limit.
+const maxDoublings = 64
+
+// trim forgets a restart of a child that no longer affects its pause. Without a limit, they would pile up in a long window.
+func (m *Machine) trim(id ID) {
+	own := 0
+	for i, r := range slices.Backward(m.recent) {
+		if r.child == id {
+			own++
+		}
+		if own > maxDoublings {
+			m.recent = slices.Delete(m.recent, i, i+1)
+			return
+		}
+	}
 }
 
 // pause returns how long a child waits before it starts again (rule S6).
