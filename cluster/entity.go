@@ -155,7 +155,7 @@ func (n *Node) addKind(ctx context.Context, kind Kind, more []Endpoint) (remove 
 		Rebalance: kind.Rebalance && !kind.Pinned, MaxEnding: kind.MaxEnding,
 		Serve: func(ctx context.Context, own *nurseries.Scope, arg []byte) ([]driver.Endpoint, error) {
 			endpoints, err := kind.withEncoded(arg).serve(ctx, &Nursery{scope: own, node: n})
-			return plain(endpoints), err
+			return n.served(endpoints), err
 		},
 	}, plain(more))
 	if err != nil {
