@@ -39,6 +39,9 @@ func (n *Node) Named(name string) *Portal { return n.follower(&entity.Route{Name
 // idle entities from the others, within about two minutes. A node that drains starts entities only for its own work. If
 // it is the last with the kind, calls from other nodes fail after 30 seconds. An entity has no goroutine of its own.
 //
+// If the nodes differ in their endpoints, as during an update, an entity starts on one that has the endpoint of its
+// first call. To find that, Serve may run on several nodes, one after the other. A running entity stays where it is.
+//
 // The actor's name is "entity:KIND:KEY". In both parts, each byte other than a letter or digit of ASCII and "-._~" is
 // written as %XX. A name of more than 255 bytes is cut, and ends with a hash; lookups also take the uncut form.
 func (n *Node) Entity(kind, key string) *Portal { return n.follower(entity.To(kind, key)) }
@@ -73,13 +76,14 @@ func (n *Node) follower(r *entity.Route) *Portal {
 }
 
 // follow calls do with a portal to the current actor of p, and again with its successor if the actor has run nothing.
-func (p *Portal) follow(ctx context.Context, do func(p *Portal) error) (err error) {
+// A new entity starts where it has the endpoint, which may be empty.
+func (p *Portal) follow(ctx context.Context, endpoint string, do func(p *Portal) error) (err error) {
 	if p.node.engine.Observer.Follows(ctx) { // Otherwise the series would only slow the call down.
 		var end func(error)
 		ctx, end = attempts.Begin(ctx)
 		defer func() { end(err) }()
 	}
-	return p.node.router.Follow(ctx, p.route, func(id identity.ActorID, sent func()) (hasMoved bool, err error) {
+	return p.node.router.Follow(ctx, p.route, endpoint, func(id identity.ActorID, sent func()) (hasMoved bool, err error) {
 		fixed := *p
 		fixed.id, fixed.route = id, nil
 		refused, err := (&attempt{follows: true, sent: sent}).run(ctx, &fixed, do)
@@ -89,8 +93,8 @@ func (p *Portal) follow(ctx context.Context, do func(p *Portal) error) (err erro
 
 // followFor calls do with a portal to the current actor of p, and again with its successor if the actor has run
 // nothing. It returns the last result.
-func followFor[Ret any](ctx context.Context, p *Portal, do func(p *Portal) (Ret, error)) (ret Ret, err error) {
-	err = p.follow(ctx, func(p *Portal) (err error) { ret, err = do(p); return err })
+func followFor[Ret any](ctx context.Context, p *Portal, endpoint string, do func(p *Portal) (Ret, error)) (ret Ret, err error) {
+	err = p.follow(ctx, endpoint, func(p *Portal) (err error) { ret, err = do(p); return err })
 	return ret, err
 }
 
@@ -144,6 +148,7 @@ func (n *Node) AddKind(ctx context.Context, kind Kind) (remove func(ctx context.
 	if err := checkKinds([]Kind{kind}); err != nil {
 		return nil, err
 	}
+	kind.isUniform = true // It is that of a pool, whose workers all run the same command.
 	return n.addKind(ctx, kind, nil)
 }
 
@@ -152,7 +157,7 @@ func (n *Node) AddKind(ctx context.Context, kind Kind) (remove func(ctx context.
 func (n *Node) addKind(ctx context.Context, kind Kind, more []Endpoint) (remove func(ctx context.Context) error, err error) {
 	remove, err = n.router.Host.Add(ctx, entity.Kind{
 		Name: kind.Name, Idle: kind.Idle, Max: kind.Max, PerOwner: kind.PerOwner, Allow: kind.Allow, Admit: kind.Admit,
-		Rebalance: kind.Rebalance && !kind.Pinned, MaxEnding: kind.MaxEnding,
+		Rebalance: kind.Rebalance && !kind.Pinned, MaxEnding: kind.MaxEnding, IsUniform: kind.isUniform,
 		Serve: func(ctx context.Context, own *nurseries.Scope, arg []byte) ([]driver.Endpoint, error) {
 			endpoints, err := kind.withEncoded(arg).serve(ctx, &Nursery{scope: own, node: n})
 			return n.served(endpoints), err

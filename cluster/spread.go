@@ -32,12 +32,13 @@ import (
 // actor yet.
 //
 // If name is "entity:KIND:KEY" and a node has that kind, do gets the actor of that entity; see [Node.Entity].
+// Spread does not know what do will call, so a new entity may start on a node without that endpoint.
 func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error) (err error) {
 	ctx, end := attempts.Begin(ctx)
 	defer func() { end(err) }()
 	if route := entity.Parse(name); route != nil {
 		isFound := false // After that, a NoHost may be the failure of do, which must not run again.
-		err := n.follower(route).follow(notifyOfCordon(ctx, name), func(p *Portal) error {
+		err := n.follower(route).follow(notifyOfCordon(ctx, name), "", func(p *Portal) error {
 			isFound = true
 			if p.attempt.sent != nil { // do may hand p to others, who do not say when they have called it.
 				defer time.AfterFunc(sendTime, p.attempt.sent).Stop()

@@ -22,12 +22,12 @@ const (
 // internalEndpoints are those that nodes and pools add to the actors of users. They are listed one by one, because
 // users may have others with the same prefixes.
 var internalEndpoints = []string{
-	"actor:wait", "actor:holder", goworker.DescribeEndpoint, goworker.SlotEndpoint,
+	"actor:wait", "actor:holder", "actor:send", "actor:topic", goworker.DescribeEndpoint, goworker.SlotEndpoint,
 	spread.Endpoint, spread.BacklogEndpoint, spread.WatchEndpoint,
 }
 
 // hostEndpoints are all endpoints of an actor that starts others. The actors of users may have its prefix, too.
-var hostEndpoints = []string{"start", "condition", "entity", "owned-entity", "per-owner"}
+var hostEndpoints = []string{"start", "condition", "entity", "entity-for", "owned-entity", "per-owner"}
 
 // CheckPublic returns a refusal with [CodeNotAllowed] if one of these endpoints of the actor is only for nodes. Nodes
 // trust each other, so clients must not reach what nodes serve for each other.

@@ -132,6 +132,9 @@ func (e *entity) begin(s *start) answer {
 		if _, isCancel := fault.Cancellation(err); !isCancel {
 			e.logFailure(err)
 		}
+		if s.isUnfit {
+			return h.unfitFor(s.wants)
+		}
 		return answer{Why: cause.Error()}
 	}
 	if err = e.end(isEntered); err == nil {
@@ -174,6 +177,9 @@ func (e *entity) serve(s *start) (isEntered bool, obstacle error) {
 	}
 	if own.Ctx.Err() != nil {
 		return false, nil
+	}
+	if s.isUnfit = !e.kind.notes.record(e.kind.host.now(), endpoints, s.wants); s.isUnfit {
+		return false, driver.NewCancel(n.ID, errUnfit)
 	}
 	if err := n.Enter(e.actor, endpoints, own.Needs.Raise); err != nil {
 		own.Fail(err)

@@ -26,12 +26,13 @@ type sequencerKey struct{ name, owner string }
 // nothing. Unless sent is nil, later calls wait until it is called or Try returns.
 type Try func(to identity.ActorID, sent func()) (hasMoved bool, err error)
 
-// Follow calls try with the actor of route, and again with its successor for as long as the actor has moved.
-func (r *Router) Follow(ctx context.Context, route *Route, try Try) error {
+// Follow calls try with the actor of route, and again with its successor for as long as the actor has moved. A new entity
+// starts where it has the endpoint. If that is empty, the [spread.WantedKey] of ctx counts.
+func (r *Router) Follow(ctx context.Context, route *Route, endpoint string, try Try) error {
 	if route.Err != nil {
 		return route.Err
 	}
-	s := search{Router: r, node: r.Host.node, asked: route, route: route, call: orderedCall{number: r.calls.Add(1)}}
+	s := search{Router: r, node: r.Host.node, asked: route, route: route, endpoint: endpoint, call: orderedCall{number: r.calls.Add(1)}}
 	s.key = sequencerKey{route.Name, spread.OwnerOf(s.node.Caller(ctx).Name)}
 	s.reroute()
 	s.enterSequencer()

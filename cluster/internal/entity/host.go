@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,6 +31,8 @@ const isCordoned = " is cordoned"
 type request struct {
 	Key []byte `cbor:"1,keyasint"` // Not a string, which must be UTF-8.
 	Arg []byte `cbor:"2,keyasint,omitempty"`
+
+	Wants []string `cbor:"3,keyasint,omitempty"` // A new entity needs one of these endpoints.
 }
 
 // An answer is the result of a request.
@@ -39,6 +42,8 @@ type answer struct {
 	Holder  identity.NodeID  `cbor:"3,keyasint,omitzero"`
 	Why     string           `cbor:"4,keyasint,omitempty"`
 	Failure []byte           `cbor:"5,keyasint,omitempty"`
+
+	IsPromising bool `cbor:"6,keyasint,omitempty"` // The host cannot start it now, but seems to have a wanted endpoint.
 }
 
 // A verdict says what a router does with an answer. The numbers are a part of the protocol.
@@ -52,6 +57,7 @@ const (
 	denied                 // Ask another host, because this one does not allow the caller.
 	failed                 // Return Failure, the error of the start.
 	noVoter                // Registrars answer, but none of them votes.
+	unfit                  // Ask another host, because this one lacks the endpoints. Only a request with Wants gets it.
 )
 
 // A Host runs the entities of one node.
@@ -100,7 +106,7 @@ func (k *hosted) endpoint() driver.Endpoint {
 		if k.PerOwner {
 			route = route.of(spread.OwnerOf(call.Peer.Name))
 		}
-		a, err := k.host.provide(ctx, call.Peer, route, false)
+		a, err := k.host.provide(ctx, call.Peer, route, validNames(r.Wants), false)
 		if err != nil {
 			return nil, err
 		}
@@ -128,16 +134,21 @@ func (h *Host) find(name string) (id identity.ActorID, ok bool) {
 
 // provide returns the actor of an entity, which it starts if no node has it. A node that drains starts it only if its own
 // work needs it. The start goes on if ctx is done, because other callers may wait for it. The only error is the cause of
-// ctx.
-func (h *Host) provide(ctx context.Context, caller identity.ActorID, r *Route, isNeeded bool) (answer, error) {
+// ctx. Unless wants is empty, a new entity needs one of these endpoints.
+func (h *Host) provide(ctx context.Context, caller identity.ActorID, r *Route, wants []string, isNeeded bool) (a answer, err error) {
+	defer func() {
+		a.IsPromising = (a.Verdict == unable || a.Verdict == failed) && h.kind(r.Kind).isPromising(wants)
+	}()
 	e, isNew := h.entity(r.Name), false
 	if e == nil {
 		k := h.kind(r.Kind)
 		if refusal, isRefused := h.refuse(k, caller, r); isRefused {
 			return refusal, nil
 		}
-		var err error
-		if e, isNew, err = h.add(k, r, isNeeded); err != nil {
+		if k.isUnfit(wants) {
+			return h.unfitFor(wants), nil
+		}
+		if e, isNew, err = h.add(k, r, wants, isNeeded); err != nil {
 			return answer{Verdict: unable, Why: err.Error()}, nil
 		}
 	}
@@ -154,7 +165,11 @@ func (h *Host) provide(ctx context.Context, caller identity.ActorID, r *Route, i
 	if isNew { // Only now, so that Serve knows who waits for it.
 		h.alive.Go(func() { e.run(s) })
 	}
-	return s.await(ctx, e, chain)
+	a, err = s.await(ctx, e, chain)
+	if a.Verdict == unfit && !slices.Equal(wants, s.wants) { // This caller follows the first one to the next host.
+		a.Verdict = unable
+	}
+	return a, err
 }
 
 // refuse returns the answer if caller may not start the entity of r. k is its kind, or nil.
@@ -178,7 +193,7 @@ func (h *Host) failure(actor identity.ActorID, err error) answer {
 }
 
 // add adds an entity, unless another caller has just done so. If it is new, the caller must run it.
-func (h *Host) add(k *hosted, r *Route, isNeeded bool) (_ *entity, isNew bool, _ error) {
+func (h *Host) add(k *hosted, r *Route, wants []string, isNeeded bool) (_ *entity, isNew bool, _ error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch e := h.entities[r.Name]; {
@@ -196,7 +211,7 @@ func (h *Host) add(k *hosted, r *Route, isNeeded bool) (_ *entity, isNew bool, _
 		e.whole = r
 	}
 	e.actor.BeginCleanup()
-	e.start.Store(newStart(e, r, isNeeded))
+	e.start.Store(newStart(e, r, wants, isNeeded))
 	h.entities[r.Name] = e
 	k.count++
 	h.alive.Add(1)

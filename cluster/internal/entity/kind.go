@@ -30,6 +30,7 @@ type Kind struct {
 	MaxEnding int
 	Rebalance bool
 	PerOwner  bool
+	IsUniform bool                               // All keys have the same endpoints.
 	Allow     func(caller identity.ActorID) bool // If nil, only this node may start entities.
 	Admit     func(caller identity.ActorID, key string) error
 	Serve     func(ctx context.Context, own *nurseries.Scope, arg []byte) ([]driver.Endpoint, error)
@@ -41,6 +42,7 @@ type hosted struct {
 	host      *Host
 	pace      *engine.Pace  // nil without MaxEnding.
 	rebalance rebalancePlan // It belongs to the goroutine that moves entities.
+	notes     endpointNotes
 
 	// The mutex of the host guards these fields.
 	count   int                    // Its entities, from the claim to the end.

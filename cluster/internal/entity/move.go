@@ -59,7 +59,7 @@ func (r *Router) MoveAll(ctx context.Context) {
 		kinds = slices.DeleteFunc(kinds, func(k *hosted) bool { return !k.rebalances() || k.count == 0 })
 		h.mu.RUnlock()
 		for _, k := range kinds {
-			if hosts, _ := r.hostsOf(ctx, k.Name); len(hosts) > 0 { // After an error, there are none.
+			if hosts, _, _ := r.hostsOf(ctx, k.Name); len(hosts) > 0 { // After an error, there are none.
 				k.plan(hosts)
 				r.moveSome(ctx, k, hosts)
 			}

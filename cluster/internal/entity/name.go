@@ -9,7 +9,7 @@
 //
 // follow.go and sequencer.go keep calls in order, and router.go and owners.go find their actor. host.go and start.go answer
 // routers, and entity.go runs an entity. room.go keeps a kind within its limit, share.go divides that limit
-// among owners, and move.go evens out the hosts.
+// among owners, and move.go evens out the hosts. endpoints.go chooses a host that has the endpoint of a call.
 //
 // An entity that runs has no goroutine, and callers do not subscribe to its name.
 package entity

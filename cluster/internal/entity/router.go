@@ -73,6 +73,11 @@ type search struct {
 
 	refusers []identity.NodeID // The nodes whose Serve has refused the key.
 	refusal  error             // The error of the first of them.
+
+	endpoint string            // See [Router.Follow].
+	listed   []discovery.Entry // The hosts of this round.
+	wants    []string          // What the hosts are asked for just now. It may be empty.
+	unfit    []identity.UUID   // The hosts that have lacked that.
 }
 
 // known returns the actor of the route if no question is needed for that. It saves the probe if the actor's node was
@@ -99,20 +104,20 @@ func (s *search) resolve(ctx context.Context) (id identity.ActorID, err error) {
 		}
 		return s.node.WaitFor(ctx, s.route.Name)
 	}
-	hosts, err := s.hostsOf(ctx, s.route.Kind)
+	hosts, listed, err := s.hostsOf(ctx, s.route.Kind)
 	switch {
 	case err != nil:
 		return id, err
 	case len(hosts) == 0:
 		return s.withoutHost(ctx, hosts, s.lackHost())
 	}
-	s.unhosted = time.Time{}
+	s.unhosted, s.listed = time.Time{}, listed
 	s.reroute()
-	id, err = s.askHosts(ctx, hosts)
+	id, err = s.askFitHosts(ctx, hosts)
 	if s.lacking >= len(hosts) {
 		s.learnRule(ctx, s.route.Kind, hosts)
 		if s.reroute() {
-			return s.askHosts(ctx, hosts)
+			return s.askFitHosts(ctx, hosts)
 		}
 	}
 	return id, err
@@ -155,15 +160,15 @@ func (s *search) remember(p location) identity.ActorID {
 	return p.actor
 }
 
-// hostsOf returns the hosts of a kind.
-func (r *Router) hostsOf(ctx context.Context, kind string) (hosts []identity.ActorID, err error) {
+// hostsOf returns the hosts of a kind, and their entries if they are from the registry.
+func (r *Router) hostsOf(ctx context.Context, kind string) (hosts []identity.ActorID, entries []discovery.Entry, err error) {
 	n := r.Host.node
 	if k := r.Host.kind(kind); k != nil && k.Allow == nil {
 		hosts = []identity.ActorID{n.ID}
 	} else if identity.CheckName(HostName(kind)) == nil {
-		entries, err := n.Registry.QueryAll(ctx, HostName(kind))
+		entries, err = n.Registry.QueryAll(ctx, HostName(kind))
 		if err != nil && !errors.Is(err, fault.ErrNotFound) {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, e := range entries {
 			hosts = append(hosts, e.Actor)
@@ -172,7 +177,7 @@ func (r *Router) hostsOf(ctx context.Context, kind string) (hosts []identity.Act
 	if len(hosts) > 0 {
 		r.setRule(kind, unknownKeys)
 	}
-	return hosts, nil
+	return hosts, entries, nil
 }
 
 // lackHost returns the error for a kind without hosts. If the kind has had one, its replacement may be starting, so the
@@ -197,29 +202,38 @@ func byRank(name string) func(a, b identity.ActorID) int {
 	return func(a, b identity.ActorID) int { return cmp.Compare(rank(a), rank(b)) }
 }
 
-// askHosts asks one host after the other, until one of them decides.
+// askHosts asks one host after the other, until one of them decides. It returns errUnfit if there is no hope for a host
+// with the wanted endpoints.
 func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id identity.ActorID, err error) {
 	var obstacle error
 	var denial string
-	var passed []identity.NodeID // Hosts that are unable.
+	var passed []identity.NodeID // Hosts that are unable or unfit.
+	hasUnfit, hasHope := false, false
 	s.lacking = 0
-	slices.SortFunc(hosts, byRank(s.route.Name))
 	for _, host := range hosts {
 		if slices.Contains(s.refusers, host.Node) {
+			continue
+		}
+		if len(s.wants) > 0 && slices.Contains(s.unfit, host.UUID) {
+			hasUnfit = true
 			continue
 		}
 		a, err := s.askAfter(ctx, host, passed)
 		if err == nil && a.Verdict == held && a.Holder != host.Node {
 			if at := slices.IndexFunc(hosts, func(h identity.ActorID) bool { return h.Node == a.Holder }); at >= 0 && !slices.Contains(s.refusers, a.Holder) {
 				obstacle = errors.New(a.Why) // If the holder refuses the key, this host may take it in the next round.
+				hasHope = true
 				a, err = s.ask(ctx, hosts[at])
 			}
 		}
+		hasHope = hasHope || a.IsPromising
 		switch {
 		case err != nil:
 			return id, err
 		case a.Verdict == denied:
 			denial = cmp.Or(denial, a.Why)
+		case a.Verdict == unfit:
+			hasUnfit, passed = true, append(passed, host.Node)
 		case a.Verdict == unable:
 			obstacle = errors.New(a.Why)
 			passed = append(passed, host.Node)
@@ -230,6 +244,8 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 		}
 	}
 	switch {
+	case hasUnfit && !hasHope:
+		return id, errUnfit
 	case obstacle != nil:
 		return s.withoutHost(ctx, hosts, obstacle)
 	case s.refusal != nil:
@@ -274,7 +290,7 @@ func (s *search) use(ctx context.Context, a answer) (id identity.ActorID, err er
 		if s.unvoted++; s.unvoted > 1 { // The first claim may have met registrars that were just starting.
 			return id, finalError{fmt.Errorf("%w: %s", fault.ErrUnreachable, a.Why)}
 		}
-	case later, unable, denied:
+	case later, unable, denied, unfit:
 	}
 	return id, errors.New(a.Why)
 }
@@ -293,6 +309,7 @@ func (s *search) withoutHost(ctx context.Context, hosts []identity.ActorID, obst
 	if engine.TermOf(ctx) == nil && !s.node.IsWorking() { // The drain waits for no work that could need the entity.
 		return id, obstacle
 	}
+	s.wants = nil // No other host is left, and a missing endpoint must not hold up the drain.
 	a, err := s.askHere(ctx, true)
 	if err != nil {
 		return id, err
@@ -306,7 +323,11 @@ func (s *search) withoutHost(ctx context.Context, hosts []identity.ActorID, obst
 // ask sends the request to a host, and waits for the start. If the host is going or gone, the verdict is unable.
 func (s *search) ask(ctx context.Context, host identity.ActorID) (a answer, err error) {
 	for {
-		if a, err = s.askOnce(ctx, host); err != nil || a.Why != stillStarting {
+		a, err = s.askOnce(ctx, host)
+		if a.Verdict == unfit && !slices.Contains(s.unfit, host.UUID) {
+			s.unfit = append(s.unfit, host.UUID)
+		}
+		if err != nil || a.Why != stillStarting {
 			return a, err
 		}
 	}
@@ -316,7 +337,7 @@ func (s *search) ask(ctx context.Context, host identity.ActorID) (a answer, err 
 // it does on another node.
 func (s *search) askHere(ctx context.Context, isNeeded bool) (a answer, err error) {
 	shutdown.Guard(func() error {
-		a, err = s.Host.provide(ctx, *s.node.Caller(ctx), s.route, isNeeded)
+		a, err = s.Host.provide(ctx, *s.node.Caller(ctx), s.route, s.wants, isNeeded)
 		return nil
 	}, func(panicked error) {
 		if panicked != nil {
@@ -330,11 +351,15 @@ func (s *search) askOnce(ctx context.Context, host identity.ActorID) (a answer, 
 	if host.Node == s.node.ID.Node {
 		return s.askHere(ctx, false)
 	}
-	arg, err := value.Marshal(request{[]byte(s.route.Key), s.route.Arg})
+	r, endpoint := request{Key: []byte(s.route.Key), Arg: s.route.Arg}, ruleFor(s.route.Owner != "").endpoint()
+	if len(s.wants) > 0 && s.takesWants(host) {
+		r.Wants, endpoint = s.wants, wantsEndpoint
+	}
+	arg, err := value.Marshal(r)
 	if err != nil {
 		return a, finalError{err}
 	}
-	result, _, err := s.node.Call(ctx, engine.Call{Actor: host, Endpoint: ruleFor(s.route.Owner != "").endpoint(), Arg: arg})
+	result, _, err := s.node.Call(ctx, engine.Call{Actor: host, Endpoint: endpoint, Arg: arg})
 	switch {
 	case err == nil:
 		if err = value.Unmarshal(result, &a); err == nil {

@@ -22,6 +22,8 @@ const stillStarting = "it is still starting"
 // A start is what the callers of an entity wait for until it is up.
 type start struct {
 	route    *Route
+	wants    []string      // The endpoints of which its first caller needs one. It may be empty.
+	isUnfit  bool          // Serve has returned none of them.
 	isNeeded bool          // The node drains, and its work needs the entity.
 	tag      *mailbox.Turn // Is in the chain of each call that Serve makes.
 	canceled chan struct{} // Closed if the nursery is canceled first.
@@ -32,9 +34,9 @@ type start struct {
 	waiters []string   // The chains of the callers that have one.
 }
 
-func newStart(e *entity, r *Route, isNeeded bool) *start {
+func newStart(e *entity, r *Route, wants []string, isNeeded bool) *start {
 	return &start{
-		route: r, isNeeded: isNeeded, tag: mailbox.NewTag(context.Background(), rand.Uint64(), &e.actor.ID, mailbox.Start),
+		route: r, wants: wants, isNeeded: isNeeded, tag: mailbox.NewTag(context.Background(), rand.Uint64(), &e.actor.ID, mailbox.Start),
 		canceled: make(chan struct{}), done: make(chan struct{}),
 	}
 }

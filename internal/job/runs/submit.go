@@ -93,9 +93,9 @@ func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) 
 		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits, and also retries, times, unique and after"
 		return run, job.Refuse(job.CodeArgument, errors.New(why))
 	}
-	search := job.Search{Node: s.Node, Name: name}
+	search, work := job.Search{Node: s.Node, Name: name}, job.Work{Actor: name, Spec: spec}
 	// Spread finds the entity, and may call this function again as long as the work certainly did not begin.
-	err = search.Spread(ctx, func(p *cluster.Portal) (mayHaveBegun bool, err error) {
+	err = search.Spread(work.Searching(ctx), func(p *cluster.Portal) (mayHaveBegun bool, err error) {
 		run, err = s.Start(ctx, p, spec)
 		return !job.IsRefusal(p, &spec, err), err
 	})
