@@ -37,6 +37,8 @@ var (
 	ErrMisuse = errors.New("misuse")
 	// ErrDenied: a token or a key is refused, or lacks a right.
 	ErrDenied = errors.New("permission denied")
+	// ErrMoved: the work has ended because its node was drained or its entity was rebalanced. It may have begun.
+	ErrMoved = errors.New("the actor has moved")
 )
 
 // A Canceled says that a task was canceled: by whom, and why. It is the [context.Cause] of a
@@ -134,8 +136,20 @@ func (c *Canceled) Reason() string {
 	return c.Cause.Error()
 }
 
-// Is reports whether target is [context.Canceled].
-func (c *Canceled) Is(target error) bool { return target == context.Canceled }
+// Is reports whether target is [context.Canceled], or [ErrMoved] after a drain or a rebalancing.
+func (c *Canceled) Is(target error) bool {
+	return target == context.Canceled || target == ErrMoved && c.isMove()
+}
+
+// isMove reports whether a node has asked for c so that the work goes on elsewhere. The texts are the only sign that all
+// releases send, so they must never change.
+func (c *Canceled) isMove() bool {
+	if c == nil || c.Canceller.UUID != c.Canceller.Node.UUID {
+		return false
+	}
+	reason := c.Reason()
+	return strings.HasPrefix(reason, "its node was drained") || reason == "it moves to a node that has joined"
+}
 
 // Unwrap returns Cause, so that errors.Is and errors.As reach it.
 func (c *Canceled) Unwrap() error { return c.Cause }

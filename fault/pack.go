@@ -213,6 +213,9 @@ func (p *packer) descend(err error) (label string, marks []mark, core error) {
 
 // marks returns the marks of err itself, without those of errors that it wraps.
 func (p *packer) marks(err error) (marks []mark) {
+	if isCanceled(err) { // It keeps its own label, although it may match ErrMoved.
+		return nil
+	}
 	if k := p.types.byType(reflect.TypeOf(err)); k != nil {
 		detail, e := value.MarshalError(err)
 		if e != nil {

@@ -218,6 +218,7 @@ var own = must.Get(newTypes(nil,
 	Value("restarts", ErrRestarts),
 	Value("misuse", ErrMisuse),
 	Value("tandem_denied", ErrDenied), // Released programs may have registered "denied" themselves.
+	Value("tandem_moved", ErrMoved),
 	Value("deadline", context.DeadlineExceeded),
 	ours[*LinkLost](),
 	ours[*Overrun](),

@@ -24,6 +24,7 @@ const (
 	maxMoving  = 64               // How many entities move at a time.
 )
 
+// errMoves is the reason of a rebalancing. Package fault recognizes its text.
 var errMoves = errors.New("it moves to a node that has joined")
 
 // A rebalancePlan says which entities of one kind are to move to hosts that have joined.
