@@ -277,6 +277,8 @@ func (c *LocalCall) Err() error {
 // Value implements [context.Context].
 func (c *LocalCall) Value(key any) any {
 	switch key.(type) {
+	case ActorKey:
+		return c.owner
 	case SelfKey:
 		return c.owner.Self()
 	// Only a side can answer these keys, so they expand the call.

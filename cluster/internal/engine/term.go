@@ -41,6 +41,7 @@ type Term struct {
 // An Owner learns what happens to the actors of its term. Only Admit may block.
 type Owner interface {
 	Admit(a *Actor, caller identity.ActorID) error // Returns why caller may not use a, or nil.
+	Actor() *Actor                                 // The actor that has the name.
 	HasStopped() bool                              // Its work is canceled, and only cleans up.
 	Pace() *Pace                                   // Limits how many such terms the node ends at a time. It may be nil.
 
@@ -83,6 +84,11 @@ func (c *holderCtx) Value(key any) any {
 		return c.term
 	case driver.SelfKey:
 		return c.term.id
+	case driver.ActorKey:
+		if owner := c.term.Owner(); owner != nil {
+			return owner.Actor()
+		}
+		return nil
 	}
 	return c.Context.Value(key)
 }

@@ -23,19 +23,17 @@ func (a *Actor) bindMailboxes() {
 }
 
 // Fail implements [mailbox.User]. The actor is its own canceller.
-func (a *Actor) Fail(p *fault.Panic) {
-	if !a.IsCanceled() {
-		a.failure.Store(p)
-		a.node.CancelActor(a, driver.NewCancel(a.ID, p))
-	}
-}
+func (a *Actor) Fail(p *fault.Panic) { a.needExtras().fail(p) }
 
-// Panic returns the panic in a turn that has ended a, or nil.
-func (a *Actor) Panic() error {
-	if p := a.failure.Load(); p != nil {
-		return p
+// Failure returns the panic of a turn, or the error of a timer, that has ended a. It is nil after other ends.
+func (a *Actor) Failure() error {
+	x := a.extras.Load()
+	if x == nil {
+		return nil
 	}
-	return nil
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.failure
 }
 
 // AsFailureOf returns err as other actors would get it from a.

@@ -239,6 +239,9 @@ func (e *entity) Admit(a *engine.Actor, caller identity.ActorID) error {
 	return e.kind.admit(caller, e.owner(), e.key)
 }
 
+// Actor implements [engine.Owner].
+func (e *entity) Actor() *engine.Actor { return e.actor }
+
 // HasStopped implements [engine.Owner].
 func (e *entity) HasStopped() bool { return e.own.Ctx.Err() != nil }
 
@@ -305,6 +308,7 @@ func (e *entity) end(isEntered bool) error {
 		e.logFailure(failure)
 		e.actor.ReportEnd(failure)
 	}
+	_ = e.actor.Conclude() // It reports its failures itself.
 	e.term.End(cause)
 	e.kind.pace.Done(e.term)
 	e.kind.host.remove(e)

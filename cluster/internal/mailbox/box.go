@@ -115,6 +115,16 @@ func (b *Box) Bind(u User) {
 	b.users = append(b.users, u)
 }
 
+// User returns the user that was bound last, or nil.
+func (b *Box) User() User {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.users) == 0 {
+		return nil
+	}
+	return b.users[len(b.users)-1]
+}
+
 // join gives t the turn, puts it into the queue, or refuses it.
 func (b *Box) join(t *Turn) {
 	b.mu.Lock()
@@ -221,8 +231,7 @@ func (b *Box) fail(p *fault.Panic) {
 	for b.queue.len() > 0 {
 		b.dequeue(b.oldest(), b.broken)
 	}
-	users := b.users
-	b.users = nil
+	users := slices.Clone(b.users)
 	b.mu.Unlock()
 	for _, u := range users {
 		u.Fail(p)

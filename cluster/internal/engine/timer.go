@@ -1,0 +1,254 @@
+package engine
+
+import (
+	"cmp"
+	"container/heap"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
+	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
+	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+)
+
+const (
+	// Limit (go): Pending timers of `Mailbox.After`: {} for each actor. The actor fails with `ErrBusy`.
+	maxTimers = 1_000_000
+	// timerRetry is how soon a timer asks again after its mailbox or its term has refused it a turn.
+	timerRetry = 50 * time.Millisecond
+)
+
+// A Timer runs a function once, in a turn. It leaves its queue only within that turn, so an earlier turn can still stop it.
+type Timer struct {
+	queue *timerQueue
+	f     func(context.Context) error
+
+	// The mutex of the actor's extras guards what follows.
+	due    time.Time
+	number uint64 // Orders the timers that are due at the same time.
+	index  int    // In the heap of queue, or -1.
+}
+
+// A timerQueue has the pending timers of one actor in one mailbox. While some are due, one goroutine runs them in order.
+// The mutex of owner guards it.
+type timerQueue struct {
+	owner     *extras
+	box       *mailbox.Box
+	timers    timerHeap
+	count     uint64      // How often a timer has been set.
+	alarm     *time.Timer // Calls wake when the first timer is due. It may be nil.
+	isRunning bool        // The goroutine runs, and will set the alarm.
+}
+
+// Init makes t a stopped timer of a, whose function f runs in b.
+func (t *Timer) Init(a *Actor, b *mailbox.Box, f func(context.Context) error) {
+	x := a.needExtras()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.queues == nil {
+		x.queues = make(map[*mailbox.Box]*timerQueue)
+	}
+	if x.queues[b] == nil {
+		x.queues[b] = &timerQueue{owner: x, box: b}
+	}
+	*t = Timer{queue: x.queues[b], f: f, index: -1}
+}
+
+// Stop prevents a run that has not begun, and reports whether there was one.
+func (t *Timer) Stop() bool {
+	x := t.queue.owner
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return t.queue.remove(t) // The alarm may come early, and is then set again.
+}
+
+// Reset is Stop, and then makes t due after d, unless its actor has ended.
+func (t *Timer) Reset(d time.Duration) bool {
+	q, x := t.queue, t.queue.owner
+	x.mu.Lock()
+	wasPending := q.remove(t)
+	isFull := x.armed == maxTimers
+	isFirstFailure := isFull && x.failure == nil
+	if !isFull && !x.isStopped {
+		q.count++
+		x.armed++
+		t.due, t.number = time.Now().Add(shutdown.Clamp(d)), q.count
+		heap.Push(&q.timers, t)
+	}
+	if t.index == 0 {
+		q.setAlarm()
+	}
+	x.mu.Unlock()
+	if isFirstFailure {
+		x.timerFailed(fmt.Errorf("%w: %d timers are pending, which is the limit for an actor", fault.ErrBusy, maxTimers))
+	}
+	return wasPending
+}
+
+// remove takes t out of the queue, and reports whether it was there. The mutex is held.
+func (q *timerQueue) remove(t *Timer) bool {
+	if t.index < 0 {
+		return false
+	}
+	heap.Remove(&q.timers, t.index)
+	q.owner.armed--
+	return true
+}
+
+// setAlarm has wake called when the first timer is due. The mutex is held.
+func (q *timerQueue) setAlarm() {
+	if len(q.timers) == 0 || q.isRunning || !q.owner.isEntered {
+		return
+	}
+	left := time.Until(q.timers[0].due)
+	if q.alarm == nil {
+		q.alarm = time.AfterFunc(left, q.wake)
+	} else {
+		q.alarm.Reset(left)
+	}
+}
+
+// isDue reports whether the first timer is due. The mutex is held.
+func (q *timerQueue) isDue() bool { return len(q.timers) > 0 && time.Until(q.timers[0].due) <= 0 }
+
+// wake starts the goroutine of q if a timer is due.
+func (q *timerQueue) wake() {
+	x := q.owner
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if q.isRunning || !q.isDue() {
+		q.setAlarm()
+		return
+	}
+	if x.firings == nil {
+		x.firings = x.actor.newScope()
+	}
+	q.isRunning = true
+	scope, a := x.firings, x.actor
+	scope.Run(false, func() error { return q.run(scope) }, func(err error) {
+		// A closing node refuses the calls of a timer before it cancels the actor.
+		if err == nil || a.node.IsClosed() && isTurnedAway(err) {
+			return
+		}
+		if _, isPanic := err.(*fault.Panic); isPanic || !a.IsCanceled() { //nolint:errorlint // Only its own panic.
+			x.timerFailed(err)
+			return
+		}
+		<-scope.Ctx.Done() // The cancel is about to arrive, and err may only repeat it.
+		scope.Fail(err)
+	})
+}
+
+// run gives each due timer a turn, until none is due or one fails.
+func (q *timerQueue) run(scope *nurseries.Scope) error {
+	a := q.owner.actor
+	// The ctx ends with the scope, but does not lead to it, because that is no nursery of the program.
+	ctx, stop := context.WithCancelCause(shutdown.WithWaiter(a.background(), &scope.Needs))
+	defer stop(nil)
+	defer context.AfterFunc(scope.Ctx, func() { stop(context.Cause(scope.Ctx)) })()
+	for q.goesOn() {
+		isAdmitted := false
+		_, err := Do(ctx, q.box, "Mailbox.After", func(ctx context.Context) error {
+			return a.term.tick(ctx, func(ctx context.Context) error {
+				isAdmitted = true
+				return q.fire(ctx)
+			})
+		})
+		if !isAdmitted {
+			_ = sleep.For(ctx, timerRetry) // The cancel of ctx has emptied the queue.
+			if isRefused(err) || a.IsCanceled() {
+				continue
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// goesOn reports whether the goroutine of q has work. If not, the alarm takes over.
+func (q *timerQueue) goesOn() bool {
+	q.owner.mu.Lock()
+	defer q.owner.mu.Unlock()
+	q.isRunning = q.isDue()
+	q.setAlarm()
+	return q.isRunning
+}
+
+// fire runs the first timer, if that is still due. ctx has the turn.
+func (q *timerQueue) fire(ctx context.Context) error {
+	q.owner.mu.Lock()
+	if !q.isDue() {
+		q.owner.mu.Unlock()
+		return nil
+	}
+	t := q.timers[0]
+	q.remove(t)
+	q.owner.mu.Unlock()
+	return t.f(ctx)
+}
+
+// timerFailed ends the actor with err, which no caller gets.
+func (x *extras) timerFailed(err error) {
+	a := x.actor
+	// Log: A function of `Mailbox.After` has failed, or `actor` has too many timers. The actor ends.
+	a.node.Cfg.Logger.Warn("timer failed", slog.String("actor", a.ID.Name), slog.String("error", err.Error()))
+	a.ReportEnd(err)
+	x.fail(err)
+}
+
+// stopTimers stops all timers for good, and cancels those that run with cause. x may be nil.
+func (x *extras) stopTimers(cause error) {
+	if x == nil {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.isStopped, x.armed = true, 0
+	for _, q := range x.queues {
+		for _, t := range q.timers {
+			t.index = -1
+		}
+		q.timers = nil
+		if q.alarm != nil {
+			q.alarm.Stop()
+		}
+	}
+	if x.firings != nil {
+		x.firings.Cancel(cause)
+	}
+}
+
+// A timerHeap implements [heap.Interface]. The timer that is due first is at its top.
+type timerHeap []*Timer
+
+func (h *timerHeap) Len() int { return len(*h) }
+
+func (h *timerHeap) Less(i, j int) bool {
+	a, b := (*h)[i], (*h)[j]
+	return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.number, b.number)) < 0
+}
+
+func (h *timerHeap) Swap(i, j int) {
+	all := *h
+	all[i], all[j] = all[j], all[i]
+	all[i].index, all[j].index = i, j
+}
+
+func (h *timerHeap) Push(timer any) {
+	t := timer.(*Timer)
+	t.index, *h = len(*h), append(*h, t)
+}
+
+func (h *timerHeap) Pop() any {
+	all, last := *h, len(*h)-1
+	t := all[last]
+	t.index = -1
+	all[last], *h = nil, all[:last]
+	return t
+}
