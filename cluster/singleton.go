@@ -34,8 +34,8 @@ import (
 // it cannot tell that from a suspend.
 //
 // During a drain, the term ends at the first moment at which no call or tick runs. If calls keep overlapping, the node
-// holds new ones back for the next holder. Open tasks then get CancelGrace. Other work is canceled without a wait,
-// unless it uses [KeepAlive].
+// holds new ones back for the next holder. Before that, open tasks get CancelGrace while calls go on; see [Draining].
+// Other work is canceled without a wait, unless it uses [KeepAlive].
 func (n *Node) Singleton(ctx context.Context, name string, body func(ctx context.Context) error) error {
 	return n.engine.Singleton(ctx, name, body)
 }

@@ -89,7 +89,7 @@ func (n *Node) launch(l *Link, a *Actor, s *driver.Child, e *driver.Endpoint, ch
 	j := job{e, s, mailbox.New(e.Mailbox, chain, a, &s.Trail().About.Peer, e.Name), arg}
 	if slot := n.Slots.claim(a, s); slot != nil {
 		slot.run(j)
-	} else {
+	} else if !a.term.holdBack(j, s, chain) {
 		n.workers.run(j)
 	}
 	return nil

@@ -15,13 +15,14 @@ type extras struct {
 	conclude   sync.Once
 	endFailure error // The result of [Actor.Conclude], once conclude is done.
 
-	mu        sync.Mutex // Guards what follows, and the timers. It is locked before the mutex of the term.
-	isEntered bool       // Timers may fire, and hooks will run.
-	isStopped bool       // No timer fires any more.
-	isOver    bool       // No hook can be added any more.
-	failure   error      // See [Actor.Failure].
-	hooks     []Hook     // The oldest first.
-	holdsTerm bool       // The hooks count as a user of the term.
+	mu        sync.Mutex   // Guards what follows, and the timers. It is locked before the mutex of the term.
+	isEntered bool         // Timers may fire, and hooks will run.
+	isStopped bool         // No timer fires any more.
+	isOver    bool         // No hook can be added any more.
+	failure   error        // See [Actor.Failure].
+	hooks     []Hook       // The oldest first.
+	holdsTerm bool         // The hooks count as a user of the term.
+	notice    *drainNotice // nil until it is needed.
 
 	queues  map[*mailbox.Box]*timerQueue
 	armed   int              // How many timers are in the queues.

@@ -157,7 +157,8 @@ func (a *Actor) TaskFailed(err, cause error) {
 	}
 	a.ReportEnd(shutdown.Without(err, func(part error) bool {
 		_, isCancel := fault.Cancellation(part)
-		return isCancel || fault.IsCancellation(part, cause) || isTurnedAway(part)
+		isEcho := fault.IsCancellation(part, cause) || fault.IsCancellation(part, fault.ErrMoved)
+		return isCancel || isEcho || isTurnedAway(part)
 	}))
 }
 
@@ -171,7 +172,7 @@ func isTurnedAway(err error) bool {
 // which is done. What only repeats the reason for the end is left out.
 func (n *Node) CleanupFailure(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
-	reasons := shutdown.Split(cause)
+	reasons := append(shutdown.Split(cause), fault.ErrMoved)
 	if errors.Is(cause, fault.ErrClosed) { // Close also cancels the calls of the work, and may reach them before ctx does.
 		reasons = append(reasons, n.closeCause())
 	}

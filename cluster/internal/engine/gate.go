@@ -23,7 +23,7 @@ type entrant uint8
 const (
 	aCall entrant = iota
 	aTask
-	aTick // Of Mailbox.Every.
+	aTick // Of Mailbox.Every or Mailbox.After.
 )
 
 // A passage is the answer of a gate.

@@ -90,6 +90,9 @@ func (t *Term) pass(ctx context.Context, e entrant, a *Actor, caller identity.Ac
 		switch answer {
 		case admitted:
 			t.users++
+			if e == aTask {
+				t.renewTaskGrace()
+			}
 		case heldBack:
 			nextRound = ending.nextRound
 		case refused:
@@ -168,9 +171,14 @@ func (t *Term) tick(ctx context.Context, f func(context.Context) error) error {
 }
 
 // KeepAlive counts as a running call until done is first called. t may be nil.
-func (t *Term) KeepAlive() (done func()) {
+func (t *Term) KeepAlive(ctx context.Context) (done func()) {
 	if t == nil {
 		return func() {}
+	}
+	isOfTask := false
+	if t.node.IsDraining() { // Otherwise it does not matter, and Running is slow for a local call.
+		s := driver.Running(ctx)
+		isOfTask = s != nil && s.Trail().Task
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -183,6 +191,9 @@ func (t *Term) KeepAlive() (done func()) {
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
+		if isOfTask {
+			t.renewTaskGrace()
+		}
 		t.gate.leave(aCall, round)
 		t.ending.signal()
 	})

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"container/list"
 	"context"
 	"time"
 
@@ -24,6 +25,12 @@ type ending struct {
 	changed   chan struct{} // Gets a token when the gate changes.
 	nextRound chan struct{} // Closed when the calls that are held back should ask again.
 	over      chan struct{} // Closed when the name has been given back.
+
+	// These fields are for a drain; see drain_notice.go.
+	staysOpen    bool      // The gate has a hold for the grace period of open tasks. This never changes.
+	holdsTasks   bool      // New tasks are held back, because the open ones have their grace period.
+	taskDeadline time.Time // When that period ends.
+	held         list.List // Of *heldTask, the oldest first. MaxTasks bounds it.
 }
 
 // signal wakes the goroutine that ends the term. e may be nil.
@@ -39,25 +46,45 @@ func (e *ending) signal() {
 // EndAfterCalls calls end when the calls and ticks of the term have finished; see [gate]. Open tasks then get only
 // CancelGrace, because a stream may never end, and nobody can use the name meanwhile. end must cancel the term or its
 // actors. EndAfterCalls does not wait, and only its first call has an effect.
-func (t *Term) EndAfterCalls(end func()) {
-	if t.beginEnding() { // If the node is closed, it cancels all terms.
-		t.node.Go(func(context.Context) {
-			t.awaitShut()
-			t.awaitTasks(t.node.Cfg.CancelGrace)
-			end()
-		})
+func (t *Term) EndAfterCalls(end func()) { t.endAfterCalls(false, t.fullGrace, end) }
+
+func (t *Term) fullGrace() time.Duration { return t.node.Cfg.CancelGrace }
+
+// endAfterCalls is EndAfterCalls, where grace returns how much time the open tasks get. In a drain, they get it before
+// the gate closes.
+func (t *Term) endAfterCalls(isDrain bool, grace func() time.Duration, end func()) {
+	if !t.beginEnding(isDrain) {
+		return
 	}
+	t.node.Go(func(context.Context) { // If the node is closed, it cancels all terms.
+		if t.ending.staysOpen {
+			t.serveWhileTasksEnd(grace)
+		}
+		t.awaitShut()
+		t.awaitTasks(grace())
+		end()
+	})
 }
 
 // beginEnding begins to close the gate, and reports whether it is the first to do so.
-func (t *Term) beginEnding() bool {
+func (t *Term) beginEnding(isDrain bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if isDrain {
+		t.giveNotice()
+	}
 	if t.ending != nil || t.users == 0 {
 		return false
 	}
-	t.ending = &ending{t.gate.isShut, nil, make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
-	t.gate.nextRound()
+	g := &t.gate
+	t.ending = &ending{
+		isAtOnce: g.isShut, staysOpen: isDrain && g.tasks > 0 && !g.isShut,
+		changed: make(chan struct{}, 1), nextRound: make(chan struct{}), over: make(chan struct{}),
+	}
+	if t.ending.staysOpen {
+		g.add(aCall)
+	}
+	g.nextRound()
 	return true
 }
 
@@ -76,6 +103,7 @@ func (t *Term) awaitShut() {
 		close(t.ending.nextRound)
 		t.ending.nextRound = make(chan struct{})
 		t.mu.Unlock()
+		t.releaseTasks()
 		if isShut {
 			return
 		}
@@ -87,7 +115,13 @@ func (t *Term) awaitTasks(grace time.Duration) {
 	g := &t.gate
 	for isBusy := true; isBusy && t.ctx.Err() == nil; { // A task may still call KeepAlive.
 		t.await(forever, func() bool { return g.running == 0 })
-		t.await(grace, func() bool { isBusy = g.running > 0; return isBusy || g.tasks == 0 })
+		left := grace
+		t.mu.Lock()
+		if t.ending.staysOpen {
+			left = min(left, time.Until(t.ending.taskDeadline))
+		}
+		t.mu.Unlock()
+		t.await(left, func() bool { isBusy = g.running > 0; return isBusy || g.tasks == 0 })
 	}
 }
 
@@ -135,4 +169,4 @@ func (t *Term) hasCalls() bool {
 }
 
 // Drain ends the term in the name of its node, at its pace and when its calls have finished.
-func (t *Term) Drain() { t.EndAtPace(func() { t.cancel(errDrained) }) }
+func (t *Term) Drain() { t.endAtPace(true, func() { t.cancel(errDrained) }) }

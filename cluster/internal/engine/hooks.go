@@ -81,6 +81,9 @@ func (x *extras) end() {
 	x.isOver = true
 	hooks, isEntered := x.hooks, x.isEntered
 	x.hooks = nil
+	if x.notice != nil {
+		x.notice.detach()
+	}
 	x.mu.Unlock()
 	if isEntered && len(hooks) > 0 {
 		x.endFailure = shutdown.Join(x.endFailure, x.runHooks(hooks, reason))

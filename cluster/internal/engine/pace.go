@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"sync"
 	"time"
 )
@@ -108,22 +107,20 @@ func (t *Term) pace() *Pace {
 
 // EndAtPace calls end when the term has got a permit from its [Pace], and its calls have finished. If the node has closed
 // by the time of the permit, the term is canceled instead. EndAtPace does not wait.
-func (t *Term) EndAtPace(end func()) {
+func (t *Term) EndAtPace(end func()) { t.endAtPace(false, end) }
+
+func (t *Term) endAtPace(isDrain bool, end func()) {
 	p := t.pace()
 	if p == nil {
-		t.EndAfterCalls(end)
+		t.endAfterCalls(isDrain, t.fullGrace, end)
 		return
 	}
 	queued := time.Now()
 	p.Add(t, func() bool {
 		if t.node.closed.Load() {
 			t.cancel(t.node.closeCause())
-		} else if t.beginEnding() {
-			t.node.Go(func(context.Context) {
-				t.awaitShut()
-				t.awaitTasks(t.taskGraceLeft(queued))
-				end()
-			})
+		} else {
+			t.endAfterCalls(isDrain, func() time.Duration { return t.taskGraceLeft(queued) }, end)
 		}
 		return true
 	})

@@ -196,6 +196,10 @@ func (t *Term) run(outer context.Context, body func(context.Context) error) (was
 	}()
 	ctx := t.AsHolder(t.ctx)
 	err = shutdown.Because(ctx, body(ctx))
+	if AnswersDrain(ctx, err) { // The calls of its actors may still run, so the drain ends the term.
+		<-ctx.Done()
+		err = context.Cause(ctx)
+	}
 	why, failure = errReturned, t.bodyFailure(fault.Sane(err))
 	if err != nil {
 		why = fmt.Errorf("its function has failed: %s", fault.Sane(err).Error())
