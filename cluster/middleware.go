@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/fault"
@@ -48,7 +48,7 @@ func withMiddleware[P driver.Peer](n *Node, name string, wantsJSON bool, endpoin
 		if wantsJSON && value.HasJSONForm(arg) { // No handler runs: the endpoint only asks for the call again, in JSON.
 			return endpoint(ctx, peer, arg)
 		}
-		c := &wrappedCall{endpoint: func(ctx context.Context) ([]byte, error) { return endpoint(ctx, peer, arg) }}
+		c := &wrappedCall{ended: make(chan struct{}), endpoint: func(ctx context.Context) ([]byte, error) { return endpoint(ctx, peer, arg) }}
 		c.info = CallInfo{Caller: any(peer).(interface{ Peer() identity.ActorID }).Peer(), Endpoint: name}
 		c.info.Actor, _ = Self(ctx)
 		return c.outcome(n, c.run(ctx, n.cfg.Middleware))
@@ -60,8 +60,9 @@ type wrappedCall struct {
 	info     CallInfo
 	endpoint func(context.Context) ([]byte, error)
 
-	mu           sync.Mutex // Guards what follows. It is held while the endpoint runs.
-	isOver       bool       // The middleware has returned, so nothing changes any more.
+	isTaken atomic.Bool   // The endpoint has begun, or the middleware has returned.
+	ended   chan struct{} // Closed when the endpoint has ended, and the fields below are set.
+
 	hasBegun     bool
 	hasSucceeded bool
 	result       []byte
@@ -72,9 +73,9 @@ type wrappedCall struct {
 // because the next turn must not begin.
 func (c *wrappedCall) run(ctx context.Context, all []Middleware) error {
 	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.isOver = true
+		if c.isTaken.Swap(true) {
+			<-c.ended
+		}
 	}()
 	return c.next(ctx, all)
 }
@@ -84,11 +85,10 @@ func (c *wrappedCall) next(ctx context.Context, rest []Middleware) error {
 	if len(rest) > 0 {
 		return rest[0](ctx, c.info, func(ctx context.Context) error { return c.next(ctx, rest[1:]) })
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.hasBegun || c.isOver {
+	if c.isTaken.Swap(true) {
 		return fmt.Errorf("%w: a middleware of endpoint %q has called next twice, or after it had returned", ErrMisuse, c.info.Endpoint)
 	}
+	defer close(c.ended)
 	c.hasBegun = true
 	c.result, c.err = c.endpoint(ctx)
 	c.hasSucceeded = c.err == nil

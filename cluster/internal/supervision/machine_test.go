@@ -2,6 +2,7 @@ package supervision
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -347,4 +348,20 @@ func TestMachine_G35_randomPlays(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+}
+
+func TestMachine_withoutALimitKeepsItsPauseAndItsSize(t *testing.T) {
+	t.Parallel()
+	m := New(Policy{Max: math.MaxInt, Within: math.MaxInt64, Backoff: 1, MaxBackoff: time.Hour})
+	id, now := m.Add(Transient), epoch
+	var wait time.Duration
+	for range 1000 {
+		m.Ended(now, id, Failed)
+		_, wait = m.Start(now)
+		now = now.Add(wait)
+		m.Start(now)
+	}
+	if wait != time.Hour || len(m.recent) > maxDoublings {
+		t.Errorf("it waits %v, and keeps %d restarts", wait, len(m.recent))
+	}
 }
