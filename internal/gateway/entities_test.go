@@ -255,3 +255,19 @@ func TestInstance_tellsThatTheStateIsGone(t *testing.T) {
 	instance(400, "queued runs", "/double", "1", old, queued)
 	w.expect(400, "only for entities", "POST /v1/actors/math/double", "1", old)
 }
+
+func TestEntities_newKeysStartWhereTheirEndpointExists(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{})
+	w.addRooms()
+	w.node(cluster.Config{Name: "outdated", Join: w.join, Kinds: []cluster.Kind{{
+		Name:  "room",
+		Allow: func(identity.ActorID) bool { return true },
+		Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) { return nil, nil },
+	}}})
+	for i := range 12 {
+		w.expect(200, "14", fmt.Sprintf("POST /v1/actors/entity:room:call%d/double", i), "7")
+		w.expect(202, "", fmt.Sprintf("POST /v1/actors/entity:room:run%d/double", i), "7", "Prefer: respond-async")
+		w.expect(202, "", fmt.Sprintf("POST /v1/actors/entity:room:queued%d/double", i), "7", "Prefer: respond-async", queued)
+	}
+}

@@ -41,6 +41,8 @@ func TestMain(m *testing.M) {
 		new(process.Tree).Mark() // The first mark opens a file for good, which must not count as a leak.
 		testkit.Parallel(8)
 		os.Exit(runWithoutLeaks(m))
+	case "outdated":
+		_ = worker.Serve(worker.Func("earlier", func(context.Context, any) (int, error) { return 0, nil }))
 	case "worker":
 		if err := worker.Serve(endpoints()...); err != nil {
 			fmt.Fprintln(os.Stderr, err)
