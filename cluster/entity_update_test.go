@@ -28,6 +28,7 @@ type lamps struct {
 	*world
 	kind   cluster.Kind
 	starts atomic.Int64
+	moves  atomic.Int64
 	open   sync.Map // The keys that have not ended.
 }
 
@@ -44,8 +45,10 @@ func (l *lamps) serve(ctx context.Context, own *cluster.Nursery) ([]cluster.Endp
 	if other, isOpen := l.open.LoadOrStore(key, node); isOpen {
 		l.Errorf("%s starts on %s, but has not ended on %s", key, node, other)
 	}
-	own.Go(func(ctx context.Context) error {
-		<-ctx.Done()
+	err := cluster.OnEnd(ctx, func(_ context.Context, reason error) error {
+		if errors.Is(reason, cluster.ErrMoved) {
+			l.moves.Add(1)
+		}
 		l.open.Delete(key)
 		return nil
 	})
@@ -56,7 +59,7 @@ func (l *lamps) serve(ctx context.Context, own *cluster.Nursery) ([]cluster.Endp
 			return node, c.Started(ctx, 0)
 		}))
 	}
-	return all, nil
+	return all, err
 }
 
 // callKeys calls f for keys with a prefix, one after the other, and returns the keys by their node.
@@ -92,8 +95,8 @@ func TestUpdate_newKeysStartWhereTheirEndpointExists(t *testing.T) {
 					w.Errorf("the new nodes do not share the keys: %v", got)
 				}
 			}
-			if got := l.starts.Load(); got > 202 {
-				w.Errorf("%d starts for 200 keys, want at most one more on each old node", got)
+			if got := l.starts.Load(); got != 202 || l.moves.Load() != 2 {
+				w.Errorf("%d starts and %d moves for 200 keys, want one move from each old node", got, l.moves.Load())
 			}
 			if got := l.callKeys(nodes[4], lampSwitch, "any", 100); len(got) != 4 {
 				w.Errorf("the old endpoint does not use all nodes: %v", got)

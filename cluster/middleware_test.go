@@ -50,7 +50,7 @@ func TestMiddleware_surroundsTheEndpointsOfUsersOnce(t *testing.T) {
 			expect(prefix+"/f "+key, err)
 			_, err = task.Open(w.ctx(), p, 0, func(context.Context, *cluster.Parent[int, int, int], int) error { return nil })
 			expect(prefix+"/task "+key, err)
-			_, err = cluster.Func[time.Time, int]("json").Call(w.ctx(), p, time.Now())
+			_, err = cluster.Func[time.Time, int]("json").Call(w.ctx(), p, time.Time{})
 			expect(prefix+"/json "+key, err)
 		}
 		use("a", w.spawn(a, "kind:mine", endpoints...), "")

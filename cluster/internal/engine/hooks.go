@@ -53,6 +53,9 @@ func (a *Actor) allowForHooks() { a.grace.Hold(a.grace.Get() + a.node.Cfg.Heartb
 // hasNursery reports whether a is of a kind. The code that waits for its nursery then calls [Actor.Conclude].
 func (a *Actor) hasNursery() bool { return a.cleansUp || a.term != nil && a.term.id == &a.ID }
 
+// Discard ends a with c in place of [Node.Enter]. Its Serve has succeeded, so [Actor.Conclude] still runs its hooks.
+func (a *Actor) Discard(c *fault.Canceled) { a.cause.Store(c) }
+
 // Conclude follows the end of the tasks and the nursery of a, or its failed start. It waits for running timers, and runs the
 // hooks. It logs their failures, reports them to Drain or Close, and returns them. Further calls wait for the same result.
 func (a *Actor) Conclude() error {
@@ -70,7 +73,8 @@ func (a *Actor) Conclude() error {
 // end does the work of [Actor.Conclude].
 func (x *extras) end() {
 	a, reason := x.actor, fault.ErrClosed
-	if c, ok := a.CanceledBy(); ok {
+	c, isCanceled := a.CanceledBy()
+	if isCanceled {
 		reason = c
 	}
 	x.stopTimers(reason)
@@ -85,7 +89,8 @@ func (x *extras) end() {
 		x.notice.detach()
 	}
 	x.mu.Unlock()
-	if isEntered && len(hooks) > 0 {
+	isDiscarded := isCanceled && !a.IsEnding()
+	if (isEntered || isDiscarded) && len(hooks) > 0 {
 		x.endFailure = shutdown.Join(x.endFailure, x.runHooks(hooks, reason))
 	}
 	if x.endFailure != nil {

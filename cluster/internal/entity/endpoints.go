@@ -25,7 +25,7 @@ const (
 	missingFor    = time.Minute  // How long an endpoint counts as missing. Other keys may have it.
 )
 
-var errUnfit = errors.New("it lacks the endpoint for which it was started")
+var errUnfit = errors.New("no host has the endpoint")
 
 // endpointNotes are what the starts of a kind have shown on one host. They save starts that would be in vain.
 type endpointNotes struct {

@@ -179,7 +179,8 @@ func (e *entity) serve(s *start) (isEntered bool, obstacle error) {
 		return false, nil
 	}
 	if s.isUnfit = !e.kind.notes.record(e.kind.host.now(), endpoints, s.wants); s.isUnfit {
-		return false, driver.NewCancel(n.ID, errUnfit)
+		e.actor.Discard(driver.NewCancel(n.ID, errMoves))
+		return false, driver.NewCancel(n.ID, errMoves)
 	}
 	if err := n.Enter(e.actor, endpoints, own.Needs.Raise); err != nil {
 		own.Fail(err)
