@@ -17,14 +17,11 @@ package entity
 import (
 	"crypto/sha256"
 	"encoding/base64"
-	"net/url"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
-
-const prefix = "entity:"
 
 // HostName returns the name of the hosts of a kind. A host is an actor that starts actors for other nodes.
 func HostName(kind string) string { return "kind:" + kind }
@@ -42,29 +39,23 @@ type Route struct {
 
 // To returns the route to an entity.
 func To(kind, key string) *Route {
-	return &Route{Name: nameOf(kind, key), IsEntity: true, Kind: kind, Key: key}
+	return &Route{Name: actorname.OfEntity(kind, key), IsEntity: true, Kind: kind, Key: key}
 }
 
 // of returns the route to the entity that has the key of r, and belongs to owner.
 func (r Route) of(owner string) *Route {
-	r.Name, r.Owner = nameOf(r.Kind, owner+"/"+r.Key), owner
+	r.Name, r.Owner = actorname.OfEntity(r.Kind, owner+"/"+r.Key), owner
 	return &r
 }
 
 // Address returns the text from which [Parse] gets the kind and the key. Unlike a name, it may have any length.
-func Address(kind, key string) string { return prefix + escape(kind) + ":" + escape(key) }
+func Address(kind, key string) string { return actorname.Address(kind, key) }
 
 // Parse returns the route to the entity with that address, or nil if it is none. Only "%", and ":" in the kind, must
 // be escaped.
 func Parse(address string) *Route {
-	rest, hasPrefix := strings.CutPrefix(address, prefix)
-	kind, key, hasKey := strings.Cut(rest, ":")
-	if !hasPrefix || !hasKey {
-		return nil
-	}
-	kind, badKind := url.PathUnescape(kind)
-	key, badKey := url.PathUnescape(key)
-	if badKind != nil || badKey != nil {
+	kind, key, ok := actorname.Parse(address)
+	if !ok {
 		return nil
 	}
 	return To(kind, key)
@@ -87,18 +78,6 @@ func OtherName(address string, err error) (name string, ok bool) {
 	return name, true
 }
 
-// nameOf returns the name of an entity: its address or, if that is too long, its beginning and a hash. No address
-// contains "%%". Nodes of all releases must compute the same name, so this function and escape never change.
-func nameOf(kind, key string) string {
-	address := Address(kind, key)
-	if len(address) <= identity.MaxName {
-		return address
-	}
-	sum := sha256.Sum256([]byte(address))
-	tail := "%%" + base64.RawURLEncoding.EncodeToString(sum[:])
-	return address[:identity.MaxName-len(tail)] + tail
-}
-
 // NamePrefix returns how the names of all entities of a kind begin. Kinds that share about 200 bytes have the same one.
 func NamePrefix(kind string) string {
 	address := Address(kind, "")
@@ -117,7 +96,3 @@ func SplitName(name string) (kind, key string) {
 	}
 	return "", ""
 }
-
-// escape writes each byte as in a URL, except for ASCII letters, digits and "-._~". It does not spare other letters,
-// because nodes that were built with different versions of Unicode must agree on the name.
-func escape(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }

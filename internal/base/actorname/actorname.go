@@ -1,7 +1,7 @@
 // Package actorname shows the names of entities, and of the hosts that start them, in the words of their users.
 //
 // The registry calls an entity "entity:room:a%2Fb", and its host "kind:room". People see "entity:room:a/b" and "room",
-// and may type these. Programs always get the names of the registry.
+// and may type these. Programs always get the names of the registry. address.go makes those, and the names of queues.
 package actorname
 
 import (
