@@ -169,7 +169,7 @@ type Pool struct {
 // Allows reports whether owner may use p.
 func (p *Pool) Allows(owner string) bool { return p.Allow == nil || slices.Contains(p.Allow, owner) }
 
-// A Subqueue is the runs of one owner that wait for actors with one name.
+// A Subqueue is the runs of one owner that wait for actors with one name, or for the entities of one kind.
 type Subqueue struct {
 	Actor string `cbor:"1,keyasint"`
 	Owner string `cbor:"2,keyasint"`
@@ -233,6 +233,8 @@ type Want struct {
 	IsFull bool `cbor:"11,keyasint,omitempty"`
 	// IsCordoned says that the cause of IsFull is the cordon of the machine.
 	IsCordoned bool `cbor:"12,keyasint,omitempty"`
+	// Entities says that Actor is the host of a kind, and that the node finds the entity of each run itself.
+	Entities bool `cbor:"13,keyasint,omitempty"`
 }
 
 // A Waiter describes a run that is due and waits, so that the dispatcher need not read its entry.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -135,6 +136,8 @@ func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (ref
 	case !s.keys.hasRoomFor(&a.Record):
 		// The owner has too many idempotency keys.
 		return s.keys.refuseKey()
+	case lease.IsEntity(r.Actor.Name):
+		refused = s.pools.checkKind(a)
 	case !a.Checked && !isDeclared:
 		// Nothing vouches for the run. Refuse it if the actor is unknown, or if its last declaration rules the run out.
 		// If the actor is alive, the refusal tells the client to ask its node.

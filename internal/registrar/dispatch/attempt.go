@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -143,6 +144,9 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 // node rather than to the input.
 func (s *queueState) noteHealth(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
+	if lease.IsEntity(r.Actor.Name) { // Its key decides where it works, not the node that takes it.
+		return
+	}
 	hasFailed := isFailure(r.State) && !end.NoRetry && end.RetryIn == 0
 	// Stored says that the run came through the queue.
 	if !a.run.Stored || !hasFailed && r.State != journal.RunOK {

@@ -86,6 +86,8 @@
 //	    before another is assigned. No position from before a hold causes a second one.
 //	Q24 After a start of all registrars, no run is assigned until the nodes have shown
 //	    their positions, or have had some seconds to do so.
+//	Q25 The runs of entities share the queue of their kind, and keep their own names. They
+//	    go only to a node that finds the entity itself.
 //
 // Schedules have these rules:
 //
@@ -108,6 +110,7 @@
 // queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go
 // gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them.
 // hold_begin.go puts them on hold, and hold.go releases them. status.go and why.go describe the queue.
+// entities.go has what differs for the runs of entities.
 // Each other subject has a type that owns its state:
 //
 //	keyTable         keys.go        idempotency keys, and repeats of a start

@@ -31,6 +31,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 		// A want asks for runs from one subqueue, which has the runs of one owner for one actor name.
 		for i, w := range x.Wants {
 			subqueue := order.Subqueue(w.Subqueue)
+			withholdEntities(&w)
 			// Include the runs with special requirements, such as a lease, that this actor meets.
 			s.addNeeds(&w)
 			n, isFree := 0, false
@@ -141,7 +142,7 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		waiting.Endpoint = endpointOf(&waiting)
 		s.dequeue(e)
 		// An actor takes the run, which proves that the endpoint exists.
-		s.pools.noteEndpoint(e.Record.Run.Actor.Name, waiting.Endpoint, true)
+		s.pools.noteEndpoint(subqueueOf(&e.Record.Run).Actor, waiting.Endpoint, true)
 		x := picked.exchange
 		// Change a copy with the next version, which supersedes the stored entry.
 		e = revise(e, 1)
@@ -149,7 +150,9 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		run.Node = x.Node
 		// To says where the run may have begun, although it is still stored as queued.
 		run.To = x.Node
-		run.Actor = x.Wants[picked.want].Actor
+		// The name stays, because a host takes the runs of its entities.
+		taker := x.Wants[picked.want].Actor
+		run.Actor.UUID, run.Actor.Node = taker.UUID, taker.Node
 		// The retries and time limits are fixed only now, because the function on that node provides their defaults.
 		s.retries.prepareAttempt(e, &x.Wants[picked.want], &waiting)
 		s.round.write(e)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -16,9 +17,13 @@ import (
 // earlier copy of the request already began that.
 func (s *queueState) release(of queue.Selection) queue.Answer {
 	selects := func(k *order.Kind) bool { return k.Held && matches(of, k) }
+	release := func(e *store.Entry) bool { // Only its record tells the entity of a run.
+		isOfOtherKey := actorname.IsEntity(of.Actor) && isQueued(e) && e.Record.Run.Actor.Name != actorname.Canonical(of.Actor)
+		return !isOfOtherKey && s.releaseOne(e)
+	}
 	if of.Run == (identity.UUID{}) {
 		if s.bulk.find(of) == nil {
-			s.bulk.start(&bulkChange{ids: s.order.List(selects), key: of, apply: s.releaseOne})
+			s.bulk.start(&bulkChange{ids: s.order.List(selects), key: of, apply: release})
 		}
 		// The request is accepted. Its progress is added to this answer later.
 		return queue.Answer{}
@@ -27,7 +32,7 @@ func (s *queueState) release(of queue.Selection) queue.Answer {
 	if e == nil {
 		return refusal(queue.Unknown, "the queue has no run %v", of.Run)
 	}
-	if selects(&orderOf(e).Kind) && s.order.Has(orderOf(e)) && s.releaseOne(e) {
+	if selects(&orderOf(e).Kind) && s.order.Has(orderOf(e)) && release(e) {
 		return queue.Answer{Count: 1}
 	}
 	return queue.Answer{}
@@ -47,7 +52,7 @@ func matches(of queue.Selection, k *order.Kind) bool {
 	if of.Batch != (identity.UUID{}) && k.Batch != of.Batch {
 		return false
 	}
-	if of.Actor != "" && k.Actor != of.Actor {
+	if of.Actor != "" && k.Actor != actorname.Queue(actorname.Canonical(of.Actor)) {
 		return false
 	}
 	return of.Owner == "" || journal.IsOwnedBy(k.By, of.Owner)

@@ -148,7 +148,7 @@ func excludes(holder, c *journal.Claim) bool {
 // isSameStart reports whether two records with one id may come from the same request. Actor and owner must agree. The
 // hashes of the requests are compared only if both records have one, because a client need not supply a hash.
 func isSameStart(a, b *journal.RunRecord) bool {
-	if subqueueOf(&a.Run) != subqueueOf(&b.Run) {
+	if subqueueOf(&a.Run) != subqueueOf(&b.Run) || a.Run.Actor.Name != b.Run.Actor.Name {
 		return false
 	}
 	var none journal.Hash

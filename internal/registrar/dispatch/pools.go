@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
@@ -176,7 +177,7 @@ func (pt *poolTable) noteEndpoint(name, endpoint string, exists bool) {
 // mayBeTypo reports whether runs for an endpoint were accepted without a check, and no actor has had it since.
 func (pt *poolTable) mayBeTypo(name, endpoint string) bool {
 	exists, isNoted := pt.names[name].Exists[endpoint]
-	return isNoted && !exists
+	return isNoted && !exists && !lease.IsEntity(name) // A host does not know the endpoints of its entities.
 }
 
 // lookup returns what has been declared for a name. It is zero for an unknown name.
@@ -269,6 +270,9 @@ func (pt *poolTable) expireVariants(d nameData) {
 // means only that the client saw the endpoint on a live actor, so the owner's permission is checked regardless.
 func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	subqueue := subqueueOf(&a.Record.Run)
+	if lease.IsEntity(subqueue.Actor) {
+		return pt.checkKind(a)
+	}
 	pool, isDeclared := pt.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)
 	// A pool declared this endpoint, and allows the owner.
 	if isDeclared {

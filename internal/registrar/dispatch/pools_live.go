@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // refreshActors reloads the cache of live actors if it is older than offerEvery. It caches only the names that the
@@ -18,7 +19,8 @@ func (pt *poolTable) refreshActors() {
 	pt.takers = pt.cfg.Takers()
 	pt.proxy = identity.NodeID{}
 	pt.refreshed = pt.round.now
-	for _, a := range pt.cfg.Actors(func(a identity.ActorID) bool { return pt.isKnown(a.Name) || pt.order.Waiting(a.Name) > 0 }) {
+	hasQueue := func(name string) bool { return name != "" && (pt.isKnown(name) || pt.order.Waiting(name) > 0) }
+	for _, a := range pt.cfg.Actors(func(a identity.ActorID) bool { return hasQueue(a.Name) || hasQueue(actorname.HostedQueue(a.Name)) }) {
 		pt.actors[a.Name] = append(pt.actors[a.Name], a)
 	}
 	for node, takes := range pt.takers {
@@ -28,10 +30,11 @@ func (pt *poolTable) refreshActors() {
 	}
 }
 
-// actorsOf returns the live actors with a name that is known, or for which runs wait.
+// actorsOf returns the live actors with a name that is known, or for which runs wait. For the queue of a kind, these are
+// its hosts.
 func (pt *poolTable) actorsOf(name string) []identity.ActorID {
 	pt.refreshActors()
-	return pt.actors[name]
+	return pt.actors[actorname.Consumer(name)]
 }
 
 // invalidateActors makes the next lookup ask the registry again.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
@@ -290,7 +291,7 @@ func revise(e *store.Entry, step int) *store.Entry {
 func orderOf(e *store.Entry) *order.Run {
 	r := &e.Record.Run
 	// A run restored from a backup is held until an operator releases it, because it may have run already.
-	o := &order.Run{ID: r.ID, Group: r.Group, Kind: order.Kind{Actor: r.Actor.Name, By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
+	o := &order.Run{ID: r.ID, Group: r.Group, Kind: order.Kind{Actor: actorname.Queue(r.Actor.Name), By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
 	if w := e.Waiting; w != nil {
 		o.Endpoint = endpointOf(w)
 		// Order is the position in its group, Replace cancels the group's older runs, and AtOnce limits its batch.
@@ -314,7 +315,7 @@ func orderOf(e *store.Entry) *order.Run {
 }
 
 func subqueueOf(r *journal.Run) queue.Subqueue {
-	return queue.Subqueue{Actor: r.Actor.Name, Owner: spread.OwnerOf(r.By)}
+	return queue.Subqueue{Actor: actorname.Queue(r.Actor.Name), Owner: spread.OwnerOf(r.By)}
 }
 
 // publicRun returns a copy of the run e for an answer, with times in UTC and without the summary of its arguments,

@@ -58,7 +58,7 @@ func (lm *lossMonitor) addUnknown(status *queue.Status) {
 		all = append(all, id)
 		byNode[a.run.Node] = append(byNode[a.run.Node], id)
 		if a.run.Stored {
-			byActor[a.run.Actor.Name]++
+			byActor[subqueueOf(&a.run).Actor]++
 		}
 	}
 	status.Unknown = len(all)

@@ -45,7 +45,7 @@ func (s *queueState) wake(e *store.Entry) {
 			s.end(e, expired)
 		}
 	case w.IsDelayed && s.round.hasCome(s.alarms.endOfDelay(e)):
-		hasOther := slices.ContainsFunc(s.pools.actorsOf(r.Actor.Name), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
+		hasOther := slices.ContainsFunc(s.pools.actorsOf(subqueueOf(r).Actor), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
 		// advance stores the change, and queues the run again.
 		s.advance(e, func(w *queue.Waiting) {
 			w.IsDelayed = false

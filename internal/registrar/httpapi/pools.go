@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -142,7 +143,7 @@ func (s *poolReport) byName(now time.Time) []NamedPool {
 		pools[p.Actor.Name] = append(pools[p.Actor.Name], p)
 	}
 	for _, q := range s.queue.Queues {
-		queues[q.Actor] = &q
+		queues[actorname.Consumer(q.Actor)] = &q
 	}
 	missing := slices.Sorted(slices.Values(s.missing))
 	names := slices.Concat(missing, slices.Collect(maps.Keys(pools)), slices.Collect(maps.Keys(queues)))

@@ -1,0 +1,82 @@
+package dispatch
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func forCart(key string) option {
+	return func(a *queue.Add) { a.Record.Run.Actor.Name = "entity:cart:" + key }
+}
+
+// joinHost adds a node that has the kind cart.
+func (w *world) joinHost() identity.ActorID {
+	host := identity.ActorID{Name: "kind:cart", UUID: identity.New(), Node: identity.NodeID{Name: "a", UUID: identity.New()}}
+	w.actors = append(w.actors, host)
+	w.pass(offerEvery)
+	return host
+}
+
+func wantsCarts(host identity.ActorID, findsEntities bool) *queue.Exchange {
+	x := wants(host, 10)
+	x.Wants[0].Subqueue.Actor, x.Wants[0].Entities = "entity:cart", findsEntities
+	return x
+}
+
+func TestEntities_Q25ShareAQueueAndKeepTheirNames(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.expect(queue.AskNode, start(forCart("a")))
+		first := w.add(forCart("a"), checked)
+		w.newTerm()
+		w.add(forCart("b")) // The kind is known now, even without a host.
+		w.expect(queue.IDReused, start(forCart("b"), withID(first)))
+		host := w.joinHost()
+		if offers := w.notice(host).Offers; len(offers) != 1 || offers[0].Runs != 2 {
+			w.Fatalf("the host has got %+v, want one offer of both runs", offers)
+		}
+		for range 2 {
+			given := w.ask(wantsCarts(host, true)).Assigned
+			if len(given) != 2 || given[0].Run.Actor.Name != "entity:cart:a" || given[1].Run.Actor.Name != "entity:cart:b" {
+				w.Fatalf("the host has got %+v", given)
+			}
+			w.round(returns(given[0].Run), returns(given[1].Run))
+		}
+	})
+}
+
+func TestEntities_Q25WaitForANodeThatFindsThem(t *testing.T) {
+	inWorld(t, func(w *world) {
+		host := w.joinHost()
+		w.ask(cancels(w.add(forCart("a"), checked, at("other"))))
+		id := w.add(forCart("a"))
+		for range 3 {
+			if given := w.ask(wantsCarts(host, false)).Assigned; len(given) > 0 {
+				w.Fatalf("an old node has got %+v", given)
+			}
+			w.pass(refusalTimeout)
+		}
+		w.is(journal.RunQueued, id)
+		if q := w.status().Queues[0]; q.Actors != 1 || !strings.Contains(strings.Join(q.Unserved, ""), "update") {
+			w.Errorf("the queue is %+v, want one host and a hint to update it", q)
+		}
+	})
+}
+
+func TestEntities_areReleasedByKeyOrKind(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for _, key := range []string{"a%2Fb", "c", "d"} {
+			id := w.add(forCart(key), checked)
+			w.entries[id].Restored = true
+		}
+		w.newTerm()
+		for i, name := range []string{"entity:cart:none", "entity:cart:a/b", "entity:cart"} {
+			if got := w.ask(queue.Release{Actor: name}).Count; got != i {
+				w.Errorf("%s has released %d runs, want %d", name, got, i)
+			}
+		}
+	})
+}
