@@ -57,6 +57,9 @@ func (e NoHost) Error() string {
 // Unwrap returns [fault.ErrNotFound].
 func (NoHost) Unwrap() error { return fault.ErrNotFound }
 
+// IsNoHost lets the manager of runs, which cannot import this package, recognize the error.
+func (NoHost) IsNoHost() {}
+
 // A search is the state of one call of [Router.Follow].
 type search struct {
 	*Router

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -26,6 +27,7 @@ type StoredRequest struct {
 	Spec   job.Spec
 	Trace  traceContext `cbor:",omitzero"`
 	Origin string       `cbor:",omitempty"` // See package grant.
+	Entity string       `cbor:",omitempty"` // The address of its entity, if that differs from the name in its record.
 }
 
 // An Addition is a new run for the queue.
@@ -71,11 +73,15 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 
 // Inline returns the message that adds r to the queue, with the whole request inside. The run gets the trace of ctx.
 func (r *Addition) Inline(ctx context.Context) *queue.Add {
-	data := queue.Marshal(StoredRequest{r.Spec, traceOf(ctx), work.OriginOf(ctx)})
+	request, name := StoredRequest{Spec: r.Spec, Trace: traceOf(ctx), Origin: work.OriginOf(ctx)}, actorname.Canonical(r.Actor)
+	if name != r.Actor {
+		request.Entity = r.Actor
+	}
+	data := queue.Marshal(request)
 	// Checked says that the run was validated against a live actor, which Pool describes. Wanted returns the endpoint
 	// that the actor must declare, and Plan the scheduling options, such as retries and delays.
 	add := &queue.Add{
-		Record:  *RecordOf(r.ID, identity.ActorID{Name: r.Actor}, r.By, &r.Spec, r.IsPrivate),
+		Record:  *RecordOf(r.ID, identity.ActorID{Name: name}, r.By, &r.Spec, r.IsPrivate),
 		Checked: r.IsChecked,
 		Pool:    r.Pool,
 		Waiting: queue.Waiting{

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/worker"
@@ -35,6 +36,7 @@ func (p *poolActor) addKind(ctx context.Context, n *cluster.Node) (err error) {
 	if _, isAgain := p.set.offered.LoadOrStore(p.name, nil); isAgain {
 		earlier, _ = n.QueryAll(ctx, hostName(p.name))
 	}
+	p.set.declare(actorname.HostedQueue(hostName(p.name)), p.cfg, nil) // The queue must know whether arguments are private.
 	if k.remove, err = n.AddKind(ctx, k.Kind()); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ type assignment struct {
 	after     *queue.Outcome // How the work that the run has waited for ended.
 	isPrivate bool           // Its arguments and results stay out of the history.
 	client    clientState
+	entity    string // The address of its entity, or empty.
 
 	timeout                time.Duration   // Zero if the store has none.
 	lostAfter, killedAfter time.Duration   // As the store has them.
@@ -60,6 +62,9 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	req.reservations[a.Want] = req.reservations[a.Want][1:]
 	stored, err := runs.RequestOf(ctx, c.dispatcher, &a.Waiting)
 	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.reserver.actor.ID(), Spec: stored.Spec}
+	if taken.reserver.isForEntities() {
+		s.Actor.Name, taken.entity = a.Run.Actor.Name, cmp.Or(stored.Entity, a.Run.Actor.Name)
+	}
 	c.mu.Lock()
 	// The node is now responsible for the run, and the reservation turns into a starting run.
 	c.held[s.ID] = true

@@ -325,7 +325,7 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 			enforces, defaults := s.terms()
 			req.Wants = append(req.Wants, queue.Want{
 				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Enforces: enforces,
-				Plans: true, Defaults: defaults,
+				Plans: true, Defaults: defaults, Entities: s.isForEntities(),
 			})
 			// The number of offers so far later shows whether another offer overtook the answer.
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offerCount)

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -41,9 +42,24 @@ func (c *actorCatalog) describe(ctx context.Context, actor identity.ActorID) (go
 	return d, nil
 }
 
+// describeEndpoint returns what one endpoint of p declares, without a cache. It is nil for a node of release 0.5.0, and zero
+// if the endpoint or the actor is missing, which the call will then say.
+func describeEndpoint(ctx context.Context, p *cluster.Portal, name string) (*goworker.Endpoint, error) {
+	probing, end := attempts.Probing(ctx)
+	defer end()
+	d, err := describeActor.Call(probing, p, p.ID().UUID)
+	if p.Refused(err, cluster.ErrNoEndpoint) {
+		return nil, nil
+	}
+	return cmp.Or(d[name], new(goworker.Endpoint)), err
+}
+
 // goEndpointOf returns what the endpoint of a run declares, or nil unless it is that of a Go actor. t is nil unless the
 // run is from the queue.
 func (c *actorCatalog) goEndpointOf(ctx context.Context, s *runs.StartRequest, t *assignment) (*goworker.Endpoint, error) {
+	if t.isForEntity() { // The endpoint is not known yet. As at a mailbox, the wait must not count for the timeout.
+		return &goworker.Endpoint{HasMailbox: true}, nil
+	}
 	if t != nil {
 		return t.reserver.described[s.Spec.Wanted()], nil
 	}

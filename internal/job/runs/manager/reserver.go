@@ -207,6 +207,8 @@ func (r *reserver) hasRoom() bool {
 	switch {
 	case r.pool != nil:
 		return r.reservations < r.pool.Capacity()
+	case r.isForEntities():
+		return r.reservations+r.starting < maxAwaitingEntities
 	case r.isUnlimited:
 		return r.reservations+r.starting < maxStarting
 	}
@@ -248,6 +250,9 @@ func (r *reserver) checkOffer(checked *int) (servesAny bool) {
 // checkServes returns why the actor of r would refuse all offered runs for an endpoint: their owner is not allowed, or
 // the endpoint is missing. Otherwise it returns nil.
 func (r *reserver) checkServes(endpoint string) error {
+	if r.isForEntities() { // Only a live entity could tell.
+		return nil
+	}
 	// Only a local pool can be asked in advance whom it allows.
 	if r.pool != nil {
 		if err := r.pool.Allows(r.key.Owner); err != nil {
@@ -303,7 +308,7 @@ func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 // local pool, so the worker cannot be reserved. Instead, r lines up in the actor's own queue like any caller. An actor
 // without the queue's endpoint always has room, and is not asked again.
 func (r *reserver) waitInQueue(ctx context.Context) error {
-	if r.isUnlimited { // Only this goroutine sets it.
+	if r.isUnlimited || r.isForEntities() { // Only this goroutine sets isUnlimited.
 		return nil
 	}
 	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]

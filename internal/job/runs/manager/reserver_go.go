@@ -7,6 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
@@ -17,7 +18,7 @@ import (
 // learnActor finds out what the actor of r declares, unless r knows that. If that fails, it drops the offer, which the
 // dispatcher repeats.
 func (r *reserver) learnActor() (ok bool) {
-	if r.isDescribed { // Only this goroutine sets it.
+	if r.isDescribed || r.isForEntities() { // Only this goroutine sets isDescribed.
 		return true
 	}
 	ctx, stop := context.WithTimeout(r.ctx, offerLasts)
@@ -99,6 +100,9 @@ func (r *reserver) isCordoned() bool {
 // is held.
 func (r *reserver) terms() (*queue.Enforcement, map[string]queue.Policy) {
 	actors := r.consumer.actors
+	if r.isForEntities() {
+		return &queue.Enforcement{Leases: true, LostAfter: actors.lostAfter, InGroup: job.DefaultLostAfter}, nil
+	}
 	if len(r.described) == 0 {
 		return actors.enforcement(r.key.actor, r.serves), actors.defaults(r.key.actor, r.serves)
 	}

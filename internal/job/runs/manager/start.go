@@ -136,7 +136,9 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 	m.enforceDeadlines(r, &s.Spec)
 	release := r.applyTimeout(&s.Spec)
 	// Note the run on disk for crash recovery. The tracker then brings its progress and printed text from the pool.
-	m.outbox.addBegin(r)
+	if !t.isForEntity() { // That is noted when its entity is found.
+		m.outbox.addBegin(r)
+	}
 	tracker := m.track(r)
 	// A retry or the next run of a group must not overlap with this work (mustBeAlone). The end of a queued run in a
 	// local pool may also let another run begin.
@@ -149,7 +151,9 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 			defer useWorker(r, by)()
 		}
 		work := m.work
-		if r.inGo != nil {
+		if t.isForEntity() {
+			work = m.workAtEntity
+		} else if r.inGo != nil {
 			work = m.workInSlot
 		}
 		// Portal returns a handle for calling the actor. isRefused says that nothing ran, so a repeat would be safe.

@@ -1,0 +1,49 @@
+package pool
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// The manager of an entity's queued run may be on another node, so it cannot call [Pool.Track]. It reaches the job as it
+// reaches a Go endpoint: the attempt is in the ctx, and the wish about a retry is in the error.
+
+// trackerIn returns a tracker for the attempt in ctx, or nil if there is none. It needs no closing.
+func trackerIn(ctx context.Context) *Tracker {
+	a := attempt.Of(ctx)
+	if a == nil {
+		return nil
+	}
+	report := func(p journal.Progress) { a.Report(attempt.Progress{Done: p.Done, Total: p.Total, Text: p.Text}) }
+	t := &Tracker{attempt: Attempt{Number: a.Number, Retries: a.Retries, OnProgress: report}}
+	if a.After != nil {
+		t.attempt.After = worker.After(*a.After)
+	}
+	return t
+}
+
+// withHint adds to err what the job has said about a retry. t may be nil.
+func (t *Tracker) withHint(err error) error {
+	noRetry, delay := t.Hint()
+	if err == nil || !noRetry && delay == 0 {
+		return err
+	}
+	return hintedError{err, noRetry, delay}
+}
+
+// A hintedError is the error of a job that has a wish about its retry.
+type hintedError struct {
+	error
+	noRetry bool
+	delay   time.Duration
+}
+
+// Unwrap returns the error of the job.
+func (e hintedError) Unwrap() error { return e.error }
+
+// RetryHint implements [attempt.Hint].
+func (e hintedError) RetryHint() (noRetry bool, delay time.Duration) { return e.noRetry, e.delay }
