@@ -70,7 +70,7 @@ func (c *Client) Named(name string) *cluster.Portal {
 }
 
 // Entity returns a portal like that of [Client.Named], to the one actor with this kind and key; see
-// [cluster.Node.Entity]. An entity takes only calls, and [cluster.Portal.WithArg] makes them fail with [cluster.ErrMisuse].
+// [cluster.Node.Entity]. It takes calls, runs and schedules. [cluster.Portal.WithArg] makes them fail with [cluster.ErrMisuse].
 func (c *Client) Entity(kind, key string) *cluster.Portal {
 	return runapi.Entity(c.session, kind, key).(*cluster.Portal)
 }

@@ -84,7 +84,7 @@ func TestClient_withoutAServer(t *testing.T) {
 	ctx, jobs := t.Context(), c.Named("jobs")
 	for _, err := range []error{
 		errOf(stream.Open(ctx, jobs, cluster.None{}, nil)), jobs.Cancel(ctx, nil), jobs.Wait(ctx), errOf(jobs.MarshalJSON()), errOf(jobs.MarshalCBOR()),
-		errOf(double.Queue(ctx, c.Entity("room", "a"), 1, options{})), errOf(double.Call(ctx, c.Entity("room", "a").WithArg(1), 1)),
+		errOf(double.Queue(ctx, c.Entity("room", "a").WithArg(1), 1, options{})), errOf(double.Call(ctx, c.Entity("room", "a").WithArg(1), 1)),
 		errOf(double.Call(ctx, new(client.Client).Named("jobs"), 1)), errOf(client.New(client.Config{URL: "ftp://"})),
 	} {
 		wantIs(t, err, cluster.ErrMisuse)

@@ -14,8 +14,13 @@ import (
 )
 
 // Queue adds a run of the endpoint to the cluster's queue, and returns when the servers have stored it. The run outlasts
-// ctx and this program. p stands for its name: any actor with that name may do the work. An entity takes no runs, and a
-// cluster in memory has no queue; both are [ErrMisuse], as are invalid options.
+// ctx and this program. p stands for its name: any actor with that name may do the work. A cluster in memory has no
+// queue, which is [ErrMisuse], as are invalid options.
+//
+// If p is from [Node.Entity], the run is a reminder: when it is due, it starts the entity unless that runs. The kind needs
+// a [Kind.Allow] that allows the run's owner. Rights and the endpoint are checked only then, and fail the attempt, as a
+// failed start does. Only o counts, not the defaults of the endpoint. Reminders keep an order only within a Group.
+// [Portal.WithArg] is ErrMisuse.
 //
 // The argument and the result are stored as JSON; see docs/values.md. For a Python function, Arg is a struct of its
 // parameters. A whole []byte reaches Go unchanged, but other languages as base64. A value that does not fit is a

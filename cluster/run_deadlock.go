@@ -9,6 +9,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
@@ -24,7 +26,7 @@ func (r *runRequest) watchForDeadlock(ctx context.Context) (_ context.Context, s
 		return ctx, func() {}
 	}
 	n, handler := r.portal.node, driver.Running(ctx)
-	if handler == nil || handler.Me().Name != r.Actor {
+	if handler == nil || !r.isFor(ctx, handler.Me().Name) {
 		return ctx, func() {}
 	}
 	w := &engine.RunWait{Actor: handler.Me(), Run: r.Run, IsQueued: r.isQueued}
@@ -44,6 +46,16 @@ func (r *runRequest) watchForDeadlock(ctx context.Context) (_ context.Context, s
 		cancel(nil)
 		watching.Wait()
 	}
+}
+
+// isFor reports whether the run of r is for the actor of this node with that name. The name of an entity may be cut, or
+// have an owner.
+func (r *runRequest) isFor(ctx context.Context, name string) bool {
+	n, route := r.portal.node, r.portal.route
+	if route == nil || !route.IsEntity || lease.KindOf(name) != route.Kind {
+		return name == r.Actor
+	}
+	return name == n.router.Own(n.As(ctx, r.Owner, identity.New()), route).Name
 }
 
 // isQueued reports whether the run of r is known to be in the queue.

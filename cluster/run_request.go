@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/identity"
 	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
-	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/value"
@@ -58,8 +57,6 @@ func newRunRequest(ctx context.Context, p *Portal, op runapi.Op, endpoint string
 		err = cmp.Or(err, identity.CheckName(endpoint))
 	}
 	switch {
-	case lease.IsEntity(r.Actor) && op != runapi.Call:
-		err = errors.New("an entity takes no runs or schedules: queue a function that calls it")
 	case p.route != nil && (p.route.Arg != nil || p.route.Err != nil):
 		err = errors.New("only a node can start an entity with an argument: leave out WithArg")
 	case p.route != nil && p.route.IsEntity: // Its name may be cut.

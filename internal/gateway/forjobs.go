@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -223,7 +224,7 @@ func checkFoundRun(ctx context.Context, in *runInput, a *answer) error {
 	if in.Unique == "" || !a.isReplay {
 		return nil
 	}
-	if run.Actor.Name != in.Name {
+	if run.Actor.Name != actorname.Canonical(in.Name) {
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "an open run of another actor has this unique text, and a job cannot get that run").
 			WithHint("use a text that only runs of this actor have")
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -92,7 +91,7 @@ func (c *call) queueRun() (a *answer, isFinal bool) {
 	ctx := c.g.withOrigin(context.WithoutCancel(j.Context()), c.node, true)
 	ctx, stop := context.WithTimeout(c.node.As(ctx, j.By, id), endTimeout)
 	defer stop()
-	if c.in.mode.Run == id && !lease.IsEntity(c.in.Name) { // With its id, the client can repeat the start at another server.
+	if c.in.mode.Run == id && !c.work.BypassesQueue(c.in.Name) { // With its id, the client can repeat the start at another server.
 		watched, unwatch := untilTrouble(ctx)
 		defer unwatch()
 		ctx = watched
@@ -122,7 +121,7 @@ func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.R
 	switch {
 	case c.in.Key != "" || c.in.mode.Run != identity.UUID{}:
 		a.problem.Hint = "repeat the same request; it starts the run only if that does not exist"
-	case c.in.mode.Queue && !lease.IsEntity(c.in.Name) && grant.Of(ctx) == nil:
+	case c.in.mode.Queue && !c.work.BypassesQueue(c.in.Name) && grant.Of(ctx) == nil:
 		a.problem.Hint = fmt.Sprintf("repeat the request with run=%v in its query; it starts the run only if that does not exist", id)
 	default:
 		a.problem.Hint += "; a start with an Idempotency-Key can always be repeated"

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/journal"
@@ -77,6 +78,10 @@ func (s *Spec) NeedsQueue() bool {
 	setsOrder := s.Priority != 0 || s.Group != "" || s.Replace
 	return setsOrder || s.AtOnce != 0 || s.Plan() != nil
 }
+
+// BypassesQueue reports whether a run of s starts directly even if its client asks for the queue. That of an entity does
+// unless it needs the queue, and so keeps its order with the client's calls.
+func (s *Spec) BypassesQueue(actor string) bool { return lease.IsEntity(actor) && !s.NeedsQueue() }
 
 // Wanted returns the name of the endpoint that the actor must declare. To run a program with arguments, a job needs a
 // companion of s.Endpoint, whose name has a suffix.

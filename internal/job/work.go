@@ -6,7 +6,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/journal"
@@ -62,9 +61,8 @@ type Work struct {
 // the same in a repetition.
 func (w *Work) SetID(id identity.UUID, request journal.Hash, isQueued bool) {
 	w.Request = request
-	// The queue accepts an id only once. Runs that bypass it need an idempotency key. The runs of entities, the actors
-	// that exist once for each key of a kind, always bypass it.
-	if !isQueued || lease.IsEntity(w.Actor) {
+	// The queue accepts an id only once. Runs that bypass it need an idempotency key.
+	if !isQueued || w.BypassesQueue(w.Actor) {
 		w.Key = sha256.Sum256([]byte(id.String()))
 	}
 }

@@ -41,6 +41,18 @@ def kill(session):
     eventually(has_another)
 
 
+def test_a_queued_run_starts_its_key(local):
+    session = Session.of("reminded / 100%")
+    never = session.add.options(delay=3600).queue(b"never")
+    assert session.add.options(delay=0.1).queue(b"a").result() == [b"a"]
+    assert session.add.options(priority=1).remote(b"b") == [b"a", b"b"]
+    assert list(session.each.options(priority=1).stream()) == [b"a", b"b"]
+    never.cancel()
+    assert session.add.remote(b"c") == [b"a", b"b", b"c"]
+    with pytest.raises(Refused, match="not now"):  # A retry would take an hour.
+        session.refuse.options(retries=1, retry_delay=3600).queue().result(timeout=60)
+
+
 def test_each_key_has_its_state(local):
     one = Session.of("one")
     assert one.add.remote(b"a") == [b"a"]
@@ -205,7 +217,6 @@ def test_a_wrong_use_of_a_handle_is_explained(local):
         (lambda: session.add(b"a"), TypeError, r"call add.remote"),
         (lambda: session.add.remote(), TypeError, r"add\(\): missing a required argument: 'item'"),
         (lambda: session.add.remote("a"), tandem.BadValue, "item"),
-        (lambda: session.add.options(priority=1).remote(b"a"), TypeError, "no priority"),
         (lambda: tandem.cancel_entity("k"), TypeError, "takes what `of` returns"),
     ]:
         with pytest.raises(kind, match=complaint):

@@ -31,7 +31,7 @@ func (a *Actor) checkPolicy(e *driver.Endpoint) error {
 		return fmt.Errorf("%w: its handler is nil: pass a function to Serve", fault.ErrMisuse)
 	}
 	if p.Schedule != nil && lease.IsEntity(a.ID.Name) {
-		return fmt.Errorf("%w: an entity takes no queued runs: schedule a function that calls it", fault.ErrMisuse)
+		return fmt.Errorf("%w: an entity cannot declare a schedule: add one for its key with Func.Schedule", fault.ErrMisuse)
 	}
 	return p.Err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/spread"
@@ -108,7 +109,7 @@ func (t *try) header(ctx context.Context) http.Header {
 
 // isFor reports whether a run or a schedule with that owner, actor and endpoint is one that the request may see.
 func (t *try) isFor(by, actor, endpoint string) bool {
-	if actor != t.Actor || t.Owner != "" && job.Owner(by) != t.Owner {
+	if actor != actorname.Canonical(t.Actor) || t.Owner != "" && job.Owner(by) != t.Owner {
 		return false
 	}
 	if t.IsProgram {

@@ -22,14 +22,14 @@ import (
 // not. The error matches [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run
 // has the [job.Spec.Key], Queue returns that one.
 //
-// The runs of an entity, an actor that exists once for each key, bypass the queue. Queue starts them as [Starter.Start]
-// does.
+// A run of an entity, an actor that exists once for each key, is queued only if its options need that. Otherwise Queue
+// starts it as [Starter.Start] does.
 func (s Starter) Queue(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
 	// Clients must not reach the endpoints that are reserved for nodes.
 	if err := job.CheckPublic(name, spec.Wanted()); err != nil {
 		return journal.Run{}, err
 	}
-	if lease.IsEntity(name) {
+	if spec.BypassesQueue(name) {
 		return s.startAtEntity(ctx, name, spec)
 	}
 	start := queuedStart{key: s.newKeyWait(name, &spec)}
@@ -87,12 +87,8 @@ func isPermanent(err error) bool {
 }
 
 // startAtEntity starts a run directly on the entity name. An entity is an actor that exists once for each key, such as
-// a chat room, and its runs bypass the queue. It refuses options that only the queue can provide.
+// a chat room.
 func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
-	if spec.NeedsQueue() {
-		const why = "an entity takes its runs in the order of their arrival; leave out priorities, groups and limits, and also retries, times, unique and after"
-		return run, job.Refuse(job.CodeArgument, errors.New(why))
-	}
 	search, work := job.Search{Node: s.Node, Name: name}, job.Work{Actor: name, Spec: spec}
 	// Spread finds the entity, and may call this function again as long as the work certainly did not begin.
 	err = search.Spread(work.Searching(ctx), func(p *cluster.Portal) (mayHaveBegun bool, err error) {
@@ -111,6 +107,14 @@ func (s Starter) tryQueue(ctx context.Context, name string, spec job.Spec) (star
 	}
 	me, _ := cluster.Self(ctx)
 	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Gateway: s.Gateway}
+	if lease.IsEntity(name) {
+		err = AddForEntity(ctx, s.Node, name, &spec, func(isChecked bool) (err error) {
+			r.IsChecked = isChecked
+			started, err = s.Add(ctx, &r)
+			return err
+		})
+		return started, err
+	}
 	started, err = s.Add(ctx, &r)
 	// The refusal AskNode means that the actor is known, but a node must check the run. Unknown is about the actor.
 	isKnown := queue.IsRefused(err, queue.AskNode)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -65,10 +66,18 @@ func (c Client) Put(ctx context.Context, name string, d *Definition) (state queu
 	put := func(spec job.Spec) error {
 		// The origin identifies the caller's token, which the scheduled runs inherit.
 		s, err := c.scheduleOf(name, d.Timing, d.Actor, spec, work.OriginOf(ctx))
-		if err == nil {
-			state, err = c.put(ctx, s)
+		if err != nil {
+			return err
 		}
-		return err
+		if !lease.IsEntity(d.Actor) {
+			state, err = c.put(ctx, s)
+			return err
+		}
+		return runs.AddForEntity(ctx, c.Node, d.Actor, &spec, func(isChecked bool) (err error) {
+			s.Template.Checked = isChecked
+			state, err = c.askOne(ctx, queue.ScheduleRequest{Action: queue.PutSchedule, Put: s})
+			return err
+		})
 	}
 	err = w.Try(ctx, put, func(err error) bool { return errors.Is(err, cluster.ErrNoEndpoint) })
 	return state, err

@@ -12,9 +12,9 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/cron"
 	"github.com/tandem-actors/tandem/internal/base/duration"
-	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -58,10 +58,8 @@ func (d *Definition) work(name string) (*job.Work, error) {
 	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg, Retries: d.Retries, Priority: d.Priority, Label: d.Label}}
 	isProgram := len(d.Args)+len(d.Env)+len(d.Dir) > 0
 	switch {
-	// An entity is an actor that keeps the state of one key. It is only called directly, and a schedule queues its
-	// runs.
-	case lease.IsEntity(d.Actor):
-		return nil, errors.New("an entity takes no queued runs; schedule a function that calls it")
+	case len(d.Actor) > MaxRequest:
+		return nil, fmt.Errorf("the actor of a schedule may have %d bytes with its key, and this one has %d", MaxRequest, len(d.Actor))
 	case isProgram && d.Arg != nil:
 		return nil, errors.New("give either JSON for an endpoint, or arguments and variables for a program")
 	case d.Arg == nil:
@@ -81,7 +79,7 @@ func (d *Definition) work(name string) (*job.Work, error) {
 	// Each parse fills in one option of w, and the first error is returned. withUnit reads a plain number as seconds.
 	return w, cmp.Or(
 		checkName(name),
-		identity.CheckName(d.Actor),
+		identity.CheckName(actorname.Canonical(d.Actor)),
 		cron.Check(d.Cron, d.Timezone, d.Overlap),
 		parse(&w.Timeout, "timeout", withUnit(d.Timeout), parsePositive),
 		parse(&w.RetryOn, "retry on", d.RetryOn, job.ParseRetryOn),

@@ -299,7 +299,7 @@ class _Remote(Generic[P, R]):
         With a priority, a group or one of RunOptions, each call is a queued run. It still ends with its caller.
         Its timeout then starts with the work, and start is like queue.
         Inside a function of an app, batch and group raise Denied.
-        The methods of an entity take no option that implies the queue.
+        With an option that implies the queue, the method of an entity runs in whichever process its key then has.
         A run from start, queue or attach keeps on_behalf_of for all its methods, and logs only for its stream.
         """
         headers_of(background)  # A wrong option fails now.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 import threading
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from . import _wire
@@ -137,8 +137,6 @@ class _KeyCaller(Caller):
 
     def __init__(self, endpoint: _KeyEndpoint, options: Options, is_blocking: bool) -> None:
         super().__init__(endpoint, options, is_blocking)
-        if options.order.is_given:
-            raise TypeError("an entity takes calls in their order: no priority, group, or other option of the queue")
         self.key, self._owner = endpoint.key, endpoint.key.owner_at(self.client._gateway)
         self._expected = self.key.instances.get(self._owner, "")
         self._is_nested = False  # The call needs no worker of the functions.
@@ -153,8 +151,11 @@ class _KeyCaller(Caller):
         if self._has_sent:
             self.key.replace(self._owner, "", instance)
 
-    def _job(self, gateway: Gateway, message: Any, timeout: float | None) -> AsyncJob[Any]:
+    async def _send(self, use: Callable[[AsyncJob[Any]], Awaitable[T]], message: Any, deadline: float) -> T:
         self._check_not_own()
+        return await super()._send(use, message, deadline)
+
+    def _job(self, gateway: Gateway, message: Any, timeout: float | None) -> AsyncJob[Any]:
         target, program_job = self.endpoint.target, self.client._program_job
         job = _KeyJob(gateway, target, message, timeout=timeout, key=self.options.key, program_job=program_job)
         job.caller = self
@@ -165,7 +166,9 @@ class _KeyCaller(Caller):
             raise RuntimeError(f"{self.key.title} would wait for itself: call self.{self.endpoint.name}(...)")
 
     async def _start_run(self, client: AsyncClient, message: Any, queue: bool) -> Run:
-        """A gateway would start a queued run at once, too, but would not check its instance."""
+        """Without options of the queue, a gateway starts a queued run at once, too, but checks no instance."""
+        if self._is_queued:  # It is for whichever instance the key has when the run is due.
+            return await super()._start_run(client, message, queue)
         self._check_not_own()
         run = await self.restoring(super()._start_run(client.with_options(headers=self.headers()), message, False))
         self.meet(run.instance)
