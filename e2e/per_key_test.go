@@ -101,6 +101,18 @@ func TestPerKey_reloadEndsOnlyTheKeysOfChangedPools(t *testing.T) {
 	r.wantCall("entity:same:k/who", "200")
 }
 
+func TestPerKey_isStartedByADelayedRun(t *testing.T) {
+	t.Parallel()
+	r, _ := startKeys(t, "pools:\n  s: {command: [python3, main.py, one], dir: ., per_key: true}\n")
+	id, stderr, code := run(t, nil, "node", "exec", "--join", r.registrar, "--queue", "--delay", "100ms", "entity:s:x/who")
+	if code != 0 {
+		t.Fatal(stderr)
+	}
+	if _, stderr, code := run(t, nil, "node", "wait", "--join", r.registrar, strings.TrimSpace(id)); code != 0 {
+		t.Error(stderr)
+	}
+}
+
 func TestPerKey_takesQueuedRuns(t *testing.T) {
 	t.Parallel()
 	r, _ := startKeys(t, "pools:\n  s: {command: [python3, main.py, one], dir: ., per_key: true}\n")
