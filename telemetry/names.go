@@ -30,6 +30,7 @@ const (
 	MetricStreamMessages = "tandem.stream.messages"          // {message}: KeyDirection
 	MetricStreamOverruns = "tandem.stream.overruns"          // {overrun}: KeyPolicy
 	MetricMailboxDepth   = "tandem.mailbox.depth"            // {message}: KeyActorKind
+	MetricMessagesFailed = "tandem.messages.failed"          // {message}
 	MetricLinksLost      = "tandem.links.lost"               // {link}
 	MetricCancels        = "tandem.cancel.requests"          // {request}: KeyCancelScope, KeyCancelRelation
 	MetricCancelAck      = "tandem.cancel.ack.duration"      // s: KeyCancelAck

@@ -122,6 +122,9 @@ func (a *Actor) servesDuringDrain() bool {
 // target returns the actor and the endpoint that msg opens. Openers recognize its errors by their texts, which must not
 // change; see nodeRefusal. If only the endpoint is missing or of the wrong kind, a is nil, too.
 func (n *Node) target(msg *actorcontext.Message) (a *Actor, e *driver.Endpoint, err error) {
+	if msg.Endpoint == batchEndpoint && msg.Kind == actorcontext.Call {
+		return n.batchTarget(msg)
+	}
 	if e = n.monitor.actor.endpoint(msg.Endpoint); e != nil && (e.Func != nil) == (msg.Kind == actorcontext.Call) {
 		return n.monitor.actor, e, nil
 	}
