@@ -1,0 +1,74 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/cluster/internal/sending"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/value"
+)
+
+// Send has the endpoint run at most once, without waiting for it, and drops its result. A sender's messages through p run
+// one at a time, in order, and before its later calls and contexts. The sender is the actor of ctx, or else the node.
+// After an error, nothing was sent.
+//
+// A message that is refused with [ErrBusy], as by a full [Mailbox], is offered again. While too many are pending, Send
+// waits, until ctx is done. If none of them ends for 10 seconds, a call behind them fails with ErrBusy, and so does a Send
+// in an endpoint or a turn.
+//
+// The nursery of ctx waits for the message, cancels it, and fails with it. Without a nursery, or under supervision, a
+// failure is an error of [Node.Drain] or [Node.Close], and later messages go on. Each failure is also logged.
+//
+// The message outlasts ctx, and the endpoint that has sent it. A cancel or a failure of the sending actor cancels it, but
+// not if that actor is only drained, moved or idle, or ends after its turn.
+func (f Func[Arg, Ret]) Send(ctx context.Context, p *Portal, arg Arg) (err error) {
+	peer, err := p.receiver(string(f), f.isProgram())
+	if err != nil {
+		return err
+	}
+	m := sending.Message{Endpoint: string(f)}
+	if m.Arg, err = encode(ctx, false, arg, argument, string(f), peer); err != nil {
+		return err
+	}
+	if value.HasJSONForm(m.Arg) { // The endpoint may ask for it when arg has changed.
+		m.JSON = new(sending.JSONForm)
+		m.JSON.Arg, m.JSON.Err = encode(ctx, true, arg, argument, string(f), peer)
+	}
+	return p.send(ctx, &m)
+}
+
+// receiver returns the peer for which a message to endpoint is encoded, or why p cannot send one.
+func (p *Portal) receiver(endpoint string, isProgram bool) (driver.Peer, error) {
+	if p.isOfClient() || isProgram {
+		return nil, fmt.Errorf("%w: Send works neither in a client nor for a program: use Call or Queue", ErrMisuse)
+	}
+	if err := p.check(); err != nil {
+		return nil, err
+	}
+	if len(endpoint) > identity.MaxName {
+		return nil, fmt.Errorf("%w: %w", ErrNoEndpoint, identity.CheckName(endpoint))
+	}
+	if p.route != nil { // The actor is not known yet.
+		return sameProgram{}, p.route.Err
+	}
+	return (*callee)(p), nil
+}
+
+// send is the part of [Func.Send] that needs no types.
+func (p *Portal) send(ctx context.Context, m *sending.Message) error {
+	err := p.node.outbox.Send(ctx, &sending.Target{Actor: p.id, Route: p.route, Options: p.options}, m)
+	if err == nil {
+		p.ran(m.Endpoint, nil) // Try and Spread must not send it to another actor, too.
+	}
+	return err
+}
+
+// ready returns nil when p can make a call: it is valid, and the caller's earlier messages through it have ended.
+func (p *Portal) ready(ctx context.Context) error {
+	if err := p.check(); err != nil || p.node.engine.Count.Sending.Load() == 0 {
+		return err
+	}
+	return p.node.outbox.Await(ctx, &sending.Target{Actor: p.id, Route: p.route})
+}
