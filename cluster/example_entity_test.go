@@ -54,25 +54,20 @@ func ExampleEndAfterTurn() {
 	counter := cluster.Kind{
 		Name:      "counter",
 		MaxEnding: 8, // Thousands of saves at once would time out while they wait for the store.
-		Serve: func(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
+		Serve: func(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) {
 			var box cluster.Mailbox
 			fence, _ := cluster.Fence(ctx)
 			sum, err := store.Load(ctx, fence)
 			if err != nil {
 				return nil, err
 			}
-			own.Go(func(ctx context.Context) error {
-				<-ctx.Done() // The entity ends. The next one starts only when this function has returned.
-				ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-				defer stop()
-				return box.Do(ctx, func(ctx context.Context) error { return store.Save(ctx, fence, sum) })
-			})
+			err = cluster.OnEnd(ctx, func(ctx context.Context, _ error) error { return store.Save(ctx, fence, sum) })
 			return box.Serve(Add.Serve(func(ctx context.Context, n int) (int, error) {
 				if sum += n; sum >= 100 {
 					cluster.EndAfterTurn(ctx)
 				}
 				return sum, nil
-			})), nil
+			})), err
 		},
 	}
 	ctx := context.Background()

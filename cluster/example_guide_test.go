@@ -167,15 +167,14 @@ func ExampleMailbox_Every() {
 		fmt.Println("saved")
 		return nil
 	}
-	serve := func(_ context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
+	serve := func(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
 		var box cluster.Mailbox
 		own.Go(func(ctx context.Context) error {
-			err := box.Every(ctx, time.Minute, save) // It returns when the actor ends or save fails.
-			if failure := box.Do(context.WithoutCancel(ctx), save); failure != nil {
-				return failure
-			}
-			return err
+			return box.Every(ctx, time.Minute, save) // It returns when the actor ends or save fails.
 		})
+		if err := cluster.OnEnd(ctx, func(ctx context.Context, _ error) error { return save(ctx) }); err != nil {
+			return nil, err
+		}
 		sum := 0
 		return box.Serve(Add.Serve(func(_ context.Context, n int) (int, error) {
 			sum += n
