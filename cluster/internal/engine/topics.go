@@ -8,12 +8,15 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/observe"
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
 )
 
 // Topics is what a node needs of package topic. It is an interface so that programs without topics do not link them.
 type Topics interface {
 	// Serve is the endpoint [observe.TopicEndpoint].
 	Serve(ctx context.Context, s *driver.Child, arg []byte) error
+	// HasEntry reports whether an entry of the registry is that of a topic. It does not call the registry.
+	HasEntry(id identity.UUID) bool
 	// Flush waits briefly until the readers' nodes have what was published.
 	Flush()
 	// Close sends the last values and ends all subscriptions. The node's actors have ended.
