@@ -134,6 +134,7 @@ func withActor(ctx context.Context, url, name string, body func(n *cluster.Node,
 			return none, ctx.Err()
 		}),
 		serveLoad(),
+		serveListen(n),
 		serveTally(),
 		unrelated.Serve(serveUnrelated),
 		brief.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, cluster.None], _ cluster.None) (cluster.None, error) {
