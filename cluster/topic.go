@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -60,7 +61,7 @@ func publishPayload(ctx context.Context, n *Node, name, key string, payload []by
 	if err == nil {
 		err = hub.Publish(ctx, name, key, payload)
 	}
-	return topicError(ctx, "publish in", name, err)
+	return topicError(ctx, n, "publish in", name, err)
 }
 
 func subscribeToKey(ctx context.Context, n *Node, name, key string) (s *topic.Subscription, err error) {
@@ -72,7 +73,7 @@ func subscribeToKey(ctx context.Context, n *Node, name, key string) (s *topic.Su
 	if err == nil {
 		s, err = hub.Subscribe(ctx, name, key, draining)
 	}
-	return s, topicError(ctx, "subscribe to", name, err)
+	return s, topicError(ctx, n, "subscribe to", name, err)
 }
 
 func hubOf(n *Node) (*topic.Hub, error) {
@@ -83,12 +84,14 @@ func hubOf(n *Node) (*topic.Hub, error) {
 }
 
 // topicError adds the action and the topic to err, which may be nil. If ctx is done, its cause takes the place of err.
-func topicError(ctx context.Context, action, name string, err error) error {
+func topicError(ctx context.Context, n *Node, action, name string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
+	case errors.Is(err, ErrBusy): // An endpoint that returns it must not seem to have refused its call.
+		err = n.engine.AsNode(err)
 	}
 	return fmt.Errorf("%s topic %.200q: %w", action, name, err)
 }

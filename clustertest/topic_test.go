@@ -369,6 +369,14 @@ func TestTopic_refusals(t *testing.T) {
 			}
 		}
 		refuses(news, full, "", cluster.ErrBusy)
+		const say = cluster.Func[string, string]("say")
+		p, err := full.Spawn(ctx, "room", say.Serve(func(ctx context.Context, text string) (string, error) { return "", news.Publish(ctx, full, "", text) }))
+		if err != nil {
+			w.Fatal(err)
+		}
+		if _, err := say.Call(ctx, p, ""); err == nil || p.Refused(err, cluster.ErrBusy) {
+			w.Errorf("an endpoint that has run into the limit returns %v, which must not be a refusal", err)
+		}
 		texts := news.Subscribe(ctx, w.a, "")
 		cancel(errDiskFull)
 		for _, want := range []error{errDiskFull, cluster.ErrMisuse} {
