@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 )
@@ -11,7 +12,8 @@ import (
 func ExampleMiddleware() {
 	ctx := context.Background()
 	guard := func(ctx context.Context, call cluster.CallInfo, next func(context.Context) error) error {
-		if call.Endpoint == "reset" && call.Caller.Name != "admin" {
+		owner, _, _ := strings.Cut(call.Caller.Name, "/") // A client can choose the rest.
+		if call.Endpoint == "reset" && owner != "admin" {
 			return errors.New("only admin may reset")
 		}
 		err := next(ctx)

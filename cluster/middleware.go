@@ -16,10 +16,12 @@ import (
 // once, with a ctx derived from its own, or refuses by returning an error. For a task, next returns when that has ended.
 //
 // Its error or panic counts as the endpoint's. It cannot make up a result or run the endpoint again: nil without a
-// successful next, and a second next, are an [ErrMisuse].
+// successful next, and a second next, are an [ErrMisuse]. If it recovers a panic of the endpoint, the actor goes on with
+// its state as the panic left it.
 type Middleware func(ctx context.Context, call CallInfo, next func(context.Context) error) error
 
-// CallInfo describes the work that a [Middleware] surrounds.
+// CallInfo describes the work that a [Middleware] surrounds. For rights, use the name of Caller up to the first slash:
+// that is its owner, and the client of a gateway can choose the rest.
 type CallInfo struct {
 	Actor, Caller identity.ActorID
 	Endpoint      string
@@ -103,6 +105,8 @@ func (c *wrappedCall) outcome(n *Node, err error) ([]byte, error) {
 	case err == nil && c.err != nil: // The failure is only text, so that it cannot pass as a refusal.
 		const text = "%w: a middleware of endpoint %q has returned nil, but must return an error if next does: %s"
 		return nil, fmt.Errorf(text, ErrMisuse, c.info.Endpoint, fault.Sane(c.err).Error())
+	case err == nil && c.hasBegun:
+		return nil, fmt.Errorf("%w: a middleware of endpoint %q has recovered its panic, and must then return an error", ErrMisuse, c.info.Endpoint)
 	case err == nil:
 		const text = "%w: a middleware of endpoint %q has returned nil without a result: call next, or return an error"
 		return nil, fmt.Errorf(text, ErrMisuse, c.info.Endpoint)
