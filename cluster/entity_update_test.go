@@ -26,17 +26,18 @@ const (
 // lamps is a kind that is being updated. Only nodes named "new…" have dim and fade, and not for the keys "plain…".
 type lamps struct {
 	*world
-	kind   cluster.Kind
-	starts atomic.Int64
-	moves  atomic.Int64
-	open   sync.Map // The keys that have not ended.
+	kind     cluster.Kind
+	maxTasks int
+	starts   atomic.Int64
+	moves    atomic.Int64
+	open     sync.Map // The keys that have not ended.
 }
 
 func (l *lamps) host(name string) *cluster.Node {
 	k := l.kind
 	k.Name, k.Serve = "lamp", l.serve
 	k.Allow = func(identity.ActorID) bool { return true }
-	return l.with(cluster.Config{Name: name, Kinds: []cluster.Kind{k}})
+	return l.with(cluster.Config{Name: name, MaxTasks: l.maxTasks, Kinds: []cluster.Kind{k}})
 }
 
 func (l *lamps) serve(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
@@ -160,11 +161,13 @@ func TestUpdate_keysMayDifferInTheirEndpoints(t *testing.T) {
 func TestUpdate_anUnknownEndpointTakesTheRoomOfOneEntity(t *testing.T) {
 	inBubble(t, func(w *world) {
 		l := &lamps{world: w, kind: cluster.Kind{Max: 1}}
-		l.host("old1")
-		l.host("old2")
-		from := l.host("new")
-		l.callKeys(from, lampSwitch, "k", 60)
+		l.host("old")
+		l.host("new1")
+		from := l.host("new2")
+		l.callKeys(from, lampSwitch, "k", 59)
 		l.expectNoEndpoint(from, lampTypo, "typo")
+		<-time.After(5 * time.Second) // Until then, the new entity expects a call and is not idle.
+		l.expectNoEndpoint(from, lampDim, "plain")
 		if got := l.starts.Load(); got != 61 {
 			w.Errorf("%d starts for 61 keys", got)
 		}
@@ -203,13 +206,29 @@ func TestUpdate_aCallWaitsForAFullNodeWithItsEndpoint(t *testing.T) {
 	})
 }
 
+func TestUpdate_aCallWaitsForANodeThatIsTooBusyToAnswer(t *testing.T) {
+	inBubble(t, func(w *world) {
+		l := &lamps{world: w, maxTasks: 1}
+		from, began := l.host("old"), make(chan bool)
+		slow := w.spawn(l.host("new"), "slow", lampSwitch.Serve(func(context.Context, int) (string, error) {
+			close(began)
+			<-time.After(time.Second)
+			return "", nil
+		}))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { _, _ = lampSwitch.Call(w.ctx(), from.Portal(slow.ID()), 0) })
+		<-began
+		if _, err := lampDim.Call(w.ctx(), from.Entity("lamp", "k"), 0); errors.Is(err, cluster.ErrNoEndpoint) || l.starts.Load() != 2 {
+			w.Errorf("got %v after %d starts", err, l.starts.Load())
+		}
+	})
+}
+
 func TestUpdate_hostsThatCannotCheckAreAskedLast(t *testing.T) {
 	inBubble(t, func(w *world) {
 		l := &lamps{world: w}
-		type request struct {
-			Key []byte `cbor:"1,keyasint"`
-		}
-		w.spawn(w.node("released"), "kind:lamp", cluster.Func[request, int]("entity").Serve(func(context.Context, request) (int, error) {
+		w.spawn(w.node("released"), "kind:lamp", cluster.Func[[]byte, int]("entity").Serve(func(context.Context, []byte) (int, error) {
 			return 0, errors.New("the released host was asked")
 		}))
 		from := l.host("new")

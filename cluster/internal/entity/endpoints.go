@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
@@ -20,7 +23,8 @@ import (
 // without wants, and the call gets the usual error from the actor.
 
 const (
-	wantsEndpoint = "entity-for" // Takes requests with wants. Hosts of release 0.5.0 do not have it.
+	wantsEndpoint = "entity-for" // A host has it if it checks wants, unlike those of release 0.5.0. It does nothing.
+	maxHosts      = 4096         // Of how many hosts a router remembers that.
 	maxNoted      = 1024         // How many endpoints of a kind a host remembers as present, and as missing.
 	missingFor    = time.Minute  // How long an endpoint counts as missing. Other keys may have it.
 )
@@ -94,6 +98,13 @@ func (k *hosted) isUnfit(wants []string) bool {
 	return e == missed
 }
 
+// keeps notes the endpoints of a start, and reports whether the entity may come up. If other keys have had a wanted one,
+// the cause is probably the key, and no reason to end an idle entity on each further host.
+func (k *hosted) keeps(endpoints []driver.Endpoint, wants []string) bool {
+	now := k.host.now()
+	return k.notes.record(now, endpoints, wants) || k.notes.lookUp(now, wants) == seen && k.isFull()
+}
+
 // isPromising reports whether a call should wait for this host if the others are unfit. That includes a host that is
 // full of its first starts. k may be nil.
 func (k *hosted) isPromising(wants []string) bool {
@@ -132,11 +143,8 @@ func validNames(names []string) []string {
 // askFitHosts has the entity started where the endpoint of the call exists, or else on any host.
 func (s *search) askFitHosts(ctx context.Context, hosts []identity.ActorID) (identity.ActorID, error) {
 	slices.SortFunc(hosts, byRank(s.route.Name))
-	if len(hosts) == 1 {
-		return s.askHosts(ctx, hosts)
-	}
-	if s.wants = s.wanted(ctx); len(s.wants) > 0 {
-		s.putOldLast(hosts)
+	if len(hosts) > 1 {
+		s.wants = s.wanted(ctx)
 	}
 	id, err := s.askHosts(ctx, hosts)
 	s.wants = nil
@@ -146,22 +154,48 @@ func (s *search) askFitHosts(ctx context.Context, hosts []identity.ActorID) (ide
 	return id, err
 }
 
-// takesWants reports whether a host can check the endpoints for the route. It must agree on whether owners share keys.
-func (s *search) takesWants(host identity.ActorID) bool {
-	at := slices.IndexFunc(s.listed, func(e discovery.Entry) bool { return e.Actor.UUID == host.UUID })
-	if at < 0 {
-		return false
+// oldLast yields hosts in their order, but last those that would ignore the wants of s. The error is that of a host that
+// could not be asked about this.
+func (s *search) oldLast(ctx context.Context, hosts []identity.ActorID) iter.Seq2[identity.ActorID, error] {
+	return func(yield func(identity.ActorID, error) bool) {
+		var old []identity.ActorID
+		for _, host := range hosts {
+			if isOld, err := s.ignoresWants(ctx, host); isOld {
+				old = append(old, host)
+			} else if !yield(host, err) {
+				return
+			}
+		}
+		for _, host := range old {
+			if !yield(host, nil) {
+				return
+			}
+		}
 	}
-	has := s.listed[at].Endpoints
-	return slices.Contains(has, wantsEndpoint) && slices.Contains(has, ruleFor(s.route.Owner != "").endpoint())
 }
 
-// putOldLast moves the hosts that would start the entity without a check behind the others. Both keep their order.
-func (s *search) putOldLast(hosts []identity.ActorID) {
-	if !slices.ContainsFunc(s.listed, func(e discovery.Entry) bool { return !slices.Contains(e.Endpoints, wantsEndpoint) }) {
-		return
+// ignoresWants reports whether s has wants that host would not check. The router remembers what the host says.
+func (s *search) ignoresWants(ctx context.Context, host identity.ActorID) (bool, error) {
+	if len(s.wants) == 0 || host.Node == s.node.ID.Node {
+		return false, nil
 	}
-	old := slices.DeleteFunc(slices.Clone(hosts), s.takesWants)
-	others := slices.DeleteFunc(hosts, func(h identity.ActorID) bool { return !s.takesWants(h) })
-	copy(hosts[len(others):], old)
+	s.mu.Lock()
+	isOld, isKnown := s.oldHosts[host.UUID]
+	s.mu.Unlock()
+	if isKnown {
+		return isOld, nil
+	}
+	ctx, end := attempts.Probing(ctx)
+	defer end()
+	_, _, err := s.node.Call(ctx, engine.Call{Actor: host, Endpoint: wantsEndpoint})
+	if isOld = ctx.Err() == nil && errors.Is(err, fault.ErrNoEndpoint); err != nil && !isOld {
+		return false, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.oldHosts == nil || len(s.oldHosts) >= maxHosts {
+		s.oldHosts = make(map[identity.UUID]bool)
+	}
+	s.oldHosts[host.UUID] = isOld
+	return isOld, nil
 }

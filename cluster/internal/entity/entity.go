@@ -178,7 +178,7 @@ func (e *entity) serve(s *start) (isEntered bool, obstacle error) {
 	if own.Ctx.Err() != nil {
 		return false, nil
 	}
-	if s.isUnfit = !e.kind.notes.record(e.kind.host.now(), endpoints, s.wants); s.isUnfit {
+	if s.isUnfit = !e.kind.keeps(endpoints, s.wants); s.isUnfit {
 		e.actor.Discard(driver.NewCancel(n.ID, errMoves))
 		return false, driver.NewCancel(n.ID, errMoves)
 	}

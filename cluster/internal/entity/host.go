@@ -137,7 +137,7 @@ func (h *Host) find(name string) (id identity.ActorID, ok bool) {
 // ctx. Unless wants is empty, a new entity needs one of these endpoints.
 func (h *Host) provide(ctx context.Context, caller identity.ActorID, r *Route, wants []string, isNeeded bool) (a answer, err error) {
 	defer func() {
-		a.IsPromising = (a.Verdict == unable || a.Verdict == failed) && h.kind(r.Kind).isPromising(wants)
+		a.IsPromising = a.Verdict == unable && h.kind(r.Kind).isPromising(wants)
 	}()
 	e, isNew := h.entity(r.Name), false
 	if e == nil {

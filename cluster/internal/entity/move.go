@@ -60,7 +60,7 @@ func (r *Router) MoveAll(ctx context.Context) {
 		kinds = slices.DeleteFunc(kinds, func(k *hosted) bool { return !k.rebalances() || k.count == 0 })
 		h.mu.RUnlock()
 		for _, k := range kinds {
-			if hosts, _, _ := r.hostsOf(ctx, k.Name); len(hosts) > 0 { // After an error, there are none.
+			if hosts, _ := r.hostsOf(ctx, k.Name); len(hosts) > 0 { // After an error, there are none.
 				k.plan(hosts)
 				r.moveSome(ctx, k, hosts)
 			}
@@ -122,7 +122,7 @@ func (r *Router) moveSome(ctx context.Context, k *hosted, hosts []identity.Actor
 func (r *Router) restart(ctx context.Context, e *entity, host identity.ActorID) {
 	n := r.Host.node
 	_ = n.Wait(ctx, e.actor.ID) // It says why e has ended.
-	s := search{Router: r, node: n, route: e.route()}
+	s := search{Router: r, node: n, route: e.route(), inquiry: new(inquiry)}
 	if s.route.Owner != "" {
 		ctx = n.As(ctx, s.route.Owner, identity.New())
 	}

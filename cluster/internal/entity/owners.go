@@ -47,13 +47,12 @@ func (r keyRule) endpoint() string {
 
 // endpoints returns what the host of k serves for routers.
 func (k *hosted) endpoints() []driver.Endpoint {
-	withWants := k.endpoint()
-	withWants.Name = wantsEndpoint
-	if !k.PerOwner {
-		return []driver.Endpoint{k.endpoint(), withWants}
-	}
 	nothing := func(context.Context, driver.Peer, []byte) ([]byte, error) { return nil, nil }
-	return []driver.Endpoint{k.endpoint(), withWants, {Name: perOwnerEndpoint, Func: nothing}}
+	all := []driver.Endpoint{k.endpoint(), {Name: wantsEndpoint, Func: nothing}}
+	if k.PerOwner {
+		all = append(all, driver.Endpoint{Name: perOwnerEndpoint, Func: nothing})
+	}
+	return all
 }
 
 func (r *Router) rule(kind string) keyRule {
@@ -99,7 +98,7 @@ func (r *Router) Own(ctx context.Context, route *Route) *Route {
 		return route
 	}
 	if r.rule(route.Kind) == unknownKeys {
-		hosts, _, _ := r.hostsOf(ctx, route.Kind) // The caller's lookup meets the error again.
+		hosts, _ := r.hostsOf(ctx, route.Kind) // The caller's lookup meets the error again.
 		r.learnRule(ctx, route.Kind, hosts)
 	}
 	if r.rule(route.Kind) == ownedKeys {

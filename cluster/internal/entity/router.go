@@ -35,6 +35,7 @@ type Router struct {
 	locations  map[string]location         // By the name of the entity.
 	sequencers map[sequencerKey]*sequencer // While calls use them.
 	kinds      map[string]keyRule          // Has the kinds that have had a host.
+	oldHosts   map[identity.UUID]bool      // Whether a host ignores wants, if that is known.
 }
 
 // A location is where an entity ran when it was last asked for.
@@ -73,14 +74,17 @@ type search struct {
 	unvoted   int       // How many answers have said that no registrar votes.
 	lacking   int       // How many hosts have lacked the endpoint for the route, in the last round.
 	unhosted  time.Time // Since when the kind has no host, or zero.
+	endpoint  string    // See [Router.Follow].
+	*inquiry            // nil until a host is asked, which most calls never do.
+}
 
+// An inquiry is what a search asks of hosts, and has learned from them.
+type inquiry struct {
+	began    time.Time
+	wants    []string          // The endpoints that the hosts are asked for just now. It may be empty.
+	unfit    []identity.UUID   // The hosts that have lacked them.
 	refusers []identity.NodeID // The nodes whose Serve has refused the key.
 	refusal  error             // The error of the first of them.
-
-	endpoint string            // See [Router.Follow].
-	listed   []discovery.Entry // The hosts of this round.
-	wants    []string          // What the hosts are asked for just now. It may be empty.
-	unfit    []identity.UUID   // The hosts that have lacked that.
 }
 
 // known returns the actor of the route if no question is needed for that. It saves the probe if the actor's node was
@@ -107,14 +111,17 @@ func (s *search) resolve(ctx context.Context) (id identity.ActorID, err error) {
 		}
 		return s.node.WaitFor(ctx, s.route.Name)
 	}
-	hosts, listed, err := s.hostsOf(ctx, s.route.Kind)
+	if s.inquiry == nil {
+		s.inquiry = &inquiry{began: time.Now()}
+	}
+	hosts, err := s.hostsOf(ctx, s.route.Kind)
 	switch {
 	case err != nil:
 		return id, err
 	case len(hosts) == 0:
 		return s.withoutHost(ctx, hosts, s.lackHost())
 	}
-	s.unhosted, s.listed = time.Time{}, listed
+	s.unhosted = time.Time{}
 	s.reroute()
 	id, err = s.askFitHosts(ctx, hosts)
 	if s.lacking >= len(hosts) {
@@ -163,15 +170,15 @@ func (s *search) remember(p location) identity.ActorID {
 	return p.actor
 }
 
-// hostsOf returns the hosts of a kind, and their entries if they are from the registry.
-func (r *Router) hostsOf(ctx context.Context, kind string) (hosts []identity.ActorID, entries []discovery.Entry, err error) {
+// hostsOf returns the hosts of a kind.
+func (r *Router) hostsOf(ctx context.Context, kind string) (hosts []identity.ActorID, err error) {
 	n := r.Host.node
 	if k := r.Host.kind(kind); k != nil && k.Allow == nil {
 		hosts = []identity.ActorID{n.ID}
 	} else if identity.CheckName(HostName(kind)) == nil {
-		entries, err = n.Registry.QueryAll(ctx, HostName(kind))
+		entries, err := n.Registry.QueryAll(ctx, HostName(kind))
 		if err != nil && !errors.Is(err, fault.ErrNotFound) {
-			return nil, nil, err
+			return nil, err
 		}
 		for _, e := range entries {
 			hosts = append(hosts, e.Actor)
@@ -180,7 +187,7 @@ func (r *Router) hostsOf(ctx context.Context, kind string) (hosts []identity.Act
 	if len(hosts) > 0 {
 		r.setRule(kind, unknownKeys)
 	}
-	return hosts, entries, nil
+	return hosts, nil
 }
 
 // lackHost returns the error for a kind without hosts. If the kind has had one, its replacement may be starting, so the
@@ -213,7 +220,7 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 	var passed []identity.NodeID // Hosts that are unable or unfit.
 	hasUnfit, hasHope := false, false
 	s.lacking = 0
-	for _, host := range hosts {
+	for host, err := range s.oldLast(ctx, hosts) {
 		if slices.Contains(s.refusers, host.Node) {
 			continue
 		}
@@ -221,7 +228,12 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 			hasUnfit = true
 			continue
 		}
-		a, err := s.askAfter(ctx, host, passed)
+		var a answer
+		if err == nil {
+			a, err = s.askAfter(ctx, host, passed)
+		} else {
+			a, err = s.answerFor(ctx, host, err)
+		}
 		if err == nil && a.Verdict == held && a.Holder != host.Node {
 			if at := slices.IndexFunc(hosts, func(h identity.ActorID) bool { return h.Node == a.Holder }); at >= 0 && !slices.Contains(s.refusers, a.Holder) {
 				obstacle = errors.New(a.Why) // If the holder refuses the key, this host may take it in the next round.
@@ -247,6 +259,8 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 		}
 	}
 	switch {
+	case hasUnfit && !hasHope && s.refusal != nil:
+		return id, finalError{s.refusal}
 	case hasUnfit && !hasHope:
 		return id, errUnfit
 	case obstacle != nil:
@@ -354,21 +368,24 @@ func (s *search) askOnce(ctx context.Context, host identity.ActorID) (a answer, 
 	if host.Node == s.node.ID.Node {
 		return s.askHere(ctx, false)
 	}
-	r, endpoint := request{Key: []byte(s.route.Key), Arg: s.route.Arg}, ruleFor(s.route.Owner != "").endpoint()
-	if len(s.wants) > 0 && s.takesWants(host) {
-		r.Wants, endpoint = s.wants, wantsEndpoint
-	}
-	arg, err := value.Marshal(r)
+	arg, err := value.Marshal(request{[]byte(s.route.Key), s.route.Arg, s.wants})
 	if err != nil {
 		return a, finalError{err}
 	}
-	result, _, err := s.node.Call(ctx, engine.Call{Actor: host, Endpoint: endpoint, Arg: arg})
+	result, _, err := s.node.Call(ctx, engine.Call{Actor: host, Endpoint: ruleFor(s.route.Owner != "").endpoint(), Arg: arg})
+	if err == nil {
+		err = value.Unmarshal(result, &a)
+	}
+	if err != nil {
+		return s.answerFor(ctx, host, err)
+	}
+	s.setRule(s.route.Kind, ruleFor(s.route.Owner != ""))
+	return a, nil
+}
+
+// answerFor returns the answer that stands for err, the failure of a call to host, or else the error for the search.
+func (s *search) answerFor(ctx context.Context, host identity.ActorID, err error) (a answer, _ error) {
 	switch {
-	case err == nil:
-		if err = value.Unmarshal(result, &a); err == nil {
-			s.setRule(s.route.Kind, ruleFor(s.route.Owner != ""))
-			return a, nil
-		}
 	case ctx.Err() != nil:
 		return a, err
 	case errors.Is(err, fault.ErrNoEndpoint):
@@ -377,7 +394,8 @@ func (s *search) askOnce(ctx context.Context, host identity.ActorID) (a answer, 
 		return answer{Verdict: denied, Why: fmt.Sprintf(why, host.Node)}, nil
 	case errors.As(err, new(*fault.LinkLost)), errors.As(err, new(*fault.Canceled)),
 		slices.ContainsFunc(passing, func(why error) bool { return errors.Is(err, why) }):
-		return answer{Verdict: unable, Why: err.Error()}, nil
+		// It may be the only one with the endpoint. A host that is gone soon leaves the list.
+		return answer{Verdict: unable, Why: err.Error(), IsPromising: time.Since(s.began) < hostTimeout}, nil
 	}
 	return a, finalError{fmt.Errorf("start %q: %w", s.route.Name, err)}
 }
