@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
@@ -31,6 +32,11 @@ type CallInfo struct {
 // served returns the endpoints of a user's actor without their types, and within the middleware of n.
 func (n *Node) served(endpoints []Endpoint) []driver.Endpoint {
 	all := plain(endpoints)
+	for i, e := range all {
+		// A job of a pool needs a context of its own, whose id it has.
+		// And a batch must not hide an internal endpoint from a gateway.
+		all[i].TakesBatches = !e.TakesJSON && !strings.HasPrefix(e.Name, "pool:")
+	}
 	if len(n.cfg.Middleware) == 0 {
 		return all
 	}

@@ -10,19 +10,21 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/value"
 )
 
-// Send has the endpoint run at most once, without waiting for it, and drops its result. A sender's messages through p run
-// one at a time, in order, and before its later calls and contexts. The sender is the actor of ctx, or else the node.
-// After an error, nothing was sent.
+// Send has the endpoint run at most once, without waiting for it, and drops its result. After an error, nothing was sent.
 //
-// A message that is refused with [ErrBusy], as by a full [Mailbox], is offered again. While too many are pending, Send
-// waits, until ctx is done. If none of them ends for 10 seconds, a call behind them fails with ErrBusy, and so does a Send
-// in an endpoint or a turn.
+// A sender's messages run one at a time, in order, and before its later calls and contexts. That holds among all portals
+// that follow one name, and among all that have one actor's id. The sender is the actor of ctx, or else the node.
+// Consecutive messages to a Go endpoint may share a context, and so its id and its span.
 //
-// The nursery of ctx waits for the message, cancels it, and fails with it. Without a nursery, or under supervision, a
-// failure is an error of [Node.Drain] or [Node.Close], and later messages go on. Each failure is also logged.
+// A message that is refused with [ErrBusy], as by a full [Mailbox], is offered again. It fails if no actor takes any for
+// 5 minutes. While too many are pending, Send waits, until ctx is done. If none of them ends for 10 seconds, a call behind
+// them fails with ErrBusy, and so does a Send in an endpoint or a turn.
 //
-// The message outlasts ctx, and the endpoint that has sent it. A cancel or a failure of the sending actor cancels it, but
-// not if that actor is only drained, moved or idle, or ends after its turn.
+// The [Node.Nursery] of ctx waits for the message, cancels it, and fails with it. Elsewhere, also in an actor's own nursery
+// and under supervision, later messages go on, and the failure is in the [*EndError] of Drain or Close. It is always logged.
+//
+// The message outlasts ctx, and the endpoint that has sent it. A cancel or a failure of the sending actor or singleton
+// cancels it, but not if that is only drained, moved or idle, or ends after its turn.
 func (f Func[Arg, Ret]) Send(ctx context.Context, p *Portal, arg Arg) (err error) {
 	peer, err := p.receiver(string(f), f.isProgram())
 	if err != nil {

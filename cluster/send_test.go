@@ -178,7 +178,11 @@ func TestSend_reportsFailuresOutsideOfNurseries(t *testing.T) {
 			return sendNumbers(ctx, p, 200)
 		}))
 		log.want(w, 200)
-		w.wantText(caller.Drain(w.ctx()), "22 messages failed", "typo", "three", "and 12 more")
+		err := caller.Drain(w.ctx())
+		w.wantText(err, "22 messages failed", "typo", "three", "and 12 more")
+		if _, ok := err.(*cluster.EndError); !ok { //nolint:errorlint // A service takes anything else for an unfinished drain.
+			w.Errorf("got a %T, want an EndError", err)
+		}
 	})
 }
 
@@ -283,22 +287,30 @@ func TestSend_copiesValuesOfAnySize(t *testing.T) {
 	})
 }
 
+// Such endpoints refuse batches as nodes of earlier releases do.
 func TestSend_reachesEndpointsThatReadJSON(t *testing.T) {
 	t.Parallel()
 	withCallers(t, func(w *world, host, caller *cluster.Node) {
 		var got, want []string
-		p := caller.Portal(w.spawn(host, "pool", cluster.Func[payloads.JSON, int]("ping").Serve(func(_ context.Context, text payloads.JSON) (int, error) {
+		ids := map[string]bool{}
+		p := caller.Portal(w.spawn(host, "pool", cluster.Func[payloads.JSON, int]("ping").Serve(func(ctx context.Context, text payloads.JSON) (int, error) {
+			call, _ := cluster.Current(ctx)
+			ids[call.Context.String()] = true
 			got = append(got, string(text))
 			return 0, nil
 		})).ID())
 		for i := range byte(20) {
 			addr := netip.AddrFrom4([4]byte{192, 0, 2, i})
 			want = append(want, `"`+addr.String()+`"`)
-			w.wantNil(cluster.Func[netip.Addr, int]("ping").Send(w.ctx(), p, addr))
+			if i < 10 {
+				w.wantNil(cluster.Func[string, int]("ping").Send(w.ctx(), p, addr.String()))
+			} else {
+				w.wantNil(cluster.Func[netip.Addr, int]("ping").Send(w.ctx(), p, addr))
+			}
 		}
 		w.wantNil(caller.Drain(w.ctx()))
-		if !slices.Equal(got, want) {
-			w.Errorf("got %v, want %v", got, want)
+		if !slices.Equal(got, want) || len(ids) != len(want) {
+			w.Errorf("got %v with %d ids, want %v with one each", got, len(ids), want)
 		}
 	})
 }

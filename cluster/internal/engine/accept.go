@@ -134,13 +134,18 @@ func (n *Node) target(msg *actorcontext.Message) (a *Actor, e *driver.Endpoint, 
 	e = a.endpoint(msg.Endpoint)
 	switch {
 	case e == nil:
-		return nil, e, fmt.Errorf("%w: actor %q declares %s, not %q", fault.ErrNoEndpoint, a.ID.Name, a.names(), msg.Endpoint)
+		return nil, e, a.lacks(msg.Endpoint)
 	case e.Task == nil && msg.Kind == actorcontext.Open:
 		return nil, e, fmt.Errorf("%w: %q is called, not opened", fault.ErrWrongKind, msg.Endpoint)
 	case e.Func == nil && msg.Kind == actorcontext.Call:
 		return nil, e, fmt.Errorf("%w: %q is opened, not called", fault.ErrWrongKind, msg.Endpoint)
 	}
 	return a, e, nil
+}
+
+// lacks returns the refusal of an endpoint that a does not have.
+func (a *Actor) lacks(endpoint string) error {
+	return fmt.Errorf("%w: actor %q declares %s, not %q", fault.ErrNoEndpoint, a.ID.Name, a.names(), endpoint)
 }
 
 // checkCaller refuses a caller that is not an actor of the node that sent the message

@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/internal/base/value"
 )
 
 // A batch is one call that runs an endpoint for several messages, one after the other. Its argument is a list of items:
@@ -26,8 +25,7 @@ const (
 	batchTime = 100 * time.Millisecond
 )
 
-// A Progress says how far a batch has come. The later messages have not begun. The zero value says that the endpoint
-// takes no batches.
+// A Progress says how far a batch has come. The later messages have not begun.
 type Progress struct {
 	Done      int  // How many messages have succeeded.
 	HasFailed bool // The error of the call is that of the next message.
@@ -44,7 +42,7 @@ func (p Progress) encode() []byte {
 // decodeProgress returns nil unless b is the progress of a batch of count messages.
 func decodeProgress(b []byte, count int) *Progress {
 	n, size := binary.Uvarint(b)
-	if size <= 0 || n > uint64(count)<<1 {
+	if size <= 0 || n == 0 || n > uint64(count)<<1 {
 		return nil
 	}
 	return &Progress{Done: int(n >> 1), HasFailed: n&1 == 1}
@@ -97,6 +95,9 @@ func (n *Node) batchTarget(msg *actorcontext.Message) (*Actor, *driver.Endpoint,
 	if err != nil {
 		return nil, nil, err
 	}
+	if !e.TakesBatches { // The same refusal as that of earlier releases.
+		return nil, nil, a.lacks(batchEndpoint)
+	}
 	run := func(ctx context.Context, caller driver.Peer, arg []byte) (result []byte, err error) {
 		s := caller.(*driver.Child)
 		s.SendResultWithError()
@@ -124,6 +125,7 @@ func (*batchRun) KeepResult() {}
 func (b *batchRun) runAll(ctx context.Context, messages []byte) error {
 	var isOverdue atomic.Bool // Cheaper than reading the clock for each message.
 	defer time.AfterFunc(batchTime, func() { isOverdue.Store(true) }).Stop()
+	chain := mailbox.Chain(ctx)
 	for len(messages) > 0 {
 		arg, rest, ok := CutItem(messages)
 		switch {
@@ -134,8 +136,8 @@ func (b *batchRun) runAll(ctx context.Context, messages []byte) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
-		result, err := b.runOne(ctx, driver.Clone(arg)) // An argument that is kept must not keep the whole batch.
-		if err != nil || value.IsAskForJSON(result) {
+		// An argument that is kept must not keep the whole batch.
+		if err := b.runOne(ctx, chain, driver.Clone(arg)); err != nil {
 			return err
 		}
 		b.done++
@@ -148,23 +150,22 @@ func (b *batchRun) runAll(ctx context.Context, messages []byte) error {
 }
 
 // runOne runs one message, in a turn of its own if the endpoint has a mailbox.
-func (b *batchRun) runOne(ctx context.Context, arg []byte) (result []byte, err error) {
+func (b *batchRun) runOne(ctx context.Context, chain *mailbox.Turn, arg []byte) error {
 	e := b.endpoint
-	if e.Mailbox == nil {
-		return e.Func(ctx, b, arg)
-	}
-	turn := mailbox.New(e.Mailbox, nil, b.actor, &b.Trail().About.Peer, e.Name)
-	turn.Join()
-	err = turn.Run(ctx, func(ctx context.Context) error {
-		// The result may be the actor's own slice, so it is read only within the turn.
-		own, err := e.Func(ctx, b, arg)
-		if value.IsAskForJSON(own) {
-			result = value.AskForJSON
-		}
+	run := func(ctx context.Context) error {
+		_, err := e.Func(ctx, b, arg)
 		return err
-	})
-	return result, err
+	}
+	if e.Mailbox == nil {
+		return run(ctx)
+	}
+	turn := mailbox.New(e.Mailbox, chain, b.actor, &b.Trail().About.Peer, e.Name)
+	turn.Join()
+	return turn.Run(ctx, run)
 }
 
-// IsStop reports whether cause, with which work on this node has ended, is the drain or the close of the node.
-func IsStop(cause error) bool { return errors.Is(cause, errDrained) || errors.Is(cause, errStopping) }
+// IsOrderly reports whether cause, with which work on this node has ended, is the drain or the close of the node, or the
+// return of a singleton.
+func IsOrderly(cause error) bool {
+	return errors.Is(cause, errDrained) || errors.Is(cause, errStopping) || errors.Is(cause, errReturned)
+}

@@ -109,7 +109,11 @@ func (n *Node) awaitNeededTerm(ctx context.Context, name string) *Term {
 }
 
 // hasOwnWork reports whether an actor of this node runs a context, other than a service or an actor of a needed term.
+// Pending messages count, too.
 func (n *Node) hasOwnWork() bool {
+	if n.Count.Sending.Load() > 0 {
+		return true
+	}
 	n.mu.RLock()
 	actors := slices.Collect(maps.Values(n.actors))
 	n.mu.RUnlock()

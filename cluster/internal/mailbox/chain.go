@@ -26,6 +26,14 @@ func Chain(ctx context.Context) *Turn {
 	return nil
 }
 
+// WithChain returns a ctx for whose calls the chain t waits. t may be nil.
+func WithChain(ctx context.Context, t *Turn) context.Context {
+	if t == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, turnKey{}, t)
+}
+
 // FromWire returns the chain that another node has sent as text, or nil if that is empty. One Turn stands for all of
 // it: it has no caller, and text is its name.
 func FromWire(text string) *Turn {

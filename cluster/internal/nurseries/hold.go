@@ -48,5 +48,11 @@ func (s *Scope) Hold() (release func()) {
 	return func() { s.ended(t) }
 }
 
+// SetOfActor marks the scope as an actor's own nursery, before any of its tasks runs.
+func (s *Scope) SetOfActor() { s.isOfActor = true }
+
+// IsOfActor reports whether the scope is the own nursery of an actor or an entity.
+func (s *Scope) IsOfActor() bool { return s.isOfActor || s.isBodiless }
+
 // IsSupervised reports whether the scope restarts children that fail.
 func (s *Scope) IsSupervised() bool { return s.supervisor != nil }

@@ -19,6 +19,8 @@ const (
 	firstPause = 2 * time.Millisecond // After a busy actor has refused. It doubles up to maxPause.
 	maxPause   = 250 * time.Millisecond
 	warnAfter  = time.Minute // Without progress.
+	// Limit (go): Wait of messages whose actor is missing or refuses all of them: {}. They fail with `ErrNotFound` or `ErrBusy`.
+	maxWait = 5 * time.Minute
 )
 
 // deliverAll delivers the batches of q until it is empty.
@@ -38,11 +40,11 @@ func (o *Outbox) deliverAll(q *queue) {
 // A delivery is the state of the first batch of a queue.
 type delivery struct {
 	*batch
-	outbox  *Outbox
-	window  int           // How many messages the next call takes. It shrinks if the actor hands many back.
-	plain   identity.UUID // An actor that takes no batches.
-	backoff time.Duration // The wait before the next call.
-	warning *time.Timer
+	outbox    *Outbox
+	window    int           // How many messages the next call takes. It shrinks if the actor hands many back.
+	isExpired bool          // It has waited for maxWait.
+	backoff   time.Duration // The wait before the next call.
+	warning   *time.Timer
 }
 
 // run returns when each message has succeeded, or its failure is reported.
@@ -56,22 +58,44 @@ func (d *delivery) run() {
 	ctx := d.carried.Into(context.WithValue(d.owner.ctx, driver.SelfKey{}, &d.queue.sender))
 	ctx, end := attempts.Probing(ctx) // Refusals are mostly repeated, and fail reports the others.
 	defer end()
-	offer := func(to identity.ActorID, sent func()) (bool, error) { return d.offer(ctx, to, sent) }
 	for d.pending > 0 {
 		if d.backoff > 0 {
 			_ = sleep.For(ctx, d.backoff/2+rand.N(d.backoff/2)) // The next statement looks at ctx.
 		}
+		left := maxWait - min(time.Since(d.created), time.Since(d.queue.progressed))
 		switch {
 		case d.owner.isCanceled() || ctx.Err() != nil:
 			d.end(d.pending, context.Cause(ctx))
+		case left <= 0:
+			d.expire()
 		case d.to.Route == nil:
-			_, _ = offer(d.to.Actor, nil) // Only the actor of a name can move.
+			_, _ = d.offer(ctx, d.to.Actor, nil) // Only the actor of a name can move.
 		default:
-			if err := d.outbox.Router.Follow(ctx, d.to.Route, d.endpoint, offer); err != nil {
-				d.end(d.pending, err)
-			}
+			d.follow(ctx, left)
 		}
 	}
+}
+
+// follow offers the next messages to the actor of their name, unless it finds none within timeout.
+func (d *delivery) follow(ctx context.Context, timeout time.Duration) {
+	search, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	err := d.outbox.Router.Follow(search, d.to.Route, d.endpoint, func(to identity.ActorID, sent func()) (bool, error) {
+		return d.offer(ctx, to, sent)
+	})
+	if err != nil && search.Err() == nil {
+		d.end(d.pending, err)
+	}
+}
+
+// expire ends the messages after maxWait. The error is the node's, so that it cannot pass as a refusal.
+func (d *delivery) expire() {
+	why := fault.ErrBusy
+	if d.queue.offered.IsZero() {
+		why = fault.ErrNotFound
+	}
+	d.isExpired = true
+	d.end(d.pending, d.outbox.Node.AsNode(fmt.Errorf("%w: no message was taken for %v", why, maxWait)))
 }
 
 // offer makes one call, and ends the messages whose outcome it shows. It returns an error only if the actor has moved.
@@ -101,7 +125,7 @@ func (d *delivery) offer(ctx context.Context, to identity.ActorID, sent func()) 
 // call sends the next messages, and ends those that have succeeded. An error concerns the failed ones after them.
 func (d *delivery) call(ctx context.Context, c engine.Call) (failed int, err error) {
 	count := min(d.window, d.pending)
-	if count == 1 || d.plain == c.Actor.UUID {
+	if count == 1 || d.queue.plain == c.Actor.UUID {
 		if err = d.callOne(ctx, c); err == nil {
 			d.window = 2
 			d.end(1, nil)
@@ -113,8 +137,8 @@ func (d *delivery) call(ctx context.Context, c engine.Call) (failed int, err err
 	switch {
 	case progress == nil && !engine.IsRefusal(err, fault.ErrNoEndpoint, c.Actor):
 		return count, err
-	case progress == nil || *progress == engine.Progress{}:
-		d.plain = c.Actor.UUID
+	case progress == nil:
+		d.queue.plain = c.Actor.UUID
 		return 0, nil
 	}
 	d.window = 2*progress.Done + 1
@@ -174,7 +198,9 @@ func (d *delivery) end(count int, err error) {
 	d.pending -= count
 	d.outbox.charge(d.batch, -size)
 	d.queue.messages -= count
-	d.queue.offered = time.Time{}
+	if !d.isExpired { // Otherwise each later batch would wait as long again.
+		d.queue.offered, d.queue.progressed = time.Time{}, time.Now()
+	}
 	d.queue.changed.notify()
 }
 

@@ -34,6 +34,12 @@ func (f *failures) err() error {
 
 type failedError failures
 
+// IsSummary reports whether err is the list of failed messages that a drain or a close returns.
+func IsSummary(err error) bool {
+	_, ok := err.(*failedError) //nolint:errorlint // An actor may have failed with the wrapped list of another node.
+	return ok
+}
+
 // Error gives the count, and lists the first failures.
 func (e *failedError) Error() string {
 	if e.messages == 1 {
@@ -49,8 +55,7 @@ func (e *failedError) Unwrap() []error { return e.first }
 func (o *Outbox) fail(b *batch, count int, err error) {
 	by := b.owner
 	attrs := append(b.attrs(), slog.Int("messages", count), slog.String("error", err.Error()))
-	isCanceled := by.isCanceled()
-	if _, isCancel := fault.Cancellation(err); isCanceled && (isCancel || fault.IsCancellation(err, by.key.end())) {
+	if _, isCancel := fault.Cancellation(err); by.isCanceled() && (isCancel || fault.IsCancellation(err, by.key.end())) {
 		// Log: The nursery or actor that had sent these [messages](actors.md#messages-without-an-answer) was canceled
 		// before they had ended.
 		o.Node.Cfg.Logger.Warn("messages canceled", attrs...)
@@ -67,8 +72,7 @@ func (o *Outbox) fail(b *batch, count int, err error) {
 		err = fmt.Errorf("%d messages: %w", count, err)
 	}
 	err = fmt.Errorf("send %q to %s: %w", b.endpoint, b.to.String(), err)
-	isAwaited := by.release != nil && (isCanceled || by.key.end() == nil)
-	if isAwaited && !by.key.scope.IsSupervised() {
+	if by.release != nil && !by.key.scope.IsSupervised() {
 		by.key.scope.Fail(err)
 		return
 	}

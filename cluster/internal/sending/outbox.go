@@ -103,14 +103,16 @@ func keyOf(me *identity.ActorID, to *Target) queueKey {
 
 // A queue has the pending messages of one sender to one target. It is in the outbox while it has any.
 type queue struct {
-	key      queueKey
-	sender   identity.ActorID
-	batches  list.List // Of *batch. Only the goroutine of the queue removes the first.
-	added    uint64    // How many batches it has had.
-	messages int
-	bytes    int
-	offered  time.Time // Since when an actor is asked to run the first message. It is zero during the search for one.
-	changed  signal    // Messages have ended.
+	key        queueKey
+	sender     identity.ActorID
+	batches    list.List // Of *batch. Only the goroutine of the queue removes the first.
+	added      uint64    // How many batches it has had.
+	messages   int
+	bytes      int
+	offered    time.Time     // Since when an actor is asked to run the first message. It is zero during the search for one.
+	progressed time.Time     // When a message has last ended, other than by maxWait.
+	plain      identity.UUID // An actor that takes no batches. Only the goroutine of the queue uses it.
+	changed    signal        // Messages have ended.
 }
 
 // A batch is consecutive messages that can share a call.
@@ -118,6 +120,7 @@ type batch struct {
 	queue    *queue
 	element  *list.Element
 	number   uint64
+	created  time.Time
 	owner    *owner
 	to       Target
 	endpoint string
@@ -147,8 +150,11 @@ func (o *Outbox) Send(ctx context.Context, to *Target, m *Message) error {
 			o.mu.Unlock()
 			return fault.ErrClosed
 		}
-		if by.end() != nil { // Either ctx is done by now, or this is cleanup, which sends for the node.
+		if cause := by.end(); cause != nil { // Either ctx is done by now, or this is cleanup, which sends for the node.
 			o.mu.Unlock()
+			if by.actor != nil && !isOrderly(cause) && !isCleanup(ctx) {
+				return cause
+			}
 			by = ownerKey{term: by.term}
 			continue
 		}
@@ -161,7 +167,7 @@ func (o *Outbox) Send(ctx context.Context, to *Target, m *Message) error {
 			o.mu.Unlock()
 			return nil
 		}
-		changed, left := full.next(), w.left(q)
+		changed, left := full.next(), w.leftForRoom(q)
 		o.mu.Unlock()
 		if left <= 0 && mayBeAwaited(ctx) {
 			return o.stalled(to)
@@ -210,7 +216,7 @@ func (o *Outbox) batchFor(q *queue, by ownerKey, to *Target, m *Message, carried
 	}
 	q.added++
 	b := &batch{queue: q, number: q.added, to: *to, endpoint: m.Endpoint, carried: *carried, list: make([]byte, 0, capacity)}
-	b.element = q.batches.PushBack(b)
+	b.element, b.created = q.batches.PushBack(b), time.Now()
 	o.own(b, by)
 	o.charge(b, batchOverhead)
 	return b

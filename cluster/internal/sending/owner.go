@@ -2,11 +2,14 @@ package sending
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/cluster/internal/entity"
+	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 )
 
@@ -14,14 +17,15 @@ import (
 // overtake them.
 const nameDelay = time.Second
 
-// An ownerKey says whose a message is: that of a nursery, else of an actor, else of the node.
+// An ownerKey says whose a message is: that of a nursery, else of an actor or a singleton, else of the node.
 type ownerKey struct {
-	scope *nurseries.Scope
-	actor *engine.Actor
-	term  *engine.Term // The name that the message keeps, or nil.
+	scope *nurseries.Scope // The nursery that waits for it. An actor's own does not, or one failed message would end the actor.
+	life  context.Context  // That of a nursery or a singleton, or nil.
+	actor *engine.Actor    // It is set only without life.
+	term  *engine.Term     // The name that the message keeps, or nil.
 }
 
-// An owner has the pending batches of one key. If its nursery or actor ends in order, as an entity that moves does, the
+// An owner has the pending batches of one key. If its actor or singleton ends in order, as an entity that moves does, the
 // node takes them over. Any other end cancels them.
 type owner struct {
 	key     ownerKey
@@ -34,19 +38,40 @@ type owner struct {
 
 // ownerOf returns the owner of a message that me sends in ctx.
 func (o *Outbox) ownerOf(ctx context.Context, me *identity.ActorID, to *Target) (k ownerKey) {
-	if k.scope = nurseries.Of(ctx); k.scope == nil && me.UUID != o.Node.ID.UUID {
-		k.actor = o.Node.Actor(me.UUID)
+	scope, term, actor := nurseries.Of(ctx), engine.TermOf(ctx), engine.ActorOf(ctx)
+	isInScope := scope != nil && (term == nil || scope.Host.Term == term) // Not a nursery around a singleton.
+	switch {
+	case isInScope && scope.IsOfActor():
+		k.life = scope.Ctx
+	case isInScope:
+		k.life, k.scope = scope.Ctx, scope
+	case actor != nil && actor.ID.UUID == me.UUID:
+		k.actor = actor
+	case term != nil:
+		k.life = term.Context()
 	}
 	if !to.isSelf(me) { // Otherwise the message may need the successor.
-		k.term = engine.TermOf(ctx)
+		k.term = term
 	}
 	return k
 }
 
-// end returns why the nursery or actor has ended, or nil. By then the ctxs of its work are done.
+// isOrderly reports whether the end of an actor or a singleton with cause leaves its messages to the node.
+func isOrderly(cause error) bool {
+	return engine.IsOrderly(cause) || entity.IsOrderly(cause) || errors.Is(cause, fault.ErrMoved)
+}
+
+// isCleanup reports whether ctx, which is not done although its actor is canceled, is a hook's or is shielded. That of a
+// timer just ends a moment later.
+func isCleanup(ctx context.Context) bool {
+	_, hasDeadline := ctx.Deadline()
+	return hasDeadline || ctx.Done() == nil
+}
+
+// end returns why the owner has ended, or nil. By then the ctxs of its tasks are done.
 func (k ownerKey) end() error {
-	if k.scope != nil && k.scope.Ctx.Err() != nil {
-		return context.Cause(k.scope.Ctx)
+	if k.life != nil && k.life.Err() != nil {
+		return context.Cause(k.life)
 	}
 	if k.actor != nil {
 		if c, ok := k.actor.CanceledBy(); ok {
@@ -62,7 +87,7 @@ func (by *owner) isCanceled() bool {
 		return false
 	}
 	cause := by.key.end()
-	if cause == nil || engine.IsStop(cause) || entity.IsOrderly(cause) {
+	if cause == nil || by.key.scope == nil && isOrderly(cause) {
 		return false
 	}
 	by.cancel(cause)
@@ -95,15 +120,18 @@ func (o *Outbox) disown(b *batch) {
 // watch ties a new owner to its nursery, actor and term, until it is idle. o.mu is held.
 func (o *Outbox) watch(by *owner) {
 	k := by.key
-	if k.scope != nil {
+	switch {
+	case k.scope != nil:
 		if by.release = k.scope.Hold(); by.release != nil {
+			by.ctx = mailbox.WithChain(by.ctx, mailbox.Chain(k.life)) // A turn that has opened the nursery waits, too.
 			o.running.Go(func() {
 				defer by.release()
-				o.followEnd(by, k.scope.Ctx.Done())
+				o.followEnd(by, k.life.Done())
 			})
 		}
-	}
-	if k.actor != nil {
+	case k.life != nil:
+		o.running.Go(func() { o.followEnd(by, k.life.Done()) })
+	case k.actor != nil:
 		o.running.Go(func() { o.followEnd(by, k.actor.Canceled()) })
 	}
 	if k.term != nil && k.term.Enter() {

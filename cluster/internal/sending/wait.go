@@ -1,6 +1,7 @@
 package sending
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -35,17 +36,25 @@ func (s *signal) notify() {
 // A waiter measures for how long a goroutine has waited without progress.
 type waiter struct{ since time.Time }
 
-// left returns how much of maxStall remains behind q, which may be nil. The search for an actor does not count, because a
-// call would wait for that, too. The mutex of the outbox is held.
-func (w *waiter) left(q *queue) time.Duration {
-	switch {
-	case w.since.IsZero(), q != nil && q.offered.IsZero():
+// left returns how much of maxStall remains since progress, or since the first call if that is later.
+func (w *waiter) left(progress time.Time) time.Duration {
+	if w.since.IsZero() {
 		w.since = time.Now()
-	case q != nil && q.offered.After(w.since):
-		w.since = q.offered
 	}
-	return maxStall - time.Since(w.since)
+	return maxStall - min(time.Since(w.since), time.Since(progress))
 }
+
+// leftForRoom returns how long a Send may still wait for room in q, which may be nil. The mutex of the outbox is held.
+func (w *waiter) leftForRoom(q *queue) time.Duration {
+	if q == nil {
+		return w.left(time.Time{})
+	}
+	return w.left(q.progressed)
+}
+
+// leftForCall returns how long a call may still wait behind q. The search for an actor does not count, because the call
+// would wait for that, too. The mutex of the outbox is held.
+func (w *waiter) leftForCall(q *queue) time.Duration { return w.left(cmp.Or(q.offered, time.Now())) }
 
 // pause waits until changed is closed or ctx is done, and at most for limit if that is positive.
 func pause(ctx context.Context, changed <-chan struct{}, limit time.Duration) {
@@ -69,7 +78,7 @@ func mayBeAwaited(ctx context.Context) bool {
 // run again.
 func (o *Outbox) stalled(to *Target) error {
 	return o.Node.AsNode(fmt.Errorf("%w: nothing was sent to %s, because earlier messages have been stuck for %v: "+
-		"their handler is slow, or waits for their sender", fault.ErrBusy, to.String(), maxStall))
+		"their actor is missing or slow, or waits for their sender", fault.ErrBusy, to.String(), maxStall))
 }
 
 // Await returns when the messages that the sender in ctx has sent to the target so far have ended.
@@ -88,7 +97,7 @@ func (o *Outbox) Await(ctx context.Context, to *Target) error {
 	last.isSealed = true
 	var w waiter
 	for q.batches.Len() > 0 && q.batches.Front().Value.(*batch).number <= last.number {
-		changed, left := q.changed.next(), w.left(q)
+		changed, left := q.changed.next(), w.leftForCall(q)
 		o.mu.Unlock()
 		if left <= 0 {
 			return o.stalled(to)
