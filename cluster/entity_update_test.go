@@ -107,7 +107,7 @@ func TestUpdate_newKeysStartWhereTheirEndpointExists(t *testing.T) {
 }
 
 func TestUpdate_callersOfNewKeysMayRace(t *testing.T) {
-	eachFabric(t, func(w *world) {
+	inBubble(t, func(w *world) {
 		l := &lamps{world: w}
 		var wg sync.WaitGroup
 		for _, from := range []*cluster.Node{l.host("old1"), l.host("old2"), l.host("new")} {

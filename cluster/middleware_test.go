@@ -21,7 +21,7 @@ const wrappedFunc = cluster.Func[int, int]("f")
 func wrappedEcho(_ context.Context, n int) (int, error) { return n, nil }
 
 func TestMiddleware_surroundsTheEndpointsOfUsersOnce(t *testing.T) {
-	eachFabric(t, func(w *world) {
+	inBubble(t, func(w *world) {
 		const task = cluster.Task[int, int, int, int, int]("task")
 		calls := make(chan string, 100)
 		record := func(ctx context.Context, c cluster.CallInfo, next nextFunc) error {
