@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
-	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
+	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/fault"
 )
 
@@ -25,7 +25,10 @@ func Draining(ctx context.Context) <-chan struct{} {
 	if a := ActorOf(ctx); a != nil {
 		return a.needExtras().needNotice().Done()
 	}
-	return shutdown.Draining(ctx)
+	if s := nurseries.Of(ctx); s != nil {
+		return s.Host.Draining
+	}
+	return nil
 }
 
 // AnswersDrain reports whether err only says that the work of ctx has stopped because a drain has reached it.

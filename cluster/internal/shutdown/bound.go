@@ -22,8 +22,6 @@ type Limits struct {
 	Hard  <-chan struct{} // Closed when all grace periods are cut short.
 	Grace time.Duration   // For a canceled task: CancelGrace.
 	More  time.Duration   // Extra time for a waiter to report for whom it waited: a Heartbeat.
-
-	Draining <-chan struct{} // Closed when the node drains, so that endless work should end by itself.
 }
 
 // Init sets the bound to l.Grace. above, which may be nil, is called whenever the bound grows.
@@ -102,21 +100,10 @@ type waiterCtx struct {
 
 // Value implements [context.Context].
 func (c *waiterCtx) Value(key any) any {
-	switch key.(type) {
-	case WaiterKey:
+	if key == (WaiterKey{}) {
 		return c.bound.Hold
-	case drainingKey:
-		return c.bound.limits.Draining
 	}
 	return c.Context.Value(key)
-}
-
-type drainingKey struct{}
-
-// Draining returns [Limits.Draining] for the innermost nursery of ctx, or nil if there is none.
-func Draining(ctx context.Context) <-chan struct{} {
-	draining, _ := ctx.Value(drainingKey{}).(<-chan struct{})
-	return draining
 }
 
 // Waiter returns the function under WaiterKey: that of the innermost nursery, or of the endpoint.
