@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
 )
 
 // A Timer is made by [Mailbox.After]. It is safe for concurrent use.
@@ -14,13 +16,11 @@ type Timer struct{ timer engine.Timer }
 // After calls f in a turn, once, after d. Timers run in the order in which they are due, and none before [Kind.Serve] has
 // returned. A busy mailbox delays them, but drops none. A timer that waits needs no goroutine.
 //
-// The timer belongs to the actor of ctx, or else to the one that m serves. It ends with that actor, not with ctx, and keeps
+// The timer belongs to the actor that m serves, or else to that of ctx. It ends with that actor, not with ctx, and keeps
 // no entity alive. A failure of f ends the actor. After panics if there is no such actor, or f is nil.
 func (m *Mailbox) After(ctx context.Context, d time.Duration, f func(ctx context.Context) error) *Timer {
-	a := engine.ActorOf(ctx)
-	if a == nil {
-		a, _ = m.open().User().(*engine.Actor)
-	}
+	asker, _ := ctx.Value(driver.ActorKey{}).(mailbox.User)
+	a, _ := m.open().UserFor(asker).(*engine.Actor)
 	switch {
 	case a == nil:
 		panic(fmt.Errorf("%w: Mailbox.After needs an actor: pass the ctx of Kind.Serve or of an endpoint, or spawn the actor first", ErrMisuse))

@@ -116,3 +116,21 @@ func TestAfter_needsAnActor(t *testing.T) {
 	}()
 	new(cluster.Mailbox).After(t.Context(), 0, func(context.Context) error { return nil })
 }
+
+func TestAfter_belongsToTheActorOfItsMailbox(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		var l stepList
+		n := w.boothHost("a", boothKind(func(ctx context.Context, own *cluster.Nursery, _ *cluster.Mailbox) error {
+			var box cluster.Mailbox
+			session, err := own.Spawn(ctx, "session", box.Serve(serveOccupy())...)
+			if err != nil {
+				return err
+			}
+			box.After(ctx, time.Second, l.turn("after the session"))
+			return session.Cancel(ctx, nil)
+		}))
+		w.occupy(n.Entity("booth", "k"), 2*time.Second)
+		l.want(w)
+	})
+}

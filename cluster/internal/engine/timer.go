@@ -24,13 +24,14 @@ const (
 
 // A Timer runs a function once, in a turn. It leaves its queue only within that turn, so an earlier turn can still stop it.
 type Timer struct {
-	queue *timerQueue
+	owner *extras
+	box   *mailbox.Box
 	f     func(context.Context) error
 
-	// The mutex of the actor's extras guards what follows.
+	// The mutex of owner guards what follows.
 	due    time.Time
 	number uint64 // Orders the timers that are due at the same time.
-	index  int    // In the heap of queue, or -1.
+	index  int    // In the heap of its queue, or -1.
 }
 
 // A timerQueue has the pending timers of one actor in one mailbox. While some are due, one goroutine runs them in order.
@@ -46,30 +47,27 @@ type timerQueue struct {
 
 // Init makes t a stopped timer of a, whose function f runs in b.
 func (t *Timer) Init(a *Actor, b *mailbox.Box, f func(context.Context) error) {
-	x := a.needExtras()
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.queues == nil {
-		x.queues = make(map[*mailbox.Box]*timerQueue)
-	}
-	if x.queues[b] == nil {
-		x.queues[b] = &timerQueue{owner: x, box: b}
-	}
-	*t = Timer{queue: x.queues[b], f: f, index: -1}
+	*t = Timer{owner: a.needExtras(), box: b, f: f, index: -1}
 }
 
 // Stop prevents a run that has not begun, and reports whether there was one.
 func (t *Timer) Stop() bool {
-	x := t.queue.owner
+	x := t.owner
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return t.queue.remove(t) // The alarm may come early, and is then set again.
+	if t.index < 0 {
+		return false
+	}
+	q := x.queues[t.box]
+	defer q.setAlarm()
+	return q.remove(t)
 }
 
 // Reset is Stop, and then makes t due after d, unless its actor has ended.
 func (t *Timer) Reset(d time.Duration) bool {
-	q, x := t.queue, t.queue.owner
+	x := t.owner
 	x.mu.Lock()
+	q := x.needQueue(t.box)
 	wasPending := q.remove(t)
 	isFull := x.armed == maxTimers
 	isFirstFailure := isFull && x.failure == nil
@@ -79,14 +77,23 @@ func (t *Timer) Reset(d time.Duration) bool {
 		t.due, t.number = time.Now().Add(shutdown.Clamp(d)), q.count
 		heap.Push(&q.timers, t)
 	}
-	if t.index == 0 {
-		q.setAlarm()
-	}
+	q.setAlarm()
 	x.mu.Unlock()
 	if isFirstFailure {
 		x.timerFailed(fmt.Errorf("%w: %d timers are pending, which is the limit for an actor", fault.ErrBusy, maxTimers))
 	}
 	return wasPending
+}
+
+// needQueue returns the queue of b, and creates it if there is none. x.mu is held.
+func (x *extras) needQueue(b *mailbox.Box) *timerQueue {
+	if x.queues == nil {
+		x.queues = make(map[*mailbox.Box]*timerQueue)
+	}
+	if x.queues[b] == nil {
+		x.queues[b] = &timerQueue{owner: x, box: b}
+	}
+	return x.queues[b]
 }
 
 // remove takes t out of the queue, and reports whether it was there. The mutex is held.
@@ -99,16 +106,22 @@ func (q *timerQueue) remove(t *Timer) bool {
 	return true
 }
 
-// setAlarm has wake called when the first timer is due. The mutex is held.
+// setAlarm has wake called when the first timer is due, or drops an empty queue. The mutex is held.
 func (q *timerQueue) setAlarm() {
-	if len(q.timers) == 0 || q.isRunning || !q.owner.isEntered {
+	x := q.owner
+	if q.isRunning || !x.isEntered || x.queues[q.box] != q {
 		return
 	}
-	left := time.Until(q.timers[0].due)
-	if q.alarm == nil {
-		q.alarm = time.AfterFunc(left, q.wake)
-	} else {
-		q.alarm.Reset(left)
+	switch {
+	case len(q.timers) == 0:
+		delete(x.queues, q.box)
+		if q.alarm != nil {
+			q.alarm.Stop()
+		}
+	case q.alarm == nil:
+		q.alarm = time.AfterFunc(time.Until(q.timers[0].due), q.wake)
+	default:
+		q.alarm.Reset(time.Until(q.timers[0].due))
 	}
 }
 
@@ -164,7 +177,7 @@ func (q *timerQueue) run(scope *nurseries.Scope) error {
 				continue
 			}
 		}
-		if err != nil {
+		if err != nil && !AnswersDrain(ctx, err) {
 			return err
 		}
 	}
@@ -215,9 +228,7 @@ func (x *extras) stopTimers(cause error) {
 			t.index = -1
 		}
 		q.timers = nil
-		if q.alarm != nil {
-			q.alarm.Stop()
-		}
+		q.setAlarm()
 	}
 	if x.firings != nil {
 		x.firings.Cancel(cause)

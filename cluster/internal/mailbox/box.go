@@ -115,14 +115,18 @@ func (b *Box) Bind(u User) {
 	b.users = append(b.users, u)
 }
 
-// User returns the user that was bound last, or nil.
-func (b *Box) User() User {
+// UserFor returns the user who owns what asker leaves in b, such as a timer. That is asker, unless b serves only others
+// and one of them lives. asker may be nil, and so is the result if b has never had a user.
+func (b *Box) UserFor(asker User) User {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.users) == 0 {
-		return nil
+	if len(b.users) == 0 || slices.Contains(b.users, asker) {
+		return asker
 	}
-	return b.users[len(b.users)-1]
+	if i := slices.IndexFunc(b.users, func(u User) bool { return !u.IsCanceled() }); i >= 0 {
+		return b.users[i]
+	}
+	return cmp.Or(asker, b.users[0])
 }
 
 // join gives t the turn, puts it into the queue, or refuses it.
