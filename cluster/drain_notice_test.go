@@ -37,7 +37,7 @@ func untilDraining(ctx context.Context) error {
 	}
 }
 
-// attendOld opens attend, and reports whether that ran on the node "old". There it must end with ErrMoved.
+// attendOld opens attend, and reports whether that ran on the node "old". There it must end as canceled by the drain.
 func (w *world) attendOld(p *cluster.Portal, obeys bool) (wasOld bool) {
 	arrived := errors.New("arrived")
 	_, err := attend.Open(w.ctx(), p, obeys, func(_ context.Context, _ *cluster.Parent[cluster.None, cluster.None, cluster.None], node string) error {
@@ -46,10 +46,22 @@ func (w *world) attendOld(p *cluster.Portal, obeys bool) (wasOld bool) {
 		}
 		return nil
 	})
-	if wasOld = errors.Is(err, cluster.ErrMoved); !wasOld && !errors.Is(err, arrived) {
+	if wasOld = errors.Is(err, cluster.ErrMoved) && errors.Is(err, context.Canceled); !wasOld && !errors.Is(err, arrived) {
 		w.Errorf("the task has ended with %v", err)
 	}
 	return wasOld
+}
+
+// wantNoPause checks for d that p answers promptly.
+func (w *world) wantNoPause(p *cluster.Portal, d time.Duration) {
+	w.Helper()
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		began := time.Now()
+		w.occupy(p, 30*time.Millisecond)
+		if took := time.Since(began); took > 600*time.Millisecond {
+			w.Errorf("a call took %v", took)
+		}
+	}
 }
 
 // wantDrain checks that n drains in about that time.
@@ -94,25 +106,57 @@ func TestDrain_entityWithSubscribersGoesOnServing(t *testing.T) {
 				<-time.After(time.Second)
 				w.boothHost("new", kind)
 				users.Go(func() { <-time.After(time.Second); w.wantDrain(old, c.drain) })
-				for end := time.Now().Add(c.drain + 3*time.Second); time.Now().Before(end); {
-					began := time.Now()
-					w.occupy(p, 30*time.Millisecond)
-					if took := time.Since(began); took > 600*time.Millisecond {
-						w.Errorf("a call took %v", took)
-					}
-				}
+				w.wantNoPause(p, c.drain+3*time.Second)
 			})
 		})
 	}
+}
+
+func TestDrain_servesCallsAlthoughTasksComeLate(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		kind := boothKind(nil)
+		kind.Serve = func(_ context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
+			box := new(cluster.Mailbox)
+			if own.Node().ID().Name == "old" {
+				box.Size = 2
+			}
+			return append(box.Serve(serveAttend()), serveOccupy()), nil
+		}
+		p := w.with(cluster.Config{Name: "web", OpenTimeout: 2 * time.Second}).Entity("booth", "k")
+		old := w.boothHost("old", kind)
+		w.occupy(p, 0)
+		w.boothHost("new", kind)
+		var users sync.WaitGroup
+		defer users.Wait()
+		users.Go(func() { w.occupy(p, time.Second) })
+		<-time.After(250 * time.Millisecond)
+		users.Go(func() { w.wantDrain(old, 3750*time.Millisecond) })
+		<-time.After(250 * time.Millisecond)
+		users.Go(func() { w.attendOld(p, false) }) // The running call keeps the gate open for it.
+		<-time.After(600 * time.Millisecond)
+		for range 50 { // More than the mailbox holds, and for longer than their opener waits.
+			users.Go(func() { w.attendOld(p, false) })
+		}
+		w.wantNoPause(p, 5*time.Second)
+	})
 }
 
 func TestDraining_letsALongCallFinishWithoutABusyLoop(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(w *world) {
 		kind := boothKind(nil)
-		kind.Serve = func(_ context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
+		kind.Serve = func(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
 			own.Go(untilDraining)
-			return []cluster.Endpoint{serveOccupy(), serveAttend()}, nil
+			new(cluster.Mailbox).After(ctx, 0, untilDraining)
+			own.Go(func(ctx context.Context) error {
+				return own.Node().Supervise(ctx, cluster.Supervision{}, func(_ context.Context, nu *cluster.Nursery) error {
+					nu.Go(untilDraining)
+					return nil
+				})
+			})
+			_, err := cluster.Begin(ctx, own, func(ctx context.Context, started func(int)) error { started(0); return untilDraining(ctx) })
+			return []cluster.Endpoint{serveOccupy(), serveAttend()}, err
 		}
 		p, old := w.node("web").Entity("booth", "k"), w.boothHost("old", kind)
 		var users sync.WaitGroup
@@ -140,6 +184,7 @@ func TestDraining_reachesPlainActorsNurseriesAndSingletons(t *testing.T) {
 		var users sync.WaitGroup
 		defer users.Wait()
 		users.Go(func() { w.attendOld(web.Named("booth"), true) })
+		users.Go(func() { w.attendOld(old.Named("booth"), true) })
 		users.Go(func() {
 			w.wantText(old.Nursery(w.ctx(), func(ctx context.Context, _ *cluster.Nursery) error { return untilDraining(ctx) }), "has moved")
 		})

@@ -9,17 +9,17 @@ import (
 
 // OnEnd has f run in a last turn of the actor of ctx, after its other work and before its name moves. reason is the
 // [*Canceled] that has ended the actor; see also [ErrMoved]. Hooks run newest first, and share a fresh ctx that lasts for
-// CancelGrace. None runs after a failed start, a panic in a turn, or a lost lease. During [Node.Close], they cannot call actors.
+// CancelGrace. None runs after a failed Serve, a panic in a turn, or a lost lease. During [Node.Close], they cannot call actors.
 //
-// Any error of f is a failure, and so is a hook of a started actor that cannot run. The node logs it, and the nursery that
-// owns the actor gets it. See also [EndError].
+// Any error of f is a failure, and so is a hook that a panic or a lost lease keeps from running. The node logs it,
+// and the nursery that owns the actor gets it. See also [EndError].
 //
 // The error is [ErrMisuse] outside of an actor, and [ErrClosed] once its hooks have begun.
 func OnEnd(ctx context.Context, f func(ctx context.Context, reason error) error) error {
 	a := engine.ActorOf(ctx)
 	switch {
 	case a == nil:
-		return fmt.Errorf("%w: OnEnd needs an actor: pass the ctx of Kind.Serve or of an endpoint", ErrMisuse)
+		return fmt.Errorf("%w: OnEnd needs an actor: pass the ctx of Kind.Serve or of an endpoint; the body of a singleton saves before it returns", ErrMisuse)
 	case f == nil:
 		return fmt.Errorf("%w: OnEnd needs a function", ErrMisuse)
 	}
@@ -27,6 +27,8 @@ func OnEnd(ctx context.Context, f func(ctx context.Context, reason error) error)
 }
 
 // Draining returns a channel that is closed when a drain of its node reaches the work of ctx. An endless task should then
-// return [ErrMoved]. So may the body of a singleton, or a task of an actor's own nursery; running calls still finish.
+// return [ErrMoved]. That is no failure in an endpoint, a timer, the body of a singleton, an actor's own nursery, or
+// under supervision. Any other nursery ends with it, as with any error.
+//
 // Outside of actors, singletons and nurseries, the channel is nil.
 func Draining(ctx context.Context) <-chan struct{} { return engine.Draining(ctx) }

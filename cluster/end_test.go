@@ -249,3 +249,28 @@ func TestOnEnd_runsBeforeTheNameMoves(t *testing.T) {
 		l.want(w, "load", "task", "save k", "load")
 	})
 }
+
+func TestOnEnd_runsWhenAnActorWithTasksCancelsItself(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		var l stepList
+		kind := boothKind(func(ctx context.Context, own *cluster.Nursery, _ *cluster.Mailbox) error {
+			own.Go(func(ctx context.Context) error {
+				<-time.After(time.Second)
+				me, _ := cluster.Self(ctx)
+				err := own.Node().Portal(me).Cancel(ctx, nil)
+				<-ctx.Done()
+				return err
+			})
+			return cluster.OnEnd(ctx, l.hook("saved"))
+		})
+		err := w.node("a").Nursery(w.ctx(), func(ctx context.Context, nu *cluster.Nursery) error {
+			_, err := nu.Start(ctx, "booth", kind, cluster.Place{})
+			return err
+		})
+		if err != nil {
+			w.Error(err)
+		}
+		l.want(w, "saved")
+	})
+}

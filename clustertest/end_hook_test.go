@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/base/must"
 )
 
 func TestOnEnd_isSkippedAfterALostLease(t *testing.T) {
@@ -54,6 +56,28 @@ func TestOnEnd_keepsTheNameOfASingleton(t *testing.T) {
 		r.visit(a.Named("one"))
 		if err := a.Drain(r.Context()); err != nil || !hasSaved.Load() {
 			r.Errorf("Drain returned %v, and the hook has saved: %v", err, hasSaved.Load())
+		}
+	})
+}
+
+func TestErrMoved_endsARunAsDrained(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		first, second := c.Node("first"), c.Node("second")
+		must.Get(first.Spawn(ctx, "bed", rest.Serve(func(ctx context.Context, _ int) (int, error) {
+			<-cluster.Draining(ctx)
+			return 0, cluster.ErrMoved
+		}).WithLimit(1)))
+		run := must.Get(rest.Queue(ctx, second.Named("bed"), 0, cluster.RunOptions{Retries: 1, RetryOn: "drained"}))
+		pass(5 * time.Second)
+		spawnRest(ctx, second)
+		if err := first.Drain(ctx); err != nil {
+			t.Error(err)
+		}
+		if attempt, err := run.Wait(ctx); attempt != 2 {
+			t.Errorf("the run has ended with attempt %d and %v", attempt, err)
 		}
 	})
 }

@@ -17,7 +17,8 @@ import (
 // Such a term ends in three steps. It waits for the calls that run. Then its tasks get their grace period, during which
 // new calls are served and new tasks are held back. Only then does its gate close.
 
-// Draining returns a channel that is closed when a drain reaches the work of ctx, or nil if that has no node.
+// Draining returns a channel that is closed when a drain reaches the work of ctx. It is nil outside of terms, actors
+// and nurseries.
 func Draining(ctx context.Context) <-chan struct{} {
 	if t := TermOf(ctx); t != nil {
 		return t.draining()
@@ -42,6 +43,17 @@ func AnswersDrain(ctx context.Context, err error) bool {
 	default:
 		return false
 	}
+}
+
+// AsDrained returns err, the error of an endpoint of a. If that only answers a drain, it returns the cancel with which the
+// drain would have ended the endpoint, so that metrics, runs and nodes of all releases see no failure.
+func (a *Actor) AsDrained(err error) error {
+	if errors.Is(err, fault.ErrMoved) && AnswersDrain(a.background(), err) {
+		c := driver.NewCancel(a.node.ID, errDrained)
+		c.Source = a.ID
+		return c
+	}
+	return err
 }
 
 // A drainNotice is done when the node of an actor drains, or that of its owner.
@@ -75,39 +87,65 @@ func (t *Term) draining() <-chan struct{} {
 	defer t.mu.Unlock()
 	if t.notice == nil {
 		t.notice = make(chan struct{})
-		if t.isDraining {
+		if t.isDraining() {
 			close(t.notice)
 		}
 	}
 	return t.notice
 }
 
-// giveNotice tells the work of t that the drain has reached it. t.mu is held.
+// isDraining reports whether the drain of the node has reached t. t.mu is held.
+func (t *Term) isDraining() bool { return t.ending != nil && t.ending.isDrain }
+
+// giveNotice tells the work of t, which is ending, that the drain has reached it. t.mu is held.
 func (t *Term) giveNotice() {
-	if !t.isDraining && t.notice != nil {
+	if !t.ending.isDrain && t.notice != nil {
 		close(t.notice)
 	}
-	t.isDraining = true
+	t.ending.isDrain = true
 }
 
-// serveWhileTasksEnd keeps the gate open until the open tasks have ended, or have had the time that grace returns.
+// serveWhileTasksEnd releases the hold on the gate when the open tasks have ended, or have had the time that grace returns.
+// New work of tasks may double that time.
 func (t *Term) serveWhileTasksEnd(grace func() time.Duration) {
 	g, e := &t.gate, t.ending
-	t.await(forever, func() bool { return g.old == 1 || g.isShut }) // The last one is the hold of beginEnding.
 	left := grace()
+	latest := time.Now().Add(2 * left)
 	t.mu.Lock()
-	e.holdsTasks, e.taskDeadline = true, time.Now().Add(left)
+	e.holdsSince, e.taskDeadline = time.Now(), time.Now().Add(left)
 	t.mu.Unlock()
-	t.await(left, func() bool { return g.tasks == 0 || g.isShut })
+	for left > 0 && !t.await(left, func() bool { return g.tasks == 0 || g.isShut }) {
+		left = t.untilTaskDeadline(time.Until(latest))
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	g.leave(aCall, 0)
+	e.hasHold = false
+	g.leave(aCall, g.round-1)
 }
 
-// renewTaskGrace gives the tasks of an ending term their grace period anew, because one has new work. t.mu is held.
+// untilTaskDeadline returns what is left of a grace period that has begun, but at most limit.
+func (t *Term) untilTaskDeadline(limit time.Duration) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ending.taskDeadline.IsZero() {
+		return limit
+	}
+	return min(limit, time.Until(t.ending.taskDeadline))
+}
+
+// renewTaskGrace gives the tasks of a draining term their grace period anew, because one has new work. If the gate is
+// still open, it stays so for that time. t.mu is held.
 func (t *Term) renewTaskGrace() {
-	if t.ending != nil {
-		t.ending.taskDeadline = time.Now().Add(t.node.Cfg.CancelGrace)
+	if !t.isDraining() {
+		return
+	}
+	g, e := &t.gate, t.ending
+	if !e.taskDeadline.IsZero() {
+		e.taskDeadline = time.Now().Add(t.node.Cfg.CancelGrace)
+	}
+	if !e.hasHold && g.old > 0 && !g.isShut {
+		e.hasHold = true
+		g.addOld()
 	}
 }
 
@@ -128,57 +166,61 @@ func (t *Term) holdBack(j job, s *driver.Child, chain *mailbox.Turn) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.ending
-	if !t.isDraining || e == nil || t.gate.isShut {
+	if !t.isDraining() || t.gate.isShut {
 		return false
 	}
 	if t.isOwn(s.Peer()) || chain.Includes(t.token()) { // Running work waits for it.
 		return false
 	}
-	wait := t.node.Cfg.OpenTimeout / 2 // Its opener must not give up.
-	if !e.holdsTasks {
-		if t.notice == nil {
-			return false
-		}
-		// The term waits for a long call. Without a pause, a task that obeys the notice would be opened in a busy loop.
-		wait = min(wait, firstHoldback)
+	// Outside of the grace period, the term waits for a long call. A task is then only delayed, and only if it may obey the
+	// notice, because it would be opened in a busy loop.
+	wait := firstHoldback
+	if !e.holdsSince.IsZero() {
+		wait = max(wait, time.Since(e.holdsSince))
+	} else if t.notice == nil {
+		return false
 	}
 	h := &heldTask{job: j}
-	release := func() { t.release(h) }
 	h.element = e.held.PushBack(h)
-	h.timer, h.unwatch = time.AfterFunc(wait, release), context.AfterFunc(s.Trail().Ctx, release)
+	// Its opener must get an answer before it gives up.
+	h.timer = time.AfterFunc(min(wait, t.node.Cfg.OpenTimeout/2), func() { t.releaseUpTo(h) })
+	h.unwatch = context.AfterFunc(s.Trail().Ctx, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if h.element != nil {
+			t.release(h)
+		}
+	})
 	return true
 }
 
-// release lets h go on to the gate. It refuses h instead if that was canceled, or the term still admits no task.
+// release lets h go on to the gate. It refuses h instead if that was canceled, or the term admits no task. t.mu is held,
+// which keeps the tasks in their order.
 func (t *Term) release(h *heldTask) {
-	t.mu.Lock()
-	if h.element == nil {
-		t.mu.Unlock()
-		return
-	}
 	t.ending.held.Remove(h.element)
 	h.element = nil
 	h.timer.Stop()
-	isRefused := !h.unwatch() || t.ending.holdsTasks
-	t.mu.Unlock()
 	j := h.job
-	if isRefused {
+	if !h.unwatch() || !t.ending.holdsSince.IsZero() || t.gate.isShut {
 		refuse := func(context.Context, *driver.Child, []byte) ([]byte, error) { return nil, t.refusal() }
 		j.endpoint, j.turn = &driver.Endpoint{Name: j.endpoint.Name, Task: refuse}, nil
 	}
-	t.node.workers.run(j)
+	t.node.workers.run(j) // A task is never inline.
 }
 
-// releaseTasks lets all tasks that are held back go on to the gate, in their order.
-func (t *Term) releaseTasks() {
-	var held []*heldTask
+// releaseUpTo releases h, if it is still held, and all older tasks.
+func (t *Term) releaseUpTo(h *heldTask) {
 	t.mu.Lock()
-	t.ending.holdsTasks = false
-	for e := t.ending.held.Front(); e != nil; e = e.Next() {
-		held = append(held, e.Value.(*heldTask))
+	defer t.mu.Unlock()
+	for h.element != nil {
+		t.release(t.ending.held.Front().Value.(*heldTask))
 	}
-	t.mu.Unlock()
-	for _, h := range held {
-		t.release(h)
+}
+
+// releaseTasks releases all tasks, and stops holding new ones back. t.mu is held.
+func (t *Term) releaseTasks() {
+	t.ending.holdsSince = time.Time{}
+	for t.ending.held.Len() > 0 {
+		t.release(t.ending.held.Front().Value.(*heldTask))
 	}
 }

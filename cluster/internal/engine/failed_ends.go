@@ -157,8 +157,7 @@ func (a *Actor) TaskFailed(err, cause error) {
 	}
 	a.ReportEnd(shutdown.Without(err, func(part error) bool {
 		_, isCancel := fault.Cancellation(part)
-		isEcho := fault.IsCancellation(part, cause) || fault.IsCancellation(part, fault.ErrMoved)
-		return isCancel || isEcho || isTurnedAway(part)
+		return isCancel || fault.IsCancellation(part, cause) || isTurnedAway(part)
 	}))
 }
 

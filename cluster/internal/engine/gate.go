@@ -60,6 +60,12 @@ func (g *gate) add(e entrant) {
 	}
 }
 
+// addOld counts a call as if it had begun in the previous round, which keeps a closing gate open. leave must follow.
+func (g *gate) addOld() {
+	g.running++
+	g.old++
+}
+
 // leave records the end of what has begun in that round.
 func (g *gate) leave(e entrant, round uint8) {
 	if e == aTask {

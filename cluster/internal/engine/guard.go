@@ -90,7 +90,7 @@ func (t *Term) pass(ctx context.Context, e entrant, a *Actor, caller identity.Ac
 		switch answer {
 		case admitted:
 			t.users++
-			if e == aTask {
+			if e == aTask && t.isDraining() && !t.isOwn(caller) {
 				t.renewTaskGrace()
 			}
 		case heldBack:

@@ -27,9 +27,10 @@ type ending struct {
 	over      chan struct{} // Closed when the name has been given back.
 
 	// These fields are for a drain; see drain_notice.go.
-	staysOpen    bool      // The gate has a hold for the grace period of open tasks. This never changes.
-	holdsTasks   bool      // New tasks are held back, because the open ones have their grace period.
-	taskDeadline time.Time // When that period ends.
+	isDrain      bool      // The drain has reached the term.
+	hasHold      bool      // The gate counts one more old call, so that it stays open for the grace period of open tasks.
+	holdsSince   time.Time // Since when new tasks are held back because of that period, or zero.
+	taskDeadline time.Time // When that period ends. It is zero until it begins.
 	held         list.List // Of *heldTask, the oldest first. MaxTasks bounds it.
 }
 
@@ -57,10 +58,7 @@ func (t *Term) endAfterCalls(isDrain bool, grace func() time.Duration, end func(
 		return
 	}
 	t.node.Go(func(context.Context) { // If the node is closed, it cancels all terms.
-		if t.ending.staysOpen {
-			t.serveWhileTasksEnd(grace)
-		}
-		t.awaitShut()
+		t.awaitShut(grace)
 		t.awaitTasks(grace())
 		end()
 	})
@@ -70,40 +68,49 @@ func (t *Term) endAfterCalls(isDrain bool, grace func() time.Duration, end func(
 func (t *Term) beginEnding(isDrain bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.users == 0 {
+		return false
+	}
+	g, isFirst := &t.gate, t.ending == nil
+	if isFirst {
+		t.ending = &ending{
+			isAtOnce: g.isShut, hasHold: isDrain && g.tasks > 0 && !g.isShut,
+			changed: make(chan struct{}, 1), nextRound: make(chan struct{}), over: make(chan struct{}),
+		}
+		if t.ending.hasHold {
+			g.add(aCall)
+		}
+		g.nextRound()
+	}
 	if isDrain {
 		t.giveNotice()
 	}
-	if t.ending != nil || t.users == 0 {
-		return false
-	}
-	g := &t.gate
-	t.ending = &ending{
-		isAtOnce: g.isShut, staysOpen: isDrain && g.tasks > 0 && !g.isShut,
-		changed: make(chan struct{}, 1), nextRound: make(chan struct{}), over: make(chan struct{}),
-	}
-	if t.ending.staysOpen {
-		g.add(aCall)
-	}
-	g.nextRound()
-	return true
+	return isFirst
 }
 
-// awaitShut returns when the gate is shut, or the term is canceled.
-func (t *Term) awaitShut() {
+// awaitShut returns when the gate is shut, or the term is canceled. grace is for the open tasks in a drain.
+func (t *Term) awaitShut(grace func() time.Duration) {
 	g := &t.gate
 	for holdback := firstHoldback; ; holdback *= 2 {
-		began := time.Now()
-		t.await(forever, func() bool { return g.old == 0 || g.isShut })
+		began, hasHold := time.Now(), false
+		t.await(forever, func() bool {
+			hasHold = t.ending.hasHold
+			isOnlyHeld := hasHold && g.old == 1
+			return g.old == 0 || isOnlyHeld || g.isShut
+		})
 		if holdback > firstHoldback {
 			holdback = max(holdback, 2*time.Since(began))
+		}
+		if hasHold {
+			t.serveWhileTasksEnd(grace)
 		}
 		isShut := t.await(holdback, func() bool { return g.isShut })
 		t.mu.Lock()
 		g.nextRound()
 		close(t.ending.nextRound)
 		t.ending.nextRound = make(chan struct{})
-		t.mu.Unlock()
 		t.releaseTasks()
+		t.mu.Unlock()
 		if isShut {
 			return
 		}
@@ -115,13 +122,7 @@ func (t *Term) awaitTasks(grace time.Duration) {
 	g := &t.gate
 	for isBusy := true; isBusy && t.ctx.Err() == nil; { // A task may still call KeepAlive.
 		t.await(forever, func() bool { return g.running == 0 })
-		left := grace
-		t.mu.Lock()
-		if t.ending.staysOpen {
-			left = min(left, time.Until(t.ending.taskDeadline))
-		}
-		t.mu.Unlock()
-		t.await(left, func() bool { isBusy = g.running > 0; return isBusy || g.tasks == 0 })
+		t.await(t.untilTaskDeadline(grace), func() bool { isBusy = g.running > 0; return isBusy || g.tasks == 0 })
 	}
 }
 

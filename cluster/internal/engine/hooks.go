@@ -50,8 +50,13 @@ func (x *extras) addHook(f Hook) (needsTime bool, err error) {
 // allowForHooks makes those who wait for the end of a wait for its hooks, too.
 func (a *Actor) allowForHooks() { a.grace.Hold(a.grace.Get() + a.node.Cfg.Heartbeat) }
 
-// hasNursery reports whether a is of a kind. The code that waits for its nursery then calls [Actor.Conclude].
-func (a *Actor) hasNursery() bool { return a.cleansUp || a.term != nil && a.term.id == &a.ID }
+// HasHooks reports whether hooks wait for the end of a.
+func (a *Actor) HasHooks() bool {
+	x := a.needExtras()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.hooks) > 0
+}
 
 // Discard ends a with c in place of [Node.Enter]. Its Serve has succeeded, so [Actor.Conclude] still runs its hooks.
 func (a *Actor) Discard(c *fault.Canceled) { a.cause.Store(c) }
@@ -116,7 +121,7 @@ func (x *extras) runHooks(hooks []Hook, reason error) error {
 		if _, hasPanicked := a.Failure().(*fault.Panic); hasPanicked { //nolint:errorlint // Not that of another actor.
 			return errors.New("a hook has not run: a turn has panicked")
 		}
-		err := a.inTurns(ctx, x.mailboxes(), func(ctx context.Context) error {
+		err := a.inTurns(ctx, a.mailboxes(), func(ctx context.Context) error {
 			for _, f := range slices.Backward(hooks) {
 				if err := shutdown.Join(a.term.Check(), ctx.Err()); err != nil {
 					return err
@@ -144,20 +149,12 @@ func hookFailure(err, reason error) error {
 	return fmt.Errorf("OnEnd: %w", err)
 }
 
-// mailboxes returns those of the actor's endpoints and timers, each once.
-func (x *extras) mailboxes() (boxes []*mailbox.Box) {
-	add := func(b *mailbox.Box) {
-		if b != nil && !slices.Contains(boxes, b) {
-			boxes = append(boxes, b)
+// mailboxes returns those of the actor's endpoints, each once.
+func (a *Actor) mailboxes() (boxes []*mailbox.Box) {
+	for _, e := range a.endpoints {
+		if e.Mailbox != nil && !slices.Contains(boxes, e.Mailbox) {
+			boxes = append(boxes, e.Mailbox)
 		}
-	}
-	for _, e := range x.actor.endpoints {
-		add(e.Mailbox)
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for b := range x.queues {
-		add(b)
 	}
 	return boxes
 }

@@ -29,11 +29,10 @@ type Term struct {
 	actors []*Actor      // Those that have not ended. Each knows its index. A map would be a tenth of an idle entity.
 	owner  Owner         // May be nil. It is fixed once the term has an actor, so actors read it without the lock.
 	ending *ending       // nil until it is to end after its calls.
-	notice chan struct{} // Closed when isDraining is set. It is nil until its work asks for it.
+	notice chan struct{} // Closed when a drain reaches it. It is nil until its work asks for it.
 	gate   gate
 	users  int32 // The owner until End, and each goroutine that runs under the name.
 
-	isDraining     bool // The drain of the node has reached it.
 	isDismissed    bool // Somebody has canceled it by its name.
 	hasEndedItself bool // One of its own calls has asked for its end.
 	hasPublished   bool // It has published in a topic.

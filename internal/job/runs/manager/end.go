@@ -111,7 +111,10 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
 	isStopped := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause)
 	// isCanceled says that a user or a program also canceled the run. Canceller is whose cancel really ended the work.
-	end.Run.Drained = isStopped && !r.isCanceled && end.Run.Canceller.Equal(m.node.ID())
+	isStopped = isStopped && end.Run.Canceller.Equal(m.node.ID())
+	// A Go endpoint may answer the drain of its own node, which need not be this one.
+	hasMoved := errors.Is(err, cluster.ErrMoved) && end.Run.State == journal.RunCanceled && end.Run.Canceller.Node == end.Run.Actor.Node
+	end.Run.Drained = (isStopped || hasMoved) && !r.isCanceled
 	// The report passes noRetry to the dispatcher. A run with attempts left (mayRetry) awaits its decision even so.
 	r.noRetry = r.forbidsRetry(err)
 	r.End = end
