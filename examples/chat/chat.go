@@ -40,13 +40,13 @@ func serveRoom(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, e
 // listen shows the lines of a room until ctx is done. It need not know where the room is, or when it moves.
 func listen(ctx context.Context, node *cluster.Node, name string, show func(text string)) error {
 	lines := Lines.Subscribe(ctx, node, name)
-	show("* welcome") // The subscription is in force.
+	show("* welcome") // The subscription is in force, unless its first item is a refusal.
 	for line, err := range lines {
 		gap, isGap := errors.AsType[*cluster.Lagged](err)
 		switch {
 		case isGap && gap.Missed > 0:
 			show(fmt.Sprintf("* you have missed %d lines", gap.Missed))
-		case isGap: // Nobody can count the last lines of a node that has died.
+		case isGap: // A node was lost or cut off, so the count is unknown.
 			show("* you may have missed lines")
 		case err != nil:
 			return err

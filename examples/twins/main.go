@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/server"
 	"github.com/tandem-actors/tandem/service"
 )
@@ -27,7 +26,7 @@ func main() {
 	addr := flag.String("http", "localhost:8080", "host:port of the API, which has no login")
 	flag.Parse()
 	cfg := server.FromEnv()
-	cfg.Node.Kinds = []cluster.Kind{{Name: "twin", Serve: serveTwin, Allow: func(identity.ActorID) bool { return true }}}
+	cfg.Node.Kinds = []cluster.Kind{twinKind}
 	server.Main(cfg, func(ctx context.Context, node *cluster.Node) error {
 		twin := func(r *http.Request) *cluster.Portal { return node.Entity("twin", r.PathValue("id")) }
 		mux := http.NewServeMux()

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -25,39 +27,51 @@ type device struct {
 	known  int // the reports that the twin had before this fault
 	sent   int // the reports since then
 	saved  int // the reports that no crash may lose
-	chores []string
+	chores []chore
 }
 
-// Each fault hits a copy that has a busy twin, and that has queued reminders for all twins.
+// A chore is the subject of one reminder.
+type chore struct {
+	name string
+	// meetsCrash says that its node may die between the handler and the report of its end. The example then asks for a retry.
+	meetsCrash bool
+}
+
+// Each fault hits a copy that has a busy twin, and that has queued reminders for it.
 func TestLongTwins_keepTheirStateAndReminders(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	c := copies.Start(t)
 	all := c.Live()
-	idle := newDevice(c, c.Faults[0].Victim) // Only its reminder starts it again, many faults later.
-	idle.remind(t, c.Faults[0].Victim, "late", 40*time.Second)
-
 	var devices []*device
 	for _, f := range c.Faults {
-		devices = append(devices, newDevice(c, f.Victim))
-		for _, d := range devices {
-			d.remind(t, f.Victim, f.Name, 2*time.Second)
+		hit := newDevice(c, f.Victim)
+		devices = append(devices, hit)
+		hit.save(t)
+		logged := len(c.Home.Log.String())
+		for i := range 20 { // They are due before, at and after the signal.
+			hit.remind(t, f.Victim, chore{fmt.Sprint(f.Name, " ", i), f.IsCrash}, time.Duration(i+10)*20*time.Millisecond)
 		}
+		hit.remind(t, f.Victim, chore{name: f.Name}, 2*time.Second)
 		reportDuring(t, f, devices)
 		for _, d := range devices {
-			d.check(t, f)
+			if !f.IsCrash { // Otherwise the verdict on a lost attempt would hold up the next fault.
+				d.await(t, d.chores)
+			}
+			d.check(t, f, logged)
 		}
 	}
 
-	testkit.Eventually(t, "the late reminder fires", func() bool { return idle.firings(all, "late") > 0 })
-	for _, d := range append(devices, idle) {
-		d.awaitChores(t)
-		for _, chore := range d.chores {
-			if n := d.firings(all, chore); n != 1 {
-				t.Errorf("the reminder %q of %s has fired %d times", chore, d.id, n)
-			}
+	// Only its reminder starts this twin again.
+	idle, last := devices[0], chore{name: "restart all"}
+	idle.remind(t, c.Home, last, 5*time.Second)
+	c.Restart()
+	testkit.Eventually(t, "the last reminder fires", func() bool { return len(idle.attempts(all, last)) > 0 })
+	for _, d := range devices {
+		if state := d.await(t, d.chores); state.Reports < d.saved {
+			t.Errorf("%s has %d reports after the restart, but had saved %d", d.id, state.Reports, d.saved)
 		}
-		t.Logf("%s has %d of %d reports, and %d reminders", d.id, d.known, d.last, len(d.chores))
+		d.checkFirings(t, all)
 	}
 }
 
@@ -70,18 +84,52 @@ func newDevice(c *copies.Cluster, host *copies.Copy) *device {
 	return &device{id: id, home: c.Home}
 }
 
-func (d *device) remind(t *testing.T, at *copies.Copy, chore string, delay time.Duration) {
-	_, err := at.Ask(http.MethodPost, "/devices/"+d.id+"/reminders", fmt.Sprint("chore=", chore, "&in=", delay))
+func (d *device) remind(t *testing.T, at *copies.Copy, ch chore, delay time.Duration) {
+	_, err := at.Ask(http.MethodPost, "/devices/"+d.id+"/reminders", fmt.Sprint("chore=", ch.name, "&in=", delay))
 	check(t, err)
-	d.chores = append(d.chores, chore)
+	d.chores = append(d.chores, ch)
 }
 
-// firings counts the calls of a reminder's handler. The state would hide a repeat.
-func (d *device) firings(all []*copies.Copy, chore string) (n int) {
+// save gives a new twin one report, and has a reminder save it.
+func (d *device) save(t *testing.T) {
+	check(t, d.report())
+	d.saved = d.await(t, nil).Reports
+	d.remind(t, d.home, chore{name: "save"}, 0)
+	d.await(t, d.chores)
+}
+
+func (d *device) report() error {
+	d.last++
+	d.sent++
+	_, err := d.home.Ask(http.MethodPost, "/devices/"+d.id+"/reports", fmt.Sprint("celsius=", d.last))
+	return err
+}
+
+// attempts returns the number of the attempt for each call of a reminder's handler. The state would hide a repeat.
+func (d *device) attempts(all []*copies.Copy, ch chore) (numbers []string) {
+	prefix := fmt.Sprintf("%q is due for %q, attempt ", ch.name, d.id)
 	for _, c := range all {
-		n += strings.Count(c.Log.String(), fmt.Sprintf("%q is due for %q", chore, d.id))
+		for line := range strings.Lines(c.Log.String()) {
+			if number, ok := strings.CutPrefix(line, prefix); ok {
+				numbers = append(numbers, strings.TrimSpace(number))
+			}
+		}
 	}
-	return n
+	slices.Sort(numbers)
+	return numbers
+}
+
+func (d *device) checkFirings(t *testing.T, all []*copies.Copy) {
+	for _, ch := range d.chores {
+		got := d.attempts(all, ch)
+		isRetry := ch.meetsCrash && len(got) == 2 && got[0] != got[1]
+		if len(got) != 1 && !isRetry {
+			t.Errorf("the reminder %q has fired in the attempts %v", ch.name, got)
+		} else if !slices.Equal(got, []string{"1"}) {
+			t.Logf("the reminder %q has fired in the attempts %v", ch.name, got)
+		}
+	}
+	t.Logf("%s had %d of %d reports, and %d reminders", d.id, d.known, d.last, len(d.chores))
 }
 
 // reportDuring applies f while all devices report.
@@ -93,9 +141,7 @@ func reportDuring(t *testing.T, f copies.Fault, devices []*device) {
 	for _, d := range devices {
 		wg.Go(func() {
 			for ; ctx.Err() == nil; <-time.After(20 * time.Millisecond) {
-				d.last++
-				d.sent++
-				if _, err := d.home.Ask(http.MethodPost, "/devices/"+d.id+"/reports", fmt.Sprint("celsius=", d.last)); err != nil {
+				if err := d.report(); err != nil {
 					t.Errorf("%s: %v", f.Name, err)
 					return
 				}
@@ -107,8 +153,8 @@ func reportDuring(t *testing.T, f copies.Fault, devices []*device) {
 	<-time.After(300 * time.Millisecond)
 }
 
-// awaitChores returns the state of the twin as soon as it has all chores. The call comes after all reports.
-func (d *device) awaitChores(t *testing.T) (state State) {
+// await returns the state of the twin as soon as it has these chores. The call comes after all reports.
+func (d *device) await(t *testing.T, chores []chore) (state State) {
 	testkit.Retry(t, func() error {
 		body, err := d.home.Ask(http.MethodGet, "/devices/"+d.id, "")
 		if err != nil {
@@ -116,9 +162,9 @@ func (d *device) awaitChores(t *testing.T) (state State) {
 		}
 		state = State{}
 		check(t, json.Unmarshal(body, &state))
-		for _, chore := range d.chores {
-			if !state.Due[chore] {
-				return fmt.Errorf("%q is not due for %s: %+v", chore, d.id, state)
+		for _, ch := range chores {
+			if !state.Due[ch.name] {
+				return fmt.Errorf("%q is not due for %s: %+v", ch.name, d.id, state)
 			}
 		}
 		return nil
@@ -126,14 +172,16 @@ func (d *device) awaitChores(t *testing.T) (state State) {
 	return state
 }
 
-// check counts the reports after f. A drain loses none, a short freeze only those on their way, and a crash the unsaved.
-func (d *device) check(t *testing.T, f copies.Fault) {
-	state := d.awaitChores(t)
+// check counts the reports after f. A drain loses none, and a crash the unsaved. A short freeze may lose those on their
+// way, if the sender logs that. logged is the length of its log before f.
+func (d *device) check(t *testing.T, f copies.Fault, logged int) {
+	state := d.await(t, nil)
+	failure := regexp.MustCompile(`message failed.*` + d.id + `\b`)
 	least, most := d.known, d.known+d.sent
 	switch {
 	case f.IsCrash:
 		least = d.saved
-	case f.Signal == syscall.SIGTERM:
+	case f.Signal == syscall.SIGTERM || !failure.MatchString(d.home.Log.String()[logged:]):
 		least = most
 	}
 	if state.Reports < least || state.Reports > most {
@@ -141,9 +189,6 @@ func (d *device) check(t *testing.T, f copies.Fault) {
 	}
 	if state.Reports == most && state.Celsius != float64(d.last) {
 		t.Errorf("%s: %s has the temperature %v, but has last reported %d", f.Name, d.id, state.Celsius, d.last)
-	}
-	if !f.IsCrash {
-		d.saved = d.known // The reminder has saved at least these.
 	}
 	d.known, d.sent = state.Reports, 0
 }

@@ -1,40 +1,49 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
 )
 
-// save stands in for your database. Each holder of a key writes a file with its fencing number, and load takes the highest.
-// So a holder that was frozen cannot overwrite what its successor has saved.
-func save(ctx context.Context, state State) error {
+// load and save stand in for your database. A device has one directory, whose name ends with the fencing number of its
+// twin. load renames it, so an earlier twin that was frozen can no longer save.
+func load(ctx context.Context, state *State) (dir string, err error) {
+	fence, _ := cluster.Fence(ctx)
+	prefix := fmt.Sprintf("twin-%x-", sha256.Sum256([]byte(cluster.Key(ctx)))) // A key can be any text.
+	dir = fmt.Sprintf("%s%020d", prefix, fence)
+	found, _ := filepath.Glob(prefix + "*") // The pattern is valid.
+	if len(found) == 0 {
+		return dir, os.Mkdir(dir, 0o700)
+	}
+	if slices.Max(found) > dir {
+		return "", errors.New("a later twin has the device")
+	}
+	if err := os.Rename(slices.Max(found), dir); err != nil {
+		return "", err
+	}
+	data, err := os.ReadFile(dir + "/state.json")
+	if errors.Is(err, os.ErrNotExist) {
+		return dir, nil
+	}
+	return dir, cmp.Or(err, json.Unmarshal(data, state))
+}
+
+func save(dir string, state State) error {
 	data, err := json.Marshal(state)
 	if err != nil {
 		return err
 	}
-	fence, _ := cluster.Fence(ctx)
-	file := fmt.Sprintf("%x-%020d", sha256.Sum256([]byte(cluster.Key(ctx))), fence)
-	if err := os.WriteFile(file, data, 0o600); err != nil {
+	if err := os.WriteFile(dir+"/next", data, 0o600); err != nil {
 		return err
 	}
-	return os.Rename(file, file+".twin") // Nobody loads half a file.
-}
-
-// load leaves state as it is if the device is new.
-func load(ctx context.Context, state *State) error {
-	files, err := filepath.Glob(fmt.Sprintf("%x-*.twin", sha256.Sum256([]byte(cluster.Key(ctx)))))
-	if len(files) == 0 {
-		return err
-	}
-	data, err := os.ReadFile(files[len(files)-1])
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(data, state)
+	return os.Rename(dir+"/next", dir+"/state.json") // Nobody loads half a file.
 }

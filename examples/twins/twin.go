@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/worker"
 )
 
 // The endpoints of a twin.
@@ -23,10 +25,13 @@ type State struct {
 	Due      map[string]bool // A set, so that a reminder is safe to repeat.
 }
 
+var twinKind = cluster.Kind{Name: "twin", Serve: serveTwin, Allow: func(identity.ActorID) bool { return true }}
+
 func serveTwin(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) {
 	fmt.Printf("serving %q\n", cluster.Key(ctx))
 	state := State{Due: map[string]bool{}}
-	if err := load(ctx, &state); err != nil {
+	dir, err := load(ctx, &state)
+	if err != nil {
 		return nil, err
 	}
 
@@ -42,13 +47,13 @@ func serveTwin(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, err
 		return cluster.None{}, nil
 	}
 	remind := func(ctx context.Context, chore string) (cluster.None, error) {
-		fmt.Printf("%q is due for %q\n", chore, cluster.Key(ctx))
+		fmt.Printf("%q is due for %q, attempt %d\n", chore, cluster.Key(ctx), worker.JobOf(ctx).Attempt)
 		state.Due[chore] = true
-		return cluster.None{}, save(ctx, state)
+		return cluster.None{}, save(dir, state)
 	}
 	get := func(context.Context, cluster.None) (State, error) { return state, nil }
 
 	// Reports are too many to save each. A crash loses the latest, but a drain loses none.
-	err := cluster.OnEnd(ctx, func(ctx context.Context, _ error) error { return save(ctx, state) })
+	err = cluster.OnEnd(ctx, func(context.Context, error) error { return save(dir, state) })
 	return box.Serve(Report.Serve(report), Remind.Serve(remind), Get.Serve(get)), err
 }

@@ -1,19 +1,19 @@
 package main
 
 import (
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
-	"github.com/tandem-actors/tandem/identity"
 )
 
 func TestTwin_outlastsItsNodes(t *testing.T) {
 	t.Chdir(t.TempDir()) // This forbids t.Parallel.
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := t.Context()
-		kinds := []cluster.Kind{{Name: "twin", Serve: serveTwin, Allow: func(identity.ActorID) bool { return true }}}
+		kinds := []cluster.Kind{twinKind}
 		first := c.Start(cluster.Config{Name: "first", Kinds: kinds})
 		twin := c.Node("web").Entity("twin", "../attic *")
 		expect := func(reports int, isSilent, isDue bool) {
@@ -41,11 +41,15 @@ func TestTwin_outlastsItsNodes(t *testing.T) {
 		check(t, first.Drain(ctx))
 		expect(3, false, false)
 
+		held, _ := filepath.Glob("twin-*")
 		c.Kill(second)
 		c.Start(cluster.Config{Name: "third", Kinds: kinds})
 		_, err = reminder.Wait(ctx)
 		check(t, err)
 		expect(3, false, true)
+		if len(held) != 1 || save(held[0], State{}) == nil {
+			t.Errorf("the killed twin had %q; want one directory, in which it can no longer save", held)
+		}
 	})
 }
 

@@ -94,6 +94,20 @@ func (c *Cluster) Live() []*Copy {
 	return slices.DeleteFunc(slices.Clone(c.all), func(each *Copy) bool { return each.cmd.ProcessState != nil })
 }
 
+// Restart kills all copies that run, and starts them again.
+func (c *Cluster) Restart() {
+	live := c.Live()
+	for _, each := range live {
+		Fault{Name: "kill all", Victim: each, Signal: syscall.SIGKILL}.Apply()
+	}
+	for _, each := range live {
+		each.start()
+	}
+	for _, each := range live {
+		each.awaitReady()
+	}
+}
+
 // Apply returns when the victim has ended, or runs again. A drain must end with the exit code 0.
 func (f Fault) Apply() {
 	c := f.Victim
