@@ -20,7 +20,8 @@ type Topic[T any] string
 // sent. An entity or singleton should pass its own ctx: then its values come before those of its successor.
 //
 // A node's first Publish of a topic needs a registrar, and fails with [ErrClosed] once [Node.Close] has begun. It looks
-// for the subscribers' nodes, and waits up to 2 seconds for those that do not answer.
+// for the subscribers' nodes, and waits up to 2 seconds for those that do not answer. The same holds after ten minutes
+// without values, if nobody subscribes. So a hook of [OnEnd] that publishes needs [Node.Drain] before Close.
 func (t Topic[T]) Publish(ctx context.Context, n *Node, key string, v T) error {
 	payload, err := encode(ctx, false, v, "message", string(t), topicPeer{n})
 	if err != nil {
@@ -80,7 +81,7 @@ func hubOf(n *Node) (*topic.Hub, error) {
 	if n == nil || n.engine == nil {
 		return nil, fmt.Errorf("%w: it needs a node from cluster.Start", ErrMisuse)
 	}
-	return topic.Of(n.engine), nil
+	return topic.Of(n.engine, n.cfg.Realm), nil
 }
 
 // topicError adds the action and the topic to err, which may be nil. If ctx is done, its cause takes the place of err.

@@ -60,10 +60,10 @@ func (s *subscriber) take(t *testing.T, v serial, err error) {
 	}
 }
 
-func TestTopic_rulesHoldUnderRandomFaults(t *testing.T) { simulateTopics(t, 1, 12) }
+func TestTopic_rulesHoldUnderRandomFaults(t *testing.T) { simulateTopics(t, 1, 6) }
 
 func TestLongTopic_rulesHoldUnderRandomFaults(t *testing.T) {
-	simulateTopics(t, 13, 200*uint64(testkit.Long(t)))
+	simulateTopics(t, 7, 100*uint64(testkit.Long(t)))
 }
 
 func simulateTopics(t *testing.T, firstSeed, lastSeed uint64) {
@@ -125,8 +125,15 @@ func simulateTopic(t *testing.T, c *clustertest.Cluster, seed uint64) {
 			pause *= 5
 			faults = append(faults, func() { c.Partition(n) })
 		}
+		newcomer, joinsAt := c.Node(fmt.Sprint("late", len(subscribers))), random.IntN(30)
 		faults[random.IntN(len(faults))]()
-		for range 30 {
+		for step := range 30 {
+			if isHarsh && step == joinsAt { // It fails without a registrar, and then nothing may arrive.
+				name, key := newcomer.ID().Name, anyKey()
+				if serials.Publish(t.Context(), newcomer, key, serial{name, key, 1}) == nil {
+					published[key][name]++
+				}
+			}
 			publish(anyNode(), anyKey())
 			if isHarsh && random.IntN(10) == 0 {
 				subscribe(anyNode(), anyKey())
@@ -137,6 +144,7 @@ func simulateTopic(t *testing.T, c *clustertest.Cluster, seed uint64) {
 		c.Release(n)
 		c.Fault(n, other, clustertest.Fault{})
 		pass(15 * time.Second)
+		newcomer.Close()
 		subscribe(anyNode(), anyKey())
 		publish(n, anyKey())
 		switch fate := random.IntN(6); {

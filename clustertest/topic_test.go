@@ -245,6 +245,7 @@ func TestTopic_successorDoesNotOvertake(t *testing.T) {
 		t.Run(stall.String(), func(t *testing.T) {
 			inNewsroom(t, func(w newsroom) {
 				expect := w.read(w.b, "k")
+				defer w.read(w.b, "other")(0, "")
 				texts := w.startReporter(w.a, "1")
 				w.startReporter(w.Node("next"), "3")
 				w.Cut(w.a, w.b)
@@ -301,7 +302,9 @@ func TestTopic_drainEndsOnlyTheSubscriptionsOfEndpoints(t *testing.T) {
 		expect := w.read(w.b, "k")
 		w.publish(w.b, "k", "1")
 		expect(time.Second, "1")
-		drainsSoon(w.T, w.b)
+		if err := drainWithin(w.T, w.b, 2*time.Second); err != nil {
+			w.Fatal(err)
+		}
 		call.Wait()
 		if !errors.Is(err, cluster.ErrMoved) {
 			w.Errorf("the endpoint got %v", err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/cluster/internal/observe"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -52,6 +53,9 @@ func (c *peerClock) isLate(now time.Time, msg *actorcontext.Message, limit time.
 
 // withConfirmation wraps e in an endpoint that runs it only if the opener of s still waits.
 func (t *LinkTable) withConfirmation(l *Link, s *driver.Child, e *driver.Endpoint) *driver.Endpoint {
+	if e.Name == observe.TopicEndpoint { // A reader must also learn of a publisher that has given up.
+		return e
+	}
 	late := *e // A copy, because other openings share e.
 	if e.Task != nil {
 		late.Task = func(ctx context.Context, s *driver.Child, arg []byte) ([]byte, error) {

@@ -218,6 +218,7 @@ func (f *feed) completeKeys() {
 		}
 	}
 	f.hasKeys = true
+	delete(f.publisher.unheard, f.node)
 	f.publisher.gotKeys.notify()
 }
 

@@ -49,6 +49,7 @@ const (
 // A Hub holds all topics of a node.
 type Hub struct {
 	node    *engine.Node
+	lists   directory.Client
 	ctx     context.Context // Done when the hub is closed.
 	stop    context.CancelFunc
 	running sync.WaitGroup // All its goroutines. maintain waits for them, and the node for maintain.
@@ -63,18 +64,18 @@ type Hub struct {
 }
 
 // Of returns the hub of n, which it starts at the first call.
-func Of(n *engine.Node) *Hub {
+func Of(n *engine.Node, realm string) *Hub {
 	if h, ok := n.Topics.Get().(*Hub); ok {
 		return h
 	}
 	h := &Hub{
-		node: n, publishers: make(map[string]*publisher), readers: make(map[string]*reader),
+		node: n, lists: directory.Client{Bus: n.Bus, Realm: realm}, publishers: make(map[string]*publisher), readers: make(map[string]*reader),
 		budget: budget{limit: max(maxTotal, 4*int64(n.Cfg.MaxMessage)), filled: make(map[*usage]backlog)},
 	}
 	h.ctx, h.stop = context.WithCancel(n.Closing)
 	if !n.Topics.Set(h) {
 		h.stop()
-		return Of(n)
+		return Of(n, realm)
 	}
 	n.Go(func(context.Context) { h.maintain() })
 	return h
@@ -112,7 +113,8 @@ func (h *Hub) HasEntry(id identity.UUID) bool {
 func (h *Hub) Serve(ctx context.Context, s *driver.Child, arg []byte) error {
 	const size = len(identity.UUID{})
 	const head = 1 + 2*size
-	if len(arg) > head {
+	// The gateways of earlier releases let clients open this endpoint, but not in the name of a node.
+	if len(arg) > head && s.Peer().UUID == s.Peer().Node.UUID {
 		target, id := identity.UUID(arg[1:]), identity.UUID(arg[1+size:])
 		name := string(arg[head:])
 		switch arg[0] {
@@ -152,10 +154,10 @@ type member struct {
 	stop  context.CancelCauseFunc
 	used  time.Time
 
-	registered time.Time
-	isReady    bool
-	failure    error  // Why it could not start.
-	started    signal // For isReady and failure.
+	waitBegan time.Time // When the silenceWait of its start began. A slow registrar does not use it up.
+	isReady   bool
+	failure   error  // Why it could not start.
+	started   signal // For isReady and failure.
 }
 
 // newMember returns a member that is not registered yet. others is the number of those with that prefix.
@@ -182,15 +184,13 @@ func (m *member) join(otherPrefix string) ([]identity.ActorID, error) {
 	if err := h.node.Registry.Register(m.ctx, m.id, nil); err != nil {
 		return nil, err
 	}
-	m.registered = time.Now()
-	ctx, cancel := context.WithTimeout(m.ctx, lookupWait)
-	defer cancel()
-	// Silent nodes must not fail the call. Readers keep watching the registry, and learn if they have missed values.
-	others, _ := h.node.Registry.FindAll(ctx, otherPrefix+m.topic)
+	begun := time.Now()
+	others, err := h.lookUp(m.ctx, otherPrefix+m.topic)
 	if h.node.IsClosed() {
 		return nil, fault.ErrClosed
 	}
-	return others, nil
+	m.waitBegan = time.Now().Add(-min(time.Since(begun), lookupWait))
+	return others, err
 }
 
 // leave undoes join.

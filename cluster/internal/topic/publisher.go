@@ -20,11 +20,12 @@ const timeSlots = 4096
 // A publisher sends the values that a node publishes in one topic.
 type publisher struct {
 	member
-	feeds    map[identity.UUID]*feed // By the reader's node.
-	routes   map[string][]*route     // By key.
-	gotKeys  signal                  // A feed has got the keys of its reader.
-	latest   time.Time               // Of its last value.
-	latestOf map[uint64]time.Time    // The same by the slot of a key.
+	feeds    map[identity.UUID]*feed  // By the reader's node.
+	routes   map[string][]*route      // By key.
+	unheard  map[identity.NodeID]bool // The readers that were listed at its start, and have sent no keys.
+	gotKeys  signal                   // For unheard.
+	latest   time.Time                // Of its last value.
+	latestOf map[uint64]time.Time     // The same by the slot of a key.
 	isEnding bool
 }
 
@@ -102,24 +103,30 @@ func (p *publisher) run() {
 // awaitKeys waits until these readers have sent their keys, or silenceWait is over. The mutex is held, and released
 // during the wait.
 func (p *publisher) awaitKeys(readers []identity.ActorID) {
+	p.unheard = make(map[identity.NodeID]bool)
 	for _, r := range readers {
+		if f := p.feeds[r.Node.UUID]; f != nil && f.hasKeys {
+			continue
+		}
+		p.unheard[r.Node] = true
 		p.hub.running.Go(func() {
-			// The reader also watches the registry, but a lost notice would take seconds to replace.
+			// The reader also watches the registry, but if it is frozen, p may be gone from there when it wakes.
 			_ = p.open(p.ctx, r, announce, p.id.UUID, func(context.Context, *driver.Parent) error { return nil })
 		})
 	}
-	ctx, cancel := context.WithDeadline(p.ctx, p.registered.Add(silenceWait))
+	ctx, cancel := context.WithDeadline(p.ctx, p.waitBegan.Add(silenceWait))
 	defer cancel()
-	for _, r := range readers {
-		p.hub.await(ctx, &p.gotKeys, func() bool {
-			f := p.feeds[r.Node.UUID]
-			return f != nil && f.hasKeys
-		})
-	}
+	p.hub.await(ctx, &p.gotKeys, func() bool { return len(p.unheard) == 0 })
 }
 
 // expire forgets readers that have stayed away, and ends p if nobody needs it. The mutex is held.
 func (p *publisher) expire() {
+	for node := range p.unheard {
+		if p.hub.node.Registry.IsGone(node.UUID) { // If it returns, it knows of its eviction.
+			delete(p.unheard, node)
+			p.gotKeys.notify()
+		}
+	}
 	for _, f := range p.feeds {
 		if f.task == nil && time.Since(f.lostAt) > idleTimeout {
 			f.remove()
@@ -188,15 +195,21 @@ func (h *Hub) Close() {
 	}
 	feeds := h.allFeeds()
 	for _, p := range h.publishers {
+		for node := range p.unheard {
+			p.logUnconfirmed(node)
+		}
 		p.end()
 	}
 	for _, f := range feeds {
 		h.await(ctx, &f.progress, func() bool { return f.task == nil })
 		f.remove()
 		if f.confirmed < f.end() && !f.hasLeft {
-			// Log: The node has closed before `peer` confirmed the last values of a topic. If they have not arrived, the
-			// subscribers there get a `*Lagged`.
-			h.node.Cfg.Logger.Warn("topic values not confirmed", slog.String("topic", f.publisher.topic), slog.String("peer", f.node.String()))
+			f.publisher.logUnconfirmed(f.node)
 		}
 	}
+}
+
+func (p *publisher) logUnconfirmed(peer identity.NodeID) {
+	// Log: The node has closed before `peer` confirmed its last values in `topic`. Subscribers there may have missed them.
+	p.hub.node.Cfg.Logger.Warn("topic values not confirmed", slog.String("topic", p.topic), slog.String("peer", peer.String()))
 }

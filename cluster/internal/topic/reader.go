@@ -147,8 +147,8 @@ func (r *reader) release(k *inbox) {
 // catchUp waits until the publishers have all keys, and r has all that they have published so far. It gives up when ctx
 // is done, or silenceWait after begun. It releases the mutex during the wait.
 func (r *reader) catchUp(ctx context.Context, begun time.Time) {
-	if begun.Before(r.registered) {
-		begun = r.registered
+	if begun.Before(r.waitBegan) {
+		begun = r.waitBegan
 	}
 	limited, cancel := context.WithDeadline(ctx, begun.Add(silenceWait))
 	defer cancel()

@@ -3,6 +3,7 @@ package topic
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
@@ -20,8 +21,10 @@ type source struct {
 	publisher identity.ActorID
 	id, feed  identity.UUID
 	stop      context.CancelCauseFunc
-	positions map[uint64]uint64 // By the id of each key that the feed has confirmed: the last number received or counted.
-	toggled   map[*inbox]bool   // The keys whose addition or removal is due. It is nil without a task.
+	task      *driver.Parent     // nil while there is none.
+	covered   map[*source]uint64 // For each earlier source: how many messages the task had when it last waited for that.
+	positions map[uint64]uint64  // By the id of each key that the feed has confirmed: the last number received or counted.
+	toggled   map[*inbox]bool    // The keys whose addition or removal is due. It is nil without a task.
 
 	received            uint64 // The number in the feed's last mark.
 	requested, answered uint64 // Requests for a mark.
@@ -31,6 +34,8 @@ type source struct {
 	isListed  bool      // The registry has the publisher.
 	isSilent  bool      // Nobody waits for it, until its next mark.
 	isDoubted bool      // It has caused a doubt since its last mark.
+	isGone    bool      // The publisher was known to be gone at that doubt.
+	hasWarned bool      // It has logged a value that was too large.
 	isWaiting bool      // Its task waits for another source.
 	hasEnded  bool
 
@@ -51,7 +56,7 @@ func (s *source) run(ctx context.Context) {
 		}
 		h.mu.Lock()
 		if errors.Is(err, fault.ErrNotFound) {
-			s.doubt()
+			s.doubt(true)
 			s.end()
 		}
 		s.expire()
@@ -76,6 +81,7 @@ func (s *source) attend(ctx context.Context, task *driver.Parent) error {
 		s.feed, s.received = id, 0
 		s.positions = make(map[uint64]uint64)
 	}
+	s.task, s.covered = task, make(map[*source]uint64)
 	s.toggled = make(map[*inbox]bool)
 	for _, k := range s.reader.keys {
 		s.toggle(k)
@@ -87,7 +93,8 @@ func (s *source) attend(ctx context.Context, task *driver.Parent) error {
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.toggled, s.lostAt = nil, time.Now()
+	s.task, s.toggled = nil, nil
+	s.lostAt = time.Now()
 	if s.hasEnded {
 		return nil
 	}
@@ -96,12 +103,12 @@ func (s *source) attend(ctx context.Context, task *driver.Parent) error {
 
 // expire causes a doubt if the publisher seems dead, and forgets one that stays away.
 func (s *source) expire() {
-	if s.toggled != nil {
+	if s.task != nil {
 		return
 	}
 	away := time.Since(s.lostAt)
-	if away > doubtAfter || s.reader.hub.node.Registry.IsGone(s.publisher.Node.UUID) {
-		s.doubt()
+	if isGone := s.reader.hub.node.Registry.IsGone(s.publisher.Node.UUID); isGone || away > doubtAfter {
+		s.doubt(isGone)
 	}
 	if away > idleTimeout && !s.isListed {
 		delete(s.reader.sources, s.publisher.UUID)
@@ -109,13 +116,23 @@ func (s *source) expire() {
 	}
 }
 
-// doubt tells the subscriptions, once, that values of the publisher may be missing.
-func (s *source) doubt() {
-	if !s.isDoubted && !s.hasEnded {
-		s.isDoubted, s.isSilent = true, true
-		s.reader.doubtAll()
-		s.progress.notify()
+// doubt tells the subscriptions that values of the publisher may be missing: once when it is out of reach, and once
+// when it is gone, because it may have published in between.
+func (s *source) doubt(isGone bool) {
+	isNews := !s.isDoubted || isGone && !s.isGone
+	if !isNews || s.hasEnded {
+		return
 	}
+	s.isDoubted, s.isGone = true, isGone
+	s.isSilent = true
+	s.reader.doubtAll()
+	s.progress.notify()
+	// Log: The node `peer`, which publishes in `topic`, is dead or out of reach. Subscribers get a `*Lagged` without a count.
+	s.logger().Warn("topic publisher lost")
+}
+
+func (s *source) logger() *slog.Logger {
+	return s.reader.hub.node.Cfg.Logger.With(slog.String("topic", s.reader.topic), slog.String("peer", s.publisher.Node.String()))
 }
 
 // end records that the publisher has ended.
@@ -227,6 +244,12 @@ func (s *source) deliver(ctx context.Context, r *record) {
 	}
 	s.skipTo(k, r.number-1)
 	s.positions[k.id] = r.number
+	if r.isTooLarge && !s.hasWarned {
+		s.hasWarned = true
+		// Log: `peer` publishes values above this node's `limit`, so subscribers miss them. Give all nodes the same
+		// `MaxMessage`.
+		s.logger().Warn("topic value too large", slog.Int("limit", s.reader.hub.node.Cfg.MaxMessage))
+	}
 	if r.isTooLarge || !s.isInOrder(ctx, k, r.author) {
 		k.miss(1)
 	} else {

@@ -2,6 +2,7 @@ package topic
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -25,7 +26,9 @@ func (s *source) isInOrder(ctx context.Context, k *inbox, by author) bool {
 	}
 	last := k.holders[by.nameHash]
 	if earlier := s.reader.sources[last.publisher]; by.fence > last.fence && earlier != nil && earlier != s {
-		s.awaitEarlier(ctx, earlier)
+		if !s.awaitEarlier(ctx, earlier) && !earlier.isDoubted {
+			k.doubt(0) // Here is the gap, if there is one.
+		}
 		last = k.holders[by.nameHash]
 	}
 	if by.fence == last.fence {
@@ -42,17 +45,25 @@ func (s *source) isInOrder(ctx context.Context, k *inbox, by author) bool {
 	return true
 }
 
-// awaitEarlier waits until all has arrived that another source has published so far. If that takes too long, the
-// subscriptions get their doubt now, where the gap is.
-func (s *source) awaitEarlier(ctx context.Context, earlier *source) {
+// awaitEarlier waits until all has arrived that another source has published so far, and reports false if that takes
+// too long. One wait covers all messages that s had received before it, so many moves need few round trips.
+func (s *source) awaitEarlier(ctx context.Context, earlier *source) bool {
 	if earlier.isWaiting { // The two might wait for each other. It is alive, so its late values will be counted.
-		return
+		return true
+	}
+	_, received, unread := s.task.Traffic()
+	if covered, ok := s.covered[earlier]; ok && received-unread <= covered {
+		return true
 	}
 	limited, cancel := context.WithTimeout(ctx, silenceWait)
 	defer cancel()
 	s.isWaiting = true
+	defer func() { s.isWaiting = false }()
 	if !earlier.awaitMark(limited, earlier.requestMark()) {
-		earlier.doubt()
+		earlier.isSilent = true
+		return false
 	}
-	s.isWaiting = false
+	maps.DeleteFunc(s.covered, func(_ *source, covered uint64) bool { return covered < received-unread })
+	s.covered[earlier] = received
+	return true
 }
