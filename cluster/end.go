@@ -30,5 +30,6 @@ func OnEnd(ctx context.Context, f func(ctx context.Context, reason error) error)
 // return [ErrMoved]. That is no failure in an endpoint, a timer, the body of a singleton, an actor's own nursery, or
 // under supervision. Any other nursery ends with it, as with any error.
 //
-// Outside of actors, singletons and nurseries, the channel is nil.
+// For a request of service.HTTP or a task of service.Go, the channel is closed when the service begins to stop. Elsewhere
+// outside of actors, singletons and nurseries, it is nil.
 func Draining(ctx context.Context) <-chan struct{} { return engine.Draining(ctx) }

@@ -7,7 +7,9 @@ import (
 	"iter"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/cluster/internal/topic"
+	"github.com/tandem-actors/tandem/internal/base/stopping"
 )
 
 // A Topic names values that reach all subscribers of a key, on any node. It stores nothing. A value crosses the network
@@ -37,7 +39,8 @@ func (t Topic[T]) Publish(ctx context.Context, n *Node, key string, v T) error {
 // the size of the gap is unknown, as after the death of a node that has published in the topic.
 //
 // Any other error is the last item: the cause of ctx, [ErrClosed] with the node, or why Subscribe has failed. With the
-// ctx of an endpoint, it is [ErrMoved] when [Draining] is closed. Leaving the loop also ends the subscription.
+// ctx of an endpoint, or of a service's request or task, it is [ErrMoved] when [Draining] is closed.
+// Leaving the loop also ends the subscription.
 func (t Topic[T]) Subscribe(ctx context.Context, n *Node, key string) iter.Seq2[T, error] {
 	s, failure := subscribeToKey(ctx, n, string(t), key)
 	return func(yield func(T, error) bool) {
@@ -67,7 +70,8 @@ func publishPayload(ctx context.Context, n *Node, name, key string, payload []by
 
 func subscribeToKey(ctx context.Context, n *Node, name, key string) (s *topic.Subscription, err error) {
 	var draining <-chan struct{}
-	if driver.Running(ctx) != nil { // An actor's other work holds up no drain.
+	isOfService := stopping.Of(ctx) != nil && engine.ActorOf(ctx) == nil && engine.TermOf(ctx) == nil
+	if driver.Running(ctx) != nil || isOfService { // An actor's other work holds up no drain.
 		draining = Draining(ctx)
 	}
 	hub, err := hubOf(n)

@@ -64,6 +64,7 @@ func Main(cfg cluster.Config, setup func(ctx context.Context, node *cluster.Node
 
 // HTTP listens at srv.Addr, and returns at once. srv begins to serve when the setup has returned, with TLS if it has a
 // TLSConfig. When the service stops, srv finishes its open requests before the node drains. If srv fails, the service stops.
+// An endless response should end when [cluster.Draining] of its request is closed, as a subscription to a topic does.
 //
 // ctx must come from the setup of [Main] or of server.Main. Otherwise the error matches [cluster.ErrMisuse].
 func HTTP(ctx context.Context, srv *http.Server) error { return program.HTTP(ctx, srv) }

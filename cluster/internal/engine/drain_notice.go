@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/stopping"
 )
 
 // This file tells work that its node drains, and lets the open tasks of a term end while its calls go on.
@@ -18,13 +19,16 @@ import (
 // new calls are served and new tasks are held back. Only then does its gate close.
 
 // Draining returns a channel that is closed when a drain reaches the work of ctx. It is nil outside of terms, actors
-// and nurseries.
+// and nurseries, and of the requests and tasks of a service.
 func Draining(ctx context.Context) <-chan struct{} {
 	if t := TermOf(ctx); t != nil {
 		return t.draining()
 	}
 	if a := ActorOf(ctx); a != nil {
 		return a.needExtras().needNotice().Done()
+	}
+	if notice := stopping.Of(ctx); notice != nil {
+		return notice
 	}
 	if s := nurseries.Of(ctx); s != nil {
 		return s.Host.Draining

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -92,6 +93,38 @@ func TestHTTP_servesTLSAndReportsATakenPort(t *testing.T) {
 		return HTTP(ctx, &http.Server{Addr: addr, TLSConfig: other.TLS.Clone(), Handler: http.NotFoundHandler()})
 	})
 	testkit.Eventually(t, "an answer", func() bool { return strings.HasPrefix(get(other.Client(), "https://"+addr), "404") })
+}
+
+func TestRun_tellsRequestsAndTasksThatItStops(t *testing.T) {
+	t.Parallel()
+	type key struct{}
+	addr, ended := testkit.FreeAddr(t), make(chan error, 1)
+	stop, result := start(t, "", func(ctx context.Context, node *cluster.Node) error {
+		srv := &http.Server{Addr: addr, BaseContext: func(net.Listener) context.Context { return context.WithValue(t.Context(), key{}, true) }}
+		srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Context().Value(key{}) == nil {
+				t.Error("the request lacks the values of BaseContext")
+			}
+			news := cluster.Topic[int]("news").Subscribe(r.Context(), node, "k")
+			w.(http.Flusher).Flush()
+			for _, err := range news {
+				ended <- err
+			}
+		})
+		return errors.Join(HTTP(ctx, srv), Go(ctx, func(ctx context.Context) error { <-cluster.Draining(ctx); return cluster.ErrMoved }))
+	})
+	testkit.Eventually(t, "a subscription", func() bool {
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr, http.NoBody)
+		answer, err := http.DefaultClient.Do(r)
+		if err == nil {
+			t.Cleanup(func() { _ = answer.Body.Close() })
+		}
+		return err == nil
+	})
+	stop()
+	if end, err := <-ended, <-result; !errors.Is(end, cluster.ErrMoved) || err != nil {
+		t.Errorf("the subscription has ended with %v, and the service with %v", end, err)
+	}
 }
 
 func TestRun_tasksGetHalfOfTheGrace(t *testing.T) {

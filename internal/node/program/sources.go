@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/stopping"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
@@ -64,10 +66,12 @@ func Go(ctx context.Context, task func(context.Context) error) error {
 		return err
 	}
 	s.start(func() {
-		ctx, cancel := context.WithCancelCause(ctx)
+		ctx, cancel := context.WithCancelCause(stopping.With(ctx, s.accepting.Done()))
 		defer cancel(nil)
 		defer context.AfterFunc(s.accepting, func() { cancel(context.Cause(s.accepting)) })()
-		if err := task(ctx); isFailure(ctx, err) {
+		err := task(ctx)
+		hasObeyed := s.accepting.Err() != nil && fault.IsCancellation(err, cluster.ErrMoved)
+		if !hasObeyed && isFailure(ctx, err) {
 			s.fail(fmt.Errorf("a task of the service has failed: %w", err))
 		}
 	})
@@ -107,6 +111,13 @@ func (s *sources) serveHTTP(srv *http.Server, l net.Listener, serve func(net.Lis
 	case <-s.isSetUp:
 	case <-s.accepting.Done():
 		return
+	}
+	base := srv.BaseContext
+	srv.BaseContext = func(l net.Listener) context.Context {
+		if base == nil {
+			return stopping.With(context.Background(), s.accepting.Done())
+		}
+		return stopping.With(base(l), s.accepting.Done())
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
