@@ -21,7 +21,8 @@ import (
 // them fails with ErrBusy, and so does a Send in an endpoint or a turn.
 //
 // The [Node.Nursery] of ctx waits for the message, cancels it, and fails with it. Elsewhere, also in an actor's own nursery
-// and under supervision, later messages go on, and the failure is in the [*EndError] of Drain or Close. It is always logged.
+// and under supervision, later messages go on. Each failure is logged. If the node stops within a minute, one that no
+// nursery has returned is also in the [*EndError] of Drain or Close.
 //
 // The message outlasts ctx, and the endpoint that has sent it. A cancel or a failure of the sending actor or singleton
 // cancels it, but not if that is only drained, moved or idle, or ends after its turn.

@@ -110,3 +110,17 @@ func TestSend_givesUpOnAMissingActor(t *testing.T) {
 		w.wantText(n.Drain(w.ctx()), "4096 messages failed", "no such actor")
 	})
 }
+
+func TestSend_stopReportsOnlyRecentFailures(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		n := w.node("a")
+		p := w.spawn(n, "log", new(numberLog).serve(func(context.Context, int) error { <-time.After(30 * time.Second); return nil }))
+		for _, missing := range []cluster.Func[int, int]{"old", "recent"} {
+			w.wantNil(missing.Send(w.ctx(), p, 0))
+			<-time.After(45 * time.Second)
+		}
+		w.wantNil(sendNumber.Send(w.ctx(), p, 0)) // The time of the drain does not count.
+		w.wantText(n.Drain(w.Context()), "a message failed", "recent")
+	})
+}

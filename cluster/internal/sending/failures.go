@@ -4,10 +4,21 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/fault"
 )
+
+// Limit (go): Age of the failed messages that `Drain` and `Close` return: {} when the node begins to stop. Older ones are
+// only logged and counted.
+const maxAge = time.Minute
+
+// A period has the failures of one second.
+type period struct {
+	began time.Time
+	failures
+}
 
 // failures counts failed messages, and keeps the first errors.
 type failures struct {
@@ -16,12 +27,10 @@ type failures struct {
 	first    []error
 }
 
-func (f *failures) add(messages int, err error) {
-	f.messages += messages
-	f.total++
-	if len(f.first) < shutdown.MaxListed {
-		f.first = append(f.first, err)
-	}
+func (f *failures) add(more failures) {
+	f.messages += more.messages
+	f.total += more.total
+	f.first = append(f.first, more.first[:min(len(more.first), shutdown.MaxListed-len(f.first))]...)
 }
 
 // err returns the failures so far, or nil.
@@ -78,8 +87,33 @@ func (o *Outbox) fail(b *batch, count int, err error) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.all.add(count, err)
-	o.unreported.add(count, err)
+	o.keep(failures{count, 1, []error{err}})
+}
+
+// keep records f for the stop of the node. o.mu is held.
+func (o *Outbox) keep(f failures) {
+	if o.isStopping {
+		o.all.add(f)
+		o.unreported.add(f)
+		return
+	}
+	if len(o.recent) == 0 || time.Since(o.recent[len(o.recent)-1].began) >= time.Second {
+		o.recent = append(slices.DeleteFunc(o.recent, period.isOld), period{began: time.Now()})
+	}
+	o.recent[len(o.recent)-1].add(f)
+}
+
+func (p period) isOld() bool { return time.Since(p.began) > maxAge+time.Second }
+
+// BeginStop makes the recent failures, and all later ones, errors of a drain or close. It may be called again.
+func (o *Outbox) BeginStop() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.isStopping = true
+	for _, p := range slices.DeleteFunc(o.recent, period.isOld) {
+		o.keep(p.failures)
+	}
+	o.recent = nil
 }
 
 // attrs describe b in the log.
@@ -87,7 +121,7 @@ func (b *batch) attrs() []any {
 	return []any{slog.String("sender", b.queue.sender.Name), slog.String("actor", b.to.String()), slog.String("endpoint", b.endpoint)}
 }
 
-// DrainFailures returns all failures that no nursery has got, or nil.
+// DrainFailures returns all failures of the stop, or nil.
 func (o *Outbox) DrainFailures() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -88,7 +88,9 @@ type Outbox struct {
 	bytes      int
 	changed    signal // A batch has ended.
 	isClosed   bool
-	all        failures // Those that no nursery has got.
+	isStopping bool
+	recent     []period // Until the stop, the failures that no nursery has got.
+	all        failures // Those that the stop reports.
 	unreported failures // Those of them that no drain has returned.
 }
 

@@ -120,6 +120,7 @@ func holdsUpOwnMessages(ctx context.Context, me *identity.ActorID) bool {
 
 // Close waits for pending messages, for at most CancelGrace. Then it refuses new ones, and cancels the rest.
 func (o *Outbox) Close() {
+	o.BeginStop()
 	ctx, stop := context.WithTimeout(o.Node.Hard, o.Node.Cfg.CancelGrace)
 	defer stop()
 	o.mu.Lock()
