@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -82,6 +83,7 @@ func TestListen_countsWhatASlowReaderMisses(t *testing.T) {
 		for i := range lines {
 			say(t, node, "lobby", text(i))
 			expect(t, fast, "ann: "+text(i))
+			synctest.Wait() // The slow reader takes the first line alone.
 		}
 
 		expect(t, slow, "ann: "+text(0))
