@@ -78,12 +78,12 @@ func TestListen_countsWhatASlowReaderMisses(t *testing.T) {
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		node := c.Start(cluster.Config{Name: "web", Kinds: []cluster.Kind{room}})
 		fast, slow := enter(t, node), enter(t, node)
-		const lines = 50
+		const lines = 300 // A topic keeps 64 MiB for a reader.
 		text := func(i int) string { return fmt.Sprint(i, strings.Repeat("!", 256<<10)) }
 		for i := range lines {
 			say(t, node, "lobby", text(i))
 			expect(t, fast, "ann: "+text(i))
-			synctest.Wait() // The slow reader takes the first line alone.
+			synctest.Wait() // The slow reader has taken the first line.
 		}
 
 		expect(t, slow, "ann: "+text(0))

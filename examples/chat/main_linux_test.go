@@ -40,31 +40,45 @@ func TestLongChat_showsEachLineOnceOrTheGap(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	c := copies.Start(t)
-	talks := []*talk{newTalk(t, c, c.Home)}
-	counted := 0
+	floodFrozen(t, c, c.Faults[0].Victim)
+	talks := []*talk{newTalk(t, c, c.Home, c.Live()...)}
 	for _, f := range c.Faults {
-		talks = append(talks, newTalk(t, c, f.Victim))
+		talks = append(talks, newTalk(t, c, f.Victim, c.Live()...))
 		talkDuring(t, f, talks)
 		var all gaps
 		for _, k := range talks {
 			k.check(t, f, &all)
 		}
 		t.Logf("%+v", all)
-		counted += all.counted
-	}
-	if counted == 0 {
-		t.Error("no reader has lagged, so no count was checked")
 	}
 }
 
-// newTalk opens a room at host, with a reader at each copy.
-func newTalk(t *testing.T, c *copies.Cluster, host *copies.Copy) *talk {
+// floodFrozen says more than the 64 MiB that are kept for a reader at a frozen copy.
+func floodFrozen(t *testing.T, c *copies.Cluster, frozen *copies.Copy) {
+	k := newTalk(t, c, c.Home, frozen)
+	frozen.Signal(syscall.SIGSTOP)
+	for range 360 {
+		if err := k.say(256 << 10); err != nil {
+			t.Fatal(err)
+		}
+	}
+	frozen.Signal(syscall.SIGCONT)
+	var all gaps
+	k.check(t, copies.Fault{Name: "flood a frozen node"}, &all)
+	t.Logf("flood: %+v", all)
+	if all.counted == 0 {
+		t.Error("the reader has not lagged, so no count was checked")
+	}
+}
+
+// newTalk opens a room at host, with a reader at each of readersAt.
+func newTalk(t *testing.T, c *copies.Cluster, host *copies.Copy, readersAt ...*copies.Copy) *talk {
 	k := &talk{home: c.Home}
 	k.room = c.KeyAt(host, func(key string) error {
 		_, err := c.Home.Ask(http.MethodPost, "/rooms/"+key, "user=ann&text=anybody")
 		return err
 	})
-	for _, at := range c.Live() {
+	for _, at := range readersAt {
 		resp, err := http.Get("http://" + at.Addr + "/rooms/" + k.room) // It returns with the welcome.
 		if err != nil {
 			t.Fatal(err)
@@ -107,20 +121,16 @@ func (k *talk) say(padding int) error {
 	return err
 }
 
-// talkDuring applies f while all rooms are busy. During a short freeze, the first says more than is kept for the victim.
+// talkDuring applies f while all rooms are busy.
 func talkDuring(t *testing.T, f copies.Fault, talks []*talk) {
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer stop()
-	for i, k := range talks {
-		padding := 0
-		if i == 0 && f.Signal == syscall.SIGSTOP && !f.IsCrash {
-			padding = 256 << 10
-		}
+	for _, k := range talks {
 		wg.Go(func() {
 			for ; ctx.Err() == nil; <-time.After(30 * time.Millisecond) {
-				if err := k.say(padding); err != nil && f.Signal == syscall.SIGTERM {
+				if err := k.say(0); err != nil && f.Signal == syscall.SIGTERM {
 					t.Errorf("%s: %v", f.Name, err)
 				}
 			}

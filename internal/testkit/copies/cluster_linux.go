@@ -112,11 +112,11 @@ func (c *Cluster) Restart() {
 func (f Fault) Apply() {
 	c := f.Victim
 	c.t.Logf("%s %s: %s", time.Now().Format("15:04:05.000"), f.Name, c.Name)
-	c.check(c.cmd.Process.Signal(f.Signal))
+	c.Signal(f.Signal)
 	switch f.Signal {
 	case syscall.SIGSTOP:
 		<-time.After(f.frozenFor)
-		c.check(c.cmd.Process.Signal(syscall.SIGCONT))
+		c.Signal(syscall.SIGCONT)
 	case syscall.SIGTERM:
 		c.check(c.cmd.Wait())
 	default:

@@ -57,6 +57,9 @@ func (c *Copy) awaitReady() {
 	testkit.Eventually(c.t, c.Name+" is ready", func() bool { return c.hasPrinted("service ready") })
 }
 
+// Signal sends a signal to the process.
+func (c *Copy) Signal(s syscall.Signal) { c.check(c.cmd.Process.Signal(s)) }
+
 // Ask sends a request with an encoded form, and returns the answer. Any status but 200 is an error.
 func (c *Copy) Ask(method, path, form string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.Addr+path, strings.NewReader(form))
