@@ -180,7 +180,9 @@ func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	// The new version is always ReturnVersionStep above that of the assignment, with or without a cancel in between.
 	// The higher version wins in the store, and the steps are fixed because the node and the dispatcher write without
 	// asking each other.
-	s.requeue(revise(e, queue.ReturnVersionStep-gained))
+	e = revise(e, queue.ReturnVersionStep-gained)
+	s.round.delayReturned(e)
+	s.requeue(e)
 }
 
 // requeue takes the run e from its node and puts it back into the queue, because the node returned it unstarted or for

@@ -1,19 +1,49 @@
 package dispatch
 
 import (
+	"cmp"
+	"math/rand/v2"
+	"time"
+
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
 // The runs of all entities of a kind wait in one queue, and are offered to the hosts of that kind. So a million keys cost
 // no more than one name. Only the record of a run names its entity, which the node starts.
 
-// checkKind refuses a run or a schedule for an entity, if nothing shows that its kind has ever had a host.
+// returnPause is the least time for which a returned run of an entity is delayed. Up to three times as much is added.
+const returnPause = time.Second
+
+// checkKind refuses a run or a schedule for an entity, if nothing shows that its kind has ever had a host, or if that is a
+// pool which does not allow the owner.
 func (pt *poolTable) checkKind(a *queue.Add) queue.Answer {
-	if a.Checked || pt.isKnown(subqueueOf(&a.Record.Run).Actor) {
+	subqueue := subqueueOf(&a.Record.Run)
+	switch last := pt.lookup(subqueue.Actor).Pool; {
+	case a.Checked:
 		return queue.Answer{}
+	case !pt.isKnown(subqueue.Actor):
+		return refusal(queue.AskNode, "a node must check that the kind has a host")
+	case !last.Allows(subqueue.Owner):
+		return refuseOwner(subqueue.Owner)
 	}
-	return refusal(queue.AskNode, "a node must check that the kind has a host")
+	return queue.Answer{}
+}
+
+// delayReturned delays the returned run e if it is that of an entity, so that the runs of other keys can pass it. Each delay
+// restarts the limit on waiting time, so an expiry takes its place.
+func (rd *round) delayReturned(e *store.Entry) {
+	r, w := &e.Record.Run, e.Waiting
+	if !lease.IsEntity(r.Actor.Name) {
+		return
+	}
+	w.Plan, w.Endpoint = cmp.Or(w.Plan, new(queue.Plan)), endpointOf(w)+planSuffix
+	w.Pause = returnPause + rand.N(3*returnPause)
+	w.IsDelayed, r.NotBefore = true, rd.timeAfter(w.Pause)
+	if r.Expires.IsZero() {
+		r.Expires = rd.timeAfter(queue.MaxWait)
+	}
 }
 
 // withholdEntities makes w lack all runs of entities, if its node would take them for runs of the host itself.

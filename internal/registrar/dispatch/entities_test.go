@@ -3,6 +3,7 @@ package dispatch
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -38,12 +39,32 @@ func TestEntities_Q25ShareAQueueAndKeepTheirNames(t *testing.T) {
 		if offers := w.notice(host).Offers; len(offers) != 1 || offers[0].Runs != 2 {
 			w.Fatalf("the host has got %+v, want one offer of both runs", offers)
 		}
-		for range 2 {
-			given := w.ask(wantsCarts(host, true)).Assigned
-			if len(given) != 2 || given[0].Run.Actor.Name != "entity:cart:a" || given[1].Run.Actor.Name != "entity:cart:b" {
-				w.Fatalf("the host has got %+v", given)
-			}
-			w.round(returns(given[0].Run), returns(given[1].Run))
+		given := w.ask(wantsCarts(host, true)).Assigned
+		if len(given) != 2 || given[0].Run.Actor.Name != "entity:cart:a" || given[1].Run.Actor.Name != "entity:cart:b" {
+			w.Fatalf("the host has got %+v", given)
+		}
+		w.ask(returns(given[0].Run))
+		if early := w.ask(wantsCarts(host, true)).Assigned; len(early) > 0 {
+			w.Fatalf("a returned run has come straight back: %+v", early)
+		}
+		w.newTerm()
+		w.pass(5 * returnPause)
+		if again := w.ask(wantsCarts(host, true)).Assigned; len(again) != 1 || again[0].Run.Actor.Name != "entity:cart:a" {
+			w.Fatalf("after the pause, the host has got %+v", again)
+		}
+	})
+}
+
+func TestEntities_obeyTheSettingsOfTheirPool(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.ask(queue.Declare{Pools: []queue.Pool{{Name: "entity:cart", Allow: []string{"alice"}, Private: true}, {Name: "entity:cart:old"}}})
+		w.expect(queue.NotAllowed, start(forCart("a"), by("bob")))
+		if id := w.add(forCart("a")); !w.entries[id].Waiting.Private {
+			w.Error("the arguments are not private")
+		}
+		w.pass(time.Hour)
+		if w.queueState.pools.isKnown("entity:cart:old") {
+			w.Error("the note of a single key is kept")
 		}
 	})
 }

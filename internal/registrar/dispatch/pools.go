@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -209,7 +210,7 @@ func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 		// The stored declarations may be out of date, and the live actor knows better.
 		return refusal(queue.AskNode, "a node must check this run")
 	case !last.Allows(subqueue.Owner):
-		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
+		return refuseOwner(subqueue.Owner)
 	case last.Endpoints != nil:
 		// The endpoints are known and the owner is allowed, so the endpoint must be what did not match.
 		return refusal(queue.NoEndpoint, "actor %q has last declared %q, but not %q", subqueue.Actor, last.Endpoints, endpoint)
@@ -220,12 +221,19 @@ func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 	return queue.Answer{}
 }
 
+func refuseOwner(owner string) queue.Answer {
+	return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", owner)
+}
+
 // expire ages the stored records (notes) of what pools declared under each name. A recently written record only loses
 // the declarations of nodes that are long gone. An older one is rewritten if its name has waiting runs or live actors,
 // which resets its age. A name that stays unused for keepName is forgotten.
 func (pt *poolTable) expire() {
 	for name, n := range pt.names {
 		switch age := pt.round.now.Sub(n.note.Changed); {
+		case actorname.IsEntity(name): // A dispatcher of release 0.5.0 notes each key.
+			pt.round.deleteNote(n.note)
+			delete(pt.names, name)
 		case age < rewriteNameAfter:
 			pt.expireVariants(n.nameData)
 		case pt.order.Waiting(name) > 0 || len(pt.actorsOf(name)) > 0:
@@ -280,7 +288,7 @@ func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	}
 	switch {
 	case !pool.Allows(subqueue.Owner):
-		return refusal(queue.NotAllowed, "%q may not use this pool; the pool's operator can add that name to its setting allow", subqueue.Owner)
+		return refuseOwner(subqueue.Owner)
 	case !a.Checked:
 		// Nobody has confirmed the endpoint. If an actor is alive, the client is told to ask it. Otherwise the pool's
 		// last declaration decides.
