@@ -173,6 +173,45 @@ func TestReminder_followsTheEntitiesOfADeadNode(t *testing.T) {
 	})
 }
 
+// With several keys, some runs are on the other node than their entities.
+func TestReminder_isRetriedWhenEitherNodeEnds(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*cartShop, *cluster.Node){
+		"closed": func(s *cartShop, n *cluster.Node) { s.check(n.Close()) },
+		"killed": (*cartShop).Kill,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCarts(t, func(s *cartShop) {
+				first := s.host("first")
+				s.host("second")
+				var runs []*cluster.Run[int]
+				for i := range 24 {
+					runs = append(runs, s.remind(strconv.Itoa(i), 20, cluster.RunOptions{Retries: 1, RetryOn: "drained,lost", LostAfter: 10 * time.Second}))
+				}
+				time.Sleep(5 * time.Second)
+				end(s, first)
+				for _, run := range runs {
+					_, err := run.Wait(s.ctx)
+					s.check(err)
+				}
+			})
+		})
+	}
+}
+
+func TestReminder_passesTheRunsOfABlockedKey(t *testing.T) {
+	withCarts(t, func(s *cartShop) {
+		s.host("a")
+		for range 300 {
+			s.remind("blocked", 3600, cluster.RunOptions{})
+		}
+		s.remind("other", 0, cluster.RunOptions{})
+		time.Sleep(10 * time.Second)
+		s.hasFired("other", 1)
+		s.hasFired("blocked", 1)
+	})
+}
+
 func TestReminder_waitsForItsEntityWithoutCost(t *testing.T) {
 	withCarts(t, func(s *cartShop) {
 		ready := time.Now().Add(45 * time.Second)

@@ -36,7 +36,7 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	// metrics until endSeries shows that it was final.
 	seriesCtx, endSeries := attempts.Begin(ctx)
 	// known caches what earlier jobs learned about the actors' endpoints, which saves round trips.
-	r := &runner{ctx: seriesCtx, work: w, job: j, known: &j.table.known}
+	r := &runner{ctx: seriesCtx, node: j.node, work: w, job: j, known: &j.table.known}
 	// This finds a worker and runs the work. The work may take the place of a job that waits for it, so that nested
 	// calls cannot deadlock a full pool.
 	j.failure = r.waitOrBorrow()
@@ -54,14 +54,15 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 
 // RunOn has p do w, and returns when the work has ended. It is for work that already has its actor, as a run has in its
 // manager.
-func RunOn(ctx context.Context, p *cluster.Portal, w *Work) End {
-	r := &runner{ctx: ctx, work: w, known: new(knownEndpoints)}
+func RunOn(ctx context.Context, n *cluster.Node, p *cluster.Portal, w *Work) End {
+	r := &runner{ctx: ctx, node: n, work: w, known: new(knownEndpoints)}
 	return r.conclude(r.tryEndpoints(p))
 }
 
 // A runner takes one job from its wait for a worker to its end. It belongs to the goroutine of Run.
 type runner struct {
 	ctx   context.Context // That of Run.
+	node  *cluster.Node
 	work  *Work
 	job   *Job // nil in RunOn.
 	known *knownEndpoints

@@ -54,6 +54,8 @@ class Session(Base):
 
     @passing
     def add(self, item: bytes) -> list[bytes]:
+        if item == b"loud":
+            print("adding")
         self.items.append(item)
         return self.items
 

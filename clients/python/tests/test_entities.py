@@ -48,6 +48,9 @@ def test_a_queued_run_starts_its_key(local):
     assert session.add.options(priority=1).remote(b"b") == [b"a", b"b"]
     assert list(session.each.options(priority=1).stream()) == [b"a", b"b"]
     never.cancel()
+    printed = []
+    Session.of("loud").add.options(priority=1, logs=printed.append).remote(b"loud")
+    assert b"".join(text for _, text in printed) == b"adding\n"
     assert session.add.remote(b"c") == [b"a", b"b", b"c"]
     with pytest.raises(Refused, match="not now"):  # A retry would take an hour.
         session.refuse.options(retries=1, retry_delay=3600).queue().result(timeout=60)

@@ -54,7 +54,7 @@ func (s *fixture) runScript(ctx context.Context, script string) error {
 		return stream.Copy(reading, func(jobs.Message) error { return nil })
 	}
 	work := &jobs.Work{Spec: jobs.Spec{Endpoint: "sh", Arg: []byte(arg), NoInput: true}, Expect: jobs.OpenFirst, Serve: discard}
-	return jobs.RunOn(ctx, s.near.Portal(s.to.ID()), work).Err
+	return jobs.RunOn(ctx, s.near, s.near.Portal(s.to.ID()), work).Err
 }
 
 func TestGuard_D1_lateJobNeverBegins(t *testing.T) {

@@ -219,7 +219,7 @@ func (p *Pool) schedule(j *job) error {
 	p.meter.tally.add(j, failure)
 	// If the worker keeps the state of one key (an entity), the error must also say when that state is lost.
 	if p.entity != nil {
-		return j.tracker.withHint(p.entity.explain(j, err))
+		return j.tracker.withHint(ctx, p.entity.explain(j, err))
 	}
 	return err
 }
@@ -233,8 +233,9 @@ func (p *Pool) findRun(j *job, caller identity.UUID) {
 	if t, ok := p.trackers.Load(sender{j.owner, caller}); ok {
 		j.tracker = t.(*Tracker)
 		j.tracker.watch(j.ctx)
-	} else if p.entity != nil {
-		j.tracker = trackerIn(j.ctx)
+	}
+	if p.entity != nil {
+		j.tracker = trackerIn(j.ctx, j.tracker)
 	}
 }
 

@@ -12,24 +12,31 @@ import (
 // The manager of an entity's queued run may be on another node, so it cannot call [Pool.Track]. It reaches the job as it
 // reaches a Go endpoint: the attempt is in the ctx, and the wish about a retry is in the error.
 
-// trackerIn returns a tracker for the attempt in ctx, or nil if there is none. It needs no closing.
-func trackerIn(ctx context.Context) *Tracker {
+// trackerIn returns a tracker for the attempt in ctx, which needs no closing and passes output on to watcher. Without
+// an attempt, it returns watcher, which may be nil.
+func trackerIn(ctx context.Context, watcher *Tracker) *Tracker {
 	a := attempt.Of(ctx)
 	if a == nil {
-		return nil
+		return watcher
 	}
 	report := func(p journal.Progress) { a.Report(attempt.Progress{Done: p.Done, Total: p.Total, Text: p.Text}) }
 	t := &Tracker{attempt: Attempt{Number: a.Number, Retries: a.Retries, OnProgress: report}}
 	if a.After != nil {
 		t.attempt.After = worker.After(*a.After)
 	}
+	if watcher != nil {
+		t.attempt.OnOutput = watcher.attempt.OnOutput
+	}
 	return t
 }
 
-// withHint adds to err what the job has said about a retry. t may be nil.
-func (t *Tracker) withHint(err error) error {
+// withHint adds to err what the job has said about a retry, if ctx has an attempt.
+func (t *Tracker) withHint(ctx context.Context, err error) error {
+	if err == nil || attempt.Of(ctx) == nil {
+		return err
+	}
 	noRetry, delay := t.Hint()
-	if err == nil || !noRetry && delay == 0 {
+	if !noRetry && delay == 0 {
 		return err
 	}
 	return hintedError{err, noRetry, delay}

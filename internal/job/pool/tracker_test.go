@@ -193,7 +193,7 @@ func TestTracker_connectsAProgramWithItsRun(t *testing.T) {
 	for _, merge := range []bool{false, true} {
 		ctx, tracker := s.track("a\x00b")
 		work := &jobs.Work{Spec: jobs.Spec{Endpoint: "run", Program: &jobs.ExecArgs{Merge: merge}, NoInput: true}, Serve: discard}
-		end := jobs.RunOn(ctx, s.near.Portal(s.to.ID()), work)
+		end := jobs.RunOn(ctx, s.near, s.near.Portal(s.to.ID()), work)
 		if got, want := reported(tracker), "2/3 canceled a\uFFFDb false 1m0s"; got != want {
 			t.Errorf("merge %v: %v, and it has reported %q, want %q", merge, end.Err, got, want)
 		}

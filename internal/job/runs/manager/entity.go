@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"math/rand/v2"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	leases "github.com/tandem-actors/tandem/internal/base/lease"
-	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
@@ -22,10 +25,12 @@ import (
 const (
 	// Limit (runs): Due runs of one owner and kind that wait on a node for their entities: {}. Further ones stay in the queue.
 	maxAwaitingEntities = 256
-	// entityTimeout is how long a run waits for its entity before it returns to the queue. A start goes on meanwhile.
+	// A run that cannot begin returns to the queue after entityTimeout to twice that. A start goes on meanwhile, and with a
+	// fixed time, the run could miss its failure again and again.
 	entityTimeout = 20 * time.Second
-	// entityPause delays the return of a run whose entity is not available, because it will come straight back.
-	entityPause = time.Second
+	// crowdedTimeout replaces that while so many runs wait that they could keep out those of other keys.
+	crowdedTimeout = 2 * time.Second
+	warnEvery      = time.Minute // How often a node logs that an entity is not available.
 )
 
 // isForEntities reports whether the actor of r is a host, which stands for the entities of its kind.
@@ -36,7 +41,9 @@ func (a *assignment) isForEntity() bool { return a != nil && a.entity != "" }
 
 // workAtEntity is [Manager.work] for a queued run of an entity.
 func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
-	p, endpoint, err := m.awaitEntity(r, spec)
+	waiting, stop := m.limitWait(r)
+	defer stop()
+	p, endpoint, err := m.awaitEntity(waiting, r, spec)
 	if err != nil {
 		return end, errors.Is(err, errNoEntity), err
 	}
@@ -46,18 +53,38 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (end r
 	if !r.state.isFinal() { // Otherwise the stop of the node has ended the run.
 		m.outbox.addBegin(r)
 	}
+	if endpoint != nil {
+		s := m.openSlot(p, spec.Wanted())
+		defer context.AfterFunc(waiting, s.revoke)()
+		r.assignment.worker, r.inGo.IsTask = s, endpoint.IsTask
+	}
 	m.mu.Unlock()
 	if endpoint != nil {
-		r.inGo.IsTask = endpoint.IsTask
 		end, isRefused, err = m.workInSlot(r, p, spec)
-	} else {
-		working, stop := context.WithCancel(r.ctx)
-		defer stop()
-		m.handlerBegun(working, r, spec)
+	} else { // Nothing reports the begin of a function, so the run counts as queued for as long as it could be refused.
+		defer time.AfterFunc(timeoutOf(spec), func() { r.stop(timeoutCause(spec)) }).Stop()
 		end, isRefused, err = m.work(r, p, spec)
 	}
 	// No other actor could take the run, so a missing endpoint fails the attempt.
 	return end, isRefused && !errors.Is(err, cluster.ErrNoEndpoint), err
+}
+
+// limitWait returns a ctx that is done when r should return to the queue, unless it has begun.
+func (m *Manager) limitWait(r *run) (_ context.Context, stop func()) {
+	ctx, giveUp := context.WithTimeout(r.ctx, entityTimeout+rand.N(entityTimeout))
+	unwatch := context.AfterFunc(m.taking, giveUp)
+	stopChecks := repeatUntilBegun(crowdedTimeout, r, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if s := r.assignment.reserver; s.starting > maxAwaitingEntities/2 || m.roomFor(s.key.Owner) <= 0 {
+			giveUp()
+		}
+	})
+	return ctx, func() {
+		stopChecks()
+		unwatch()
+		giveUp()
+	}
 }
 
 // errNoEntity returns a run to the queue, which costs no attempt.
@@ -65,11 +92,8 @@ var errNoEntity = job.Refuse(job.CodeBusy, errors.New("its entity is not availab
 
 // awaitEntity returns the entity of r, which it starts in the name of the run's owner if need be. The endpoint is nil if
 // the entity's node is of release 0.5.0, and so has no slots. The error is errNoEntity if a later try may succeed.
-func (m *Manager) awaitEntity(r *run, spec *job.Spec) (p *cluster.Portal, endpoint *goworker.Endpoint, err error) {
-	// The id of the run is only for its work.
-	ctx, stop := context.WithTimeout(m.node.As(r.ctx, r.assignment.run.By, identity.New()), entityTimeout)
-	defer stop()
-	defer context.AfterFunc(m.taking, stop)()
+func (m *Manager) awaitEntity(ctx context.Context, r *run, spec *job.Spec) (p *cluster.Portal, endpoint *goworker.Endpoint, err error) {
+	ctx = m.node.As(ctx, r.assignment.run.By, identity.New()) // The id of the run is only for its work.
 	w := job.Work{Spec: *spec}
 	err = m.node.Spread(w.Searching(ctx), r.assignment.entity, func(found *cluster.Portal) error {
 		p = m.node.Portal(found.ID())
@@ -84,11 +108,42 @@ func (m *Manager) awaitEntity(r *run, spec *job.Spec) (p *cluster.Portal, endpoi
 	if err == nil {
 		return p, endpoint, nil
 	}
-	_ = sleep.For(ctx, entityPause) // A cancel is noticed below.
 	if r.ctx.Err() != nil {
 		return nil, nil, context.Cause(r.ctx)
 	}
+	m.warnOfEntity(r, err)
 	return nil, nil, errNoEntity
+}
+
+// warnOfEntity logs why r has not reached its entity, unless this node stops or has just warned.
+func (m *Manager) warnOfEntity(r *run, err error) {
+	last := m.warnedOfEntity.Load()
+	if m.taking.Err() != nil || last != nil && time.Since(*last) < warnEvery {
+		return
+	}
+	if m.warnedOfEntity.CompareAndSwap(last, new(time.Now())) {
+		// Log: A [reminder](actors.md#reminders) is due, but its entity `actor` has not started or answered, so it returns
+		// to the queue. A node logs this at most once a minute.
+		m.log.Warn("entity not available", slog.String("run", r.id.String()), slog.String("actor", r.assignment.run.Actor.Name), slog.String("error", err.Error()))
+	}
+}
+
+// keyedPool returns the settings of the pool with per_key for whose entity t is. It is nil for other runs.
+func (m *Manager) keyedPool(t *assignment) *queue.Pool {
+	if !t.isForEntity() {
+		return nil
+	}
+	return m.declarer.find(t.reserver.key.Actor)
+}
+
+// isStoppedAtEntity reports whether only the node of its entity has canceled r with err, as it does when it stops or has
+// lost the name. The manager's lock is held.
+func (r *run) isStoppedAtEntity(err error) bool {
+	c, isCancel := fault.Cancellation(err)
+	if !isCancel || !r.assignment.isForEntity() || r.ctx.Err() != nil {
+		return false
+	}
+	return c.Origin().Canceller.UUID == r.Run.Actor.Node.UUID
 }
 
 // mayStartLater reports whether the search for an entity has failed with err for a reason that is neither in the code of

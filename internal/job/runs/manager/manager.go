@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -43,6 +44,8 @@ type Manager struct {
 	working       sync.WaitGroup      // For the goroutine of each run, reserver and stand-in.
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
 	stopExchanges func()              // Ends the exchanges with the queue, and its notices.
+
+	warnedOfEntity atomic.Pointer[time.Time] // When the log has last said that an entity is not available.
 
 	successor *succession.Successor // Nil if the node has no state directory.
 	now       func() process.Instant

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -101,7 +102,7 @@ func (r *reserver) isCordoned() bool {
 func (r *reserver) terms() (*queue.Enforcement, map[string]queue.Policy) {
 	actors := r.consumer.actors
 	if r.isForEntities() {
-		return &queue.Enforcement{Leases: true, LostAfter: actors.lostAfter, InGroup: job.DefaultLostAfter}, nil
+		return &queue.Enforcement{Leases: true, LostAfter: cmp.Or(actors.lostAfter, job.DefaultLostAfter)}, nil
 	}
 	if len(r.described) == 0 {
 		return actors.enforcement(r.key.actor, r.serves), actors.defaults(r.key.actor, r.serves)

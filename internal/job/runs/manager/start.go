@@ -97,6 +97,9 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	leaving := m.isLeaving() && !isLent
 	// A private run keeps its arguments, result and output out of the history.
 	private := t != nil && t.isPrivate || m.actors.isPrivate(s.Actor)
+	if keyed := m.keyedPool(t); keyed != nil && keyed.Private {
+		private = true
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch earlier := m.all[s.ID]; {

@@ -86,7 +86,11 @@ func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) (end runs.End,
 	// both. These calls form one series, so that a refused try is no error in spans and metrics. endSeries sets the
 	// error that these record.
 	trying, endSeries := attempts.Begin(r.ctx)
-	ended := job.RunOn(trying, p, &job.Work{Spec: *spec, Expect: expect, Window: runs.Window, Prepare: c.prepare, Serve: c.serve})
+	w := &job.Work{Spec: *spec, Expect: expect, Window: runs.Window, Prepare: c.prepare, Serve: c.serve}
+	if m.keyedPool(r.assignment) != nil { // The worker may be on another node.
+		w.Logs = func(o job.Output) { m.print(r, o) }
+	}
+	ended := job.RunOn(trying, m.node, p, w)
 	// A refusal is no failure, because the run goes back to its client or to the queue. A queued run (r.assignment is
 	// set) has no client waiting to be told of a missing endpoint, so that is recorded as an error.
 	if ended.MayHaveBegun || r.assignment != nil && ended.Code == job.CodeEndpointNotFound {
