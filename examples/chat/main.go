@@ -27,10 +27,6 @@ func main() {
 	cfg.Node.Kinds = []cluster.Kind{room}
 	server.Main(cfg, func(ctx context.Context, node *cluster.Node) error {
 		mux := http.NewServeMux()
-		srv := &http.Server{Addr: *addr, Handler: mux, ReadHeaderTimeout: time.Minute}
-		serving, stop := context.WithCancel(ctx)
-		srv.RegisterOnShutdown(stop)
-
 		mux.HandleFunc("POST /rooms/{name}", func(w http.ResponseWriter, r *http.Request) {
 			line := Line{User: r.FormValue("user"), Text: r.FormValue("text")}
 			if _, err := Say.Call(r.Context(), node.Entity("room", r.PathValue("name")), line); err != nil {
@@ -38,15 +34,12 @@ func main() {
 			}
 		})
 		mux.HandleFunc("GET /rooms/{name}", func(w http.ResponseWriter, r *http.Request) {
-			ctx, cancel := context.WithCancel(r.Context())
-			defer cancel()
-			defer context.AfterFunc(serving, cancel)() // A stop would otherwise wait for this endless request.
-			err := listen(ctx, node, r.PathValue("name"), func(text string) {
+			err := listen(r.Context(), node, r.PathValue("name"), func(text string) {
 				fmt.Fprintln(w, strings.ReplaceAll(text, "\n", " "))
 				_ = http.NewResponseController(w).Flush() // If the reader has left, the request is canceled.
 			})
 			fmt.Fprintln(w, "* goodbye:", err)
 		})
-		return service.HTTP(ctx, srv)
+		return service.HTTP(ctx, &http.Server{Addr: *addr, Handler: mux, ReadHeaderTimeout: time.Minute})
 	})
 }
