@@ -85,7 +85,7 @@ func hubOf(n *Node) (*topic.Hub, error) {
 	if n == nil || n.engine == nil {
 		return nil, fmt.Errorf("%w: it needs a node from cluster.Start", ErrMisuse)
 	}
-	return topic.Of(n.engine, n.cfg.Realm), nil
+	return topic.Of(n.engine, topic.Lister{Bus: n.engine.Bus, Realm: n.cfg.Realm, HasKeys: n.fabric.Keys != "" || n.fabric.Uplink != nil}), nil
 }
 
 // topicError adds the action and the topic to err, which may be nil. If ctx is done, its cause takes the place of err.

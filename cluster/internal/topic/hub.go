@@ -49,7 +49,7 @@ const (
 // A Hub holds all topics of a node.
 type Hub struct {
 	node    *engine.Node
-	lists   directory.Client
+	lister  Lister
 	ctx     context.Context // Done when the hub is closed.
 	stop    context.CancelFunc
 	running sync.WaitGroup // All its goroutines. maintain waits for them, and the node for maintain.
@@ -64,18 +64,18 @@ type Hub struct {
 }
 
 // Of returns the hub of n, which it starts at the first call.
-func Of(n *engine.Node, realm string) *Hub {
+func Of(n *engine.Node, lister Lister) *Hub {
 	if h, ok := n.Topics.Get().(*Hub); ok {
 		return h
 	}
 	h := &Hub{
-		node: n, lists: directory.Client{Bus: n.Bus, Realm: realm}, publishers: make(map[string]*publisher), readers: make(map[string]*reader),
+		node: n, lister: lister, publishers: make(map[string]*publisher), readers: make(map[string]*reader),
 		budget: budget{limit: max(maxTotal, 4*int64(n.Cfg.MaxMessage)), filled: make(map[*usage]backlog)},
 	}
 	h.ctx, h.stop = context.WithCancel(n.Closing)
 	if !n.Topics.Set(h) {
 		h.stop()
-		return Of(n, realm)
+		return Of(n, lister)
 	}
 	n.Go(func(context.Context) { h.maintain() })
 	return h

@@ -2,32 +2,31 @@ package topic
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
 const (
-	listWait      = 500 * time.Millisecond // Registrars of earlier releases give no list.
+	listWait      = 500 * time.Millisecond // Not every registrar gives a list.
 	lookupTimeout = 5 * time.Second        // Until a start fails because no registrar answers.
 )
 
 // lookUp returns the entries with a name, also those of nodes that do not answer. It needs two requests: only a list has
 // suspect nodes, and only a query works with every registrar and waits for one that has just started.
-func (h *Hub) lookUp(ctx context.Context, name string) (found []identity.ActorID, _ error) {
+func (h *Hub) lookUp(ctx context.Context, name string) ([]identity.ActorID, error) {
 	begun := time.Now()
-	listing, stop := context.WithTimeout(ctx, listWait)
-	defer stop()
-	items, listErr := h.lists.List(listing, directory.Filter{Actors: true, Name: name})
-	for _, it := range items {
-		found = append(found, identity.ActorID{Name: name, UUID: it.Actor, Node: it.Node})
-	}
+	found, listErr := h.lister.list(ctx, name)
 	timeout := lookupWait
 	if listErr != nil {
 		timeout = lookupTimeout
@@ -52,4 +51,38 @@ func (h *Hub) lookUp(ctx context.Context, name string) (found []identity.ActorID
 		return nil, fmt.Errorf("%w: no registrar could say within %v which nodes use it: check the servers with tandem status", fault.ErrUnreachable, timeout)
 	}
 	return nil, nil
+}
+
+// A Lister asks the registrars for lists.
+type Lister struct {
+	Bus   hedge.Bus
+	Realm string
+	// HasKeys selects the request api.list, which embedded registrars lack. A server of the previous release denies the
+	// other one to machines, and a denial makes a node unready.
+	HasKeys bool
+}
+
+// list returns the entries with a name on nodes that are up or suspect.
+func (l Lister) list(ctx context.Context, name string) (found []identity.ActorID, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, listWait)
+	defer cancel()
+	if !l.HasKeys {
+		items, err := directory.Client{Bus: l.Bus, Realm: l.Realm}.List(ctx, directory.Filter{Actors: true, Name: name})
+		for _, it := range items {
+			found = append(found, identity.ActorID{Name: name, UUID: it.Actor, Node: it.Node})
+		}
+		return found, err
+	}
+	query, _ := json.Marshal(map[string]any{"name": name, "all": true}) // These types cannot fail.
+	answer, err := l.Bus.Request(ctx, namespace.Of(l.Realm)+"api.list", query)
+	var list struct{ Actors []discovery.Record }
+	if err == nil {
+		err = json.Unmarshal(answer, &list)
+	}
+	for _, r := range list.Actors {
+		if r.State == discovery.StateUp || r.State == discovery.StateSuspect {
+			found = append(found, r.Actor)
+		}
+	}
+	return found, err
 }
