@@ -21,12 +21,7 @@ func TestTopic_pausedReaderLearnsOfABriefPublisher(t *testing.T) {
 				awake, paused := w.read(w.a, "k"), w.read(w.b, "k")
 				brief := w.Node("brief")
 				w.Stall(w.b)
-				w.Cut(w.b, nil)
-				pass(3 * time.Second) // It is suspect by now.
-				time.AfterFunc(pause, func() {
-					w.Heal()
-					w.Release(w.b)
-				})
+				time.AfterFunc(pause, func() { w.Release(w.b) })
 				w.publish(brief, "k", "1")
 				brief.Close()
 				awake(time.Minute, "1")
@@ -34,6 +29,23 @@ func TestTopic_pausedReaderLearnsOfABriefPublisher(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTopic_newPublisherReachesASuspectReader(t *testing.T) {
+	inNewsroom(t, func(w newsroom) {
+		awake, suspect := w.read(w.a, "k"), w.read(w.b, "k")
+		brief := w.Node("brief")
+		w.Cut(w.b, nil)
+		w.Cut(nil, w.b)
+		for n, err := range w.a.WatchNodes(w.Context()) {
+			if err != nil || n.State == "suspect" {
+				break
+			}
+		}
+		w.publish(brief, "k", "1")
+		awake(time.Millisecond, "1")
+		suspect(0, "1")
+	})
 }
 
 func TestTopic_endOfAnUnreachablePublisherIsAnotherDoubt(t *testing.T) {

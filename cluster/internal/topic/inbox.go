@@ -44,11 +44,11 @@ type cursor struct {
 	since time.Time
 }
 
-// An item is what a subscription gets: a value, or a gap of missed values. A doubt is a gap of zero.
+// An item is what a subscription gets: one value, or a gap of so many values. A doubt is a gap of zero.
 type item struct {
 	data   []byte
 	isGap  bool
-	missed uint64
+	values uint64
 }
 
 func (k *inbox) put(data []byte) { k.push(entry{payload: payload{data: data}, values: 1}) }
@@ -117,7 +117,7 @@ func (k *inbox) take(c *cursor, into []item) []item {
 			into = append(into, item{isGap: true})
 		}
 		if missed := k.first.values - c.values; missed > 0 {
-			into = append(into, item{isGap: true, missed: missed})
+			into = append(into, item{isGap: true, values: missed})
 		}
 		c.position = k.first
 	}

@@ -19,10 +19,10 @@ func TestInbox_droppedGapsStillCount(t *testing.T) {
 	for range maxValues {
 		k.put(nil)
 	}
-	if got := k.take(&old, nil)[:3]; !reflect.DeepEqual(got, []item{{isGap: true}, {isGap: true, missed: 6}, {}}) {
+	if got := k.take(&old, nil)[:3]; !reflect.DeepEqual(got, []item{{isGap: true}, {isGap: true, values: 6}, {values: 1}}) {
 		t.Errorf("the cursor that is older than the doubt got %v", got)
 	}
-	if got := k.take(&young, nil)[:2]; !reflect.DeepEqual(got, []item{{isGap: true, missed: 6}, {}}) {
+	if got := k.take(&young, nil)[:2]; !reflect.DeepEqual(got, []item{{isGap: true, values: 6}, {values: 1}}) {
 		t.Errorf("the younger one got %v", got)
 	}
 	k.removeCursor(old)

@@ -74,8 +74,8 @@ func (s *Subscription) Each(yield func(data []byte, lagged error) bool) (err err
 			}
 			var lagged error
 			if it.isGap {
-				s.reader.hub.node.Count.Lagged.Add(it.missed)
-				lagged = &fault.Lagged{Missed: it.missed}
+				s.reader.hub.node.Count.Lagged.Add(it.values)
+				lagged = &fault.Lagged{Missed: it.values}
 			}
 			if !yield(driver.Clone(it.data), lagged) {
 				return nil
