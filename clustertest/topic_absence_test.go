@@ -48,6 +48,18 @@ func TestTopic_newPublisherReachesASuspectReader(t *testing.T) {
 	})
 }
 
+func TestTopic_firstPublishFailsIfReadersCannotBeLookedUp(t *testing.T) {
+	inNewsroom(t, func(w newsroom) {
+		w.Fault(nil, w.a, clustertest.Fault{Delay: 100 * time.Millisecond})
+		time.AfterFunc(250*time.Millisecond, func() { w.Cut(nil, w.a) }) // After the registration and the list.
+		if err := news.Publish(w.Context(), w.a, "k", "1"); !errors.Is(err, cluster.ErrUnreachable) {
+			w.Errorf("got %v", err)
+		}
+		w.Heal()
+		w.publish(w.a, "k", "2")
+	})
+}
+
 func TestTopic_endOfAnUnreachablePublisherIsAnotherDoubt(t *testing.T) {
 	inNewsroom(t, func(w newsroom) {
 		var log testkit.Log

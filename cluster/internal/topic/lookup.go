@@ -19,16 +19,16 @@ import (
 
 const (
 	listWait      = 500 * time.Millisecond // Not every registrar gives a list.
-	lookupTimeout = 5 * time.Second        // Until a start fails because no registrar answers.
+	lookupTimeout = 12 * time.Second       // Until a start fails. A restarted registrar may be in doubt for 10 seconds.
 )
 
 // lookUp returns the entries with a name, also those of nodes that do not answer. It needs two requests: only a list has
 // suspect nodes, and only a query works with every registrar and waits for one that has just started.
 func (h *Hub) lookUp(ctx context.Context, name string) ([]identity.ActorID, error) {
 	begun := time.Now()
-	found, listErr := h.lister.list(ctx, name)
+	found, _ := h.lister.list(ctx, name) // Only the query can say that there is none.
 	timeout := lookupWait
-	if listErr != nil {
+	if len(found) == 0 {
 		timeout = lookupTimeout
 	}
 	ctx, cancel := context.WithDeadline(ctx, begun.Add(timeout))
@@ -44,13 +44,9 @@ func (h *Hub) lookUp(ctx context.Context, name string) ([]identity.ActorID, erro
 			return found, nil
 		}
 		if h.node.IsClosed() || sleep.For(ctx, reopenDelay) != nil {
-			break
+			return nil, fmt.Errorf("%w: no registrar could say within %v which nodes use it: check the servers with tandem status", fault.ErrUnreachable, timeout)
 		}
 	}
-	if listErr != nil {
-		return nil, fmt.Errorf("%w: no registrar could say within %v which nodes use it: check the servers with tandem status", fault.ErrUnreachable, timeout)
-	}
-	return nil, nil
 }
 
 // A Lister asks the registrars for lists.
