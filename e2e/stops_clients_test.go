@@ -118,7 +118,7 @@ func runJSON(ctx context.Context, p *cluster.Portal, arg []byte) (output string,
 			return nil
 		})
 	}
-	end := jobs.RunOn(ctx, p, &jobs.Work{Spec: jobs.Spec{Endpoint: "run", Arg: arg}, Serve: collect})
+	end := jobs.RunOn(ctx, nil, p, &jobs.Work{Spec: jobs.Spec{Endpoint: "run", Arg: arg}, Serve: collect})
 	return output, end.Err
 }
 

@@ -53,7 +53,7 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 }
 
 // RunOn has p do w, and returns when the work has ended. It is for work that already has its actor, as a run has in its
-// manager.
+// manager. n is the node of p, and may be nil without w.Logs.
 func RunOn(ctx context.Context, n *cluster.Node, p *cluster.Portal, w *Work) End {
 	r := &runner{ctx: ctx, node: n, work: w, known: new(knownEndpoints)}
 	return r.conclude(r.tryEndpoints(p))

@@ -32,10 +32,10 @@ func (pt *poolTable) checkKind(a *queue.Add) queue.Answer {
 }
 
 // delayReturned delays the returned run e if it is that of an entity, so that the runs of other keys can pass it. Each delay
-// restarts the limit on waiting time, so an expiry takes its place.
+// restarts the limit on waiting time, so an expiry takes its place. A retry outlasts that, and is then delayed no more.
 func (rd *round) delayReturned(e *store.Entry) {
 	r, w := &e.Record.Run, e.Waiting
-	if !lease.IsEntity(r.Actor.Name) {
+	if !lease.IsEntity(r.Actor.Name) || rd.hasCome(r.Expires) {
 		return
 	}
 	w.Plan, w.Endpoint = cmp.Or(w.Plan, new(queue.Plan)), endpointOf(w)+planSuffix

@@ -111,8 +111,7 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
 	isStopped := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause)
 	// isCanceled says that a user or a program also canceled the run. Canceller is whose cancel really ended the work.
-	isStopped = isStopped && end.Run.Canceller.Equal(m.node.ID())
-	end.Run.Drained = end.Run.Drained || r.isStoppedAtEntity(err)
+	isStopped = isStopped && end.Run.Canceller.Equal(m.node.ID()) || r.isStoppedAtEntity(err)
 	// A Go endpoint may answer the drain of its own node, which need not be this one.
 	hasMoved := errors.Is(err, cluster.ErrMoved) && end.Run.State == journal.RunCanceled && end.Run.Canceller.Node == end.Run.Actor.Node
 	end.Run.Drained = (isStopped || hasMoved) && !r.isCanceled
