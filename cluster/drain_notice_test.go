@@ -147,7 +147,22 @@ func TestDraining_letsALongCallFinishWithoutABusyLoop(t *testing.T) {
 	inBubble(t, func(w *world) {
 		kind := boothKind(nil)
 		kind.Serve = func(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
+			if cluster.Key(ctx) == "neighbor" || own.Node().ID().Name == "new" {
+				return []cluster.Endpoint{serveAttend()}, nil
+			}
 			own.Go(untilDraining)
+			own.Go(func(ctx context.Context) error {
+				stay := func(context.Context, *cluster.Parent[cluster.None, cluster.None, cluster.None], string) error {
+					return nil
+				}
+				_, err := attend.Open(ctx, own.Node().Entity("booth", "neighbor"), true, stay)
+				return err
+			})
+			own.Go(func(ctx context.Context) error {
+				_, err := cluster.Begin(ctx, own, func(ctx context.Context, _ func(int)) error { return untilDraining(ctx) })
+				w.wantText(err, "has moved")
+				return nil
+			})
 			new(cluster.Mailbox).After(ctx, 0, untilDraining)
 			own.Go(func(ctx context.Context) error {
 				return own.Node().Supervise(ctx, cluster.Supervision{}, func(_ context.Context, nu *cluster.Nursery) error {

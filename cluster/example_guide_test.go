@@ -163,6 +163,7 @@ func ExampleNursery_WithRestart() {
 // An entity that saves its state every minute, and when it ends.
 func ExampleMailbox_Every() {
 	const Add = cluster.Func[int, int]("add")
+	prune := func(context.Context) error { return nil } // It would drop outdated state.
 	save := func(context.Context) error {
 		fmt.Println("saved")
 		return nil
@@ -170,6 +171,9 @@ func ExampleMailbox_Every() {
 	serve := func(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
 		var box cluster.Mailbox
 		own.Go(func(ctx context.Context) error {
+			if err := box.Do(ctx, prune); err != nil { // One turn.
+				return err
+			}
 			return box.Every(ctx, time.Minute, save) // It returns when the actor ends or save fails.
 		})
 		if err := cluster.OnEnd(ctx, func(ctx context.Context, _ error) error { return save(ctx) }); err != nil {

@@ -49,6 +49,17 @@ func AnswersDrain(ctx context.Context, err error) bool {
 	}
 }
 
+// FollowsDrain is [AnswersDrain] for an actor's own work. In a term, err may also say that the drain has ended work on the
+// same node. The term need not have been told yet, but the drain will end it, too.
+func FollowsDrain(ctx context.Context, err error) bool {
+	c, _ := fault.Cancellation(fault.Sane(err))
+	t := TermOf(ctx)
+	if c == nil || t == nil || ctx.Err() != nil {
+		return AnswersDrain(ctx, err)
+	}
+	return IsDrain(c) && c.Canceller.Equal(t.node.ID) && t.node.IsDraining()
+}
+
 // AsDrained returns err, the error of an endpoint of a. If that only answers a drain, it returns the cancel with which the
 // drain would have ended the endpoint, so that metrics, runs and nodes of all releases see no failure.
 func (a *Actor) AsDrained(err error) error {

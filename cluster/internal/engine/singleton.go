@@ -200,7 +200,7 @@ func (t *Term) run(outer context.Context, body func(context.Context) error) (was
 	}()
 	ctx := t.AsHolder(t.ctx)
 	err = shutdown.Because(ctx, body(ctx))
-	if AnswersDrain(ctx, err) { // The calls of its actors may still run, so the drain ends the term.
+	if FollowsDrain(ctx, err) { // The calls of its actors may still run, so the drain ends the term.
 		<-ctx.Done()
 		err = context.Cause(ctx)
 	}

@@ -177,7 +177,7 @@ func (q *timerQueue) run(scope *nurseries.Scope) error {
 				continue
 			}
 		}
-		if err != nil && !AnswersDrain(ctx, err) {
+		if err != nil && !FollowsDrain(ctx, err) {
 			return err
 		}
 	}
