@@ -63,11 +63,10 @@ func CutItem(list []byte) (item, rest []byte, ok bool) {
 	return list[size:end:end], list[end:], true
 }
 
-// CallBatch runs the endpoint of c for each of the count messages in the list c.Arg. If the progress is nil, the error
+// CallBatch sends c.Arg, the argument of a batch with count messages. If the progress is nil, the error
 // concerns all of them.
 func (n *Node) CallBatch(ctx context.Context, c Call, count int) (*Progress, error) {
-	c.Arg = append(AppendItem(nil, []byte(c.Endpoint)), c.Arg...)
-	c.Endpoint, c.GivesArg = batchEndpoint, true
+	c.Endpoint = batchEndpoint
 	s, err := n.dial(ctx, actorcontext.Call, &c)
 	if err != nil {
 		return nil, err
@@ -110,16 +109,13 @@ func (n *Node) batchTarget(msg *actorcontext.Message) (*Actor, *driver.Endpoint,
 	return a, &driver.Endpoint{Name: e.Name, Grace: e.Grace, GivesResult: true, Func: run}, nil
 }
 
-// A batchRun is a running batch. It is also the side that the endpoint gets.
+// A batchRun is a running batch.
 type batchRun struct {
 	*driver.Child
 	actor    *Actor
 	endpoint *driver.Endpoint
 	done     int
 }
-
-// KeepResult does nothing, because a cancel of the actor must still reach the next message.
-func (*batchRun) KeepResult() {}
 
 // runAll runs messages until one fails, ctx is done, or batchTime has passed.
 func (b *batchRun) runAll(ctx context.Context, messages []byte) error {
@@ -136,8 +132,7 @@ func (b *batchRun) runAll(ctx context.Context, messages []byte) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
-		// An argument that is kept must not keep the whole batch.
-		if err := b.runOne(ctx, chain, driver.Clone(arg)); err != nil {
+		if err := b.runOne(ctx, chain, arg); err != nil {
 			return err
 		}
 		b.done++
@@ -153,7 +148,7 @@ func (b *batchRun) runAll(ctx context.Context, messages []byte) error {
 func (b *batchRun) runOne(ctx context.Context, chain *mailbox.Turn, arg []byte) error {
 	e := b.endpoint
 	run := func(ctx context.Context) error {
-		_, err := e.Func(ctx, b, arg)
+		_, err := e.Func(ctx, driver.BatchPeer{Child: b.Child}, arg)
 		return err
 	}
 	if e.Mailbox == nil {

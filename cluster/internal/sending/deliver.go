@@ -29,10 +29,14 @@ func (o *Outbox) deliverAll(q *queue) {
 	for q.batches.Len() > 0 {
 		b := q.batches.Front().Value.(*batch)
 		b.isSealed = true
+		buffer := b.list[:0]
 		o.mu.Unlock()
 		(&delivery{batch: b, outbox: o, window: b.pending}).run()
 		o.mu.Lock()
 		o.remove(b)
+		if cap(buffer) <= 2*maxBatchBytes {
+			q.spare = buffer
+		}
 	}
 	o.mu.Unlock()
 }
@@ -132,7 +136,8 @@ func (d *delivery) call(ctx context.Context, c engine.Call) (failed int, err err
 		}
 		return 1, err
 	}
-	c.Arg = d.list[:d.sizeOf(count)]
+	c.Arg = append(engine.AppendItem(d.queue.arg[:0], []byte(d.endpoint)), d.list[:d.sizeOf(count)]...)
+	d.queue.arg = c.Arg
 	progress, err := d.outbox.Node.CallBatch(ctx, c, count)
 	switch {
 	case progress == nil && !engine.IsRefusal(err, fault.ErrNoEndpoint, c.Actor):

@@ -115,6 +115,10 @@ type queue struct {
 	progressed time.Time     // When a message has last ended, other than by maxWait.
 	plain      identity.UUID // An actor that takes no batches. Only the goroutine of the queue uses it.
 	changed    signal        // Messages have ended.
+
+	// Buffers for reuse.
+	arg   []byte // The argument of the last call. Only the goroutine of the queue uses it.
+	spare []byte // The list of the last batch that has ended, or nil.
 }
 
 // A batch is consecutive messages that can share a call.
@@ -204,7 +208,7 @@ func (o *Outbox) newQueue(key queueKey, sender *identity.ActorID) *queue {
 
 // batchFor returns the last batch of q if m fits into it, or else a new one. o.mu is held.
 func (o *Outbox) batchFor(q *queue, by ownerKey, to *Target, m *Message, carried *observe.Carried) *batch {
-	capacity := 0
+	var buffer []byte
 	if last := q.batches.Back(); last != nil {
 		b := last.Value.(*batch)
 		limit := min(maxBatchBytes, o.Node.Cfg.MaxMessage-batchOverhead)
@@ -213,11 +217,11 @@ func (o *Outbox) batchFor(q *queue, by ownerKey, to *Target, m *Message, carried
 			if len(b.list)+len(m.Arg) <= limit {
 				return b
 			}
-			capacity = min(len(b.list), maxBatchBytes) // The next batch will probably fill, too.
+			buffer, q.spare = slices.Grow(q.spare, min(len(b.list), maxBatchBytes)), nil // The next batch will probably fill, too.
 		}
 	}
 	q.added++
-	b := &batch{queue: q, number: q.added, to: *to, endpoint: m.Endpoint, carried: *carried, list: make([]byte, 0, capacity)}
+	b := &batch{queue: q, number: q.added, to: *to, endpoint: m.Endpoint, carried: *carried, list: buffer}
 	b.element, b.created = q.batches.PushBack(b), time.Now()
 	o.own(b, by)
 	o.charge(b, batchOverhead)
