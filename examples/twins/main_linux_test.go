@@ -41,10 +41,20 @@ type chore struct {
 func TestLongTwins_keepTheirStateAndReminders(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
+	t.Run("drains and short freezes", func(t *testing.T) { tryFaults(t, false) })
+	t.Run("crashes", func(t *testing.T) { tryFaults(t, true) })
+}
+
+// tryFaults applies either the crashes or the other faults to a new cluster, and then restarts all of it.
+func tryFaults(t *testing.T, areCrashes bool) {
+	t.Parallel()
 	c := copies.Start(t)
 	all := c.Live()
 	var devices []*device
 	for _, f := range c.Faults {
+		if f.IsCrash != areCrashes {
+			continue
+		}
 		hit := newDevice(c, f.Victim)
 		devices = append(devices, hit)
 		hit.save(t)
@@ -61,6 +71,8 @@ func TestLongTwins_keepTheirStateAndReminders(t *testing.T) {
 			d.check(t, f, logged)
 		}
 	}
+
+	devices[0].await(t, devices[0].chores) // Their retries must not need the restart.
 
 	// Only its reminder starts this twin again.
 	idle, last := devices[0], chore{name: "restart all"}
