@@ -199,6 +199,29 @@ func TestReminder_isRetriedWhenEitherNodeEnds(t *testing.T) {
 	}
 }
 
+// The store still has these runs as queued when their managers look for what is left of the work.
+func TestReminder_isRetriedIfItsEntityDiesBeforeItsBegin(t *testing.T) {
+	withCarts(t, func(s *cartShop) {
+		first := s.host("first")
+		s.host("second")
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		var runs []*cluster.Run[int]
+		for i := range 24 {
+			key := strconv.Itoa(i)
+			calls.Go(func() { _, _ = expireCart.Call(s.ctx, s.web.Entity("cart", key), 20) }) // It only occupies the mailbox.
+			delay := 2*time.Second + time.Duration(i)*100*time.Millisecond
+			runs = append(runs, s.remind(key, 0, cluster.RunOptions{Delay: delay, Retries: 1, RetryOn: "lost", LostAfter: 10 * time.Second}))
+		}
+		time.Sleep(8 * time.Second)
+		s.Kill(first)
+		for _, run := range runs {
+			_, err := run.Wait(s.ctx)
+			s.check(err)
+		}
+	})
+}
+
 func TestReminder_passesTheRunsOfABlockedKey(t *testing.T) {
 	withCarts(t, func(s *cartShop) {
 		s.host("a")

@@ -181,6 +181,7 @@ func (m *Manager) forget(r *run) {
 
 const (
 	goneTimeout = 30 * time.Second       // How long one question of stopAtActor waits.
+	leaseMargin = 10 * time.Second       // How long a handler has to return after its lease.
 	gonePause   = 200 * time.Millisecond // How often awaitGone asks a pool of this node.
 )
 
@@ -204,16 +205,45 @@ func (m *Manager) awaitGone(r *run, err error) error {
 }
 
 // stopAtActor cancels the work of r on the node of its actor. It retries after a short pause until that work is gone,
-// or this node has left the cluster, which ends m.left.
+// or this node has left the cluster, which ends m.left. The node of a Go actor enforces the run's lease itself, so silent
+// nodes are waited for no longer than the dispatcher would.
 func (m *Manager) stopAtActor(r *run) {
+	lease, since := m.snapshot(r).LostAfter, time.Now()
+	hasLease := r.inGo != nil && lease > 0
 	for m.left.Err() == nil {
-		ctx, stop := context.WithTimeout(m.left, goneTimeout)
-		_, err := runs.Client{Node: m.node}.StopWork(ctx, m.snapshot(r), m.node.StopID, context.Cause(r.ctx))
-		stop()
+		err := m.stopContexts(r)
+		isUncertain := errors.Is(err, cluster.ErrUnreachable)
 		// "Not found" proves the end only if all nodes answered the search.
-		if err == nil || errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrUnreachable) {
+		if err == nil || errors.Is(err, cluster.ErrNotFound) && !isUncertain {
+			return
+		}
+		if isUncertain && hasLease && time.Since(since) > lease+leaseMargin {
 			return
 		}
 		_ = sleep.For(m.left, 2*retryPause) // The loop notices the stop.
 	}
+}
+
+var errOnlyStandIn = errors.New("the search has found only the stand-in of the run")
+
+// stopContexts stops the work of r by the id of its context. The id of the run would also reach its stand-in, if the
+// store still has it as queued. That would cancel the run itself, and forbid its retry.
+func (m *Manager) stopContexts(r *run) error {
+	ctx, stop := context.WithTimeout(m.left, goneTimeout)
+	defer stop()
+	targets, err := m.node.Locate(ctx, r.id.String())
+	by := m.snapshot(r).By
+	targets = slices.DeleteFunc(targets, func(t journal.Target) bool { return t.Opener.Name != by || t.Opener.UUID != r.id })
+	if len(targets) == 0 {
+		return err
+	}
+	for _, t := range targets {
+		if !t.IsRequest() {
+			_, err = m.node.StopID(ctx, t.Context.String(), context.Cause(r.ctx))
+			return err
+		}
+	}
+	// Such an answer does not tell whether all nodes were asked. The stand-in lapses once the run counts as begun.
+	m.begin(r)
+	return errOnlyStandIn
 }
