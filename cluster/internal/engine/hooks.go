@@ -123,7 +123,10 @@ func (x *extras) runHooks(hooks []Hook, reason error) error {
 		}
 		err := a.inTurns(ctx, a.mailboxes(), func(ctx context.Context) error {
 			for _, f := range slices.Backward(hooks) {
-				if err := shutdown.Join(a.term.Check(), ctx.Err()); err != nil {
+				if a.term.Check() != nil {
+					return fmt.Errorf("the node has lost the lease of %q, so another one may hold that name", a.term.id.Name)
+				}
+				if err := ctx.Err(); err != nil {
 					return err
 				}
 				report(f(ctx, reason))
