@@ -38,7 +38,8 @@ type owner struct {
 
 // ownerOf returns the owner of a message that me sends in ctx.
 func (o *Outbox) ownerOf(ctx context.Context, me *identity.ActorID, to *Target) (k ownerKey) {
-	scope, term, actor := nurseries.Of(ctx), engine.TermOf(ctx), engine.ActorOf(ctx)
+	scope := nurseries.Of(ctx)
+	term, actor := engine.TermOf(ctx), engine.ActorOf(ctx)
 	isInScope := scope != nil && (term == nil || scope.Host.Term == term) // Not a nursery around a singleton.
 	switch {
 	case isInScope && scope.IsOfActor():
