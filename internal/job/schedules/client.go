@@ -80,6 +80,9 @@ func (c Client) Put(ctx context.Context, name string, d *Definition) (state queu
 		})
 	}
 	err = w.Try(ctx, put, func(err error) bool { return errors.Is(err, cluster.ErrNoEndpoint) })
+	if job.Ended(w.Spec, err, false).Code == job.CodeArgument { // It is about the definition, because no endpoint was called.
+		err = &queue.RefusedError{Refusal: queue.Invalid, Why: err.Error()}
+	}
 	return state, err
 }
 
