@@ -390,6 +390,22 @@ func TestTopic_refusals(t *testing.T) {
 	})
 }
 
+func TestTopic_entryIsNeitherCalledNorCanceled(t *testing.T) {
+	inNewsroom(t, func(w newsroom) {
+		w.publish(w.a, "k", "1")
+		p, err := w.b.Find(w.Context(), "topic-publisher:news")
+		if err != nil {
+			w.Fatal(err)
+		}
+		if _, err := cluster.Func[int, int]("run").Call(w.Context(), p, 0); !p.Refused(err, cluster.ErrNoEndpoint) {
+			w.Errorf("the call: %v", err)
+		}
+		if err := p.Cancel(w.Context(), nil); !errors.Is(err, cluster.ErrMisuse) {
+			w.Errorf("the cancel: %v", err)
+		}
+	})
+}
+
 func TestTopic_unusedOneLeavesTheRegistry(t *testing.T) {
 	inNewsroom(t, func(w newsroom) {
 		ctx, cancel := context.WithCancel(w.Context())

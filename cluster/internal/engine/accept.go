@@ -129,6 +129,9 @@ func (n *Node) target(msg *actorcontext.Message) (a *Actor, e *driver.Endpoint, 
 		return n.monitor.actor, e, nil
 	}
 	if a = n.Actor(msg.Target); a == nil {
+		if name := n.Topics.entryName(msg.Target); name != "" { // It stays listed, so a job would try it again and again.
+			return nil, e, n.NewActor(name, "").lacks(msg.Endpoint)
+		}
 		return nil, e, actorNotFound(msg.Target)
 	}
 	e = a.endpoint(msg.Endpoint)

@@ -15,8 +15,8 @@ import (
 type Topics interface {
 	// Serve is the endpoint [observe.TopicEndpoint].
 	Serve(ctx context.Context, s *driver.Child, arg []byte) error
-	// HasEntry reports whether an entry of the registry is that of a topic. It does not call the registry.
-	HasEntry(id identity.UUID) bool
+	// EntryName returns the name of a topic's entry in the registry, or "" if id is none. It does not call the registry.
+	EntryName(id identity.UUID) string
 	// Flush waits briefly until the readers' nodes have what was published.
 	Flush()
 	// Close sends the last values and ends all subscriptions. The node's actors have ended.
@@ -43,6 +43,23 @@ func (t *TopicSlot) serve(ctx context.Context, s *driver.Child, arg []byte) ([]b
 	}
 	return nil, fmt.Errorf("%w: the node uses no topic", fault.ErrNotFound)
 }
+
+func (t *TopicSlot) entryName(id identity.UUID) string {
+	if topics := t.Get(); topics != nil {
+		return topics.EntryName(id)
+	}
+	return ""
+}
+
+// A topicEntryError refuses the cancel of a topic's entry.
+type topicEntryError struct{}
+
+func (topicEntryError) Error() string {
+	return "it only shows that its node uses a topic, and cannot be canceled; it goes when the topic is no longer used"
+}
+
+// Unwrap returns [fault.ErrMisuse].
+func (topicEntryError) Unwrap() error { return fault.ErrMisuse }
 
 func (t *TopicSlot) flush() {
 	if topics := t.Get(); topics != nil {

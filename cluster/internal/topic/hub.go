@@ -53,7 +53,7 @@ type Hub struct {
 	ctx     context.Context // Done when the hub is closed.
 	stop    context.CancelFunc
 	running sync.WaitGroup // All its goroutines. maintain waits for them, and the node for maintain.
-	entries sync.Map       // Its keys are the UUIDs that the hub has registered.
+	entries sync.Map       // The names that the hub has registered, by UUID.
 
 	mu            sync.Mutex // Guards what follows, and all that it leads to.
 	isClosed      bool
@@ -103,10 +103,11 @@ func (h *Hub) maintain() {
 	<-h.ctx.Done()
 }
 
-// HasEntry implements [engine.Topics].
-func (h *Hub) HasEntry(id identity.UUID) bool {
-	_, has := h.entries.Load(id)
-	return has
+// EntryName implements [engine.Topics].
+func (h *Hub) EntryName(id identity.UUID) string {
+	entry, _ := h.entries.Load(id)
+	name, _ := entry.(string)
+	return name
 }
 
 // Serve implements [engine.Topics].
@@ -180,7 +181,7 @@ func (h *Hub) newMember(prefix, topic string, others int) (m member, err error) 
 // join registers m, and returns the members of its topic that have the other prefix. The caller must call leave.
 func (m *member) join(otherPrefix string) ([]identity.ActorID, error) {
 	h := m.hub
-	h.entries.Store(m.id.UUID, nil)
+	h.entries.Store(m.id.UUID, m.id.Name)
 	if err := h.node.Registry.Register(m.ctx, m.id, nil); err != nil {
 		return nil, err
 	}
