@@ -130,7 +130,7 @@ func talkDuring(t *testing.T, f copies.Fault, talks []*talk) {
 	for _, k := range talks {
 		wg.Go(func() {
 			for ; ctx.Err() == nil; <-time.After(30 * time.Millisecond) {
-				if err := k.say(0); err != nil && f.Signal == syscall.SIGTERM {
+				if err := k.say(0); err != nil && f.KeepsLinks {
 					t.Errorf("%s: %v", f.Name, err)
 				}
 			}

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -184,17 +184,27 @@ func (d *device) await(t *testing.T, chores []chore) (state State) {
 	return state
 }
 
-// check counts the reports after f. A drain loses none, and a crash the unsaved. A short freeze may lose those on their
-// way, if the sender logs that. logged is the length of its log before f.
+// failures returns how many reports the sender's log names as failed, after its first logged bytes.
+func (d *device) failures(t *testing.T, logged int) (sum int) {
+	failure := regexp.MustCompile(`"message failed".*:` + d.id + `".*"messages":(\d+)`)
+	for _, match := range failure.FindAllStringSubmatch(d.home.Log.String()[logged:], -1) {
+		n, err := strconv.Atoi(match[1])
+		check(t, err)
+		sum += n
+	}
+	return sum
+}
+
+// check counts the reports after f. Only a crash may lose any that the twin has taken. A lost link may lose those on their
+// way, if the sender logs them. logged is the length of its log before f.
 func (d *device) check(t *testing.T, f copies.Fault, logged int) {
 	state := d.await(t, nil)
-	failure := regexp.MustCompile(`message failed.*` + d.id + `\b`)
-	least, most := d.known, d.known+d.sent
-	switch {
-	case f.IsCrash:
+	most := d.known + d.sent
+	least := most
+	if f.IsCrash {
 		least = d.saved
-	case f.Signal == syscall.SIGTERM || !failure.MatchString(d.home.Log.String()[logged:]):
-		least = most
+	} else if !f.KeepsLinks {
+		least -= d.failures(t, logged)
 	}
 	if state.Reports < least || state.Reports > most {
 		t.Errorf("%s: %s has %d reports, want %d to %d", f.Name, d.id, state.Reports, least, most)
