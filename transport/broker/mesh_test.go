@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/reconnect"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
@@ -164,7 +166,11 @@ func TestBroker_drainMovesClients(t *testing.T) {
 		dial(t, b)
 	}
 	carries(t, here, alone)
-	b.Drain(soon(t))
+	var draining sync.WaitGroup
+	defer draining.Wait()
+	draining.Go(func() { b.Drain(soon(t)) })
+	eventually(t, "a client announces its move to its peers", func() bool { return reconnect.IsExpected(alone) })
+	draining.Wait()
 	if got := b.Clients(); got != 0 {
 		t.Errorf("%d clients have not gone", got)
 	}

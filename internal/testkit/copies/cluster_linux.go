@@ -32,8 +32,7 @@ type Fault struct {
 	Signal syscall.Signal
 	// IsCrash says that the entities of the victim end without a last turn.
 	IsCrash bool
-	// KeepsLinks says that no call or message may fail. That does not hold for the drain of a server: on a busy machine, its
-	// nodes can take so long to move to another that their peers give them up.
+	// KeepsLinks says that no call or message may fail.
 	KeepsLinks bool
 
 	frozenFor time.Duration
@@ -69,7 +68,7 @@ func Start(t *testing.T) *Cluster {
 		{Name: "drain a node", Victim: n1, Signal: syscall.SIGTERM, KeepsLinks: true},
 		{Name: "freeze a node", Victim: n2, Signal: syscall.SIGSTOP, frozenFor: 5 * time.Second},
 		{Name: "freeze a server", Victim: s1, Signal: syscall.SIGSTOP, frozenFor: 4 * time.Second},
-		{Name: "drain and restart a server", Victim: s1, Signal: syscall.SIGTERM, restarts: true},
+		{Name: "drain and restart a server", Victim: s1, Signal: syscall.SIGTERM, KeepsLinks: true, restarts: true},
 		{Name: "freeze a node beyond its lease", Victim: n3, Signal: syscall.SIGSTOP, IsCrash: true, frozenFor: 15 * time.Second},
 		{Name: "kill a node", Victim: n2, Signal: syscall.SIGKILL, IsCrash: true},
 		{Name: "kill a server", Victim: s2, Signal: syscall.SIGKILL, IsCrash: true},
