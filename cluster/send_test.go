@@ -180,7 +180,7 @@ func TestSend_reportsFailuresOutsideOfNurseries(t *testing.T) {
 		log.want(w, 200)
 		err := caller.Drain(w.ctx())
 		w.wantText(err, "22 messages failed", "typo", "three", "and 12 more")
-		if _, ok := err.(*cluster.EndError); !ok { //nolint:errorlint // A service takes anything else for an unfinished drain.
+		if _, ok := err.(*cluster.EndError); !ok { // A service takes anything else for an unfinished drain.
 			w.Errorf("got a %T, want an EndError", err)
 		}
 	})
