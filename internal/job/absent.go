@@ -55,6 +55,10 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 		if err == nil || mayHaveBegun {
 			return err
 		}
+		// The job has ended before it could ask whether the name is expected, so "not found" would be a guess.
+		if ctx.Err() != nil && errors.Is(err, cluster.ErrNotFound) {
+			return context.Cause(ctx)
+		}
 		if ctx.Err() != nil || !suggestsAbsence(err) {
 			return err
 		}

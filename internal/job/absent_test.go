@@ -2,6 +2,7 @@ package job_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -42,6 +43,22 @@ func TestRun_waitsForAnActorWhoseNodeRestarts(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSearch_reportsADeadlineThatFallsIntoTheLookup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.spawn("calc")
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		search := job.Search{Node: w.near, Name: "calc"}
+		err := search.Spread(ctx, func(*cluster.Portal) (bool, error) {
+			<-ctx.Done()
+			return false, cluster.ErrNotFound
+		})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			w.Errorf("Spread = %v, want the deadline", err)
+		}
+	})
 }
 
 func TestRun_keepsWaitingWhenRegistrarsForgetTheName(t *testing.T) {
