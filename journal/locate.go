@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
@@ -218,9 +217,7 @@ func (e *Event) opener() identity.ActorID {
 
 // matches reports whether the text of full ends with id. A prefix is not enough to cancel something, because
 // it is a timestamp that all work started at that time shares.
-func matches(full identity.UUID, id string) bool {
-	return strings.HasSuffix(idtext.Digits(full.String()), idtext.Digits(id))
-}
+func matches(full identity.UUID, id string) bool { return idtext.EndsWith(full, id) }
 
 // Locate asks the registrars of a realm for the work whose id is id or ends with id. If several things match,
 // the error is an [*AmbiguousError]. If nothing matches, there are no targets and the error is nil.

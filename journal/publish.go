@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/fairbox"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -247,8 +248,9 @@ func (n *Node) answerRunning(q *question, b *batch) {
 		// Work that is already being canceled comes last, because the answer may not have room for
 		// everything.
 		var canceling []Event
+		digits := idtext.Digits(q.ID) // A full node has thousands of contexts, so convert the id once.
 		for _, e := range all {
-			if !e.matchesID(q.ID) {
+			if !e.matchesID(digits) {
 				continue
 			}
 			if e.Canceller.IsZero() {
