@@ -51,8 +51,8 @@ recording: ## The README's recording of tandem demo, in docs/demo.svg. It needs 
 test: ## Every test, under the race detector, in random order.
 	go test -race -shuffle=on ./...
 
-test-race: ## The same, but only in the packages where the detector can find something.
-	packages=$$(.ci/concurrent) && go test -race -shuffle=on -vet=off $$packages $(ARGS)
+test-race: ## The same, but only in the packages where the detector can find something, or in PKG.
+	packages=$(if $(PKG),'$(PKG)',$$(.ci/concurrent)) && go test -race -shuffle=on -vet=off $$packages $(ARGS)
 
 test-long: ## The long trials. TIMES multiplies their seeds and sizes; PKG picks packages; ARGS takes flags of go test.
 	status=0; for packages in $(if $(PKG),'$(PKG)',$(TURNS)); do \
