@@ -40,6 +40,8 @@ type options struct {
 	Files     bool     `json:"files,omitempty"`
 	Env       []string `json:"env,omitempty"` // Only the names.
 	Dir       []byte   `json:"dir,omitempty"` // Only if it is not UTF-8, which the JSON of the arguments cannot hold.
+
+	Trace journal.TraceID `json:"trace,omitzero"` // See [SetTrace].
 }
 
 // maxOptions is the size of the largest options that a record has.
