@@ -60,7 +60,7 @@ func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
 	p.Shows("#size", "2 nodes")
 	p.Shows(".figures", "1 running", "1 waiting", "1 failed")
 	p.Shows("#failures tr", "last night", "ffmpeg -i <b>café</b>.mov", "alice", "failed exit status 1")
-	p.Click("#menu a", "Nodes")
+	p.Click("#menu a", "Machines")
 	p.Shows("#client-list", "alice")
 	p.Shows("#nodes", "gateway-1")
 	p.Counts("#nodes .node", 2)

@@ -8,20 +8,22 @@ import { link } from './parts.js';
 import { keepScroll } from './scroll.js';
 import { clean } from './text.js';
 
-const [section, id] = location.pathname.slice(root.pathname.length).split('/');
+const [first, id] = location.pathname.slice(root.pathname.length).split('/');
+const section = first === 'nodes' ? 'machines' : first; // Both addresses show the same page.
 const query = Object.fromEntries(new URLSearchParams(location.search));
 
 // pageName returns the name of the module in pages/.
 function pageName() {
   if (id) return { runs: 'run', batches: 'batch', explain: 'explain' }[section];
-  return section === 'pools' && query.name ? 'pool' : section || 'overview';
+  const one = query.name && { pools: 'pool', machines: 'machine' }[section];
+  return one || section || 'overview';
 }
 
 function showHeader() {
   write(byId('registrar'), clean(me.registrar));
   const pages = {
     '': 'Overview', runs: 'Runs', batches: 'Batches', schedules: 'Schedules',
-    ...(me.cluster && { pools: 'Pools' }), ...(me.machines && { machines: 'Machines' }), ...(me.cluster && { nodes: 'Nodes' }),
+    ...(me.cluster && { pools: 'Pools', machines: 'Machines' }),
   };
   patch(byId('menu'), Object.entries(pages).map(([path, title]) => el('a', { href: address(path), ariaCurrent: path === section ? 'page' : undefined }, title)));
   const logOut = () => post('logout').catch(() => {}).then(() => location.assign(address('login')));
@@ -38,7 +40,7 @@ byId('find').addEventListener('submit', async (event) => {
 keepScroll();
 const [page] = await Promise.all([import(`./pages/${pageName()}.js`), start()]);
 showHeader();
-if (me.cluster || !['pools', 'machines', 'nodes'].includes(section)) {
+if (me.cluster || !['pools', 'machines'].includes(section)) {
   page.show(byId('page'), query, id);
 } else {
   byId('page').append(el('h1', {}, 'Not allowed'), el('p', {}, 'This page needs a token with the scope observe. Yours shows ', link('runs', {}, 'your own runs'), '.'));

@@ -3,7 +3,7 @@
 import { get } from './api.js';
 import { el, name } from './dom.js';
 import { me } from './live.js';
-import { link } from './parts.js';
+import { link, machineLink } from './parts.js';
 import { poolLink } from './pools.js';
 import { scheduleLink } from './schedules.js';
 import { actorName, poolName } from './text.js';
@@ -27,9 +27,9 @@ export async function findNames(text) {
     Pool: pools.filter((pool) => has(poolName(pool.name))).map((pool) => poolLink(pool.name)),
     Function: distinct(functions).filter(([pool, f]) => has(`${poolName(pool)}/${f}`)).map(([pool, f]) => poolLink(pool, f)),
     Schedule: schedules.filter((s) => has(s.name)).map(scheduleLink),
-    Machine: machines.filter((m) => has(m.name)).map((m) => link('machines', { name: m.name }, name(m.name))),
-    Node: distinct(nodes.map((n) => n.node.name)).filter(has).map((node) => link('nodes', { filter: node }, name(node))),
-    Actor: distinct(rows.map((r) => r.actor.name)).filter((a) => !isPool(a) && has(actorName(a))).map((a) => link('nodes', { filter: actorName(a) }, name(actorName(a)))),
+    Machine: machines.filter((m) => has(m.name)).map((m) => machineLink(m.name)),
+    Node: distinct(nodes.map((n) => n.node.name)).filter((node) => has(node) && !machines.some((m) => m.name === node)).map(machineLink),
+    Actor: distinct(rows.map((r) => r.actor.name)).filter((a) => !isPool(a) && has(actorName(a))).map((a) => link('machines', { filter: actorName(a) }, name(actorName(a)))),
   };
   const items = Object.entries(found).flatMap(([kind, links]) => links.slice(0, maxEach).map((a) => el('li', {}, el('span', { className: 'note' }, kind), ' ', a)));
   return items.length > 0 && el('ul', { id: 'names', ariaLabel: 'Other things with that name' }, items);

@@ -1,12 +1,15 @@
 // Small parts that several pages have.
 
 import { address } from './api.js';
-import { byId, el, write } from './dom.js';
-import { since } from './live.js';
+import { byId, el, name, write } from './dom.js';
+import { me, since } from './live.js';
 import { clean, cleanLines, date, lasting, sentence } from './text.js';
 
 // link returns a link to a page.
 export const link = (path, query, ...children) => el('a', { href: address(path, query) }, children);
+
+// machineLink links to the page of a machine or a node, if the user may see that.
+export const machineLink = (text) => (me.cluster ? link('machines', { name: text }, name(text)) : name(text));
 
 export const button = (text, onclick, className = 'button') => el('button', { type: 'button', className, onclick }, text);
 

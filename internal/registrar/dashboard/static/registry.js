@@ -3,7 +3,7 @@
 import { el, name } from './dom.js';
 import { explain } from './explain.js';
 import { Live, since } from './live.js';
-import { button, card, note, table } from './parts.js';
+import { button, card, machineLink, note, table } from './parts.js';
 import { actorName, clean, count, lasting, number } from './text.js';
 
 const stale = 15_000; // Milliseconds of silence that fill the bar.
@@ -55,7 +55,7 @@ export class Registry {
     return [
       r.actor.uuid,
       button(name(actorName(r.actor.name)), () => explain(r.actor.uuid, r.actor, this.watch.nodes.get(r.actor.node.uuid)), 'link'),
-      name(r.actor.node.name),
+      machineLink(r.actor.node.name),
       name((r.endpoints ?? []).map(clean).join(', '), { className: 'note' }),
       el('span', { className: state }, state === 'evicted' ? 'dead' : state),
       lasting(since(r.registered)),

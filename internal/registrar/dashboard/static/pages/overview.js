@@ -3,10 +3,10 @@
 
 import { get, Refusal } from '../api.js';
 import { batchTable } from '../batches.js';
-import { el, name, patch } from '../dom.js';
+import { el, patch } from '../dom.js';
 import { showJobs } from '../jobs.js';
 import { Live, me, poll } from '../live.js';
-import { card, figures, heading, link, note, warning } from '../parts.js';
+import { card, figures, heading, link, machineLink, note, warning } from '../parts.js';
 import { poolLink, poolTable, troubles, warnings } from '../pools.js';
 import { failedStates, runTable } from '../runs.js';
 import { scheduleLink } from '../schedules.js';
@@ -35,7 +35,7 @@ export function show(main) {
   new Live(slot(), 'v1/pools', {}, (answer) => pools(answer, attention));
   if (!me.machines) return;
   attention.follow('v1/machines', 'machines', ({ machines }) => machines.filter((m) => m.state === 'absent' && !m.remove_after)
-    .map((m) => item('Machine ', link('machines', { name: m.name }, name(m.name)), 'it is absent')));
+    .map((m) => item('Machine ', machineLink(m.name), 'it is absent')));
 }
 
 const all = (path, query) => el('div', { className: 'tools' }, link(path, query, 'Show all'));
@@ -85,10 +85,10 @@ const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, sub
 
 // showCluster shows who stopped what, and the size of the cluster. It reports silent nodes to attention.
 function showCluster(slot, size, attention) {
-  const figure = (n, what) => el('li', {}, link('nodes', {}, el('strong', { id: `total-${what}s` }, number(n)), ` ${what}${n === 1 ? '' : 's'}`));
+  const figure = (n, what) => el('li', {}, link('machines', {}, el('strong', { id: `total-${what}s` }, number(n)), ` ${what}${n === 1 ? '' : 's'}`));
   const watch = new Watch(() => {
     const { health, story } = watch;
-    attention.set('nodes', health.nodes.filter((n) => n.state === 'suspect').map((n) => item('Node ', link('nodes', { filter: n.name }, name(n.name)), 'it does not answer')));
+    attention.set('nodes', health.nodes.filter((n) => n.state === 'suspect').map((n) => item('Node ', machineLink(n.name), 'it does not answer')));
     patch(slot, stops(story));
     patch(size, figure(health.up, 'node'), figure(health.actors, 'actor'));
   });
