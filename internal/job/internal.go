@@ -40,7 +40,7 @@ func CheckPublic(actor string, endpoints ...string) error {
 		return refuseInternal(actor+"/"+endpoints[i], fmt.Sprintf("to use an entity of this kind, call %.255sKEY", lease.KindPrefix(kind)))
 	}
 	// The announcer tells gateways about the MCP tools of apps.
-	if actor == announcer && slices.Contains(endpoints, announcement) {
+	if IsAnnouncer(actor, endpoints) {
 		return refuseInternal(actor+"/"+announcement, "to list the tools, send tools/list to /mcp at a gateway")
 	}
 	// Nodes and pools add these endpoints to the actors of users.
@@ -50,6 +50,25 @@ func CheckPublic(actor string, endpoints ...string) error {
 		}
 	}
 	return nil
+}
+
+// IsAnnouncer reports whether the actor with these endpoints is one that tells gateways of the tools of apps. An actor
+// of a user may have the same name.
+func IsAnnouncer(actor string, endpoints []string) bool {
+	return actor == announcer && slices.Contains(endpoints, announcement)
+}
+
+// Functions returns the endpoints of an actor as its users know them: sorted, without those that Tandem adds, and
+// with each program once.
+func Functions(actor string, endpoints []string) (names []string) {
+	for _, name := range endpoints {
+		// The pool of an MCP server lists its tools at an endpoint with the announcer's name.
+		if name != announcer && CheckPublic(actor, name) == nil {
+			names = append(names, strings.TrimSuffix(name, spread.ProgramSuffix))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // refuseInternal returns the refusal of an endpoint that is only for nodes. instead says what the client can do.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -35,7 +36,7 @@ var orders = map[string]func(a, b *discovery.Record) int{
 // a leading "-" for descending order.
 func (d *Dashboard) actors(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	t := tableOf(d.cfg.Look().Actors, q.Get("filter"), strings.TrimPrefix(q.Get("sort"), "-"), strings.HasPrefix(q.Get("sort"), "-"))
+	t := tableOf(d.cfg.Look().withoutAnnouncers().Actors, q.Get("filter"), strings.TrimPrefix(q.Get("sort"), "-"), strings.HasPrefix(q.Get("sort"), "-"))
 	w.Header().Set("Content-Type", web.JSON)
 	_ = json.NewEncoder(w).Encode(t) // The page is gone if it fails.
 }
@@ -60,7 +61,9 @@ func tableOf(actors []discovery.Record, filter, order string, down bool) table {
 	}
 	t := table{Total: len(actors), Selected: len(selected), Rows: []discovery.Record{}}
 	for _, r := range selected[:min(len(selected), maxRows)] {
-		t.Rows = append(t.Rows, *r)
+		row := *r
+		row.Endpoints = job.Functions(r.Actor.Name, r.Endpoints)
+		t.Rows = append(t.Rows, row)
 	}
 	return t
 }

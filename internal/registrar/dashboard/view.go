@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
 )
 
 // Limits of what a page gets at once.
@@ -81,6 +82,7 @@ func (e *encoder) encode(v View) *encodedView {
 		e.seed = maphash.MakeSeed()
 	}
 	if e.last == nil || !e.last.taken.Equal(v.Taken) {
+		v = v.withoutAnnouncers()
 		nodes, h := healthOf(v)
 		states, actors := encode(h), encode(groupActors(v.Actors, nodes))
 		// The seed is random, so source identifies this process. A page thereby notices a restart or another registrar.
@@ -88,6 +90,26 @@ func (e *encoder) encode(v View) *encodedView {
 		e.last = &encodedView{v.Taken, states, actors, source, maphash.Bytes(e.seed, states), maphash.Bytes(e.seed, actors)}
 	}
 	return e.last
+}
+
+// withoutAnnouncers returns a copy of v that neither lists nor counts the actors which announce the tools of apps. No
+// user has started these, or can call them.
+func (v View) withoutAnnouncers() View {
+	hidden := make(map[identity.UUID]int)
+	actors := make([]discovery.Record, 0, len(v.Actors))
+	for i := range v.Actors {
+		if a := &v.Actors[i]; job.IsAnnouncer(a.Actor.Name, a.Endpoints) {
+			hidden[a.Actor.Node.UUID]++
+		} else {
+			actors = append(actors, *a)
+		}
+	}
+	v.Actors, v.Nodes = actors, slices.Clone(v.Nodes)
+	for i := range v.Nodes {
+		n := &v.Nodes[i]
+		n.Actors = max(n.Actors-hidden[n.Node.UUID], 0)
+	}
+	return v
 }
 
 // encode returns v as JSON. It panics on failure, because it is called only with types that can be encoded.

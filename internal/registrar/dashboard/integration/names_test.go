@@ -1,11 +1,13 @@
 package integration_test
 
 import (
+	"context"
 	"net/http"
 	"net/url"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -31,6 +33,36 @@ func TestPage_showsAndFindsKeysAsPeopleWroteThem(t *testing.T) {
 		p.Go(w.HTTPURL + path)
 		p.Shows(selector, shown)
 		p.Until(`!/kind:|%2F/.test(document.title + document.querySelector("main").textContent)`)
+	}
+}
+
+func TestPage_showsNoInternalNames(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, daemon.Config{})
+	n := w.node("one")
+	for actor, names := range map[string][]string{"mcp:tools": {"announcement"}, "ffmpeg": {"run", "run:exec", "mcp:tools", "pool:watch", "pool:size"}} {
+		var endpoints []cluster.Endpoint
+		for _, name := range names {
+			endpoints = append(endpoints, cluster.Func[int, int](name).Serve(func(_ context.Context, i int) (int, error) { return i, nil }))
+		}
+		if _, err := n.Spawn(t.Context(), actor, endpoints...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	now := time.Now()
+	run := journal.Run{
+		ID: identity.New(), Actor: identity.ActorID{Name: "ffmpeg", UUID: identity.New(), Node: n.ID().Node}, Endpoint: "run:exec", By: "alice", Node: n.ID().Node,
+		State: journal.RunFailed, Reason: `open "cut:exec" on ffmpeg@two: nobody listens there`, Since: now, Begun: now, Ended: now,
+	}
+	n.Journal().Report(journal.RunRecord{Run: run})
+	const reason = `open "cut" on ffmpeg@two: it cannot be reached`
+	p := open(t, w.HTTPURL)
+	for path, texts := range map[string][]string{
+		"/": {reason, "1 actor"}, "/runs/" + run.ID.String(): {reason}, "/machines?name=one": {reason}, "/machines": {"pool:size, run", "1 actor"},
+	} {
+		p.Go(w.HTTPURL + path)
+		p.Shows("main:not(:has([aria-busy]))", texts...)
+		p.Until(`!/mcp:|:exec|pool:watch|nobody listens/.test(document.title + document.querySelector("main").innerHTML)`)
 	}
 }
 

@@ -127,6 +127,7 @@ func TestPage_nodeThatIsKilledIsDead(t *testing.T) {
 	p.Shows("#nodes .evicted .state", "dead")
 	p.Shows("#losses", "two was evicted")
 	p.Shows("#rows tr", "render", "dead")
+	p.Lacks("main", "nobody listens")
 	overview.Counts("#jobs tbody tr", 0)
 	p.Click("#nodes button", "render")
 	p.Shows("#explanation", "render@two", "It ended with its node.")

@@ -22,7 +22,7 @@ export async function findNames(text) {
   ]);
   const isPool = (actor) => pools.some((pool) => pool.name === actor);
   const distinct = (all) => [...new Map(all.map((item) => [String(item), item])).values()];
-  const functions = rows.filter((r) => isPool(r.actor.name)).flatMap((r) => (r.endpoints ?? []).filter((e) => !e.includes(':')).map((e) => [r.actor.name, e]));
+  const functions = rows.filter((r) => isPool(r.actor.name)).flatMap((r) => (r.endpoints ?? []).map((e) => [r.actor.name, e]));
   const found = {
     Pool: pools.filter((pool) => has(poolName(pool.name))).map((pool) => poolLink(pool.name)),
     Function: distinct(functions).filter(([pool, f]) => has(`${poolName(pool)}/${f}`)).map(([pool, f]) => poolLink(pool, f)),

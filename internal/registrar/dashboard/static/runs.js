@@ -3,7 +3,7 @@
 import { el, name } from './dom.js';
 import { Live, since } from './live.js';
 import { ago, card, link, note, table, warning } from './parts.js';
-import { actorName, clean, duration, lasting, number, short, who, withPlainNames } from './text.js';
+import { actorName, clean, duration, endpointName, lasting, number, short, who, withPlainNames } from './text.js';
 
 const stateNames = { ok: 'succeeded', error: 'failed', deadline: 'timed out' };
 
@@ -21,7 +21,7 @@ export const functionOf = (run) => run.endpoint.replace(/:exec$/, '');
 
 // target names what a run runs. A program's usual endpoint is left out.
 export function target(run) {
-  const endpoint = functionOf(run);
+  const endpoint = endpointName(run.endpoint);
   return clean(actorName(run.actor.name)) + (['run', '', run.actor.name].includes(endpoint) ? '' : `/${clean(endpoint)}`);
 }
 

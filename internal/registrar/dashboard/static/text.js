@@ -22,8 +22,22 @@ export function actorName(text) {
   return decoded(start) + (hash ? '…' : '');
 }
 
-// withPlainNames applies actorName to the actors that a message names.
-export const withPlainNames = (text) => text.replace(/\bentity:[\w.~%-]+:[\w.~%-]*|\bkind:[^\s@]+(?=@)/g, (actor) => actorName(actor));
+// What the endpoints that nodes serve for each other are for. Users may have others with the same prefixes.
+const purposes = new Map(Object.entries({
+  'mcp:tools': 'list of tools', 'actor:describe': 'list of functions', 'actor:wait': 'wait for its end', 'actor:holder': 'lookup',
+  'actor:send': 'messages', 'actor:topic': 'subscription', 'actor:slot': 'wait for a worker', 'pool:line': 'wait for a worker',
+  'pool:backlog': 'wait for a worker', 'pool:watch': 'watch of its workers', 'runs:probe': 'health check',
+}));
+
+// endpointName returns an endpoint as users know it: without the suffix that marks a program, or by its purpose.
+export const endpointName = (text) => purposes.get(text) ?? text.replace(/:exec$/, '');
+
+// withPlainNames rewrites the actors, the endpoints and the network errors in a message of the cluster. Such messages
+// quote their endpoints. Stored runs and older nodes have them, too, so their source cannot do this alone.
+export const withPlainNames = (text) => text
+  .replace(/\bentity:[\w.~%-]+:[\w.~%-]*|\bkind:[^\s@]+(?=@)/g, (actor) => actorName(actor))
+  .replace(/(?<=")[\w.-]+:[a-z]+(?=")|\brun:exec\b|\bmcp:tools\b/g, endpointName)
+  .replace(/nobody listens there( any more)?/g, 'it cannot be reached');
 
 // decoded removes the escapes of text. It leaves out a last character that is cut, whose escapes have up to 12 bytes.
 function decoded(text) {
@@ -40,6 +54,7 @@ function decoded(text) {
 // who returns name@node.
 export function who(actor) {
   if (!actor) return 'nobody';
+  if (actor.name === 'mcp:tools') return who({ ...actor, name: purposes.get(actor.name) });
   return actor.uuid === actor.node.uuid || !actor.node.name ? clean(actorName(actor.name)) : `${clean(actorName(actor.name))}@${clean(actor.node.name)}`;
 }
 

@@ -11,7 +11,7 @@ import { poolLink, poolTable, troubles, warnings } from '../pools.js';
 import { failedStates, runTable } from '../runs.js';
 import { scheduleLink } from '../schedules.js';
 import { stops } from '../stops.js';
-import { clean, number } from '../text.js';
+import { clean, number, withPlainNames } from '../text.js';
 import { Watch } from '../watch.js';
 
 const few = 5; // Rows of each table.
@@ -81,7 +81,7 @@ class Attention {
   }
 }
 
-const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, subject, `: ${clean(why)}.`);
+const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, subject, `: ${clean(withPlainNames(why))}.`);
 
 // showCluster shows who stopped what, and the size of the cluster. It reports silent nodes to attention.
 function showCluster(slot, size, attention) {
