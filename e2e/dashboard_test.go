@@ -257,7 +257,7 @@ func TestDashboard_showsAnOwnerOnlyTheirWork(t *testing.T) {
 	own, other := s.shell("alice", "echo mine"), s.shell("agents", "echo theirs")
 	p := s.logIn("alice", "runs/"+own)
 	p.Shows("#run-output", "mine")
-	p.Counts("#menu a", 4)
+	p.Counts("#menu a", 5)
 	p.Go(s.site + "runs/" + other)
 	p.Shows(".problem")
 	p.Go(s.site + "nodes")

@@ -41,6 +41,7 @@ var routes = map[string]route{
 	"GET /{$}":          {anyone, plain((*Dashboard).page)},
 	"GET /runs":         {anyone, plain((*Dashboard).page)},
 	"GET /runs/{id}":    {anyone, plain((*Dashboard).page)},
+	"GET /failures":     {anyone, plain((*Dashboard).page)},
 	"GET /batches":      {anyone, plain((*Dashboard).page)},
 	"GET /batches/{id}": {anyone, plain((*Dashboard).page)},
 	"GET /schedules":    {anyone, plain((*Dashboard).page)},

@@ -46,7 +46,7 @@ var routeScopes = map[string]keys.Scope{
 // the owner's work, which TestOwners_getNothingOfEachOther in package dashboard checks.
 var pageScopes = map[string][]keys.Scope{
 	"GET /{$}": {open}, "GET /runs": {open}, "GET /runs/{id}": {open}, "GET /batches": {open}, "GET /batches/{id}": {open},
-	"GET /pools": {open}, "GET /nodes": {open}, "GET /schedules": {open}, "GET /machines": {open}, "GET /explain/{id}": {open},
+	"GET /pools": {open}, "GET /nodes": {open}, "GET /schedules": {open}, "GET /machines": {open}, "GET /failures": {open}, "GET /explain/{id}": {open},
 	"GET /dashboard/{file}": {open}, "GET /dashboard/static/{version}/{file...}": {open},
 
 	"GET /dashboard/stream": {keys.Observe}, "GET /dashboard/actors": {keys.Observe},

@@ -218,7 +218,7 @@ var withoutRecords = map[server][]string{
 		"GET /v1/machines", "POST /v1/machines/{id}/remove", "GET /v1/tokens", "POST /v1/tokens", "POST /v1/tokens/revoke",
 	},
 	atDashboard: {
-		"GET /{$}", "GET /runs", "GET /runs/{id}", "GET /batches", "GET /batches/{id}", "GET /schedules", "GET /machines", "GET /pools",
+		"GET /{$}", "GET /runs", "GET /runs/{id}", "GET /batches", "GET /batches/{id}", "GET /schedules", "GET /machines", "GET /failures", "GET /pools",
 		"GET /nodes", "GET /explain/{id}", "GET /dashboard/{file}", "GET /dashboard/static/{version}/{file...}",
 		"GET /dashboard/me", "GET /dashboard/actors",
 	},

@@ -96,6 +96,33 @@ export function pauseBatch(batch, done) {
   return (batch.paused || batch.counts.queued > 0) && mayStop(batch.by) && button(batch.paused ? 'Resume' : 'Pause', send);
 }
 
+// repeated returns the outcome of a retry of many runs. It throws if some may be left, so that the dialog stays.
+function repeated({ queued, skipped, reasons, doubt }) {
+  const text = `Queued ${count(queued, 'run')} again.`;
+  if (skipped) throw new Refusal(409, { detail: `${text} ${count(skipped, 'run')} cannot be repeated here, such as ${short(reasons[0].run)}: ${reasons[0].why}`, hint: doubt });
+  if (doubt) throw new Refusal(409, { detail: `${text} Some may be left`, hint: doubt });
+  return text;
+}
+
+// retryFailures queues the failed runs that filter selects again. groups has them, except for a number of others.
+export function retryFailures(text, groups, others, filter, done) {
+  const sum = (isLost) => groups.filter((g) => (g.state === 'lost') === isLost).reduce((n, g) => n + (g.retryable ?? 0), 0);
+  const [failed, lost] = [sum(false), sum(true)];
+  const ask = () => confirm({
+    id: 'repeat', title: `Retry ${others ? 'at least ' : ''}${count(failed || lost, 'run')}?`, submit: 'Run them again',
+    text: [
+      'Each run is queued again with the same arguments, for any machine that has its function.',
+      others > 0 && ' That includes the groups that this page leaves out.', failed === 0 && ' Lost runs may have done some or all of their work.',
+    ],
+    fields: failed > 0 && lost > 0 && checkbox('repeat-lost', `Include ${count(lost, 'lost run')}, which may have begun`),
+    async send(form) {
+      const also = failed === 0 || form['repeat-lost']?.checked ? ['lost'] : [];
+      return repeated(await post(address('dashboard/failures/retry', filter), { also }).finally(done));
+    },
+  });
+  return failed + lost > 0 && allows(me.may_repeat, filter.by) && button(text, ask);
+}
+
 // repeatFailures queues the failed runs of a batch again.
 export function repeatFailures(batch, done) {
   const { error, deadline, canceled, lost } = batch.counts;
@@ -109,10 +136,7 @@ export function repeatFailures(batch, done) {
     ],
     async send(form) {
       const also = ['canceled', 'lost'].filter((kind) => form[`repeat-${kind}`]?.checked);
-      const { queued, skipped, reasons } = await post(`dashboard/batches/${batch.id}/retry`, { also }).finally(done);
-      const text = `Queued ${count(queued, 'run')} again.`;
-      if (!skipped) return text;
-      throw new Refusal(409, { detail: `${text} ${count(skipped, 'run')} cannot be repeated here, such as ${short(reasons[0].run)}: ${reasons[0].why}` });
+      return repeated(await post(`dashboard/batches/${batch.id}/retry`, { also }).finally(done));
     },
   });
   return failed + canceled + lost > 0 && allows(me.may_repeat, batch.by) && button(failed + lost ? 'Run failures again…' : 'Run the rest again…', ask);

@@ -22,7 +22,7 @@ function pageName() {
 function showHeader() {
   write(byId('registrar'), clean(me.registrar));
   const pages = {
-    '': 'Overview', runs: 'Runs', batches: 'Batches', schedules: 'Schedules',
+    '': 'Overview', runs: 'Runs', failures: 'Failures', batches: 'Batches', schedules: 'Schedules',
     ...(me.cluster && { pools: 'Pools', machines: 'Machines' }),
   };
   patch(byId('menu'), Object.entries(pages).map(([path, title]) => el('a', { href: address(path), ariaCurrent: path === section ? 'page' : undefined }, title)));

@@ -45,8 +45,11 @@ function remark(run) {
   return [cause(run), run.attempt > 1 && `attempt ${attempt(run)}`, waits, isActive(run) && progress(run)].filter(Boolean).join(', ');
 }
 
-// stateOf returns the state of a run, with its cause.
-export const stateOf = (run) => [badge(run.state), ' ', name(remark(run), { className: 'note' })];
+// stateOf returns the state of a run, with its cause. Links to its retry and to its original come first, because a
+// long cause is cut off.
+export const stateOf = (run) => [badge(run.state), ' ', relative(run.retried_as, 'retried as'), relative(run.repeats, 'retry of'), name(remark(run), { className: 'note' })];
+
+const relative = (id, text) => id && [link(`runs/${id}`, {}, el('span', { className: 'label' }, `${text} ${short(id)}`)), ' '];
 
 // cause says why a run has not succeeded.
 function cause(run) {
@@ -75,11 +78,13 @@ export function runTable(runs, select) {
   ]);
 }
 
+// runFilter returns a filter as users type it into the list of runs.
+export const runFilter = (filter) => Object.entries(filter).filter(([, value]) => value).map(([key, value]) => `${key}:"${value}"`).join(' ');
+
 // showRuns adds the latest runs that a filter selects to parent.
 export function showRuns(parent, filter) {
   const limit = 10;
-  const q = Object.entries(filter).filter(([, value]) => value).map(([key, value]) => `${key}:"${value}"`).join(' ');
-  const all = () => el('div', { className: 'tools' }, link('runs', { q, state: failedStates }, 'Show failures'), link('runs', { q }, 'Show all'));
+  const all = () => el('div', { className: 'tools' }, link('failures', { ...filter, node: '', machine: filter.node }, 'Show failures'), link('runs', { q: runFilter(filter) }, 'Show all'));
   return new Live(parent.appendChild(el('div')), 'dashboard/runs', { ...filter, limit }, ({ runs, next, doubt }) => card('runs', 'Latest runs and failed calls', all(),
     warning(doubt, 'Some may be missing. '), runs.length > 0 ? runTable(runs) : note(next ? 'There is none among the latest of the cluster.' : 'There is none.')),
   ({ runs, next }) => (next && runs.length < limit ? 15_000 : 3000)); // A search that finds few reads many.

@@ -4,10 +4,11 @@ import { cancelBatch, pauseBatch, repeatFailures, withoutActions } from '../acti
 import { address } from '../api.js';
 import { batchBadge, counts, expected, progress } from '../batches.js';
 import { el, name } from '../dom.js';
+import { failureGroup } from '../failures.js';
 import { Live, since } from '../live.js';
 import { card, copyLink, facts, heading, link, note, time, warning } from '../parts.js';
-import { badge, failedStates, runTable, stateName } from '../runs.js';
-import { actorName, clean, count, duration, lasting, number, short } from '../text.js';
+import { failedStates, runTable, stateName } from '../runs.js';
+import { actorName, count, duration, lasting, number, short } from '../text.js';
 
 const maxRunning = 20;
 
@@ -59,10 +60,9 @@ function timeLeft(batch) {
 }
 
 function failures(batch) {
-  const group = ({ state, error, count: n, runs }, i) => el('details', { open: i === 0 || n === 1, data: { key: `${state} ${error}` } },
-    el('summary', {}, el('strong', {}, count(n, 'run')), badge(state), el('bdi', {}, clean(error))),
-    runsIn(batch, runs),
-    n > runs.length && note(`These are the newest ${runs.length}. `, runsOf(batch, state, `Show all that ${state === 'canceled' || state === 'lost' ? 'were ' : ''}${stateName(state)}`)));
+  const group = (g, i) => failureGroup(g, i === 0 || g.count === 1, undefined, runsIn(batch, g.runs),
+    g.count > g.runs.length && note(`These are the newest ${g.runs.length}. `,
+      runsOf(batch, g.state, `Show all that ${['canceled', 'lost'].includes(g.state) ? 'were ' : ''}${stateName(g.state)}`)));
   return batch.failures?.length > 0 && card('failures', 'Failures by cause', undefined, batch.failures.map(group),
     batch.ungrouped > 0 && note(`These groups leave out ${count(batch.ungrouped, 'older run')}.`),
     batch.more_failures > 0 && note(`${count(batch.more_failures, 'more run')} had other errors. `, runsOf(batch, failedStates, 'Show all failures')));

@@ -1,6 +1,7 @@
-// One machine with its nodes and their runs. The address may also name a node, which need not belong to a machine.
+// One machine with its nodes, failures and runs. The address may also name a node, which need not belong to a machine.
 
 import { el, name } from '../dom.js';
+import { showFailures } from '../failures.js';
 import { Live, me } from '../live.js';
 import { lastSeen, pools, state } from '../machines.js';
 import { ago, card, copyLink, facts, heading, link, machineLink, note, table, time, warning } from '../parts.js';
@@ -33,6 +34,7 @@ function showNode(parent, wanted) {
     return card('node', 'Node', own.length > 0 && el('div', { className: 'tools' }, link('machines', { filter: wanted }, 'Show its actors')),
       own.length > 0 ? table(columns, own, row) : note('No node is named ', name(wanted), ' now.'));
   }, () => 3000);
+  showFailures(parent, 'Failures of the last day', { machine: wanted });
   showRuns(parent, { node: wanted });
 }
 

@@ -3,7 +3,7 @@
 
 import { get, Refusal } from '../api.js';
 import { batchTable } from '../batches.js';
-import { el, patch } from '../dom.js';
+import { el, name, patch } from '../dom.js';
 import { showJobs } from '../jobs.js';
 import { Live, me, poll } from '../live.js';
 import { card, figures, heading, link, machineLink, note, warning } from '../parts.js';
@@ -22,14 +22,14 @@ export function show(main) {
   main.append(heading(me.cluster ? 'Overview' : `Work of ${me.owner}`, undefined, size));
   new Live(slot({ className: 'totals' }), 'dashboard/totals', {}, totals);
   const attention = new Attention(slot());
-  const failures = { state: failedStates };
-  new Live(slot(), 'dashboard/runs', { ...failures, limit: few }, ({ runs }) => runs.length > 0 && card('failures', 'Latest failures', all('runs', failures), runTable(runs)));
+  new Live(slot(), 'dashboard/runs', { state: failedStates, limit: few }, ({ runs }) => runs.length > 0 && card('failures', 'Latest failures', all('failures', {}), runTable(runs)));
   if (me.cluster) showCluster(slot(), size, attention);
   showJobs(slot());
   new Live(slot(), 'dashboard/runs', { limit: 2 * few }, ({ runs, doubt }) => card('runs', 'Latest runs', all('runs', {}),
     warning(doubt, 'Some may be missing. '),
     runs.length > 0 ? runTable(runs) : note('There is no run yet. ', el('code', {}, 'tandem exec -d POOL'), ' starts one.')));
   new Live(slot(), 'dashboard/batches', { limit: few }, ({ batches }) => batches?.some((b) => b.id) && card('batches', 'Batches', all('batches', {}), batchTable(batches)));
+  attention.follow('dashboard/attention', 'failures', ({ attention: found }) => found.map(failing));
   attention.follow('dashboard/schedules', 'schedules', ({ schedules }) => schedules.filter((s) => !s.paused && s.reason).map((s) => item('Schedule ', scheduleLink(s), s.reason)));
   if (!me.cluster) return;
   new Live(slot(), 'v1/pools', {}, (answer) => pools(answer, attention));
@@ -82,6 +82,12 @@ class Attention {
 }
 
 const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, subject, `: ${clean(withPlainNames(why))}.`);
+
+// failing returns the item for a machine or a schedule that keeps failing. Its link leads to these failures.
+function failing({ kind, machine, schedule, owner, text }) {
+  if (kind === 'schedule') return item('Schedule ', scheduleLink({ name: schedule, owner }), text);
+  return item('Machine ', me.cluster ? machineLink(machine) : link('failures', { machine }, name(machine)), text);
+}
 
 // showCluster shows who stopped what, and the size of the cluster. It reports silent nodes to attention.
 function showCluster(slot, size, attention) {

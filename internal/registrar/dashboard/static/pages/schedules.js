@@ -2,6 +2,7 @@
 
 import { changeSchedule } from '../actions.js';
 import { el, name } from '../dom.js';
+import { showFailures } from '../failures.js';
 import { Live } from '../live.js';
 import { card, copyLink, facts, heading, note, time, warning } from '../parts.js';
 import { showRuns } from '../runs.js';
@@ -35,5 +36,6 @@ function showOne(main, query) {
       })),
     ];
   });
+  showFailures(main, 'Failures of the last week', { schedule: query.name, by: query.by, within: '168h' });
   showRuns(main, { schedule: query.name, by: query.by });
 }
