@@ -65,7 +65,12 @@ func (b *Box[T]) Add(from string, v T, size int) {
 // remove removes the value i of s. b.mu is held.
 func (b *Box[T]) remove(s *source[T], i int) item[T] {
 	gone := s.items[i]
-	s.items = slices.Delete(s.items, i, i+1)
+	if i == 0 { // Each Add to a full box gets here, so it must not move the other values.
+		s.items[0] = item[T]{}
+		s.items = s.items[1:]
+	} else {
+		s.items = slices.Delete(s.items, i, i+1)
+	}
 	s.size -= gone.size
 	b.size -= gone.size
 	if len(s.items) == 0 {
