@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,12 +84,23 @@ func (p *Portal) follow(ctx context.Context, endpoint string, do func(p *Portal)
 		ctx, end = attempts.Begin(ctx)
 		defer func() { end(err) }()
 	}
-	return p.node.router.Follow(ctx, p.route, endpoint, func(id identity.ActorID, sent func()) (hasMoved bool, err error) {
+	var last *attempt
+	isPending := ctx.Err() == nil // The call has begun, and no actor has taken it.
+	err = p.node.router.Follow(ctx, p.route, endpoint, func(id identity.ActorID, sent func()) (hasMoved bool, err error) {
 		fixed := *p
 		fixed.id, fixed.route = id, nil
-		refused, err := (&attempt{follows: true, sent: sent}).run(ctx, &fixed, do)
+		last = &attempt{follows: true, sent: sent}
+		refused, err := last.run(ctx, &fixed, do)
+		isPending = refused
 		return refused && (fixed.Refused(err, ErrNotFound) || fixed.Refused(err, ErrDraining)), err
 	})
+	if err == nil || !isPending {
+		return err
+	}
+	if endpoint != "" || !errors.As(err, new(entity.NoHost)) { // Otherwise Spread looks for an ordinary actor.
+		p.recordFailure(ctx, cmp.Or(endpoint, last.lastEndpoint()), err)
+	}
+	return err
 }
 
 // followFor calls do with a portal to the current actor of p, and again with its successor if the actor has run

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -189,7 +190,7 @@ func (n *Node) candidates(ctx context.Context, kind string, p Place) (fitting []
 // caller needs after the actor has ended. on returns how long the actor may take to end, as last reported by the
 // host.
 func (nu *Nursery) on(ctx context.Context, host *Portal, name string, kind Kind, more time.Duration, up func(identity.ActorID)) (needs time.Duration, err error) {
-	_, err = ordering.Open(ctx, host, order{Kind: kind.Name, Name: name, Arg: kind.arg}, func(ctx context.Context, c *Parent[None, time.Duration, None], a arrival) error {
+	_, err = ordering.Open(calls.Unrecorded(ctx), host, order{Kind: kind.Name, Name: name, Arg: kind.arg}, func(ctx context.Context, c *Parent[None, time.Duration, None], a arrival) error {
 		grow := func(d time.Duration) {
 			needs = max(needs, shutdown.Clamp(d))
 			d = needs + nu.node.cfg.CancelGrace

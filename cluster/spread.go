@@ -83,6 +83,13 @@ func (n *Node) spread(ctx context.Context, name string, do func(p *Portal) error
 	if err := s.dispatch.look(ctx); err != nil {
 		return false, err
 	}
+	if ctx.Err() == nil {
+		defer func() {
+			if !isFound && err != nil {
+				s.recordFailure(name, err)
+			}
+		}()
+	}
 	if avoid, _ := ctx.Value(spread.AvoidKey{}).([]string); len(avoid) > 0 {
 		for _, actor := range s.dispatch.among(avoid) {
 			s.job.Avoid(actor)
@@ -128,6 +135,13 @@ type search struct {
 
 	retries   int       // How often all actors seemed to have ended since the job last waited.
 	retriedAt time.Time // When the search last restarted for that reason.
+}
+
+// recordFailure gives the history a job that no actor has taken. A name without actors is a failed lookup, not a call.
+func (s *search) recordFailure(name string, err error) {
+	if !errors.Is(err, ErrNotFound) {
+		s.dispatch.node.engine.RecordFailure(s.ctx, identity.ActorID{Name: name}, s.attempt.Load().lastEndpoint(), s.job.Since, err)
+	}
 }
 
 // next waits for the order that gives the job to an actor, or gives up.

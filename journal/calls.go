@@ -28,7 +28,7 @@ const (
 	callTries      = 12                   // How often a report is sent before its calls count as dropped.
 )
 
-// A callReport has failed calls of a node's clients.
+// A callReport has failed calls of a node's clients and actors.
 type callReport struct {
 	Records []*RunRecord `cbor:"1,keyasint,omitempty"`
 	Dropped uint64       `cbor:"2,keyasint,omitempty"` // How many the node has dropped since its last report.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/fairbox"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/lag"
@@ -72,6 +73,7 @@ type Node struct {
 
 	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
 	isPrivate atomic.Pointer[func(identity.ActorID) bool] // See [work.SetPrivate].
+	callers   func(actor string) *calls.Counts            // See [calls.Serve]. It may be nil.
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]poolSource
@@ -211,6 +213,8 @@ func (n *Node) answer(_, reply string, data []byte) {
 		b.TakesCancels = n.takeCancels(q.Cancels)
 	case q.Public != nil:
 		b.Public = n.publicAmong(q.Public)
+	case q.CallersOf != "" && n.callers != nil:
+		b.Callers = n.callers(q.CallersOf)
 	case q.Running:
 		n.answerRunning(&q, b)
 	case q.Runs != nil || q.Output != identity.UUID{}:

@@ -13,6 +13,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -115,6 +116,8 @@ type batch struct {
 	Calls *callReport `cbor:"19,keyasint,omitempty"`
 	// Public answers question.Public.
 	Public []identity.UUID `cbor:"20,keyasint,omitempty"`
+	// Callers answers question.CallersOf, unless the node is of an earlier release.
+	Callers *calls.Counts `cbor:"21,keyasint,omitempty"`
 }
 
 // A question is a registrar's request to a node. By default it asks for the events with numbers above After
@@ -152,6 +155,8 @@ type question struct {
 
 	// Public asks which of these actors let the history keep the details of their jobs. Older nodes send no events instead.
 	Public []identity.ActorID `cbor:"20,keyasint,omitempty"`
+	// CallersOf asks who has called the actors with this name. Older nodes send no events instead.
+	CallersOf string `cbor:"21,keyasint,omitempty"`
 }
 
 // maxBatch is the most events, runs or targets in one message.

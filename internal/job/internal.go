@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/lease"
-	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
 // Nodes trust each other, so what they serve for each other must be out of a client's reach. Services are, because they
@@ -19,22 +18,12 @@ const (
 	announcement = "announcement" // Their only endpoint.
 )
 
-// internalEndpoints are those that nodes and pools add to the actors of users. They are listed one by one, because
-// users may have others with the same prefixes.
-var internalEndpoints = []string{
-	"actor:wait", "actor:holder", "actor:send", "actor:topic", goworker.DescribeEndpoint, goworker.SlotEndpoint,
-	spread.Endpoint, spread.BacklogEndpoint, spread.WatchEndpoint,
-}
-
-// hostEndpoints are all endpoints of an actor that starts others. The actors of users may have its prefix, too.
-var hostEndpoints = []string{"start", "condition", "entity", "entity-for", "owned-entity", "per-owner"}
-
 // CheckPublic returns a refusal with [CodeNotAllowed] if one of these endpoints of the actor is only for nodes. Nodes
 // trust each other, so clients must not reach what nodes serve for each other.
 func CheckPublic(actor string, endpoints ...string) error {
 	// A host is the actor named kind:KIND, which starts the entities of that kind: one actor for each key, such as a
 	// chat room. Actors of users may have the same prefix, so only the host's endpoints are refused.
-	isOfHost := func(name string) bool { return slices.Contains(hostEndpoints, name) }
+	isOfHost := func(name string) bool { return slices.Contains(calls.HostEndpoints, name) }
 	kind, isHost := strings.CutPrefix(actor, hostPrefix)
 	if i := slices.IndexFunc(endpoints, isOfHost); isHost && i >= 0 {
 		return refuseInternal(actor+"/"+endpoints[i], fmt.Sprintf("to use an entity of this kind, call %.255sKEY", lease.KindPrefix(kind)))
@@ -45,7 +34,7 @@ func CheckPublic(actor string, endpoints ...string) error {
 	}
 	// Nodes and pools add these endpoints to the actors of users.
 	for _, name := range endpoints {
-		if slices.Contains(internalEndpoints, name) {
+		if slices.Contains(calls.NodeEndpoints, name) {
 			return refuseInternal(name, "call one of the actor's own endpoints")
 		}
 	}

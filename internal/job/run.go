@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempts"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -36,7 +37,7 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	// metrics until endSeries shows that it was final.
 	seriesCtx, endSeries := attempts.Begin(ctx)
 	// known caches what earlier jobs learned about the actors' endpoints, which saves round trips.
-	r := &runner{ctx: seriesCtx, node: j.node, work: w, job: j, known: &j.table.known}
+	r := &runner{ctx: calls.Unrecorded(seriesCtx), node: j.node, work: w, job: j, known: &j.table.known}
 	// This finds a worker and runs the work. The work may take the place of a job that waits for it, so that nested
 	// calls cannot deadlock a full pool.
 	j.failure = r.waitOrBorrow()
@@ -55,13 +56,13 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 // RunOn has p do w, and returns when the work has ended. It is for work that already has its actor, as a run has in its
 // manager. n is the node of p, and may be nil without w.Logs.
 func RunOn(ctx context.Context, n *cluster.Node, p *cluster.Portal, w *Work) End {
-	r := &runner{ctx: ctx, node: n, work: w, known: new(knownEndpoints)}
+	r := &runner{ctx: calls.Unrecorded(ctx), node: n, work: w, known: new(knownEndpoints)}
 	return r.conclude(r.tryEndpoints(p))
 }
 
 // A runner takes one job from its wait for a worker to its end. It belongs to the goroutine of Run.
 type runner struct {
-	ctx   context.Context // That of Run.
+	ctx   context.Context // That of Run. The job's entrance or manager records a failure, so the node does not.
 	node  *cluster.Node
 	work  *Work
 	job   *Job // nil in RunOn.
@@ -134,7 +135,8 @@ func (r *runner) assignTo(p *cluster.Portal) error {
 }
 
 // Searching adds the requirements of w to ctx, where [cluster.Node.Spread] reads them to choose an actor: the actors to
-// avoid, whether to fail if no worker is free, and the endpoints of which the actor needs one.
+// avoid, whether to fail if no worker is free, and the endpoints of which the actor needs one. A failed search is not
+// recorded as a call of Go code.
 func (w *Work) Searching(ctx context.Context) context.Context {
 	if len(w.Avoid) > 0 {
 		ctx = context.WithValue(ctx, spread.AvoidKey{}, w.Avoid)
@@ -142,7 +144,7 @@ func (w *Work) Searching(ctx context.Context) context.Context {
 	if w.NoWait {
 		ctx = context.WithValue(ctx, spread.NoWaitKey{}, true)
 	}
-	return context.WithValue(ctx, spread.WantedKey{}, w.endpointNames())
+	return context.WithValue(calls.Unrecorded(ctx), spread.WantedKey{}, w.endpointNames())
 }
 
 // recordCancel adds to the journal who has canceled a job that never reached an actor, so that its id can be explained.

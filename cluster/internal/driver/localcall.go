@@ -11,6 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/stacks"
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/calls"
+	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
@@ -49,6 +51,8 @@ type LocalCall struct {
 type localCalls struct {
 	mu  sync.Mutex // Held before the locks of links, actors and sides.
 	all []*LocalCall
+	// callers counts the ended calls from all nodes. It is here so that a local call needs no further lock.
+	callers calls.Table
 
 	// channels holds spare values for LocalCall.changed. Each node has its own pool, because a channel cannot
 	// leave its synctest bubble.
@@ -128,6 +132,9 @@ func (c *LocalCall) finish(result []byte) bool {
 	}
 	h.localCalls.remove(c)
 	h.Count.Tasks.Add(-1)
+	if !c.owner.IsService() && !value.IsAskForJSON(result) {
+		h.localCalls.callers.Add(c.owner.Self(), c.caller, c.endpoint.Name, 1, 0)
+	}
 	c.result = result
 	c.returned.Store(true)
 	h.localCalls.mu.Unlock()
@@ -157,7 +164,7 @@ func (c *LocalCall) Leave(ctx context.Context) (result []byte, err error) {
 		result, c.result = c.result, nil // The endpoint may keep c alive as its ctx.
 		return result, nil
 	}
-	return c.expand().localPeer.parent.Leave(ctx, ctx, nil)
+	return c.Parent().Leave(ctx, ctx, nil)
 }
 
 // awaitChange waits until the call has returned, or its sides have changed. If ctx is done first, it expands the call,
@@ -213,6 +220,7 @@ func (c *LocalCall) makeSides() {
 	if c.returned.Load() {
 		// The endpoint has kept its ctx and uses it after returning. The sides only provide a ctx that is done, so
 		// they enter no table.
+		child.CountAs(0) // The call has been counted, and the lock of the counts is held.
 		child.finish(nil, nil)
 	} else {
 		// The sides take over the channel on which the caller waits, and the slot that NewLocalCall acquired.
@@ -239,6 +247,9 @@ func (c *LocalCall) KeepResult() {
 
 // Peer returns the caller.
 func (c *LocalCall) Peer() identity.ActorID { return *c.caller }
+
+// Parent returns the caller's side of a call that has failed.
+func (c *LocalCall) Parent() *Parent { return c.expand().localPeer.parent }
 
 // LeaveForCaller ends the call after an inline endpoint has called runtime.Goexit, which also ends the caller's
 // goroutine.

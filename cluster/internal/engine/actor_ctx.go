@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 )
 
 // ActorOf returns the actor to which the code in ctx belongs, or nil. The body of a singleton belongs to none.
@@ -32,7 +33,7 @@ func (c actorCtx) Value(key any) any {
 		return c.actor
 	case driver.SelfKey:
 		return &c.actor.ID
-	case shutdown.WaiterKey, driver.CurrentKey:
+	case shutdown.WaiterKey, driver.CurrentKey, calls.UnrecordedKey:
 		return nil // The values in the parent context belong to the actor's starter.
 	}
 	return c.Context.Value(key)

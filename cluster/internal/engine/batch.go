@@ -104,6 +104,11 @@ func (n *Node) batchTarget(msg *actorcontext.Message) (*Actor, *driver.Endpoint,
 		b := &batchRun{Child: s, actor: a, endpoint: e}
 		shutdown.Guard(func() error { return b.runAll(ctx, messages) }, func(failure error) { err = failure })
 		s.KeepResult()
+		if err != nil {
+			s.CountAs(b.done + 1)
+		} else {
+			s.CountAs(b.done)
+		}
 		return Progress{b.done, err != nil}.encode(), err
 	}
 	return a, &driver.Endpoint{Name: e.Name, Grace: e.Grace, GivesResult: true, Func: run}, nil

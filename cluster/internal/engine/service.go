@@ -21,6 +21,9 @@ func (n *Node) Provide(name string, endpoints []driver.Endpoint) error {
 	return n.Enter(a, endpoints, nil) // Unlike Spawn, it does not call Announce.
 }
 
+// IsService reports whether a was started by [Node.Provide].
+func (a *Actor) IsService() bool { return a.isService }
+
 // serviceTasks is how many tasks services may run beyond MaxTasks, because a full node may need them to end work.
 const serviceTasks = 4096
 

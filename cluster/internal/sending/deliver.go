@@ -59,8 +59,7 @@ func (d *delivery) run() {
 		d.outbox.Node.Cfg.Logger.Warn("messages wait", d.attrs()...)
 	})
 	defer d.warning.Stop()
-	ctx := d.carried.Into(context.WithValue(d.owner.ctx, driver.SelfKey{}, &d.queue.sender))
-	ctx, end := attempts.Probing(ctx) // Refusals are mostly repeated, and fail reports the others.
+	ctx, end := attempts.Probing(d.senderCtx()) // Refusals are mostly repeated, and fail reports the others.
 	defer end()
 	for d.pending > 0 {
 		if d.backoff > 0 {
@@ -77,6 +76,22 @@ func (d *delivery) run() {
 		default:
 			d.follow(ctx, left)
 		}
+	}
+}
+
+// senderCtx returns the ctx in which the messages are sent.
+func (d *delivery) senderCtx() context.Context {
+	return d.carried.Into(context.WithValue(d.owner.ctx, driver.SelfKey{}, &d.queue.sender))
+}
+
+// record gives the history a failed call for each of count messages, unless their sender was canceled.
+func (d *delivery) record(count int, err error) {
+	if d.owner.isCanceled() {
+		return
+	}
+	ctx := d.senderCtx()
+	for range count {
+		d.outbox.Node.RecordFailure(ctx, d.to.Actor, d.endpoint, d.created, err)
 	}
 }
 
@@ -191,6 +206,7 @@ func (d *delivery) end(count int, err error) {
 		return
 	}
 	if err != nil {
+		d.record(count, err) // It comes first, because fail may cancel the sender.
 		d.outbox.fail(d.batch, count, err)
 	}
 	size := d.sizeOf(count)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/attempts"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 )
 
 // probe is an endpoint that no actor has. Lookups do not say which endpoints an actor has, but the refusal of a missing
@@ -20,7 +21,7 @@ type Endpoints string
 // the refusal. It reports false if the call ends in any other way.
 func Probe(ctx context.Context, p *cluster.Portal) (Endpoints, bool) {
 	// Mark the call as one whose refusal is expected, and no failure.
-	probing, end := attempts.Probing(ctx)
+	probing, end := attempts.Probing(calls.Unrecorded(ctx))
 	_, err := probe.Call(probing, p, cluster.None{})
 	end()
 	if !p.Refused(err, cluster.ErrNoEndpoint) {

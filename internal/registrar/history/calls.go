@@ -6,10 +6,12 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
@@ -114,7 +116,7 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 	c := h.nodeSnapshot()
 	actors := make(map[identity.NodeID][]identity.ActorID)
 	for _, r := range records {
-		a := r.Run.Actor
+		a := actorToAsk(r)
 		n, isAlive := c.nodes[a.Node]
 		// A node that an incomplete snapshot lacks may still be alive.
 		mayBeAlive := isAlive || c.incomplete != nil
@@ -136,13 +138,25 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 		}
 	})
 	for _, r := range records {
-		switch is, hasAnswered := isPublic.Load(r.Run.Actor); {
+		// A call of Go code has no arguments, and if it has reached no node, its error is Tandem's own.
+		if r.Run.Actor.Node == (identity.NodeID{}) && strings.HasPrefix(r.Run.By, calls.GoPrefix) && r.NoArgs {
+			continue
+		}
+		switch is, hasAnswered := isPublic.Load(actorToAsk(r)); {
 		case !hasAnswered:
 			runs.HideDetails(r, "its node has not said whether the history may keep the details")
 		case is == false:
 			runs.HideDetails(r, runs.PrivateReason)
 		}
 	}
+}
+
+// actorToAsk returns the actor of a failed call. Nodes answer with UUIDs, so an actor of which only the name is known
+// gets that of the call.
+func actorToAsk(r *journal.RunRecord) identity.ActorID {
+	a := r.Run.Actor
+	a.UUID = cmp.Or(a.UUID, r.Run.ID)
+	return a
 }
 
 // addAncestors completes the ancestors of each failed call. The node knows them only up to the nearest run, so the rest
