@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -15,7 +16,7 @@ import (
 func ownEvents(events []journal.Event, owner string) []journal.Event {
 	isOwn := func(e *journal.Event) bool {
 		who, _ := e.Asked()
-		return journal.IsOwnedBy(starterOf(e).Name, owner) || journal.IsOwnedBy(who.Name, owner)
+		return journal.IsOwnedBy(cancels.StarterOf(e).Name, owner) || journal.IsOwnedBy(who.Name, owner)
 	}
 	contexts := make(map[identity.UUID]bool)
 	for i := range events {
@@ -69,15 +70,4 @@ func hideForeignCancels(events []journal.Event, owner string) {
 			e.Peer = e.Canceller
 		}
 	}
-}
-
-// starterOf returns who has started the run, the request or the context of e, or zero if e does not say.
-func starterOf(e *journal.Event) identity.ActorID {
-	switch hasContext := e.Context != (identity.UUID{}); {
-	case e.Opener, e.Kind == journal.RunStarted, e.Kind == journal.RunEnded, e.Kind == journal.CancelReached && !hasContext:
-		return e.Actor
-	case !hasContext, e.Kind == journal.CancelRequested, e.Kind == journal.CancelAnswered, e.Kind == journal.ProcessStep:
-		return identity.ActorID{}
-	}
-	return e.Peer
 }

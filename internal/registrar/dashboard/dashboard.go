@@ -16,12 +16,13 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Config says what a dashboard shows. Cancel, Cancels and the fields of Work may be left out.
+// A Config says what a dashboard shows. Cancel and the fields of Work may be left out.
 type Config struct {
 	// Look returns the current state of the cluster. The caller must not modify it.
 	Look func() View
@@ -29,9 +30,6 @@ type Config struct {
 	Warnings func() []string
 	// Journal has the events of nodes.
 	Journal *journal.Ring[journal.Event]
-	// Cancels returns the events of recent cancels, even if many other events have followed. If nil, the page
-	// starts with only the cancels among the latest events.
-	Cancels func() []journal.Event
 	// HasMachines says that the registrar is part of a server, and so lists machines.
 	HasMachines bool
 	// Registry has the changes of the registry.
@@ -65,6 +63,7 @@ type History interface {
 	Page(q journal.RunQuery) journal.RunList
 	Scan(q journal.RunQuery) journal.RunList
 	ReadRecord(id identity.UUID) (_ *journal.RunRecord, incomplete error)
+	Cancels(owner string, limit int) (_ []cancels.Summary, more bool, incomplete error)
 	batches.Store
 }
 
@@ -76,6 +75,8 @@ func (noHistory) ReadRecord(identity.UUID) (*journal.RunRecord, error) { return 
 func (noHistory) Batches(_, _ string) ([]identity.UUID, error)         { return nil, nil }
 func (noHistory) Tallies(queue.TallyQuery, func(*queue.Tally)) error   { return nil }
 func (noHistory) Counted([]identity.UUID) ([]journal.Run, error)       { return nil, nil }
+
+func (noHistory) Cancels(string, int) ([]cancels.Summary, bool, error) { return nil, false, nil }
 
 func (noHistory) Size(identity.UUID, string) (queue.Size, time.Duration, error) {
 	return queue.Size{}, 0, nil

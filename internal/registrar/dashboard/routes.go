@@ -65,6 +65,7 @@ var routes = map[string]route{
 	"GET /dashboard/batches":      {viewers, asJSON((*Dashboard).listBatches)},
 	"GET /dashboard/batches/{id}": {viewers, asJSON((*Dashboard).showBatch)},
 	"GET /dashboard/work":         {viewers, asJSON((*Dashboard).listJobs)},
+	"GET /dashboard/cancels":      {viewers, asJSON((*Dashboard).listCancels)},
 	"GET /dashboard/explain/{id}": {viewers, asJSON((*Dashboard).explain)},
 
 	"GET /dashboard/runs/{id}/log":            {readers, asJSON((*Dashboard).showLog)},

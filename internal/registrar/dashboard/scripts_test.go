@@ -14,7 +14,7 @@ func TestScripts_passTheirTests(t *testing.T) {
 	if err != nil {
 		t.Skip("needs nodejs")
 	}
-	for _, script := range []string{"testdata/story.test.js", "testdata/feed.test.js"} {
+	for _, script := range []string{"testdata/feed.test.js"} {
 		if _, err := os.Stat(script); err != nil { // This also makes go test notice a change.
 			t.Fatal(err)
 		}

@@ -176,14 +176,13 @@ func (d *Dashboard) advance(at *cursor) []message {
 	}
 	at.health = view.healthHash
 	at.actors = view.actorsHash
-	// Left counts the events that did not fit, which is news to the page as well.
-	if len(msg.Events)+len(msg.Changes)+msg.Left > 0 {
+	if len(msg.Events)+len(msg.Changes) > 0 {
 		messages = append(messages, message{eventHappened, msg})
 	}
 	return messages
 }
 
-// firstMessages returns the first messages for a new page: a greeting, recent cancels and other past events. It moves
+// firstMessages returns the first messages for a new page: a greeting and past events. It moves
 // the cursor at past these events.
 func (d *Dashboard) firstMessages(at *cursor) []message {
 	// The cursor has the sequence number of the last event from each of the two buffers. For an empty buffer, that
@@ -191,19 +190,9 @@ func (d *Dashboard) firstMessages(at *cursor) []message {
 	at.journal, at.registry = d.cfg.Journal.Last(), d.cfg.Registry.Last()
 	past, changed := d.cfg.Journal.All(), d.cfg.Registry.All()
 	at.journal, at.registry = lastNumber(past, at.journal), lastNumber(changed, at.registry)
-	var cancels []journal.Event
-	if d.cfg.Cancels != nil {
-		cancels = d.cfg.Cancels()
-	}
 	msg := selectEvents(past)
 	msg.Changes = nodeChanges(changed)
-	// The greeting tells the page whether actions are allowed. Cancels are sent separately, because other events may
-	// have pushed them out of the journal.
-	return []message{
-		{eventHello, greeting{d.cfg.Cancel != nil}},
-		{eventHappened, happened{Events: cancels}}, // The page ignores duplicates.
-		{eventHappened, msg},
-	}
+	return []message{{eventHello, greeting{d.cfg.Cancel != nil}}, {eventHappened, msg}}
 }
 
 // lastNumber returns the number of the last entry, or otherwise if there is none.

@@ -88,7 +88,7 @@ func (p *polled) expect(t *testing.T, after, want string) (next string, news hap
 	return answer.Cursor, news
 }
 
-const fromTheStart = "hello happened happened health actors"
+const fromTheStart = "hello happened health actors"
 
 func TestPoll_sendsOnlyWhatHasChanged(t *testing.T) {
 	t.Parallel()

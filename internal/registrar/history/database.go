@@ -154,7 +154,11 @@ func (h *History) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 			return nil, err
 		}
 	}
-	return h.leadMetered(ctx)
+	term, err := h.leadMetered(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return summarizedTerm{term, h.cancelList}, nil
 }
 
 // checkFileMoved returns an error if a registrar that uses a database still has a history file in its state directory.

@@ -38,8 +38,8 @@
 // id is in no index (nodes.go). liveness.go tells the dispatcher of silent nodes. gone.go, declare.go and forgotten.go
 // call runs lost on somebody's word. cancels.go gives receipts and delivers cancels, and keys.go passes claims of keys
 // to the dispatcher. calls.go has failed calls. entries.go has the interface of both stores, and database.go compares
-// those of the registrars.
+// those of the registrars. cancel_list.go stores a summary of each cancel.
 //
-// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, claims, calls and that
+// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, claims, calls, summaries and that
 // comparison. [History.Close] waits for them.
 package history

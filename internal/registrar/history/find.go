@@ -410,7 +410,7 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 		incomplete = uncertain.Errorf("registrar %s cannot read the stored events", h.cfg.Self.Name)
 	}
 	for _, e := range entries {
-		if e.Event != nil {
+		if e.Event != nil && e.Event.Kind != summaryKind {
 			event := *e.Event
 			// The encoding of an event omits its node, so the entry carries it. Decoded times may be in the local zone,
 			// and answers give them in UTC.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/fairbox"
+	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -59,6 +60,7 @@ type History struct {
 	gone         goneTable
 	forgotten    forgottenTable
 	outage       outage
+	cancelList   *cancelList
 	claims       chan func()
 	receipts     chan func()
 	deathNotices chan func()
@@ -99,6 +101,7 @@ func Open(cfg Config) *History {
 	h.receipts = make(chan func(), maxReceipts)
 	h.calls = fairbox.New[*journal.RunRecord](maxCallBytes)
 	h.deathNotices = make(chan func(), maxDeathNotices)
+	h.cancelList = &cancelList{entries: h.entries, changed: make(chan struct{}, 1)}
 	h.gone.all = make(map[identity.UUID]string)
 	h.forgotten.due = make(map[identity.UUID]time.Time)
 	h.nodes.all = make(map[identity.NodeID]*node)
@@ -142,6 +145,7 @@ func (h *History) Serve(c *journal.Collector) error {
 	h.running.Go(h.watchLiveness)
 	h.running.Go(h.watchForgotten)
 	h.running.Go(h.writeCalls)
+	h.running.Go(func() { h.cancelList.write(h.lifetime) })
 	// Fail stops a registrar whose store differs from the cluster's. Without it, stores are not compared.
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
@@ -182,6 +186,7 @@ func (h *History) Close() error {
 		d.Close()
 	}
 	h.running.Wait()
+	h.cancelList.save()
 	return h.entries.Close()
 }
 
@@ -201,6 +206,7 @@ func (h *History) Ready() error { return h.storeReady() }
 // AddEvent implements [journal.History].
 func (h *History) AddEvent(e *journal.Event) {
 	h.entries.Put([]*store.Entry{{Event: new(*e), Node: e.Node}}, nil)
+	h.cancelList.summarize(func(t *cancels.Table) { t.AddEvent(e) })
 }
 
 // AddRun implements [journal.History].

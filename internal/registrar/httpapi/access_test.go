@@ -55,7 +55,7 @@ var pageScopes = map[string][]keys.Scope{
 	"GET /dashboard/runs": {keys.Observe, keys.Call}, "GET /dashboard/runs/{id}": {keys.Observe, keys.Call},
 	"GET /dashboard/batches": {keys.Observe, keys.Call}, "GET /dashboard/batches/{id}": {keys.Observe, keys.Call},
 	"GET /dashboard/explain/{id}": {keys.Observe, keys.Call}, "GET /dashboard/trees/{id}": {keys.Observe, keys.Call},
-	"GET /dashboard/totals": {keys.Observe, keys.Call}, "GET /dashboard/schedules": {keys.Observe, keys.Call},
+	"GET /dashboard/cancels": {keys.Observe, keys.Call}, "GET /dashboard/totals": {keys.Observe, keys.Call}, "GET /dashboard/schedules": {keys.Observe, keys.Call},
 
 	"GET /dashboard/runs/{id}/log": {keys.Call}, "GET /dashboard/runs/{id}/log.txt": {keys.Call},
 	"GET /dashboard/runs/{id}/arguments.json": {keys.Call}, "GET /dashboard/runs/{id}/result.json": {keys.Call},

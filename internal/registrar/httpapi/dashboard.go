@@ -19,7 +19,7 @@ func (s *Server) dashboard() *dashboard.Dashboard {
 		},
 		Warnings: func() []string { return warningsOf(s.gradedChecks(new(Status))) },
 		// These two rings are buffers of the latest events of nodes, and of the latest changes to the registry.
-		Journal: s.cfg.Journal.Ring(), Cancels: s.cfg.Journal.Cancels, Registry: s.feed.Ring,
+		Journal: s.cfg.Journal.Ring(), Registry: s.feed.Ring,
 		Admit: s.admit, Stop: s.stopping, Cancel: cancel,
 		Explainer: s.explainer,
 		Logger:    s.cfg.Logger, Work: s.cfg.Work, HasMachines: s.cfg.Machines != nil,

@@ -22,7 +22,7 @@ func TestPage_namesWhoAskedFirstAtAnyWidth(t *testing.T) {
 	p.Shows("#jobs", "leaf")
 	leaf := browser.Eval[string](p, `[...document.querySelectorAll("#jobs tr")].find((row) => row.textContent.includes("leaf")).querySelector("a").href`)
 	stop("too expensive")
-	p.Shows("#stops .stopped", "ann@one stopped relay-0@one")
+	p.Shows("#stops .stopped", "ann@one stopped work at relay-0@one")
 	job := p.NewTab(leaf)
 	job.Shows("#explained .verdict", "ann@one canceled leaf@three, which relay-2@three passed on.")
 	job.Shows("#explained blockquote", "too expensive")

@@ -136,6 +136,8 @@ func TestOwners_getNothingOfEachOther(t *testing.T) {
 	users["root"].expect("dashboard/runs/cancel", fmt.Sprintf(`{"reason":"all","ids":[%q,%q]}`, his.open, hers.open), 200, `"canceled":2`)
 	users["root"].await("dashboard/explain/"+hers.open, his.open)
 	alice.await("dashboard/runs/"+hers.open, `"path"`)
+	users["root"].await("dashboard/cancels", "robert is tired")
+	alice.await("dashboard/cancels", `"reason":"all"`)
 	check("after the cancels")
 }
 

@@ -51,7 +51,7 @@ func TestPage_cancelIsAskedForSeenAndExplained(t *testing.T) {
 	p.Shows("#outcome", "It is canceled")
 
 	p.Type(kb.Enter, "#menu a", "Overview")
-	p.Shows("#stops", "too expensive", "reached 3 actors")
+	p.Shows("#stops", "too expensive")
 	p.Type(kb.Enter, "#stops button", "alice@dashboard stopped render@three")
 	p.Shows("#explanation .verdict", "alice@dashboard canceled render@three.")
 	p.Shows("#explanation blockquote", "too expensive")
@@ -81,7 +81,7 @@ func TestPage_cancelsOneJob(t *testing.T) {
 	p.Shows("#total-running", "2")
 	p.Run(`[...document.querySelectorAll("#jobs tr")].find((row) => row.textContent.includes("customer")).querySelector("button").click()`)
 	p.Type("too expensive"+kb.Tab+"ann"+kb.Enter, "#cancel-reason")
-	p.Shows("#stops .stopped", "ann@dashboard stopped render@two")
+	p.Shows("#stops .stopped", "ann@dashboard stopped work at render@two")
 	p.Shows("#stops .stopped", "too expensive")
 	p.Counts("#jobs tbody tr", 1)
 	p.Shows("#jobs", "other")
@@ -283,10 +283,8 @@ func TestPage_tellsWhatItTookToEndAProcess(t *testing.T) {
 		}
 		return map[string]any{"cursor": "end", "messages": messages}
 	})
-	p := open(t, site)
+	p := open(t, site+"/nodes")
 	defer p.Keep()
-	p.Shows("#stops", "owner stopped frozen@frozen")
-	p.Go(site + "/nodes")
 	p.Shows("#losses", "frozen@frozen had to be killed")
 }
 

@@ -2,26 +2,26 @@
 
 import { el, name } from './dom.js';
 import { explain } from './explain.js';
-import { now } from './live.js';
-import { button, card, note } from './parts.js';
-import { clean, count, lasting, who } from './text.js';
+import { Live, since } from './live.js';
+import { button, card, note, warning } from './parts.js';
+import { clean, count, lasting, who, withPlainNames } from './text.js';
 
-const maxStops = 50;
+// What each effect of a cancel did to its target.
+const verbs = { asked: 'sent a cancel to', idle: 'ended', work: 'stopped work at', actor: 'stopped' };
 
-// stops lists the latest cancels of a story.
-export function stops(story) {
-  const all = story.stops().slice(0, maxStops);
-  return card('stopped', 'Who stopped what', undefined,
-    all.length > 0 ? el('ol', { id: 'stops', ariaLabel: 'Cancels, newest first', data: { key: 'stops' } }, all.map(item)) : note('No cancel is on record.'),
-    story.isPartial && note('There were too many cancels to list them all.'));
+// showStops lists the latest stored cancels in element.
+export function showStops(element) {
+  return new Live(element, 'dashboard/cancels', {}, ({ cancels, more, doubt }) => card('stopped', 'Who stopped what', undefined,
+    warning(doubt, 'Some may be missing. '),
+    cancels.length > 0 ? el('ol', { id: 'stops', ariaLabel: 'Cancels, newest first', data: { key: 'stops' } }, cancels.map(item)) : !doubt && note('No cancel is on record.'),
+    more && note('Older cancels are not listed.')));
 }
 
-function item(stop) {
-  const [target] = stop.targets.values();
-  const verb = stop.stopped ? 'stopped' : 'ended';
-  return el('li', { className: verb, data: { key: stop.id } }, button([
-    el('span', { className: 'what' }, name(who(stop.canceller)), ` ${verb} `, name(who(target)), stop.targets.size > 1 && ` and ${count(stop.targets.size - 1, 'other')}`),
-    el('span', { className: 'why' }, clean(stop.reason) || 'no reason given'),
-    el('span', { className: 'note' }, `${lasting(now() - stop.begin)} ago · reached ${count(stop.told.size, 'actor')}`),
-  ], () => explain(stop.id), ''));
+function item({ id, canceller, reason, time, runs, effect, target, others }) {
+  const what = target ? [` ${verbs[effect]} `, name(who(target)), others && ' and others'] : ' stopped a job';
+  return el('li', { className: effect === 'idle' ? 'ended' : 'stopped', data: { key: `${id} ${time}` } }, button([
+    el('span', { className: 'what' }, name(who(canceller)), what),
+    el('span', { className: 'why' }, clean(withPlainNames(reason ?? 'no reason given'))),
+    el('span', { className: 'note' }, `${lasting(since(time))} ago`, runs > 1 && ` · at least ${count(runs, 'run')}`),
+  ], () => explain(id), ''));
 }

@@ -1,15 +1,13 @@
-// What the registrar reports about nodes, actors and cancels.
+// What the registrar reports about nodes, actors and losses.
 
 import { follow } from './feed.js';
 import { report } from './live.js';
 import { Losses } from './losses.js';
-import { Story } from './story.js';
 
 const visit = 3000; // Milliseconds after which a node without actors is shown.
 
 // A Watch follows the cluster. It calls draw after each change, and at least once a second.
 export class Watch {
-  story = new Story();
   losses = new Losses();
   health; // Without the clients. It is undefined at first.
   nodes = new Map(); // With the clients.
@@ -44,7 +42,6 @@ export class Watch {
 
   #hello() {
     this.#arrivals.clear();
-    this.story.clear();
     this.losses.clear();
   }
 
@@ -59,11 +56,7 @@ export class Watch {
   }
 
   #happened(news) {
-    for (const e of news.events ?? []) {
-      this.story.add(e);
-      this.losses.event(e);
-    }
+    for (const e of news.events ?? []) this.losses.event({ ...e, at: Date.parse(e.time) });
     for (const e of news.changes ?? []) this.losses.change(e);
-    this.story.isPartial ||= news.left > 0;
   }
 }

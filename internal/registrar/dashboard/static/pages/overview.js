@@ -10,7 +10,7 @@ import { card, figures, heading, link, machineLink, note, warning } from '../par
 import { poolLink, poolTable, troubles, warnings } from '../pools.js';
 import { failedStates, runTable } from '../runs.js';
 import { scheduleLink } from '../schedules.js';
-import { stops } from '../stops.js';
+import { showStops } from '../stops.js';
 import { clean, number, withPlainNames } from '../text.js';
 import { Watch } from '../watch.js';
 
@@ -23,7 +23,8 @@ export function show(main) {
   new Live(slot({ className: 'totals' }), 'dashboard/totals', {}, totals);
   const attention = new Attention(slot());
   new Live(slot(), 'dashboard/runs', { state: failedStates, limit: few }, ({ runs }) => runs.length > 0 && card('failures', 'Latest failures', all('failures', {}), runTable(runs)));
-  if (me.cluster) showCluster(slot(), size, attention);
+  showStops(slot());
+  if (me.cluster) showCluster(size, attention);
   showJobs(slot());
   new Live(slot(), 'dashboard/runs', { limit: 2 * few }, ({ runs, doubt }) => card('runs', 'Latest runs', all('runs', {}),
     warning(doubt, 'Some may be missing. '),
@@ -89,13 +90,12 @@ function failing({ kind, machine, schedule, owner, text }) {
   return item('Machine ', me.cluster ? machineLink(machine) : link('failures', { machine }, name(machine)), text);
 }
 
-// showCluster shows who stopped what, and the size of the cluster. It reports silent nodes to attention.
-function showCluster(slot, size, attention) {
+// showCluster shows the size of the cluster. It reports silent nodes to attention.
+function showCluster(size, attention) {
   const figure = (n, what) => el('li', {}, link('machines', {}, el('strong', { id: `total-${what}s` }, number(n)), ` ${what}${n === 1 ? '' : 's'}`));
   const watch = new Watch(() => {
-    const { health, story } = watch;
+    const { health } = watch;
     attention.set('nodes', health.nodes.filter((n) => n.state === 'suspect').map((n) => item('Node ', machineLink(n.name), 'it does not answer')));
-    patch(slot, stops(story));
     patch(size, figure(health.up, 'node'), figure(health.actors, 'actor'));
   });
 }

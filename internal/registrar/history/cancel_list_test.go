@@ -1,0 +1,47 @@
+package history
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestCancels_areListedOnceAndOutlastTheirRegistrars(t *testing.T) {
+	withEachStore(t, func(w *world, all []*registrar) {
+		term := w.lead(all)
+		waiting := waitingRun()
+		waiting.Waiting = nil
+		run := &waiting.Record.Run
+		run.State, run.Ended = journal.RunCanceled, time.Now()
+		run.Canceller, run.Reason = identity.ActorID{Name: "omar", UUID: identity.New()}, "typo"
+		w.check(summarizedTerm{term, all[0].cancelList}.Commit(w.Context(), entries(waiting)))
+		term.Close()
+		ended := run.Event()
+		ended.Actor, ended.Wave = identity.ActorID{Name: "bob", UUID: identity.New()}, identity.New()
+		for _, r := range all {
+			r.AddEvent(&ended)
+		}
+		check := func(r *registrar) {
+			for owner, want := range map[string]string{"": "omar typo 2;", "alice": "omar typo 1;", "bob": "omar typo 1;", "eve": ""} {
+				testkit.Eventually(w, fmt.Sprintf("the list %q for the owner %q", want, owner), func() bool {
+					list, _, err := r.Cancels(owner, 10)
+					got := ""
+					for _, s := range list {
+						got += fmt.Sprintf("%s %s %d;", s.Canceller.Name, s.Reason, s.OnNodes+s.Waiting)
+					}
+					return err == nil && got == want
+				})
+			}
+		}
+		check(all[1])
+		restarted := w.registrar(all[0].cfg.Self.Name, all[0].cfg.Store.Dir)
+		check(restarted)
+		if events, _ := restarted.Events(listID("").String()); len(events) > 0 {
+			w.Errorf("explanations get %+v", events)
+		}
+	})
+}
