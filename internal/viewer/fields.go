@@ -36,7 +36,7 @@ var shown = map[reflect.Type]struct{ status, messages string }{
 	reflect.TypeFor[batches.RunCounts](): {status: "Queued Running OK Error Canceled Deadline Lost Unknown"},
 
 	reflect.TypeFor[queue.ScheduleState](): { // Reason is the dispatcher's own text.
-		status: "ScheduleKey Timing Actor Endpoint Declared Paused Next LastRun LastAt LastState Skipped Reason Options",
+		status: "ScheduleKey Timing Actor Endpoint Declared Paused Next LastRun LastAt LastState Failures Skipped Reason Options",
 	},
 	reflect.TypeFor[queue.ScheduleOptions](): {status: "Timeout Retries RetryOn RetryDelay LostAfter Priority Label"},
 

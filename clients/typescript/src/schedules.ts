@@ -27,6 +27,8 @@ export interface Schedule {
   last_state?: RunState;
   /** How many ticks have got no run. */
   skipped?: number;
+  /** How many of its runs have failed since the last success. */
+  failures?: number;
   reason?: string;
 }
 

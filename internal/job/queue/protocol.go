@@ -317,6 +317,8 @@ type Status struct {
 	CountsUnknown bool `json:"counts_unknown" cbor:"18,keyasint,omitempty" doc:"Whether a missing unknown, silent or behind means none. Release 0.4 does not count these."`
 
 	Hold Hold `json:"hold,omitzero" cbor:"20,keyasint,omitzero" doc:"The latest cause of a hold, while runs are on hold."`
+
+	Schedules *FailingSchedules `json:"-" cbor:"21,keyasint,omitempty"` // Nil in a sample, and from release 0.5.0.
 }
 
 // A Queue describes the queued runs of one name.

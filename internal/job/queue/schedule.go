@@ -78,6 +78,17 @@ type ScheduleState struct {
 	LastState string        `json:"last_state,omitempty" cbor:"13,keyasint,omitempty" doc:"The stored state of that run, while the history has it."`
 	Skipped   int           `json:"skipped,omitempty" cbor:"14,keyasint,omitempty" doc:"How many ticks were skipped because that run had not ended."`
 	Reason    string        `json:"reason,omitempty" cbor:"15,keyasint,omitempty" doc:"Who has paused it, why it cannot queue a run now, or a warning about its expression."`
+	Failures  int           `json:"failures,omitempty" cbor:"16,keyasint,omitempty" doc:"How many of its runs have failed, timed out or been lost since the last one that succeeded."`
 
 	Options ScheduleOptions `json:"options,omitzero" cbor:"30,keyasint,omitzero" doc:"What it sets for its runs."`
+}
+
+// KeepsFailing reports whether the schedule needs attention: it is not paused, and two runs in a row have failed. A higher
+// number would leave a nightly job broken for days.
+func (s *ScheduleState) KeepsFailing() bool { return !s.Paused && s.Failures >= 2 }
+
+// FailingSchedules has the schedules for which [ScheduleState.KeepsFailing] is true.
+type FailingSchedules struct {
+	Count int             `cbor:"1,keyasint,omitempty"`
+	Named []ScheduleState `cbor:"2,keyasint,omitempty"` // The first ones by owner and name, with only these and Failures.
 }

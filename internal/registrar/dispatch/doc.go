@@ -101,6 +101,8 @@
 //	    node has its pool.
 //	S6  The run for a tick from before a hold is on hold. It does not make the next tick
 //	    be skipped.
+//	S7  A schedule counts its failed runs since the last success, each once, also if
+//	    they end between two leader terms. A canceled run changes nothing.
 //
 // # Inside
 //

@@ -70,6 +70,9 @@ func (s *queueState) maintain(ctx context.Context) error {
 	if err := s.checkHeld(ctx); err != nil {
 		return err
 	}
+	if err := s.schedules.countEnds(ctx); err != nil {
+		return err
+	}
 	// Tell actors again which runs could start. These messages are not acknowledged, and may have been lost.
 	s.offers.repeatAll()
 	// s.usage counts the bytes of waiting runs, so it must be zero if none waits to start or for its turn in a mass

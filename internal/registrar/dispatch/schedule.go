@@ -72,6 +72,9 @@ type scheduleData struct {
 	// DaysAccepted is false for an expression that release 0.5.0 has stored, until somebody changes it or resumes the
 	// schedule.
 	DaysAccepted bool `cbor:"38,keyasint,omitempty"`
+
+	Failures  int             `cbor:"39,keyasint,omitempty"` // Of its runs, since the last success.
+	Uncounted []identity.UUID `cbor:"40,keyasint,omitempty"` // The runs whose ends Failures lacks, the oldest first.
 }
 
 // adopt loads a schedule from its stored record n, when this registrar becomes the leader and after each change. It
@@ -309,6 +312,8 @@ func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time)
 	answer := st.runs.add(&a)
 	if answer.Refusal == 0 {
 		c.LastRun, c.LastAt = id, st.round.now
+		c.Uncounted = append(c.Uncounted, id)
+		c.Uncounted = c.Uncounted[max(0, len(c.Uncounted)-maxUncounted):]
 		// Skipped counts the scheduled times that were skipped since the latest run.
 		c.Skipped = 0
 	}

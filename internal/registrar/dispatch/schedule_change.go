@@ -190,19 +190,20 @@ func (st *scheduleTable) pauseCanceled(cancel *queue.Cancel) {
 // list answers with the page of schedules that follows r.After, sorted by owner and name. An empty r.Key.Owner selects
 // all owners. The page has at most schedulePage schedules.
 func (st *scheduleTable) list(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
-	compare := func(a, b queue.ScheduleKey) int {
-		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Name, b.Name))
-	}
 	var found []*schedule
 	for key, c := range st.all {
-		if (r.Key.Owner == "" || r.Key.Owner == key.Owner) && compare(key, r.After) > 0 {
+		if (r.Key.Owner == "" || r.Key.Owner == key.Owner) && compareScheduleKeys(key, r.After) > 0 {
 			found = append(found, c)
 		}
 	}
-	slices.SortFunc(found, func(a, b *schedule) int { return compare(a.ScheduleKey, b.ScheduleKey) })
+	slices.SortFunc(found, func(a, b *schedule) int { return compareScheduleKeys(a.ScheduleKey, b.ScheduleKey) })
 	a, err := st.describe(ctx, found[:min(len(found), schedulePage)]...)
 	a.More = len(found) > schedulePage
 	return a, err
+}
+
+func compareScheduleKeys(a, b queue.ScheduleKey) int {
+	return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Name, b.Name))
 }
 
 // describe answers with the state of each schedule, including the state of its latest run if the store still has that
@@ -217,7 +218,7 @@ func (st *scheduleTable) describe(ctx context.Context, some ...*schedule) (a que
 		state := queue.ScheduleState{
 			ScheduleKey: c.ScheduleKey, Timing: c.Timing, Actor: run.Actor.Name, Endpoint: run.Endpoint, Declared: c.Declared,
 			Paused: c.Paused != "", Reason: c.reason(), Next: c.nextTick(st.round.now),
-			LastRun: c.LastRun, LastAt: c.LastAt, Skipped: c.Skipped, Options: c.Options(),
+			LastRun: c.LastRun, LastAt: c.LastAt, Skipped: c.Skipped, Failures: c.Failures, Options: c.Options(),
 		}
 		if last[i].Record != nil {
 			state.LastState = last[i].State()

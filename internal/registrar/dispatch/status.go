@@ -40,6 +40,9 @@ func (s *queueState) status(isSample bool) *queue.Status {
 	if status.Total().Held > 0 {
 		status.Hold = s.timeline.latest().Hold
 	}
+	if !isSample {
+		status.Schedules = s.schedules.failing()
+	}
 	// Unknown runs are those whose nodes do not answer.
 	s.losses.addUnknown(status)
 	return status

@@ -369,6 +369,8 @@ class Schedule:
     """How many of its times have had no run."""
     reason: str
     """Why it has queued no run, or is paused."""
+    failures: int = 0
+    """How many of its runs have failed since the last success."""
 
 
 def parse_schedule(schedule: dict[str, Any]) -> Schedule:
@@ -381,6 +383,7 @@ def parse_schedule(schedule: dict[str, Any]) -> Schedule:
         next=_time(get("next")),
         last_at=_time(get("last_at")),
         skipped=get("skipped", 0),
+        failures=get("failures", 0),
     )
 
 
