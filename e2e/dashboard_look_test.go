@@ -80,7 +80,9 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 		{"schedules", "schedules", "#schedules table"},
 		{"schedule", "schedules?name=nightly&by=alice", "#runs table"},
 		{"search", "runs?q=model", "#names"},
-		{"nodes", "nodes", "#rows"},
+		{"failures", "failures?pool=model", "#failures table"},
+		{"machines", "machines", "#rows"},
+		{"machine", "machines?name=gpu-1", "#failures table"},
 		{"job", "explain/" + job.id, ".path"},
 		{"unknown", "runs/" + identity.New().String(), ".problem"},
 		{"batch", strings.TrimPrefix(batch, s.site), "#running"},
@@ -130,6 +132,9 @@ func TestLongDashboard_hostileTextsStayText(t *testing.T) {
 		{"runs", "runs?q=" + url.QueryEscape(`"`+markup+`"`), "#run-list"},
 		{"batches", "batches", "#batches"},
 		{"batch", "batches/" + batch, "#failures"},
+		{"failures", "failures", "#failures summary"},
+		{"filter", "failures?machine=" + url.QueryEscape(markup+strings.Repeat("w", 200)), "#filters"},
+		{"machine", "machines?name=gpu-1", "#failures summary"},
 		{"pool", "pools?name=" + url.QueryEscape(markup+strings.Repeat("w", 200)), "h1"},
 	} {
 		p.Go(s.site + v.path)

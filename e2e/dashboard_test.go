@@ -26,7 +26,8 @@ import (
 // A studio is a runCluster with a worker in Python. Browsers reach its dashboard below a path of a proxy.
 type studio struct {
 	*runCluster
-	site string // The address of the overview.
+	site string   // The address of the overview.
+	gpu  *program // The node gpu-1.
 }
 
 const studioWorker = `import os, time, worker
@@ -66,7 +67,8 @@ func newStudio(t *testing.T) *studio {
 	s.write("model.py", studioWorker)
 	s.write("pools.yaml", fmt.Sprintf(officePools, s.mark)+"  model: {command: [python3, -B, model.py], dir: ., workers: 2}\n"+
 		fmt.Sprintf("  steps: {command: [sh, -c], protocol: lines, workers: 2, env: {NODE: %q}}\n", filepath.Join(bin, "node")))
-	s.worker("gpu-1").prints(4, `"actor registered"`)
+	s.gpu = s.worker("gpu-1")
+	s.gpu.prints(4, `"actor registered"`)
 	registrar, err := url.Parse(s.registrar.HTTP)
 	s.check(err)
 	mux := http.NewServeMux()

@@ -32,7 +32,7 @@ func TestPage_leadsToAnAbsentMachine(t *testing.T) {
 	p.Keep("_one")
 	p.Click(".facts a", "<i>shop")
 	p.Shows("h1", "<i>shop")
-	p.Shows("main", "10.0.0.7", "No node is named <i>shop now.")
+	p.Shows("main", "10.0.0.7", "No node has this name now.")
 	for _, path := range []string{"/nodes", "/machines"} {
 		p.Go(site + path + "?filter=shop")
 		p.Shows("#menu [aria-current]", "Machines")

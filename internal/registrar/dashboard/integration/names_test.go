@@ -58,7 +58,8 @@ func TestPage_showsNoInternalNames(t *testing.T) {
 	const reason = `open "cut" on ffmpeg@two: it cannot be reached`
 	p := open(t, w.HTTPURL)
 	for path, texts := range map[string][]string{
-		"/": {reason, "1 actor"}, "/runs/" + run.ID.String(): {reason}, "/machines?name=one": {reason}, "/machines": {"pool:size, run", "1 actor"},
+		"/": {reason, "1 actor"}, "/runs/" + run.ID.String(): {reason}, "/failures": {reason},
+		"/machines?name=one": {reason}, "/machines": {"pool:size, run", "1 actor"},
 	} {
 		p.Go(w.HTTPURL + path)
 		p.Shows("main:not(:has([aria-busy]))", texts...)

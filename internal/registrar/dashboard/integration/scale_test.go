@@ -63,6 +63,8 @@ func TestLongPage_largeCluster(t *testing.T) {
 			{"/pools?name=model&function=embed", "main:has(#rate) #runs", "page-199"},
 			{"/pools?name=model&function=quiet", "main:has(#rate) #runs", "There is none"},
 			{"/runs?within=1h&state=error", "#run-list", "100 runs"},
+			{"/failures", "#failures summary", "page <n> is empty"},
+			{"/machines?name=gpu-199", "#rates", "10 of 500"},
 			{"/schedules", "#schedules", "no schedule"},
 			{"/nodes", "main:has(#rows) #nodes", "gpu-199"},
 		} {

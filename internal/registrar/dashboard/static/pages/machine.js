@@ -32,7 +32,7 @@ function showNode(parent, wanted) {
   new Live(parent.appendChild(el('div')), 'v1/nodes', {}, ({ nodes }) => {
     const own = (nodes ?? []).filter((n) => n.node.name === wanted);
     return card('node', 'Node', own.length > 0 && el('div', { className: 'tools' }, link('machines', { filter: wanted }, 'Show its actors')),
-      own.length > 0 ? table(columns, own, row) : note('No node is named ', name(wanted), ' now.'));
+      own.length > 0 ? table(columns, own, row) : note('No node has this name now.'));
   }, () => 3000);
   showFailures(parent, 'Failures of the last day', { machine: wanted });
   showRuns(parent, { node: wanted });

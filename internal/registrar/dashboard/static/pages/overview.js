@@ -30,7 +30,10 @@ export function show(main) {
     warning(doubt, 'Some may be missing. '),
     runs.length > 0 ? runTable(runs) : note('There is no run yet. ', el('code', {}, 'tandem exec -d POOL'), ' starts one.')));
   new Live(slot(), 'dashboard/batches', { limit: few }, ({ batches }) => batches?.some((b) => b.id) && card('batches', 'Batches', all('batches', {}), batchTable(batches)));
-  attention.follow('dashboard/attention', 'failures', ({ attention: found }) => found.map(failing));
+  new Live(slot(), 'dashboard/attention', {}, ({ attention: found, doubt }) => {
+    for (const kind of ['machine', 'schedule']) attention.set(kind, found.filter((a) => a.kind === kind).map(failing));
+    return warning(doubt, 'A failing machine or schedule may go unnoticed. ');
+  }, () => 10_000);
   attention.follow('dashboard/schedules', 'schedules', ({ schedules }) => schedules.filter((s) => !s.paused && s.reason).map((s) => item('Schedule ', scheduleLink(s), s.reason)));
   if (!me.cluster) return;
   new Live(slot(), 'v1/pools', {}, (answer) => pools(answer, attention));
