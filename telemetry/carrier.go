@@ -7,7 +7,7 @@ import (
 )
 
 // A Carrier holds a trace context in the frames that open or cancel: 16 bytes of trace id, 8 of
-// span id, 1 of flags. The zero Carrier holds nothing. Trace state is not sent; for baggage, see
+// span id, 1 of flags. The zero Carrier holds nothing. Trace state travels beside it; for baggage, see
 // [InjectBaggage].
 type Carrier [25]byte
 

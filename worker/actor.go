@@ -22,7 +22,7 @@ func actorJob(ctx context.Context) *Job {
 		return nil
 	}
 	j := &Job{
-		Traceparent: call.Traceparent, Baggage: call.Baggage, MaxBytes: call.MaxBytes, Attempt: 1, ended: true,
+		Traceparent: call.Traceparent, Tracestate: call.Tracestate, Baggage: call.Baggage, MaxBytes: call.MaxBytes, Attempt: 1, ended: true,
 		info: Info{ID: call.ID, Node: call.Node, Caller: call.Caller, CallerID: call.CallerID},
 	}
 	if a := attempt.Of(ctx); a != nil {

@@ -40,7 +40,7 @@
 //	  retire   reason [id]                             asks the node to replace the worker
 //	to the worker
 //	  call     id, endpoint, arg, job_id, node, caller, caller_id,
-//	           token, traceparent, baggage, deadline_ms, mark
+//	           token, traceparent, tracestate, baggage, deadline_ms, mark
 //	  message  id, value; or id, end: true             if the endpoint streams
 //	  cancel   id, canceller, reason, grace_ms
 //	  ping
@@ -80,7 +80,7 @@
 // TANDEM_JOB_GATEWAY. The token is valid until the job ends, and must not be logged.
 //
 // The member deadline_ms is how many milliseconds the caller will wait; without it,
-// there is no deadline. The member traceparent has the format of W3C Trace Context,
+// there is no deadline. The members traceparent and tracestate have the format of W3C Trace Context,
 // and baggage that of W3C Baggage. Readers ignore members that they do not know.
 //
 // Before a job begins, the worker should write the member mark, as a line, to its standard

@@ -99,6 +99,7 @@ type Frame struct {
 	Endpoint    string          `json:"endpoint,omitempty"`
 	Arg         json.RawMessage `json:"arg,omitempty"`
 	Traceparent string          `json:"traceparent,omitempty"`
+	Tracestate  string          `json:"tracestate,omitempty"`
 	Baggage     string          `json:"baggage,omitempty"`
 	DeadlineMS  int64           `json:"deadline_ms,omitempty"`
 	Mark        string          `json:"mark,omitempty"`

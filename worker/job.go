@@ -25,6 +25,8 @@ type Job struct {
 	// Traceparent is the trace of the job in the format of W3C Trace Context.
 	// It may be empty. Package otelworker puts it into the ctx of the endpoint.
 	Traceparent string
+	// Tracestate is the header of that name which goes with Traceparent. It may be empty.
+	Tracestate string
 	// Baggage is the caller's baggage in the format of W3C Baggage. It may be empty.
 	Baggage string
 	// MaxBytes is the node's limit for the size of a result or message. Under nodes of
@@ -68,14 +70,14 @@ type message struct {
 
 func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
 	j := &Job{
-		Traceparent: call.Traceparent, Baggage: call.Baggage, MaxBytes: call.MaxBytes,
+		Traceparent: call.Traceparent, Tracestate: call.Tracestate, Baggage: call.Baggage, MaxBytes: call.MaxBytes,
 		Attempt: max(1, call.Attempt), Retries: call.Retries, After: call.After,
 		id: call.ID, info: Info{call.JobID, call.Node, call.Caller, call.CallerID, call.Token}, conn: conn, streams: streams,
 		window: call.Window, credit: call.Window,
 	}
 	j.changed.L = &j.mu
 	if tracing.Join != nil {
-		ctx, j.tellSpans = tracing.Join(ctx, call.Traceparent, call.Baggage)
+		ctx, j.tellSpans = tracing.Join(ctx, call.Traceparent, call.Tracestate, call.Baggage)
 	}
 	j.ctx, j.cancel = context.WithCancelCause(context.WithValue(ctx, jobKey{}, j))
 	return j

@@ -79,6 +79,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addString("endpoint", f.Endpoint)
 	o.addJSON("arg", f.Arg)
 	o.addString("traceparent", f.Traceparent)
+	o.addString("tracestate", f.Tracestate)
 	o.addString("baggage", f.Baggage)
 	o.addInt("deadline_ms", f.DeadlineMS)
 	o.addString("mark", f.Mark)

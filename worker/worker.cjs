@@ -51,6 +51,7 @@ const { Worker } = require("node:worker_threads");
  *   ended for which the run has waited.
  * @property {number} slot The number of this worker in its pool, from 0.
  * @property {string} [traceparent] The W3C header of that name.
+ * @property {string} [tracestate] The W3C header of that name.
  * @property {string} [baggage] The W3C header of that name.
  * @property {number} [deadlineMs] How long the caller will wait.
  * @property {string} [jobId] The id that `tandem cancel` takes.
@@ -675,7 +676,7 @@ class Run {
       },
       progress: (done, total, text) => this.report(done, total ?? 0, text ?? ""),
       attempt: call.attempt ?? 1, retries: call.retries ?? 0, after: call.after,
-      slot, traceparent: call.traceparent, baggage: call.baggage, deadlineMs: call.deadline_ms,
+      slot, traceparent: call.traceparent, tracestate: call.tracestate, baggage: call.baggage, deadlineMs: call.deadline_ms,
       jobId: call.job_id, node: call.node, caller: call.caller, callerId: call.caller_id,
       [Symbol.asyncIterator]: () => this.messages(),
     };
@@ -817,8 +818,8 @@ class Run {
 function currentJob() {
   const run = currentRun();
   if (!run || run.over) return undefined;
-  const { jobId, node, token, traceparent, baggage, signal } = run.job;
-  return { jobId, node, token, traceparent, baggage, signal, deadline: run.deadline };
+  const { jobId, node, token, traceparent, tracestate, baggage, signal } = run.job;
+  return { jobId, node, token, traceparent, tracestate, baggage, signal, deadline: run.deadline };
 }
 
 // The API of OpenTelemetry keeps what a program registers in a global, so this file needs no copy of it.
@@ -828,17 +829,17 @@ const headerGetter = { keys: Object.keys, get: (/** @type {any} */ headers, /** 
 
 /**
  * Calls action with the span and the baggage of a call as the active ones, if the program uses OpenTelemetry.
- * @param {{traceparent?: string, baggage?: string}} call
+ * @param {{traceparent?: string, tracestate?: string, baggage?: string}} call
  * @param {() => void} action
  */
-function inTrace({ traceparent, baggage }, action) {
+function inTrace({ traceparent, tracestate, baggage }, action) {
   const api = Reflect.get(globalThis, telemetryKey);
   if (!api?.context) return action();
   let context = api.context.active();
   try {
     watchSpans(api.trace);
     if (traceparent) context = context.setValue(spanKey, remoteSpan(traceparent)); // The propagator may have another format.
-    context = api.propagation?.extract(context, { traceparent, baggage }, headerGetter) ?? context;
+    context = api.propagation?.extract(context, { traceparent, tracestate, baggage }, headerGetter) ?? context;
   } catch {
     // Tracing must not fail a job.
   }

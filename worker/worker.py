@@ -1165,6 +1165,7 @@ class Job:
         self.caller_id: str | None = get("caller_id")  # The id of the request, run or calling actor.
         self.token: str | None = get("token")  # For $TANDEM_JOB_GATEWAY, if the pool has the setting calls.
         self.traceparent: str | None = get("traceparent")  # The W3C header of that name.
+        self.tracestate: str | None = get("tracestate")  # The W3C header of that name.
         self.baggage: str | None = get("baggage")  # The W3C header of that name.
         self.deadline_ms: int | None = get("deadline_ms")  # How long the caller will wait.
         self.attempt: int = get("attempt", 1)  # Counts the attempts of a run, from 1.
@@ -1845,7 +1846,8 @@ def _join_trace(job: Job) -> None:
         joined = context.get_current()
         if job.traceparent:
             trace_id, span_id, flags = (int(part, 16) for part in job.traceparent.split("-")[1:4])
-            parent = trace.SpanContext(trace_id, span_id, True, trace.TraceFlags(flags))
+            state = trace.TraceState.from_header([job.tracestate or ""])
+            parent = trace.SpanContext(trace_id, span_id, True, trace.TraceFlags(flags), state)
             joined = trace.set_span_in_context(trace.NonRecordingSpan(parent), joined)
         for member in job.baggage.split(",") if job.baggage else ():  # Their own parser takes a plus for a space.
             key, _, value = member.partition(";")[0].partition("=")

@@ -8,13 +8,12 @@ package otelworker
 
 import (
 	"context"
-	"encoding/hex"
 	"slices"
-	"strings"
 	"sync"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/baggage"
+	"go.opentelemetry.io/otel/propagation"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
@@ -29,15 +28,12 @@ var watched sync.Map
 
 // join continues the trace of traceparent with [tracing.Join]; members is the baggage. It also has the global provider
 // report the spans that the job starts.
-func join(ctx context.Context, traceparent, members string) (context.Context, func(canceller, reason string)) {
+func join(ctx context.Context, traceparent, tracestate, members string) (context.Context, func(canceller, reason string)) {
 	if provider, ok := otel.GetTracerProvider().(*sdktrace.TracerProvider); ok {
 		once, _ := watched.LoadOrStore(provider, new(sync.Once))
 		once.(*sync.Once).Do(func() { provider.RegisterSpanProcessor(watcher{}) })
 	}
-	var parent telemetry.Carrier // A traceparent has the same bytes after its version.
-	if ids, err := hex.DecodeString(strings.ReplaceAll(traceparent, "-", "")); err == nil && len(ids) == 1+len(parent) {
-		ctx = telemetry.Extract(ctx, telemetry.Carrier(ids[1:]))
-	}
+	ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": traceparent, "tracestate": tracestate})
 	if bag, _ := baggage.Parse(members); bag.Len() > 0 { // Bad baggage is no reason to refuse work.
 		ctx = baggage.ContextWithBaggage(ctx, bag)
 	}

@@ -55,7 +55,7 @@ func TestJoin_spansAreChildrenOfTheJobAndNameItsCanceller(t *testing.T) {
 
 	const ids = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
 	first := exchange(&worker.Frame{
-		Kind: worker.KindCall, ID: 1, Endpoint: "wait", Arg: []byte("null"), Traceparent: "00-" + ids + "-01", Baggage: "user=ann",
+		Kind: worker.KindCall, ID: 1, Endpoint: "wait", Arg: []byte("null"), Traceparent: "00-" + ids + "-01", Tracestate: "a=1,b=2", Baggage: "user=ann",
 	})
 	if string(first.Value) != `"ann"` {
 		t.Fatalf("the job sends %+v, want the user of its baggage", first)
@@ -65,6 +65,9 @@ func TestJoin_spansAreChildrenOfTheJobAndNameItsCanceller(t *testing.T) {
 	for _, span := range recorder.Ended() {
 		if got := span.Parent().TraceID().String() + "-" + span.Parent().SpanID().String(); got != ids {
 			t.Errorf("the parent of %s is %s, want %s", span.Name(), got, ids)
+		}
+		if got := span.SpanContext().TraceState().String(); got != "a=1,b=2" {
+			t.Errorf("%s has the tracestate %q, want that of the job", span.Name(), got)
 		}
 		if slices.Contains(span.Attributes(), telemetry.KeyCancelOrigin.String("bob")) {
 			named = append(named, span.Name())

@@ -76,6 +76,7 @@ class Job:
         self.caller_id: str | None = get("caller_id")  # The id of the request, run or calling actor.
         self.token: str | None = get("token")  # For $TANDEM_JOB_GATEWAY, if the pool has the setting calls.
         self.traceparent: str | None = get("traceparent")  # The W3C header of that name.
+        self.tracestate: str | None = get("tracestate")  # The W3C header of that name.
         self.baggage: str | None = get("baggage")  # The W3C header of that name.
         self.deadline_ms: int | None = get("deadline_ms")  # How long the caller will wait.
         self.attempt: int = get("attempt", 1)  # Counts the attempts of a run, from 1.

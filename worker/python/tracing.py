@@ -23,7 +23,8 @@ def _join_trace(job: Job) -> None:
         joined = context.get_current()
         if job.traceparent:
             trace_id, span_id, flags = (int(part, 16) for part in job.traceparent.split("-")[1:4])
-            parent = trace.SpanContext(trace_id, span_id, True, trace.TraceFlags(flags))
+            state = trace.TraceState.from_header([job.tracestate or ""])
+            parent = trace.SpanContext(trace_id, span_id, True, trace.TraceFlags(flags), state)
             joined = trace.set_span_in_context(trace.NonRecordingSpan(parent), joined)
         for member in job.baggage.split(",") if job.baggage else ():  # Their own parser takes a plus for a space.
             key, _, value = member.partition(";")[0].partition("=")

@@ -21,11 +21,12 @@ def local(command):
 def in_new_trace(local):
     trace = os.urandom(16).hex()
     headers = {"traceparent": f"00-{trace}-b7ad6b7169203331-01", "baggage": "user=Zo%C3%AB+1;private"}
-    return trace, local.client().with_options(headers=headers)
+    return trace, local.client().with_options(headers={**headers, "tracestate": "a=1,b=2"})
 
 
 def check(seen, trace):
     assert trace in seen["job"]
+    assert seen["state"] == "a=1,b=2"
     assert (seen["parent"], seen["baggage"]) == (seen["job"], {"user": "Zoë+1"})
 
 

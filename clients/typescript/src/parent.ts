@@ -33,6 +33,7 @@ export function findParent(): Parent {
     node: variable("TANDEM_JOB_NODE"),
     token: variable("TANDEM_JOB_TOKEN"),
     traceparent: variable("TRACEPARENT"),
+    tracestate: variable("TRACESTATE"),
     baggage: variable("BAGGAGE"),
   };
   // What a job starts after its cancel is cleanup, which neither that cancel nor the deadline may end.

@@ -24,6 +24,7 @@ func callOf(ctx context.Context) *attempt.Call {
 	}
 	if span := trace.SpanContextFromContext(ctx); span.IsValid() {
 		c.Traceparent = fmt.Sprintf("00-%v-%v-%v", span.TraceID(), span.SpanID(), span.TraceFlags())
+		c.Tracestate = span.TraceState().String()
 	}
 	return c
 }

@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 
+	"go.opentelemetry.io/otel/trace"
+
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -38,11 +40,12 @@ func (t *LinkTable) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, k
 	}
 }
 
-// baggageFor returns the baggage, the lineage and the origin of ctx, encoded, if the node id can read them. It may block as
+// baggageFor returns the tracestate, baggage, lineage and origin of ctx, encoded, if the node id can read them. It may block as
 // SupportsV3 does. Baggage must never make a call fail, so it is left out if it would take more than half a frame.
 func (t *LinkTable) baggageFor(ctx context.Context, id identity.NodeID) string {
 	lineage, origin := work.Sends(ctx)
-	baggage := work.AppendDescent(telemetry.InjectBaggage(ctx), lineage, origin)
+	state := trace.SpanContextFromContext(ctx).TraceState().String()
+	baggage := work.AppendDescent(work.PrependTracestate(state, telemetry.InjectBaggage(ctx)), lineage, origin)
 	if baggage == "" || len(baggage) > t.host.Port.MaxFrame()/2 {
 		return ""
 	}

@@ -108,7 +108,7 @@ func TestTrail_everySpanEnds(t *testing.T) {
 	trail.StartOpen(t.Context())
 	trail.EndOpen(nil)
 	trail = Trail{On: o, About: &actorcontext.About{Side: actorcontext.Child, Endpoint: "e"}}
-	trail.Ctx = trail.StartRun(t.Context(), [25]byte{})
+	trail.Ctx = trail.StartRun(t.Context(), [25]byte{}, "")
 	trail.EndRun(nil, false)
 	if started, ended := len(spans.Started()), len(spans.Ended()); started != 2 || ended != 2 {
 		t.Errorf("spans started: %d, ended: %d, want 2 each", started, ended)

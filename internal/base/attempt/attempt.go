@@ -38,7 +38,8 @@ func Of(ctx context.Context) *Attempt {
 // A Call describes the context in which a handler runs. Its fields are those of Info and Job in package worker.
 type Call struct {
 	ID, Node, Caller, CallerID string
-	Traceparent, Baggage       string
+	Traceparent, Tracestate    string
+	Baggage                    string
 	MaxBytes                   int
 }
 

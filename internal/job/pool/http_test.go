@@ -102,12 +102,13 @@ func TestHTTP_forwardsJobs(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Workers: 1, HTTP: httpworker.Config{Headers: map[string]string{"Authorization": "Bearer x"}}}.asServer())
 	state := s.serverState()
-	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
+	vendors, _ := trace.ParseTraceState("a=1,b=2")
+	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled, TraceState: vendors})
 	got, err := cluster.Func[map[string]string, echoed]("echo").Call(trace.ContextWithSpanContext(s.ctx(), span), s.to, map[string]string{"path": "/state"})
 	if err != nil || got.Method != "POST" || got.URI != "/echo" || got.Host != "127.0.0.1:"+state.Port || got.Body != `{"path":"/state"}` {
 		t.Errorf("echo = %+v, %v", got, err)
 	}
-	for name, want := range map[string]string{"Authorization": "Bearer x", "Content-Type": "application/json", "Traceparent": "00-" + span.TraceID().String()} {
+	for name, want := range map[string]string{"Authorization": "Bearer x", "Content-Type": "application/json", "Tracestate": "a=1,b=2", "Traceparent": "00-" + span.TraceID().String()} {
 		if !strings.HasPrefix(got.Header.Get(name), want) {
 			t.Errorf("%s is %q, want %q", name, got.Header.Get(name), want)
 		}

@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
@@ -354,6 +352,9 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 		return nil, fmt.Errorf("%w %q: the pool was reloaded", cluster.ErrNoEndpoint, j.endpoint)
 	}
 	f := &worker.Frame{Kind: worker.KindCall, ID: j.id, Endpoint: j.endpoint, Traceparent: traceparent(j.ctx), Baggage: telemetry.InjectBaggage(j.ctx)}
+	if f.Traceparent != "" {
+		f.Tracestate = tracestate(j.ctx)
+	}
 	f.JobID = j.info.ID
 	f.Node = j.info.Node
 	f.Caller = j.info.Caller
@@ -377,15 +378,6 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 		f.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}
 	return f, nil
-}
-
-// traceparent returns the trace of ctx in the format of W3C Trace Context, or "".
-func traceparent(ctx context.Context) string {
-	sc := trace.SpanContextFromContext(ctx)
-	if !sc.IsValid() {
-		return ""
-	}
-	return fmt.Sprintf("00-%s-%s-%s", sc.TraceID(), sc.SpanID(), sc.TraceFlags())
 }
 
 // assign gives j to w, and wakes the job's goroutine. The pool's mu is held.

@@ -136,7 +136,7 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 		c.Env = append(c.Env, grant.EnvToken+"="+token)
 	}
 	if t := traceparent(j.ctx); t != "" {
-		c.Env = append(c.Env, "TRACEPARENT="+t)
+		c.Env = append(c.Env, "TRACEPARENT="+t, "TRACESTATE="+tracestate(j.ctx))
 	}
 	if b := telemetry.InjectBaggage(j.ctx); b != "" {
 		c.Env = append(c.Env, "BAGGAGE="+b)

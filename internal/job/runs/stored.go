@@ -152,18 +152,20 @@ type traceContext struct {
 	Span    [8]byte
 	Flags   byte
 	Baggage string `cbor:",omitempty"`
+	State   string `cbor:",omitempty"`
 }
 
 func traceOf(ctx context.Context) traceContext {
 	span := trace.SpanContextFromContext(ctx)
-	return traceContext{span.TraceID(), span.SpanID(), byte(span.TraceFlags()), telemetry.InjectBaggage(ctx)}
+	return traceContext{span.TraceID(), span.SpanID(), byte(span.TraceFlags()), telemetry.InjectBaggage(ctx), span.TraceState().String()}
 }
 
 // Context returns a ctx with the trace and the OpenTelemetry baggage of the client that sent r. It also carries the
 // origin, which names that client's token, so that revoking the token ends the job's right to call other actors.
 func (r *StoredRequest) Context() context.Context {
 	t := &r.Trace
-	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: t.Trace, SpanID: t.Span, TraceFlags: trace.TraceFlags(t.Flags), Remote: true})
+	state, _ := trace.ParseTraceState(t.State) // A bad one is no reason to refuse work.
+	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: t.Trace, SpanID: t.Span, TraceFlags: trace.TraceFlags(t.Flags), TraceState: state, Remote: true})
 	ctx := work.WithOrigin(context.Background(), r.Origin)
 	return telemetry.ExtractBaggage(trace.ContextWithSpanContext(ctx, span), t.Baggage)
 }

@@ -5,4 +5,4 @@ import "context"
 
 // Join is nil unless the program imports otelworker, which sets it in init. It returns ctx in the trace of a job.
 // The worker calls canceled before it cancels that job.
-var Join func(ctx context.Context, traceparent, baggage string) (_ context.Context, canceled func(canceller, reason string))
+var Join func(ctx context.Context, traceparent, tracestate, baggage string) (_ context.Context, canceled func(canceller, reason string))

@@ -39,7 +39,8 @@ NO_PARENT = Parent()
 def of_program() -> Parent:
     """Returns the job that runs this program. Its pool has set the variables."""
     found = [os.environ.get(name) for name in ("TANDEM_JOB_ID", "TANDEM_JOB_NODE", "TRACEPARENT", "BAGGAGE")]
-    return Parent(found[0], found[1], found[2], found[3]) if any(found) else NO_PARENT
+    tracestate = os.environ.get("TRACESTATE")
+    return Parent(found[0], found[1], found[2], found[3], tracestate=tracestate) if any(found) else NO_PARENT
 
 
 def find_parent(program: Parent | None) -> Parent:
@@ -52,7 +53,8 @@ def find_parent(program: Parent | None) -> Parent:
         return NO_PARENT
     # After a cancel, the job cleans up. The deadline may be what has canceled it.
     deadline = job._began + job.deadline_ms / 1000 if job.deadline_ms and not job.canceled else math.inf
-    return Parent(job.job_id, job.node, job.traceparent, job.baggage, deadline, job)
+    tracestate = getattr(job, "tracestate", None)  # The program may have a helper of an earlier release.
+    return Parent(job.job_id, job.node, job.traceparent, job.baggage, deadline, job, tracestate)
 
 
 def _handler_job() -> Any:

@@ -144,6 +144,7 @@ func (s *Server) jobRequest(ctx context.Context, r route, arg argument) (req *ht
 	}
 	job := worker.JobOf(ctx)
 	byDefault("Traceparent", job.Traceparent)
+	byDefault("Tracestate", job.Tracestate)
 	byDefault("Baggage", job.Baggage)
 	byDefault("X-Request-Id", worker.InfoOf(ctx).ID)
 	return req, nil

@@ -31,7 +31,7 @@ func (s *Server) callTool(ctx context.Context, job *worker.Job, name string, arg
 		return nil, worker.BadRequest(errors.New(`the argument of a tool must be an object, like {"name": "value"}`))
 	}
 	params := s.params(object{"name": name, "arguments": arg})
-	for key, text := range map[string]string{"traceparent": job.Traceparent, "baggage": job.Baggage} {
+	for key, text := range map[string]string{"traceparent": job.Traceparent, "tracestate": job.Tracestate, "baggage": job.Baggage} {
 		if text != "" {
 			params["_meta"].(object)[key] = text
 		}
