@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // A refusal is an error only if it ends the work, and only for the caller.
@@ -65,6 +66,11 @@ func TestTrace_onlyFailedWorkHasErrors(t *testing.T) {
 				}
 				err := tt.do(w.ctx(), b, w.find(b, "clerk"))
 				synctest.Wait()
+				for _, s := range exporter.GetSpans() {
+					if slices.Contains(s.Attributes, telemetry.KeyTaskOutcome.String(telemetry.OutcomeRefused)) {
+						w.Errorf("the refusal has left the span %q", s.Name)
+					}
+				}
 				failed, counted := errorKinds(exporter), int64(0)
 				for series, n := range g.series() {
 					if strings.Contains(series, "error") {
