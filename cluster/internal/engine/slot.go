@@ -207,6 +207,7 @@ type runContext struct {
 	context.Context
 	slot     *Slot
 	attempt  attempt.Attempt
+	began    time.Time
 	deadline time.Time // Zero unless the timeout counts from the begin. The manager enforces it.
 }
 
@@ -241,8 +242,9 @@ func beginRun(ctx context.Context) (refusal error) {
 	if s.report.IsRevoked || !s.report.IsGranted {
 		return fault.ErrDraining
 	}
+	c.began = time.Now()
 	if timeout := s.attempt.Timeout; timeout > 0 {
-		c.deadline = time.Now().Add(timeout)
+		c.deadline = c.began.Add(timeout)
 	}
 	s.report.HasBegun = true
 	chans.Signal(s.changed)
@@ -257,7 +259,7 @@ func (c *runContext) end(err error) {
 		if !s.report.HasBegun {
 			return
 		}
-		s.report.HasEnded = true
+		s.report.HasEnded, s.report.Took = true, time.Since(c.began)
 		s.report.IsLate = !c.deadline.IsZero() && !time.Now().Before(c.deadline)
 		if hasHint {
 			s.report.NoRetry, s.report.RetryIn = hint.RetryHint()

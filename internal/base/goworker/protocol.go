@@ -79,4 +79,5 @@ type Report struct {
 	IsLate   bool // Attempt.Timeout had passed.
 	NoRetry  bool
 	RetryIn  time.Duration
+	Took     time.Duration // From the begin of the handler to its return.
 }

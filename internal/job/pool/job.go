@@ -401,7 +401,7 @@ func (w *proc) assign(j *job) {
 	w.jobs[j.id] = j
 	w.hasHadJob = true
 	j.worker = w
-	j.began = time.Now()
+	j.begin()
 	close(j.assigned)
 }
 

@@ -107,7 +107,7 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 	if j != nil {
 		w.jobs[j.id] = j
 		j.worker = w
-		j.began = time.Now()
+		j.begin()
 		// Label the program's log lines with the ids of its job.
 		w.stderr.Begin(j.label())
 	}

@@ -38,6 +38,7 @@ type Tracker struct {
 
 	mu       sync.Mutex      // Guards what follows.
 	ctx      context.Context // That of the job; nil until it has arrived.
+	began    time.Time
 	progress *journal.Progress
 	noRetry  bool
 	delay    time.Duration
@@ -65,6 +66,26 @@ func (t *Tracker) Progress() *journal.Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.progress
+}
+
+// Began returns when a worker took the job. It is zero if none has, or if t is nil.
+func (t *Tracker) Began() time.Time {
+	if t == nil {
+		return time.Time{}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.began
+}
+
+// begin records that a worker takes j now. The pool's mu is held.
+func (j *job) begin() {
+	j.began = time.Now()
+	if t := j.tracker; t != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.began = j.began
+	}
 }
 
 // Hint returns what the ended job said about a retry. noRetry is set after a bad request, an error that the handler

@@ -63,6 +63,7 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (end r
 		end, isRefused, err = m.workInSlot(r, p, spec)
 	} else { // Nothing reports the begin of a function, so the run counts as queued for as long as it could be refused.
 		defer time.AfterFunc(timeoutOf(spec), func() { r.stop(timeoutCause(spec)) }).Stop()
+		m.noteTaken(r)
 		end, isRefused, err = m.work(r, p, spec)
 	}
 	// No other actor could take the run, so a missing endpoint fails the attempt.

@@ -95,6 +95,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end run
 	defer stop()
 	s.bind(m.goAttempt(r, spec), func(before, now goworker.Report) {
 		if now.HasBegun && !before.HasBegun {
+			m.noteTaken(r)
 			m.handlerBegun(working, r, spec)
 		}
 		if now.Progress != nil {
@@ -118,12 +119,21 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end run
 	}
 	// A handler that says how its run is retried has failed, even if it wraps an error that would refuse the run.
 	isRefused = isRefused && !last.NoRetry && last.RetryIn == 0
-	if last.HasBegun && !isRefused && !r.inGo.IsTask {
+	// A task that fails before it reports its start fails the request that waits for that. A queued run has none.
+	needsStart := r.inGo.IsTask && r.assignment == nil
+	if last.HasBegun && !isRefused && !needsStart {
 		m.begin(r)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.noRetry, r.retryIn = last.NoRetry, max(0, last.RetryIn)
+	// The report of the begin may have been slower than that of the end.
+	if begun := time.Now().Add(-last.Took).UTC(); begun.Before(r.Run.Begun) && !r.state.isFinal() {
+		r.Run.Begun = begun
+		if r.assignment == nil {
+			r.Run.Since = begun
+		}
+	}
 	return end, isRefused, err
 }
 

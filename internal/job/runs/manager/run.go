@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/journal"
@@ -30,6 +31,8 @@ type run struct {
 	state      state               // Only transition changes it.
 	assignment *assignment         // Nil unless the run is from the queue.
 	pool       enforcer            // Nil unless its actor is a pool of this node.
+	tracker    *pool.Tracker       // Nil unless its actor is a pool of this node.
+	taken      time.Time           // When any other actor took the work, or zero.
 	inGo       *goworker.Endpoint  // Nil unless its actor is a Go actor that has slots.
 	guard      guard               // Nil unless a shim enforces its deadlines, or it has a lease in a Go actor.
 	timeout    process.Instant     // That of guard.

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,7 +143,7 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 	if !t.isForEntity() { // That is noted when its entity is found.
 		m.outbox.addBegin(r)
 	}
-	tracker := m.track(r)
+	r.tracker = m.track(r)
 	// A retry or the next run of a group must not overlap with this work (mustBeAlone). The end of a queued run in a
 	// local pool may also let another run begin.
 	awaitsWork := r.mustBeAlone() || t != nil && r.pool != nil
@@ -164,7 +165,7 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 		if awaitsWork {
 			err = m.awaitGone(r, err)
 		}
-		m.untrack(r, tracker)
+		m.untrack(r, r.tracker)
 		// Close the log of the text that the job printed.
 		r.closePrinted()
 		// unguard removes the run's deadlines from the pool. If the work failed after one of them, that becomes the
@@ -176,14 +177,22 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 // isLeaving reports whether the node drains or closes. m.mu is not held.
 func (m *Manager) isLeaving() bool { return errors.Is(m.node.Err(), cluster.ErrClosed) }
 
-// begin marks r as running, because the actor has taken the work. Later calls do nothing.
+// noteTaken records that the actor of r takes the work now. It may still refuse it.
+func (m *Manager) noteTaken(r *run) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r.taken = time.Now()
+}
+
+// begin marks r as running, since the moment at which its actor took the work. For a function, that is up to
+// refusalTimeout ago. Later calls do nothing.
 func (m *Manager) begin(r *run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !r.transition(workBegun) {
 		return
 	}
-	r.Run.State, r.Run.Begun = journal.RunRunning, time.Now().UTC()
+	r.Run.State, r.Run.Begun = journal.RunRunning, cmp.Or(r.tracker.Began(), r.taken, time.Now()).UTC()
 	// Since is when the run was submitted. Only a queued run has that time already.
 	if r.Run.Since.IsZero() {
 		r.Run.Since = r.Run.Begun

@@ -137,6 +137,9 @@ func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Contex
 	if c.r.inGo != nil {
 		return ctx, func() {}, nil
 	}
+	if c.pool == nil {
+		c.m.noteTaken(c.r)
+	}
 	return ctx, repeatUntilBegun(refusalTimeout, c.r, func() {
 		if c.pool == nil || c.pool.HasWorker(c.r.id) {
 			c.m.begin(c.r)

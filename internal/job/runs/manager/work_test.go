@@ -58,3 +58,25 @@ func TestProgram_hasFramesOfWholeCharacters(t *testing.T) {
 		w.is(run, "error: exit status 3")
 	})
 }
+
+func TestRun_lastsAsLongAsItsWork(t *testing.T) {
+	t.Parallel()
+	for _, took := range []time.Duration{80 * time.Millisecond, 300 * time.Millisecond} {
+		function := cluster.Func[int, int]("count").Serve(func(ctx context.Context, n int) (int, error) { return n, pause(ctx, took) })
+		lateTask := cluster.Task[int, cluster.None, int, int, int]("count").Serve(func(ctx context.Context, c *counter, n int) (int, error) {
+			return n, errors.Join(pause(ctx, took), c.Started(ctx, cluster.None{}))
+		})
+		for name, endpoint := range map[string]cluster.Endpoint{"function": function, "without slots": function, "task": lateTask} {
+			inWorld(t, Limits{}, func(w *world) {
+				w.spawn(w.far, endpoint)
+				if name == "without slots" {
+					w.withoutSlots()
+				}
+				_, end := w.read(w.start("count", 1, runs.Forever), runs.View{}, time.Minute)
+				if got := end.Run.Ended.Sub(end.Run.Begun); got.Round(10*time.Millisecond) != took {
+					w.Errorf("%s: the run has lasted %v, want %v", name, got, took)
+				}
+			})
+		}
+	}
+}
