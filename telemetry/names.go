@@ -9,6 +9,7 @@ const Instrumentation = "github.com/tandem-actors/tandem"
 const (
 	SpanRun             = "run"              // + actor/endpoint, see [RunSpan]; SERVER
 	SpanAttempt         = "attempt"          // + actor/endpoint; CONSUMER, the start of an attempt of a queued run, and the parent of its work
+	SpanWait            = "wait"             // + actor/endpoint; INTERNAL, the time until a worker takes a run or a call
 	SpanCancelRequest   = "cancel request"   // INTERNAL, the root of a wave
 	SpanCancelPropagate = "cancel propagate" // PRODUCER, one per linked peer, ends at the ack
 	SpanCancelApply     = "cancel apply"     // CONSUMER, links to the run that it ends

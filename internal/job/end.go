@@ -3,6 +3,8 @@ package job
 import (
 	"errors"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/value"
@@ -22,9 +24,10 @@ type End struct {
 	Stack  string          // The stack trace that the work has reported with its failure, or when it was canceled.
 	Output []byte          // The last 8 KiB that a function has printed, if it has failed.
 
-	Spec    Spec             // That of the last attempt.
-	Actor   identity.ActorID // The actor that has taken the work; zero unless MayHaveBegun.
-	Context identity.UUID    // The id of that attempt, unless it has started a run; zero unless MayHaveBegun.
+	Spec    Spec              // That of the last attempt.
+	Actor   identity.ActorID  // The actor that has taken the work; zero unless MayHaveBegun.
+	Context identity.UUID     // The id of that attempt, unless it has started a run; zero unless MayHaveBegun.
+	Span    trace.SpanContext // One in the trace of a job that has Err or Exit; zero if there is none.
 
 	// IsParentCanceled says that the job which has sent the request was canceled or has failed.
 	// ParentOwner has started that job.

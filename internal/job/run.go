@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -42,7 +43,11 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	// calls cannot deadlock a full pool.
 	j.failure = r.waitOrBorrow()
 	endSeries(j.failure)
+	r.traceWait()
 	end := r.conclude(j.failure)
+	if end.Err != nil || end.Exit != nil {
+		end.Span = r.span()
+	}
 	// No actor took this canceled job, so none has recorded the cancel.
 	if end.Err != nil && !end.MayHaveBegun && ctx.Err() != nil {
 		j.recordCancel(context.Cause(ctx))
@@ -70,7 +75,9 @@ type runner struct {
 	wait  *lend.Wait // nil unless a job has sent the request.
 	end   End
 
-	hasStarted bool // A task or a program has reported its start.
+	hasStarted bool      // A task or a program has reported its start.
+	hasWaited  bool      // No worker was free at first.
+	assigned   time.Time // When it last went to an actor after that.
 }
 
 // waitForWorker offers the work to actors that have room, until one has not refused it. ctx ends only the wait.
@@ -102,6 +109,7 @@ func (r *runner) waitForWorker(ctx context.Context) error {
 				return
 			}
 		}
+		r.hasWaited = true
 		if r.work.Waits != nil {
 			r.work.Waits(position)
 		}
@@ -126,6 +134,9 @@ func (r *runner) assignTo(p *cluster.Portal) error {
 	// because the job then waits again.
 	r.job.listed.IsAssigned.Store(true)
 	r.wait.SentTo(p.ID())
+	if r.hasWaited {
+		r.assigned = time.Now()
+	}
 	err := r.tryEndpoints(p)
 	if !r.end.MayHaveBegun {
 		r.wait.SentTo(identity.ActorID{})

@@ -7,6 +7,8 @@ package attempts
 import (
 	"context"
 	"sync"
+
+	"go.opentelemetry.io/otel/trace"
 )
 
 // A Series is the attempts for one piece of work. It is safe for concurrent use.
@@ -14,6 +16,7 @@ type Series struct {
 	mu      sync.Mutex // Guards what follows.
 	held    func(hasFailed bool)
 	isEnded bool
+	span    trace.SpanContext
 }
 
 type key struct{}
@@ -55,6 +58,20 @@ func (s *Series) Add(report func(hasFailed bool)) {
 	if isEnded && report != nil {
 		report(true)
 	}
+}
+
+// SetSpan records the span of the attempt that was answered last.
+func (s *Series) SetSpan(span trace.SpanContext) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.span = span
+}
+
+// Span returns what SetSpan has recorded. If the caller has no trace, the trace of the work begins with that span.
+func (s *Series) Span() trace.SpanContext {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.span
 }
 
 func (s *Series) end(err error) {

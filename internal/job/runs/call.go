@@ -93,6 +93,7 @@ func (c Call) record(state string, end *job.End) *journal.RunRecord {
 	}
 	// With true, RecordOf leaves the arguments out. They are added below if they qualify.
 	r := RecordOf(c.ID, actor, c.Job.By, &spec, true)
+	SetTrace(r, end.Span)
 	// Instead of JSON, a client may send raw bytes, an upload, or CBOR.
 	hasJSONArgs := c.Work.Bytes == nil && c.Work.Upload == nil && c.Work.Expect != job.OnlyCBOR
 	if end.MayHaveBegun && hasJSONArgs {

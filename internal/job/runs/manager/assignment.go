@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
@@ -23,12 +25,13 @@ import (
 // An assignment is what a manager needs for a run that it has taken from the queue.
 type assignment struct {
 	*reservation
-	version   int            // Of its assignment.
-	run       journal.Run    // As the queue has it.
-	after     *queue.Outcome // How the work that the run has waited for ended.
-	isPrivate bool           // Its arguments and results stay out of the history.
-	client    clientState
-	entity    string // The address of its entity, or empty.
+	version    int            // Of its assignment.
+	run        journal.Run    // As the queue has it.
+	after      *queue.Outcome // How the work that the run has waited for ended.
+	isPrivate  bool           // Its arguments and results stay out of the history.
+	client     clientState
+	entity     string            // The address of its entity, or empty.
+	waitParent trace.SpanContext // The parent of the span of its wait; zero unless that is recorded.
 
 	timeout                time.Duration   // Zero if the store has none.
 	lostAfter, killedAfter time.Duration   // As the store has them.
@@ -83,7 +86,9 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		err = c.confirmLate(ctx, s.ID, taken)
 	}
 	if err == nil {
-		traced, span := startAttempt(stored.Context(), &a.Run)
+		queued := stored.Context()
+		traced, span := startAttempt(queued, &a.Run)
+		taken.waitParent = waitParent(queued, span)
 		// admit checks the node's limits and starts the run. Only an accepted run exports its span. A returned run gets
 		// the same span ids at its next assignment.
 		if _, err = c.host.admit(traced, a.Run.By, &s, taken); err == nil {

@@ -50,6 +50,9 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 		return
 	}
 	m.logs.writeEnd(r, end, result)
+	if info.Begun.IsZero() {
+		r.assignment.traceWait(info.Ended)
+	}
 	// Log: A [run](queue.md) is over, or one of its attempts. `outcome` says how it ended.
 	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))

@@ -7,11 +7,14 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -76,6 +79,7 @@ func (o *outbox) addBegin(r *run) {
 	// The run did not wait in the queue, so it exists since the moment it begins. Runs report their times in UTC.
 	record.Run.Since = time.Now().UTC()
 	record.Run.Begun = record.Run.Since
+	runs.SetTrace(&record, trace.SpanContextFromContext(r.ctx))
 	o.notes.Begin(r.id, &record)
 }
 

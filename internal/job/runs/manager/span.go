@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"time"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spanid"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -26,8 +28,9 @@ func startAttempt(queued context.Context, run *journal.Run) (context.Context, tr
 	ids := attemptIDs(run.ID, number)
 	name := telemetry.SpanAttempt + " " + run.Actor.Name + "/" + run.Endpoint
 	_, span := otel.Tracer(telemetry.Instrumentation).Start(spanid.With(queued, ids), name, trace.WithSpanKind(trace.SpanKindConsumer))
-	// The tracer ignored the requested ids, which means that tracing is off on this node.
-	if span.SpanContext().SpanID() != ids.Span {
+	// The tracer ignores the requested ids if tracing is off on this node, or if the program has set up its own SDK.
+	hasIDs := span.SpanContext().SpanID() == ids.Span
+	if !hasIDs && !span.IsRecording() {
 		return queued, span
 	}
 	span.SetAttributes(telemetry.KeyRunID.String(run.ID.String()), telemetry.KeyAttempt.Int(number))
@@ -35,11 +38,36 @@ func startAttempt(queued context.Context, run *journal.Run) (context.Context, tr
 	if run.Repeats != (identity.UUID{}) {
 		span.SetAttributes(telemetry.KeyRepeats.String(run.Repeats.String()))
 	}
-	if number > 1 {
+	if number > 1 && hasIDs {
 		before := span.SpanContext().WithSpanID(attemptIDs(run.ID, number-1).Span)
 		span.AddLink(trace.Link{SpanContext: before, Attributes: []attribute.KeyValue{telemetry.KeyLinkRole.String(telemetry.RolePrevious)}})
 	}
 	return trace.ContextWithSpanContext(queued, span.SpanContext()), span
+}
+
+// waitParent returns the parent for the span of the wait before attempt: the client's span in queued, or else attempt,
+// which then begins the trace.
+func waitParent(queued context.Context, attempt trace.Span) trace.SpanContext {
+	if !attempt.IsRecording() {
+		return trace.SpanContext{}
+	}
+	if client := trace.SpanContextFromContext(queued); client.IsValid() {
+		return client
+	}
+	return attempt.SpanContext()
+}
+
+// traceWait adds the wait of the attempt to its trace. That began when the run was queued, or when the attempt before
+// ended. a may be nil.
+func (a *assignment) traceWait(until time.Time) {
+	if a == nil || !a.waitParent.IsValid() {
+		return
+	}
+	from := a.run.Since
+	if earlier := a.run.Earlier(); len(earlier) > 0 {
+		from = earlier[len(earlier)-1].Ended
+	}
+	job.TraceWait(a.waitParent, a.run.Actor.Name+"/"+a.run.Endpoint, from, until, telemetry.KeyRunID.String(a.run.ID.String()))
 }
 
 // attemptIDs returns the ids of the span of an attempt. Every node and every release must compute the same.

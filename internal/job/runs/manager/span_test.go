@@ -33,7 +33,7 @@ func (f fixedProvider) Tracer(string, ...trace.TracerOption) trace.Tracer {
 }
 
 // It is not parallel, because it replaces the global tracer provider.
-func TestAttempt_isTheParentSpanOnlyIfItGetsItsChosenID(t *testing.T) {
+func TestAttempt_thatIsNotRecordedIsTheParentOnlyWithItsChosenID(t *testing.T) {
 	defer otel.SetTracerProvider(otel.GetTracerProvider())
 	otel.SetTracerProvider(noop.NewTracerProvider()) // The default provider delegates to the first one for good.
 	run := journal.Run{ID: identity.UUID{15: 1}, Attempt: 2}

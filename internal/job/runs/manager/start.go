@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -126,6 +128,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	}
 	// Fill in the run's record, its state from the queue, and the defaults of its endpoint.
 	m.describe(r, s, by)
+	runs.SetTrace(r.record, trace.SpanContextFromContext(ctx))
 	m.prepareAttempt(r, &s.Spec)
 	r.ctx, r.stop = context.WithCancelCause(m.node.As(detached(ctx), by, s.ID))
 	m.all[s.ID] = r
@@ -187,10 +190,17 @@ func (m *Manager) noteTaken(r *run) {
 // begin marks r as running, since the moment at which its actor took the work. For a function, that is up to
 // refusalTimeout ago. Later calls do nothing.
 func (m *Manager) begin(r *run) {
+	if at, ok := m.markRunning(r); ok {
+		r.assignment.traceWait(at) // An exporter may block, so the lock is not held.
+	}
+}
+
+// markRunning changes the state of r, and returns the time of its begin. It reports false if r is past that.
+func (m *Manager) markRunning(r *run) (at time.Time, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !r.transition(workBegun) {
-		return
+		return at, false
 	}
 	r.Run.State, r.Run.Begun = journal.RunRunning, cmp.Or(r.tracker.Began(), r.taken, time.Now()).UTC()
 	// Since is when the run was submitted. Only a queued run has that time already.
@@ -204,4 +214,5 @@ func (m *Manager) begin(r *run) {
 	m.resetUnattended(r)
 	r.wakeReaders()
 	close(r.begun)
+	return r.Run.Begun, true
 }
