@@ -185,7 +185,7 @@ func (j *Job) IsCanceled() bool {
 func (j *Job) LogCancel(log *slog.Logger) {
 	if cause := context.Cause(j.ctx); cause != nil {
 		// Log: A request to the gateway was canceled. `canceller` and `reason` say by whom and why.
-		log.Info("request canceled", slog.String("context", j.ID.String()), slog.String("actor", j.Actor),
+		log.InfoContext(j.ctx, "request canceled", slog.String("context", j.ID.String()), slog.String("actor", j.Actor),
 			slog.String("endpoint", j.Endpoint), slog.String("reason", cause.Error()))
 	}
 }

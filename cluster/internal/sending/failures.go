@@ -1,6 +1,7 @@
 package sending
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -62,12 +63,12 @@ func (e *failedError) Unwrap() []error { return e.first }
 
 // fail reports that count messages of b have ended with err.
 func (o *Outbox) fail(b *batch, count int, err error) {
-	by := b.owner
+	by, ctx := b.owner, b.carried.Into(context.Background())
 	attrs := append(b.attrs(), slog.Int("messages", count), slog.String("error", err.Error()))
 	if _, isCancel := fault.Cancellation(err); by.isCanceled() && (isCancel || fault.IsCancellation(err, by.key.end())) {
 		// Log: The nursery or actor that had sent these [messages](actors.md#messages-without-an-answer) was canceled
 		// before they had ended.
-		o.Node.Cfg.Logger.Warn("messages canceled", attrs...)
+		o.Node.Cfg.Logger.WarnContext(ctx, "messages canceled", attrs...)
 		if by.release != nil {
 			by.key.scope.Interrupt()
 		}
@@ -75,7 +76,7 @@ func (o *Outbox) fail(b *batch, count int, err error) {
 	}
 	// Log: A [message](actors.md#messages-without-an-answer) was not delivered, or its handler has failed. It is not sent
 	// again.
-	o.Node.Cfg.Logger.Error("message failed", attrs...)
+	o.Node.Cfg.Logger.ErrorContext(ctx, "message failed", attrs...)
 	o.Node.Count.FailedMessages.Add(uint64(count))
 	if count > 1 {
 		err = fmt.Errorf("%d messages: %w", count, err)

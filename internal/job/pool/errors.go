@@ -112,7 +112,7 @@ const maxTrace = 16 << 10
 func (p *Pool) logFailure(j *job, err error) {
 	if e, ok := errors.AsType[*JobError](err); ok && e.Stack != "" {
 		// Log: The handler raised an error. The caller gets it, too.
-		p.log.Warn("job failed", slog.String("endpoint", j.endpoint), slog.String("context", j.info.ID), slog.String("caller_id", j.info.CallerID),
+		p.log.WarnContext(j.ctx, "job failed", slog.String("endpoint", j.endpoint), slog.String("context", j.info.ID), slog.String("caller_id", j.info.CallerID),
 			slog.String("error", fmt.Sprintf("%s: %.*s\n%s", e.Type, output.MaxTail, e.Message, jobs.CutMiddle(e.Stack, maxTrace))))
 	}
 }

@@ -19,7 +19,7 @@ import (
 // marks a job that stems from a schedule in a pool's code. Its output may contain any user's data, so users must not
 // see it.
 func (w *proc) beginOutput(j *job) {
-	j.printed = output.Job{ID: j.id, Owner: j.owner, IsApp: isApp(j.owner)}
+	j.printed = output.Job{ID: j.id, Owner: j.owner, IsApp: isApp(j.owner), Ctx: j.ctx}
 	// Only a run, or a caller that watches the output, has a tracker and gets the output live.
 	if j.tracker != nil {
 		j.printed.To = j.tracker.attempt.OnOutput

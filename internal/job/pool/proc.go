@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
@@ -37,7 +39,8 @@ type proc struct {
 	adapter sync.WaitGroup // With the protocol HTTP or MCP, the goroutine at the other end of link.
 	stderr  output.Tail
 	router  output.Router
-	exit    process.Exit // Set when it is gone.
+	exit    process.Exit      // Set when it is gone.
+	span    trace.SpanContext // That of its job, if it is a program.
 
 	// These fields are set before the worker is ready.
 	endpoints       []worker.Declared
@@ -110,6 +113,7 @@ func (p *Pool) start(o scheduler.Order, j *job) {
 		j.begin()
 		// Label the program's log lines with the ids of its job.
 		w.stderr.Begin(j.label())
+		w.span = trace.SpanContextFromContext(j.ctx)
 	}
 	// Keep the HTTP gateway, through which jobs call other actors, running as long as the process. That cannot fail,
 	// because the pool already keeps the gateway running for these settings.
@@ -237,6 +241,7 @@ func (p *Pool) removeWorker(w *proc, in scheduler.Input) {
 	p.mu.Lock()
 	p.meter.ended(w.exit)
 	p.reporter.exited(w)
+	traced := w.traceOfExit()
 	switch {
 	case w.failure != nil: // It ended by itself, or was broken.
 		p.count.Failed++
@@ -257,7 +262,7 @@ func (p *Pool) removeWorker(w *proc, in scheduler.Input) {
 	}
 	p.tellSchedulerLocked(in)
 	p.mu.Unlock()
-	p.logExit(w)
+	p.logExit(traced, w)
 	if in.Survivors {
 		p.awaitSurvivors(w)
 		p.tellScheduler(scheduler.Input{Event: scheduler.Exited, Worker: w.id})
@@ -277,18 +282,18 @@ func (p *Pool) awaitSurvivors(w *proc) {
 
 // logExit logs why w has ended, unless that was routine, and what it has left behind. Routine ends include those for a
 // reload or for the closing of the pool. A worker has a retireReason if it asked to be replaced.
-func (p *Pool) logExit(w *proc) {
+func (p *Pool) logExit(ctx context.Context, w *proc) {
 	program, id := slog.String("program", w.cfg.commandLine()), slog.Uint64("worker", w.id)
 	switch {
 	case w.failure != nil:
 		// Log: A worker crashed or did not start, and is replaced (with `per_key`, the entity `actor` ends); or a job's
 		// program did not start. If this repeats, check the command and its memory.
-		p.log.Warn("worker failed", program, id, slog.Int("slot", w.slot), w.failureAttr())
+		p.log.WarnContext(ctx, "worker failed", program, id, slog.Int("slot", w.slot), w.failureAttr())
 	// A plain program (Lines) always ends with its canceled job, so that is routine.
 	case w.stopCause == scheduler.Cancel && w.cfg.Protocol != Lines:
 		// Log: A worker was idle for `idle_timeout`, has retired, could not stay after a cancel, or has failed after
 		// one. `reason` says which, and names the thread or process that a canceled job has left.
-		p.log.Info("worker stopped", program, id, slog.String("reason", w.whyNotKept()),
+		p.log.InfoContext(ctx, "worker stopped", program, id, slog.String("reason", w.whyNotKept()),
 			slog.String("context", w.canceledJob.info.ID), slog.String("caller_id", w.canceledJob.info.CallerID))
 	case w.retireReason != "":
 		p.log.Info("worker stopped", program, id, slog.String("reason", w.retireReason))
@@ -300,14 +305,14 @@ func (p *Pool) logExit(w *proc) {
 	}
 	if n := w.exit.Leftovers; n > 0 {
 		// Log: Processes of a job went on after its program had ended, and were killed. Have the program wait for them.
-		p.log.Warn("processes left behind", program, id, slog.Int("processes", n))
+		p.log.WarnContext(ctx, "processes left behind", program, id, slog.Int("processes", n))
 	}
 	if err := w.exit.TmpError; err != nil {
 		p.log.Warn("temporary directory not removed", program, id, slog.String("error", err.Error()))
 	}
 	if n := w.exit.Survivors; n > 0 {
 		// Log: Processes of a job hang in the kernel, often on a disk or a device. Check the machine.
-		p.log.Error("processes cannot be killed", program, id, slog.Int("processes", n))
+		p.log.ErrorContext(ctx, "processes cannot be killed", program, id, slog.Int("processes", n))
 	}
 }
 
@@ -346,5 +351,5 @@ func (w *proc) echo(base *slog.Logger, name string) io.Writer {
 		}
 		return base.With(slog.String("program", w.cfg.commandLine()), slog.Uint64("worker", w.id), slog.String("stream", name))
 	})
-	return &output.Echo{Log: log, Tail: &w.stderr, IsStderr: name == "stderr"}
+	return &output.Echo{Log: log, Tail: &w.stderr, Router: &w.router, Span: w.span, IsStderr: name == "stderr"}
 }

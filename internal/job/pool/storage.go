@@ -74,7 +74,7 @@ func probeDisk() error {
 func (p *Pool) notStored(w *proc, j *job, e *storageError) {
 	// Log: The node could not store a job's files in `dir`, so the program did not start. The disk is full or broken,
 	// or the job is too large for it.
-	p.log.Warn("files not stored", slog.String("program", w.cfg.commandLine()), slog.String("context", j.info.ID), slog.String("caller_id", j.info.CallerID),
+	p.log.WarnContext(j.ctx, "files not stored", slog.String("program", w.cfg.commandLine()), slog.String("context", j.info.ID), slog.String("caller_id", j.info.CallerID),
 		slog.String("dir", e.dir), slog.String("error", e.cause.Error()))
 	j.fail(e)
 	s := &p.storage

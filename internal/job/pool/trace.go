@@ -20,3 +20,17 @@ func traceparent(ctx context.Context) string {
 func tracestate(ctx context.Context) string {
 	return trace.SpanContextFromContext(ctx).TraceState().String()
 }
+
+// traceOfExit returns a ctx for the log records about the end of w. It has the trace of the job that has ended w, if only
+// one can have. The pool's mu is held.
+func (w *proc) traceOfExit() context.Context {
+	if w.canceledJob != nil {
+		return w.canceledJob.ctx
+	}
+	if len(w.jobs) == 1 {
+		for _, j := range w.jobs {
+			return j.ctx
+		}
+	}
+	return context.Background()
+}

@@ -2,10 +2,13 @@ package output
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"slices"
 	"strings"
 	"sync"
+
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/internal/job"
 )
@@ -35,6 +38,8 @@ type Router struct {
 	jobs     []*Job
 	audience audience
 	quotable []byte // The end of the standard error that jobs have got since the latest one began.
+	// The spans of the jobs that have written the latest text; zero if that is not known.
+	stdoutSpan, stderrSpan trace.SpanContext
 }
 
 // A Job gets output from a [Router].
@@ -42,6 +47,8 @@ type Job struct {
 	ID    uint64
 	Owner string
 	IsApp bool // The owner is an app, whose schedule has started the job or one of its ancestors.
+	// Ctx has the job's span, which is looked up only if the job prints. It may be nil.
+	Ctx context.Context
 	// To gets each piece in order, and may be nil. It must not keep the bytes. The worker waits meanwhile.
 	To func(job.Output)
 
@@ -127,6 +134,11 @@ func (r *Router) End(j *Job) {
 func (r *Router) route(id uint64, isStderr bool, text []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if isStderr {
+		r.stderrSpan = r.spanOf(id)
+	} else {
+		r.stdoutSpan = r.spanOf(id)
+	}
 	if i := slices.IndexFunc(r.jobs, func(j *Job) bool { return j.ID == id }); i >= 0 {
 		if j := r.jobs[i]; r.audience.mayReadTagged(j) {
 			// The text is the job's own, so it gets no label.
@@ -147,6 +159,28 @@ func (r *Router) route(id uint64, isStderr bool, text []byte) {
 			r.withhold(j)
 		}
 	}
+}
+
+// spanOf returns the span of the running job with that id. Text without a tag counts for a job that runs alone. r.mu is
+// held.
+func (r *Router) spanOf(id uint64) trace.SpanContext {
+	isAlone := id == untagged && len(r.jobs) == 1
+	for _, j := range r.jobs {
+		if j.ID == id || isAlone {
+			return trace.SpanContextFromContext(j.Ctx)
+		}
+	}
+	return trace.SpanContext{}
+}
+
+// latestSpan returns the span of the job whose text the log is getting from one of the two streams.
+func (r *Router) latestSpan(isStderr bool) trace.SpanContext {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if isStderr {
+		return r.stderrSpan
+	}
+	return r.stdoutSpan
 }
 
 // give passes text to j, and keeps the last MaxTail bytes of standard error for error messages. isWorkers says that the

@@ -5,12 +5,16 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/job"
 )
 
@@ -163,4 +167,30 @@ func TestRouter_withholdsUntaggedTextFromASecondOwner(t *testing.T) {
 			t.Errorf("with trusted tags %t, ann gets %q and bob %q", isTrusted, ann.Last(), bob.Last())
 		}
 	}
+}
+
+func TestEcho_logsEachLineInTheTraceOfItsJob(t *testing.T) {
+	t.Parallel()
+	r := &Router{Secret: "KEY", IsShared: true}
+	var log bytes.Buffer
+	w := r.Tap(&Echo{Log: func() *slog.Logger { return logging.New(&log, slog.LevelInfo) }, Tail: new(Tail), Router: r}, false)
+	begin := func(id byte) {
+		span := trace.SpanContext{}.WithTraceID(trace.TraceID{id})
+		r.Begin(&Job{ID: uint64(id), Ctx: trace.ContextWithSpanContext(t.Context(), span)})
+	}
+	check := func(text, want string) {
+		t.Helper()
+		log.Reset()
+		_, _ = io.WriteString(w, text)
+		if _, id, _ := strings.Cut(log.String(), `"trace_id":"`); id[:min(len(id), 2)] != want {
+			t.Errorf("%q is logged as %s, want the trace %q", text, &log, want)
+		}
+	}
+	begin(1)
+	check("alone\n", "01")
+	check("KEY>9 5\nlate\n", "")
+	begin(2)
+	check("KEY>2 4\ntwo\n", "02")
+	check("KEY>1 4\none\n", "01")
+	check("of either\n", "")
 }

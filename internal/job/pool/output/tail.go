@@ -5,9 +5,12 @@ package output
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"log/slog"
 	"strings"
 	"sync"
+
+	"go.opentelemetry.io/otel/trace"
 )
 
 // MaxTail is how many bytes of standard error an error quotes.
@@ -141,11 +144,13 @@ func (t *Tail) String() string {
 	return strings.TrimSpace(strings.ToValidUTF8(string(t.lines), "\uFFFD"))
 }
 
-// An Echo writes each line of a worker's output to the log, with the ids of the job and its caller.
+// An Echo writes each line of a worker's output to the log, with the ids of the job, its caller and its trace.
 type Echo struct {
 	Log      func() *slog.Logger // Most programs never write to standard error, and need none.
 	Tail     *Tail
 	IsStderr bool
+	Span     trace.SpanContext // That of all lines, if the process has only one job.
+	Router   *Router           // Otherwise it knows the span of each line. It may be nil.
 }
 
 // Write logs one line, with the ids of its job and caller if they are known. A line of standard error also goes to the
@@ -157,13 +162,21 @@ func (e *Echo) Write(line []byte) (int, error) {
 	if e.IsStderr {
 		text, job, hasText = e.Tail.take(line)
 	}
+	if !hasText {
+		return len(line), nil
+	}
+	span := e.Span
+	if !span.IsValid() && e.Router != nil {
+		span = e.Router.latestSpan(e.IsStderr)
+	}
+	ctx := trace.ContextWithSpanContext(context.Background(), span)
 	attr := slog.String("line", strings.TrimSuffix(string(text), "\n"))
 	// The label of a job is "CONTEXT/CALLER". It is empty if the job is not known.
-	if id, caller, isJob := strings.Cut(job, "/"); hasText && isJob {
+	if id, caller, isJob := strings.Cut(job, "/"); isJob {
 		// Log: A line that a worker printed. The pool's setting `quiet` turns these off.
-		e.Log().Info("worker output", attr, slog.String("context", id), slog.String("caller_id", caller))
-	} else if hasText {
-		e.Log().Info("worker output", attr)
+		e.Log().InfoContext(ctx, "worker output", attr, slog.String("context", id), slog.String("caller_id", caller))
+	} else {
+		e.Log().InfoContext(ctx, "worker output", attr)
 	}
 	return len(line), nil
 }

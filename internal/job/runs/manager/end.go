@@ -54,7 +54,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 		r.assignment.traceWait(info.Ended)
 	}
 	// Log: A [run](queue.md) is over, or one of its attempts. `outcome` says how it ended.
-	m.log.Info("run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
+	m.log.InfoContext(r.ctx, "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
 }
 
