@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 
 // exitTimeout is how long jobs may take to end after the node has closed descriptor 3.
@@ -50,6 +52,7 @@ func Serve(endpoints ...Endpoint) error {
 	concurrency, _ := strconv.Atoi(os.Getenv(EnvConcurrency))
 	s := &server{conn: NewConn(os.NewFile(3, "jobs"), os.NewFile(4, "results")), endpoints: endpoints, marks: stderr}
 	s.isNodeOld = !slices.Contains(strings.Split(os.Getenv(EnvFeatures), ","), string(FeatureBackground))
+	defer tracing.Flush()
 	defer s.awaitJobs()
 	return s.serve(concurrency)
 }

@@ -846,6 +846,36 @@ function inTrace({ traceparent, tracestate, baggage }, action) {
   api.context.with(context, action);
 }
 
+/** Returns the provider of spans that the program has registered, if any. */
+function tracerProvider() {
+  const proxy = Reflect.get(globalThis, telemetryKey)?.trace;
+  return proxy?.getDelegate?.() ?? proxy;
+}
+
+/** Awaits what action returns, and ignores its failure. @param {() => unknown} action */
+async function quietly(action) {
+  try {
+    await action();
+  } catch {
+    // The worker must exit all the same.
+  }
+}
+
+let isExiting = false;
+
+/**
+ * Ends the process when its last spans are exported. It also awaits the listeners of beforeExit, which process.exit
+ * would skip, because programs shut down their other telemetry there.
+ */
+async function exit() {
+  if (isExiting) return;
+  isExiting = true;
+  setTimeout(() => process.exit(), 800); // A pool gives its workers a second to exit by default.
+  await quietly(() => tracerProvider()?.shutdown());
+  await Promise.all(process.listeners("beforeExit").map((listener) => quietly(() => listener.call(process, 0))));
+  process.exit();
+}
+
 /** Returns a span that records nothing, and only is the parent of others. @param {string} traceparent */
 function remoteSpan(traceparent) {
   const [, traceId, spanId, flags] = traceparent.split("-");
@@ -1051,7 +1081,7 @@ function serve(endpoints, { binary = false } = {}) {
     runs.delete(run.id);
     connection.input.resume(); // Messages that still come for this job are dropped.
     connection.write(`{"frame":"${kind}","id":${run.id},"clean":${clean}${members}}`, raw);
-    if (connection.input.destroyed && runs.size === 0) process.exit();
+    if (connection.input.destroyed && runs.size === 0) runAs(undefined, exit);
     run.tracked = !clean && concurrency > 1;
     if (run.tracked && run.canceled) runAs(undefined, () => settle(run));
     else if (run.tracked) unclean.set(run.id, run);
@@ -1064,7 +1094,8 @@ function serve(endpoints, { binary = false } = {}) {
 
   connection.output.on("drain", () => runs.forEach((run) => run.window || run.notify()));
   connection.input.on("close", () => {
-    if (runs.size === 0) process.exit();
+    if (runs.size === 0) return void exit();
+    void quietly(() => tracerProvider()?.forceFlush()); // A signal may come before the jobs have ended.
     for (const run of runs.values()) {
       run.cancel("the node is gone", 0);
       void postgres.stop(run, 1000);

@@ -1862,6 +1862,15 @@ def _leave_trace(job: Job) -> None:
             dict.clear(getattr(thread, "_tandem_trace", {}))  # Only the thread itself could detach it.
 
 
+def _flush_spans() -> None:
+    """Exports the spans that have ended. The SDK's exit hook waits for all threads, and a forked worker may lack it."""
+    with contextlib.suppress(Exception):  # Most programs have no OpenTelemetry.
+        flush = sys.modules["opentelemetry.trace"].get_tracer_provider().force_flush
+        thread = threading.Thread(target=flush, name="spans", daemon=True)  # Some versions ignore their timeout.
+        thread.start()
+        thread.join(0.8)  # A pool gives its workers a second to exit by default.
+
+
 def _current_trace() -> Any:
     """Returns the current context of OpenTelemetry, or None."""
     get_current = getattr(sys.modules.get("opentelemetry.context"), "get_current", None)
@@ -3219,6 +3228,8 @@ def _shut_down(teardown: Callable[[], Any] | None) -> None:
             _linger(lambda: asyncio.all_tasks(_worker.loop) - _worker.tasks)
         if _worker.reap_since is not None and not _worker.forked:
             _interrupt_children(_worker.reap_since)
+        if not _worker.forked:
+            _flush_spans()
 
 
 def _linger(is_busy: Callable[[], Any]) -> None:

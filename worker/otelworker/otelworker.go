@@ -4,12 +4,14 @@
 //
 // The ctx of each endpoint then has the job's span and baggage. If the global tracer provider is that of OpenTelemetry's
 // SDK, the spans that are open when their job is canceled get the canceller and the reason as attributes.
+// Serve exports the last spans before it returns.
 package otelworker
 
 import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/baggage"
@@ -21,7 +23,26 @@ import (
 	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 
-func init() { tracing.Join = join }
+func init() { tracing.Join, tracing.Flush = join, flush }
+
+// flushTimeout is less than the time that a pool gives its workers to exit by default. The helpers for Python and Node.js
+// have the same.
+//
+// Limit (pools): Time in which a worker that stops exports its last spans: {}. The rest may be lost.
+const flushTimeout = 800 * time.Millisecond
+
+// flush implements [tracing.Flush].
+func flush() {
+	provider, ok := otel.GetTracerProvider().(interface{ ForceFlush(context.Context) error })
+	if !ok {
+		return
+	}
+	ctx, stop := context.WithTimeout(context.Background(), flushTimeout)
+	defer stop()
+	if err := provider.ForceFlush(ctx); err != nil {
+		otel.Handle(err)
+	}
+}
 
 // watched has a [*sync.Once] for each provider, which registers a watcher with it.
 var watched sync.Map

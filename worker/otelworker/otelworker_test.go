@@ -4,7 +4,10 @@ import (
 	"context"
 	"io"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/baggage"
@@ -13,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/worker"
+	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 
 func TestJoin_spansAreChildrenOfTheJobAndNameItsCanceller(t *testing.T) {
@@ -76,4 +80,33 @@ func TestJoin_spansAreChildrenOfTheJobAndNameItsCanceller(t *testing.T) {
 	if !slices.Equal(named, []string{"open"}) {
 		t.Errorf("the spans %v name the canceller, want only open", named)
 	}
+}
+
+// A slowExporter counts the spans that it gets, and never confirms them.
+type slowExporter struct {
+	tracetest.NoopExporter
+	spans atomic.Int64
+}
+
+func (e *slowExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+	e.spans.Add(int64(len(spans)))
+	<-ctx.Done()
+	return nil
+}
+
+// It is not parallel, because it replaces the global tracer provider.
+func TestFlush_exportsWithinItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		exporter := new(slowExporter)
+		provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter))
+		defer provider.Shutdown(t.Context())
+		otel.SetTracerProvider(provider)
+		_, span := provider.Tracer("test").Start(t.Context(), "last")
+		span.End()
+		began := time.Now()
+		tracing.Flush()
+		if n, took := exporter.spans.Load(), time.Since(began); n != 1 || took != flushTimeout {
+			t.Errorf("exported %d spans in %v, want 1 in %v", n, took, flushTimeout)
+		}
+	})
 }

@@ -27,6 +27,7 @@ from .output import _prepare_output, _unbuffer_new_streams
 from .processes import _interrupt_children
 from .receiving import _read_frames, _receive_next
 from .state import _worker
+from .tracing import _flush_spans
 from .tracking import _track_children, _track_work
 
 
@@ -193,6 +194,8 @@ def _shut_down(teardown: Callable[[], Any] | None) -> None:
             _linger(lambda: asyncio.all_tasks(_worker.loop) - _worker.tasks)
         if _worker.reap_since is not None and not _worker.forked:
             _interrupt_children(_worker.reap_since)
+        if not _worker.forked:
+            _flush_spans()
 
 
 def _linger(is_busy: Callable[[], Any]) -> None:

@@ -39,6 +39,15 @@ def _leave_trace(job: Job) -> None:
             dict.clear(getattr(thread, "_tandem_trace", {}))  # Only the thread itself could detach it.
 
 
+def _flush_spans() -> None:
+    """Exports the spans that have ended. The SDK's exit hook waits for all threads, and a forked worker may lack it."""
+    with contextlib.suppress(Exception):  # Most programs have no OpenTelemetry.
+        flush = sys.modules["opentelemetry.trace"].get_tracer_provider().force_flush
+        thread = threading.Thread(target=flush, name="spans", daemon=True)  # Some versions ignore their timeout.
+        thread.start()
+        thread.join(0.8)  # A pool gives its workers a second to exit by default.
+
+
 def _current_trace() -> Any:
     """Returns the current context of OpenTelemetry, or None."""
     get_current = getattr(sys.modules.get("opentelemetry.context"), "get_current", None)
