@@ -26,12 +26,12 @@ func (c viaGateway) WithParent(ctx context.Context, _ bool) (context.Context, fu
 
 func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, func()) {
 	n, p := c.node, client.ParentOfProcess()
+	ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": p.Traceparent, "tracestate": p.Tracestate})
+	ctx = telemetry.ExtractBaggage(ctx, p.Baggage)
 	job, err := parent.Parse(p.Job)
 	if err != nil {
 		return ctx, func() {}
 	}
-	ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": p.Traceparent})
-	ctx = telemetry.ExtractBaggage(ctx, p.Baggage)
 	c.parent = job
 	c.locateParent = sync.OnceValues(func() ([]journal.Target, error) {
 		limited, stop := context.WithTimeout(context.Background(), idTimeout)

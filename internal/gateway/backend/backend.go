@@ -91,6 +91,9 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 func (t *try) header(ctx context.Context) http.Header {
 	h := http.Header{web.HeaderFor: {t.User}}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
+	if h["Traceparent"] != nil && h["Tracestate"] == nil {
+		h["Tracestate"] = nil // That of the process belongs to another trace.
+	}
 	if baggage := telemetry.InjectBaggage(ctx); baggage != "" {
 		h.Set("Baggage", baggage)
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lag"
@@ -23,18 +24,23 @@ import (
 
 // A Parent is the job for which a client works.
 type Parent struct {
-	Job                  string // JOB_ID@NODE
-	Traceparent, Baggage string
+	Job                              string // JOB_ID@NODE
+	Traceparent, Tracestate, Baggage string
 }
 
-// ParentOfProcess returns the job of which this process is a part, according to the variables that pools set. It is
-// zero outside of a job.
+// ParentOfProcess returns the job of which this process is a part, according to the variables that pools set. Outside of
+// a job it has at most a trace, such as that of a build pipeline.
 func ParentOfProcess() Parent {
 	id := os.Getenv("TANDEM_JOB_ID") + "@" + url.PathEscape(os.Getenv("TANDEM_JOB_NODE"))
 	if _, err := parent.Parse(id); err != nil {
-		return Parent{}
+		id = ""
 	}
-	return Parent{Job: id, Traceparent: os.Getenv("TRACEPARENT"), Baggage: os.Getenv("BAGGAGE")}
+	return Parent{Job: id, Traceparent: headerFromEnv("TRACEPARENT"), Tracestate: headerFromEnv("TRACESTATE"), Baggage: headerFromEnv("BAGGAGE")}
+}
+
+// headerFromEnv returns a variable without the control characters that would make a request fail.
+func headerFromEnv(name string) string {
+	return strings.Join(strings.FieldsFunc(os.Getenv(name), unicode.IsControl), "")
 }
 
 // WorkFor makes all work that c starts belong to the trace and the tree of p. Unless the work is a run, it also ends with that job.
@@ -145,6 +151,7 @@ func (c *Client) work(actor string, spec job.Spec) request {
 		}
 	}
 	set("Traceparent", c.parent.Traceparent)
+	set("Tracestate", c.parent.Tracestate)
 	set("Baggage", c.parent.Baggage)
 	set("X-Tandem-Label", url.PathEscape(spec.Label))
 	set("X-Tandem-Parent", c.parent.Job)
