@@ -42,6 +42,7 @@ settings are those of "tandem start".`,
 	j.hide = addHide(cmd, j.flags)
 	j.ephemeral.add(cmd, "this machine")
 	j.node = node.AddFlags(cmd, joiner.NodeDefaults(), "http", "allow-origin", "http-memory", "owner-requests")
+	j.node.Role = node.Machine
 	cli.GroupFlags(cmd, cli.FlagGroup{Title: "Flags", Flags: []string{"token", "token-file", "pool", "app", "config", "name", "state-dir", "ephemeral", "remove-after"}})
 	cmd.RunE = j.run
 	return cmd

@@ -66,6 +66,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 	s.database = registrar.AddDatabaseFlags(cmd)
 	registrar.AddQueueFlag(cmd, r)
 	s.node = node.AddFlags(cmd, server.NodeDefaults())
+	s.node.Role = node.Server
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
 		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "plain-http", "one-port", "tls-cert", "tls-key", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}},

@@ -71,6 +71,7 @@ prints it, and the old code stays.
 	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time")
 	cmd.Flags().StringVar(&s.nats, "nats", "", "`URL` of NATS, for a cluster without a server; also $TANDEM_CLUSTER")
 	s.node = node.AddStartFlags(cmd)
+	s.node.Role = node.Machine
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"reload", "workers", "concurrency", "python", "pool", "config", "join", "token", "token-file", "name", "state-dir"}},
 		cli.FlagGroup{Title: "A cluster without a server", Flags: []string{"nats", "keys", "nats-creds", "realm", "insecure"}})

@@ -137,6 +137,7 @@ func (a *apps) add(ctx context.Context, python python, name string, others pools
 		if a.concurrency > 0 && !cfg.PerKey {
 			cfg.Concurrency = a.concurrency
 		}
+		cfg.Env = withServiceName(cfg.Env, pool)
 		pools[pool] = cfg
 		a.pools[pool] = cfg
 		a.codeOf[pool] = code

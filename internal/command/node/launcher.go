@@ -27,6 +27,7 @@ import (
 // replaces, unless the command calls [Launcher.Fix].
 type Launcher struct {
 	options
+	Role         Role
 	flags        *pflag.FlagSet // They write to options. A command may offer only some of them.
 	fixed        []string       // flags whose variables and keys in the file are ignored
 	hasTelemetry bool           // whether another node of this process has set up telemetry
@@ -124,7 +125,7 @@ func (l *Launcher) Run(ctx context.Context, stderr io.Writer, run func(context.C
 	}
 	if !l.hasTelemetry {
 		// With --http there are metrics for /metrics, even if no exporter is configured.
-		page, shutdown, err := otelsetup.StartPaged(ctx, "node", log, cfg.HTTP != "")
+		page, shutdown, err := otelsetup.StartPaged(ctx, l.serviceName(), log, cfg.HTTP != "")
 		if err != nil {
 			return cli.Errorf(cli.Usage, "check the OTEL_ environment variables, which configure telemetry", "%w", err)
 		}

@@ -165,6 +165,9 @@ func traces(ctx context.Context, res *resource.Resource, env *environment) *sdkt
 	return sdktrace.NewTracerProvider(options...)
 }
 
+// ExportsTraces reports whether the environment asks for the export of traces.
+func ExportsTraces() bool { return asked("TRACES") }
+
 // asked reports whether the environment wants signal to be exported.
 func asked(signal string) bool {
 	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") {
