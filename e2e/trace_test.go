@@ -24,14 +24,20 @@ func TestTraces_holdAttemptsChildrenAndCancels(t *testing.T) {
 	succeed(t, err)
 	t.Cleanup(func() { _ = sink.Close() })
 	l := newLoneTandem(t, `pools: {sh: {command: [sh, -c], protocol: lines, workers: 4, calls: [sh]}}`).withHome()
-	l.env = slices.Concat(l.env, sink.Env(), []string{"PATH=" + l.dir + ":" + os.Getenv("PATH")})
+	l.env = slices.Concat(l.env, sink.EnvOfAll(), []string{"PATH=" + l.dir + ":" + os.Getenv("PATH")})
 	local := l.start("local", "--nodes=1", "--config", filepath.Join(l.dir, "node.yaml"))
 	local.prints(1, `actor registered  sh$`)
 	gateway := local.prints(1, `export (TANDEM_GATEWAY=\S+)`)[1]
 	l.env = append(l.env, gateway)
 	c := tracedCluster{shellCluster{l}, sink}
 	c.testAttempts()
+	c.testClientsTrace()
 	c.testCancel()
+	for _, s := range sink.Spans() {
+		if s.Attributes["tandem.task.outcome"] == "refused" {
+			t.Errorf("ordinary work has the refused span %q", s.Name)
+		}
+	}
 }
 
 // span waits for a span that matches.
@@ -76,8 +82,25 @@ func (c tracedCluster) testAttempts() {
 	if len(first.Links) > 0 || len(second.Links) != 1 || second.Links[0].SpanID != first.SpanID {
 		c.Errorf("the attempts have the links %v and %v, want only one to %s", first.Links, second.Links, first.SpanID)
 	}
-	c.job(first)
+	if job, wait := c.job(first), c.child(second, "wait sh/"); wait.Start.Before(job.Start) || wait.End.Before(second.Start) {
+		c.Errorf("the second attempt waits from %v to %v, want from the end of the first to its own begin", wait.Start, wait.End)
+	}
 	c.job(c.child(c.job(second), "attempt sh/"))
+}
+
+// testClientsTrace queues a run in a trace of its own. Its second attempt makes a call, which prints what it has got.
+func (c tracedCluster) testClientsTrace() {
+	client := otlpsink.Span{TraceID: "4bf92f3577b34da6a3ce929d0e0e4736", SpanID: "00f067aa0ba902b7"}
+	plain := c.env
+	c.env = append(slices.Clip(plain), "TRACEPARENT=00-"+client.TraceID+"-"+client.SpanID+"-03", "TRACESTATE=a=1,b=2")
+	id := c.queue(`[ "$TANDEM_ATTEMPT" = 2 ] && td exec sh -- 'echo $TRACEPARENT $TRACESTATE'`, "--retries=1", "--retry-delay=10ms")
+	c.env = plain
+	c.await(client.TraceID+`-\w{16}-03 a=1,b=2`, "logs", id)
+	c.child(client, "wait sh/")
+	_, err := c.sink.WaitForRecords(soon(c.T), func(all []otlpsink.Record) bool {
+		return slices.ContainsFunc(all, func(r otlpsink.Record) bool { return r.Message == "run ended" && r.TraceID == client.TraceID })
+	})
+	succeed(c.T, err)
 }
 
 // testCancel cancels a run that waits for a call.

@@ -44,6 +44,13 @@ func TestPool_runsAProgramWithALeaseAndATimeout(t *testing.T) {
 		if run.LostAfter != time.Hour || run.KilledAfter <= time.Hour {
 			w.Errorf("the run is lost after %v, and killed after %v", run.LostAfter, run.KilledAfter)
 		}
+		w.manager.mu.Lock()
+		r := w.manager.all[run.ID]
+		begun, taken := r.Run.Begun, r.tracker.Began()
+		w.manager.mu.Unlock()
+		if !begun.Equal(taken) {
+			w.Errorf("the run has begun at %v, but its worker took it at %v", begun, taken)
+		}
 		w.must(w.Attacher().Send(w.Context(), run, job.Input{Bytes: []byte("hello")}))
 		w.must(w.Attacher().Send(w.Context(), run, job.Input{End: true}))
 		if got, end := w.transcript(w.Context(), run, runs.View{}); got != "hello" || end.Run.State != journal.RunOK {
