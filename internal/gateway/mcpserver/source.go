@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/calls"
+	basecalls "github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 )
@@ -91,7 +91,7 @@ func (s *Server) ask(ctx context.Context, n *cluster.Node, from *source, since t
 
 // listTools returns the tools of the named pool. It needs no free worker.
 func listTools(ctx context.Context, n *cluster.Node, name string) (listed []json.RawMessage, err error) {
-	ctx, stop := context.WithTimeout(calls.Unrecorded(ctx), askTimeout)
+	ctx, stop := context.WithTimeout(basecalls.Unrecorded(ctx), askTimeout)
 	defer stop()
 	call := func(p *cluster.Portal) error {
 		text, err := pool.Tools.Call(ctx, p, nil)
