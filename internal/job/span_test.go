@@ -1,0 +1,39 @@
+package job
+
+import (
+	"testing"
+	"time"
+
+	"go.opentelemetry.io/otel"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
+
+	"github.com/tandem-actors/tandem/internal/base/attempts"
+)
+
+// It is not parallel, because it replaces the global tracer provider.
+func TestTraceWait_joinsTheTraceOfACallThatHasWaited(t *testing.T) {
+	defer otel.SetTracerProvider(otel.GetTracerProvider())
+	otel.SetTracerProvider(noop.NewTracerProvider()) // The default provider delegates to the first one for good.
+	recorder := tracetest.NewSpanRecorder()
+	otel.SetTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)))
+	call := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled})
+	ctx, end := attempts.Begin(t.Context())
+	defer end(nil)
+	attempts.Of(ctx).SetSpan(call)
+	r := &runner{ctx: ctx, work: &Work{Actor: "images"}, job: new(Job), end: End{MayHaveBegun: true}, assigned: time.Unix(13, 0)}
+	r.job.Endpoint, r.job.Since = "resize", time.Unix(10, 0)
+	for _, r.hasWaited = range []bool{false, true} {
+		r.traceWait()
+	}
+	spans := recorder.Ended()
+	if len(spans) != 1 {
+		t.Fatalf("got %d spans, want 1", len(spans))
+	}
+	s := spans[0]
+	if took := s.EndTime().Sub(s.StartTime()); s.Name() != "wait images/resize" || took != 3*time.Second || !s.Parent().Equal(call) {
+		t.Errorf("got %q for %v below %v, want a wait of 3s below the call", s.Name(), took, s.Parent().SpanID())
+	}
+}
