@@ -11,14 +11,13 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
 // NodeEndpoints are those that nodes and pools add to the actors of users. They are listed one by one, because
 // users may have others with the same prefixes.
 var NodeEndpoints = []string{
-	"actor:wait", "actor:holder", "actor:send", "actor:topic", goworker.DescribeEndpoint, goworker.SlotEndpoint,
+	"actor:wait", "actor:holder", "actor:send", "actor:topic", "actor:describe", "actor:slot",
 	spread.Endpoint, spread.BacklogEndpoint, spread.WatchEndpoint,
 }
 
