@@ -37,8 +37,8 @@ def seen() -> dict:
     with tracer.start_as_current_span("query") as span:
         ids = span.parent
     parent = ids and f"00-{ids.trace_id:032x}-{ids.span_id:016x}-{ids.trace_flags:02x}"
-    state = ids and ids.trace_state.to_header()
-    return {"parent": parent, "job": tandem.current_job().traceparent, "state": state, "baggage": dict(baggage.get_all())}
+    job, state = tandem.current_job().traceparent, ids and ids.trace_state.to_header()
+    return {"parent": parent, "job": job, "state": state, "baggage": dict(baggage.get_all())}
 
 
 @app.function
