@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/spread"
 )
 
 // Nodes trust each other, so what they serve for each other must be out of a client's reach. Services are, because they
