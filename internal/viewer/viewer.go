@@ -13,6 +13,7 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -51,6 +52,14 @@ func Of(ctx context.Context) Viewer {
 
 // Reads reports whether v may read the arguments, results, output and stack traces of work started under the name by.
 func (v Viewer) Reads(by string) bool { return v.levelFor(by) == content }
+
+// Reader returns whose causes of failures v may read.
+func (v Viewer) Reader() failures.Reader {
+	if v.readsOwn {
+		return failures.Reader{Owner: v.name}
+	}
+	return failures.Reader{All: v.others == content}
+}
 
 // levelFor returns how much v sees of work started under the name by.
 func (v Viewer) levelFor(by string) level {

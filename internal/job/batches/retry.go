@@ -44,6 +44,11 @@ type Retry struct {
 // Retried is the result of a [Retry].
 type Retried struct {
 	Selection
+	Outcome
+}
+
+// An Outcome says what has become of the runs that were to be retried.
+type Outcome struct {
 	Queued   int            `json:"queued" doc:"How many runs this request has queued."`
 	Drained  int            `json:"drained,omitempty" doc:"How many of these repeat a run that only the stop of its node had canceled."`
 	Repeated int            `json:"repeated" doc:"How many failed runs another run repeats already."`
@@ -91,19 +96,30 @@ func (c Client) Retry(ctx context.Context, s Selection, me string, r Retry) (Ret
 	if len(r.Env)+len(r.EnvBase64) > 0 && s.OnlyBy == "" && slices.ContainsFunc(f.runs, func(old failure) bool { return old.owner != me }) {
 		return Retried{}, errorf(ErrAmbiguous, "%s has runs of another owner; name that owner to give them variables", s.Name())
 	}
-	// The batch's concurrency limit is kept per owner. All runs in f have the same owner. f.OnlyBy equals s.OnlyBy,
-	// unless findFailures has narrowed several owners down to me.
-	owner := cmp.Or(f.OnlyBy, me)
-	if len(f.runs) > 0 {
-		owner = f.runs[0].owner
+	x := c.newRetrier(r)
+	x.result.Repeated = f.repeated
+	if err = x.repeatAll(ctx, f.runs); err != nil {
+		err = fmt.Errorf("%d runs of %s were queued again, and others are left: %w", x.result.Queued, s.Name(), err)
 	}
-	x, err := c.newRetrier(ctx, s.ID, owner, r)
-	if err != nil {
-		return Retried{}, err
+	return Retried{f.Selection, x.result}, err
+}
+
+// FailedRuns collects runs for [Client.RetryAll]. The zero value is empty.
+type FailedRuns struct{ all []failure }
+
+// Add adds an ended run.
+func (f *FailedRuns) Add(run *journal.Run) { f.all = append(f.all, failureOf(run)) }
+
+// RetryAll queues a new run for each of failed, the oldest first. They may belong to any batches and owners. But
+// variables may be secrets, so with these all runs must belong to owner.
+func (c Client) RetryAll(ctx context.Context, failed FailedRuns, owner string, r Retry) (Outcome, error) {
+	if len(r.Env)+len(r.EnvBase64) > 0 && slices.ContainsFunc(failed.all, func(f failure) bool { return f.owner != job.Owner(owner) }) {
+		return Outcome{}, errorf(ErrInvalid, "some of the runs belong to another owner; name one owner to give them variables")
 	}
-	x.result = Retried{Selection: f.Selection, Repeated: f.repeated, LeftOut: make(map[string]int)}
-	if err := x.repeatAll(ctx, f.runs); err != nil {
-		return x.result, fmt.Errorf("%d runs of %s were queued again, and others are left: %w", x.result.Queued, s.Name(), err)
+	slices.SortFunc(failed.all, func(a, b failure) int { return slices.Compare(a.run[:], b.run[:]) })
+	x := c.newRetrier(r)
+	if err := x.repeatAll(ctx, failed.all); err != nil {
+		return x.result, fmt.Errorf("%d runs were queued again, and others are left: %w", x.result.Queued, err)
 	}
 	return x.result, nil
 }
@@ -121,8 +137,8 @@ func (c Client) RetryRun(ctx context.Context, run journal.Run, r Retry) (again j
 	case !run.IsOver():
 		return again, false, errorf(ErrInvalid, "run %s is still %s; wait for its end, or cancel it", short, run.State)
 	}
-	x, err := c.newRetrier(ctx, run.Batch, job.Owner(run.By), r)
-	if err != nil {
+	x := c.newRetrier(r)
+	if err := x.readLimit(ctx, ownedBatch{run.Batch, job.Owner(run.By)}); err != nil {
 		return again, false, err
 	}
 	// A run is retried only once. If that happened before, the queue returns the earlier retry, with another id.
@@ -143,6 +159,7 @@ type failures struct {
 // A failure is what [Client.Retry] keeps in memory of a failed run.
 type failure struct {
 	repeat
+	batch     identity.UUID
 	kind      string // One of Optional, or empty.
 	hasGroup  bool
 	isDrained bool
@@ -194,7 +211,7 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 // work, and a canceled run was stopped on purpose, as was one that a newer run of its group replaced. That does not
 // apply to a run that never started, or that only the drain of its node canceled.
 func failureOf(r *journal.Run) failure {
-	f := failure{repeat: repeat{r.ID, job.Owner(r.By)}, hasGroup: r.Group != "", isDrained: r.Drained}
+	f := failure{repeat: repeat{r.ID, job.Owner(r.By)}, batch: r.Batch, hasGroup: r.Group != "", isDrained: r.Drained}
 	switch {
 	case r.State == journal.RunLost && !runs.HasNeverBegun(r):
 		f.kind = AlsoLost
@@ -213,39 +230,57 @@ func failureOf(r *journal.Run) failure {
 // A retrier carries out one [Retry].
 type retrier struct {
 	Retry
-	client runs.Client
-	env    map[string]string
-	atOnce int // The limit that the batch has now, or zero. That of an earlier run must not replace it.
+	client  runs.Client
+	env     map[string]string
+	batches *queue.Client
+	atOnce  map[ownedBatch]int // The limit that each batch has now, or zero. That of an earlier run must not replace it.
 
 	mu     sync.Mutex // Guards the fields below.
-	result Retried
+	result Outcome
 	isUsed map[string]bool // By the name of a variable.
 }
 
-// newRetrier returns a retrier for runs of owner. It reads the batch's current concurrency limit from the queue, so
-// that the new runs do not restore an older one. batch is zero for a run outside any batch.
-func (c Client) newRetrier(ctx context.Context, batch identity.UUID, owner string, r Retry) (*retrier, error) {
-	x := &retrier{client: runs.Client{Node: c.node}, Retry: r, env: make(map[string]string), isUsed: make(map[string]bool)}
+// An ownedBatch is the runs of one owner in a batch, which share a concurrency limit.
+type ownedBatch struct {
+	id    identity.UUID
+	owner string
+}
+
+func (c Client) newRetrier(r Retry) *retrier {
+	x := &retrier{
+		Retry: r, client: runs.Client{Node: c.node}, env: make(map[string]string), batches: c.Queue, atOnce: make(map[ownedBatch]int),
+		result: Outcome{LeftOut: make(map[string]int)}, isUsed: make(map[string]bool),
+	}
 	maps.Copy(x.env, r.Env)
 	// Decoding the request has already turned these values into raw bytes.
 	for name, text := range r.EnvBase64 {
 		x.env[name] = string(text)
 	}
-	if batch == (identity.UUID{}) {
-		return x, nil
+	return x
+}
+
+// readLimit reads the current concurrency limit of b from the queue, so that the new runs do not restore an older one.
+func (x *retrier) readLimit(ctx context.Context, b ownedBatch) error {
+	if _, isRead := x.atOnce[b]; isRead || b.id == (identity.UUID{}) {
+		return nil
 	}
 	// An empty change only reads. ErrNotFound means that the queue has no run of the batch, and so no limit.
-	open, err := c.Queue.ChangeBatch(ctx, queue.BatchChange{ID: batch, Owner: owner})
+	open, err := x.batches.ChangeBatch(ctx, queue.BatchChange{ID: b.id, Owner: b.owner})
 	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
-		return nil, err
+		return err
 	}
-	x.atOnce = open.Limit
-	return x, nil
+	x.atOnce[b] = open.Limit
+	return nil
 }
 
 // repeatAll retries the given runs concurrently, and collects the outcome in x.result. An error that is not specific to
 // one run stops further retries.
 func (x *retrier) repeatAll(ctx context.Context, all []failure) error {
+	for _, f := range all {
+		if err := x.readLimit(ctx, ownedBatch{f.batch, f.owner}); err != nil {
+			return err
+		}
+	}
 	g, untilFailure := errgroup.WithContext(ctx)
 	g.SetLimit(maxAtOnce)
 	inOrder := make(chan struct{}, 1)
@@ -361,7 +396,7 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 		return journal.Run{ID: id}, spec, err
 	}
 	// The batch's current concurrency limit overrides the recorded one.
-	spec.AtOnce = cmp.Or(x.atOnce, spec.AtOnce)
+	spec.AtOnce = cmp.Or(x.atOnce[ownedBatch{old.Batch, job.Owner(old.By)}], spec.AtOnce)
 	// No client reads the retry of a lone run, so it must not be canceled for lack of a reader. A run of a batch keeps
 	// its recorded setting.
 	if old.Batch == (identity.UUID{}) {

@@ -5,10 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sync/singleflight"
-
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -47,29 +44,12 @@ var topic = runs.Topic{Name: "batches", Slow: time.Second, Timeout: answerTimeou
 // Serve answers the questions of nodes about batches from s until stop is called. A node resends its question while it
 // waits, so identical messages share one computation. The functions of s must not fail.
 func Serve(bus journal.Bus, realm string, s Source) (stop func(), err error) {
-	serving, cancel := context.WithCancel(context.Background())
-	var answers singleflight.Group
-	// hedge.Serve subscribes to the subject, and handles up to maxQuestions at a time.
-	unsubscribe, err := hedge.Serve(bus, topic.Subject(realm), maxQuestions, func(data []byte) []byte {
-		shared, _, _ := answers.Do(string(data), func() (any, error) { return s.serve(serving, data), nil })
-		encoded, _ := shared.([]byte)
-		return encoded
-	})
-	if err != nil {
-		cancel()
-		return nil, err
-	}
-	return func() {
-		cancel()
-		unsubscribe()
-	}, nil
+	return topic.Serve(bus, realm, maxQuestions, s.serve)
 }
 
 // serve decodes a node's question about batches, and returns the encoded answer. After any error it returns nil, which
 // sends no reply: the node has then stopped waiting, or gets the answer of another registrar.
 func (s *Source) serve(ctx context.Context, data []byte) []byte {
-	ctx, stop := context.WithTimeout(ctx, answerTimeout)
-	defer stop()
 	var q question
 	if queue.Unmarshal(data, &q) != nil {
 		return nil

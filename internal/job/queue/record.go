@@ -1,7 +1,10 @@
 package queue
 
 import (
+	"crypto/sha256"
+
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -19,4 +22,26 @@ func RecordID(r *journal.Run) identity.UUID {
 		return CallID(r.ID)
 	}
 	return r.ID
+}
+
+// RetryID returns the id of the record that names the retry of a run. A client may claim to repeat any run, so the id
+// depends on the owner of by, and a claim about the run of another owner has no effect.
+func RetryID(run identity.UUID, by string) (id identity.UUID) {
+	sum := sha256.Sum256(append(run[:], "retry "+spread.OwnerOf(by)...))
+	copy(id[6:], sum[:])
+	id[6] |= 0x80 // No run has this UUID version.
+	return id
+}
+
+// RetryRecord returns the record which says that again repeats an earlier run. Its result is the id of again.
+func RetryRecord(again *journal.Run) *journal.RunRecord {
+	return &journal.RunRecord{Run: journal.Run{ID: RetryID(again.Repeats, again.By), State: journal.RunOK}, Result: again.ID[:]}
+}
+
+// RetryIn returns the id of the new run in a record of [RetryRecord], or zero for nil.
+func RetryIn(record *journal.RunRecord) (again identity.UUID) {
+	if record != nil {
+		copy(again[:], record.Result)
+	}
+	return again
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
@@ -14,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Topic is a kind of question that any registrar can answer.
@@ -58,4 +61,26 @@ func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) e
 			return cmp.Or[error](context.Cause(ctx), &refusalError{text, cluster.ErrUnreachable})
 		}
 	}
+}
+
+// Serve answers the questions about t until stop is called, at most limit at a time. A node resends its question while
+// it waits, so identical messages share one call of answer. If that returns nil, no reply is sent.
+func (t Topic) Serve(bus journal.Bus, realm string, limit int, answer func(context.Context, []byte) []byte) (stop func(), err error) {
+	serving, cancel := context.WithCancel(context.Background())
+	var answers singleflight.Group
+	unsubscribe, err := hedge.Serve(bus, t.Subject(realm), limit, func(data []byte) []byte {
+		ctx, stop := context.WithTimeout(serving, t.Timeout)
+		defer stop()
+		shared, _, _ := answers.Do(string(data), func() (any, error) { return answer(ctx, data), nil })
+		encoded, _ := shared.([]byte)
+		return encoded
+	})
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	return func() {
+		cancel()
+		unsubscribe()
+	}, nil
 }

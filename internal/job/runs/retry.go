@@ -3,6 +3,7 @@ package runs
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,7 +12,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -179,4 +182,10 @@ func (o *options) program(args []byte, env map[string]string) (*job.ExecArgs, er
 		return nil, &NotKeptError{fmt.Sprintf("the values of its variables were not kept: %.200s", strings.Join(missing, ", "))}
 	}
 	return p, nil
+}
+
+// RetryOf returns the id of the queued run that repeats run, or zero if there is none.
+func (c Client) RetryOf(ctx context.Context, run journal.Run) (identity.UUID, error) {
+	record, err := c.recordAt(ctx, queue.RetryID(run.ID, run.By), run)
+	return queue.RetryIn(&record), err
 }

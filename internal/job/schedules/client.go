@@ -23,6 +23,8 @@ import (
 type Client struct {
 	Node *cluster.Node
 	By   string // The name of the caller.
+	// Queue, unless it is nil, takes the place of Node for all but [Client.Put].
+	Queue *queue.Client
 }
 
 // Key returns the key of a schedule. If owner is empty, it is the pool for a name like POOL/FUNCTION, and else the
@@ -172,7 +174,10 @@ func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queu
 // it converts them to UTC.
 func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer, error) {
 	r.ID, r.By = identity.New(), c.By
-	a, err := queue.ClientOf(c.Node.Journal()).Ask(ctx, &r)
+	if c.Queue == nil {
+		c.Queue = queue.ClientOf(c.Node.Journal())
+	}
+	a, err := c.Queue.Ask(ctx, &r)
 	for i := range a.Schedules {
 		s := &a.Schedules[i]
 		s.Next, s.LastAt = s.Next.UTC(), s.LastAt.UTC()

@@ -4,12 +4,14 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/failures"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// serveBatches starts two services that answer nodes from the history. One counts the runs of a batch, and the other
-// finds the run or batch that an id names. r.stopBatches stops both.
+// serveBatches starts the services that answer nodes from the history. They count the runs of a batch, find the run or
+// batch that an id names, and group failures. r.stopBatches stops them.
 func (r *registrar) serveBatches() error {
 	source := batches.Source{
 		List:  func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return r.history.Page(q), nil },
@@ -24,7 +26,14 @@ func (r *registrar) serveBatches() error {
 		stopCounts()
 		return err
 	}
+	stopFailures, err := failures.NewSource(r.history, &queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Serve(r.data, r.cfg.Realm)
+	if err != nil {
+		stopIDs()
+		stopCounts()
+		return err
+	}
 	r.stopBatches = func() {
+		stopFailures()
 		stopIDs()
 		stopCounts()
 	}

@@ -220,14 +220,15 @@ func (d *Dashboard) setPaused(r *http.Request, u user, isPaused bool) (none batc
 	return batches.Client{Finder: d.finder()}.Change(ctx, selected, batches.Change{Paused: &isPaused})
 }
 
-// retryBatch queues the failed runs of the batch in the path again. It continues if the browser disconnects. In the
-// body, also names further states to retry, and no_input allows repeating runs that had streamed input, now with an
-// empty one.
+// A retryForm is the body of a request to retry many runs.
+type retryForm struct {
+	Also    []string `json:"also"`     // Further kinds of runs to retry.
+	NoInput bool     `json:"no_input"` // Runs that had streamed input are repeated with an empty one.
+}
+
+// retryBatch queues the failed runs of the batch in the path again. It continues if the browser disconnects.
 func (d *Dashboard) retryBatch(r *http.Request, u user) (result batches.Retried, err error) {
-	var in struct {
-		Also    []string `json:"also"`
-		NoInput bool     `json:"no_input"`
-	}
+	var in retryForm
 	if err := readBody(r, &in); err != nil {
 		return result, err
 	}

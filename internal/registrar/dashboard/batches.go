@@ -9,6 +9,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/failures"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -48,10 +50,10 @@ func (d *Dashboard) listBatches(r *http.Request, u user) (list batches.BatchList
 // batchDetails is all that the page of a batch shows, but the list of its runs.
 type batchDetails struct {
 	batches.Batch
-	LeftSeconds  float64         `json:"left_seconds,omitempty"`
-	Failures     []*failureGroup `json:"failures"`
-	MoreFailures int             `json:"more_failures,omitempty"`
-	Ungrouped    int             `json:"ungrouped,omitempty"` // Older failed runs, which were not read.
+	LeftSeconds  float64           `json:"left_seconds,omitempty"`
+	Failures     []*failures.Group `json:"failures"`
+	MoreFailures int               `json:"more_failures,omitempty"`
+	Ungrouped    int               `json:"ungrouped,omitempty"` // Older failed runs, which were not read.
 }
 
 // showBatch returns the counts of a batch. It reads the newest ended runs to group the failures, and to estimate the
@@ -63,7 +65,7 @@ func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 		if err != nil {
 			return details, err
 		}
-		s := &batchStats{history: d.cfg.History, user: u, types: make(map[string]string), wasRetried: make(map[identity.UUID]bool)}
+		s := &batchStats{history: d.cfg.History, wasRetried: make(map[identity.UUID]bool)}
 		f := d.finder()
 		// While counting, Describe reports the failed runs that were retried. They no longer count as failures.
 		f.Local.Repeated = func(run identity.UUID) { s.wasRetried[run] = true }
@@ -73,10 +75,11 @@ func (d *Dashboard) showBatch(r *http.Request, u user) (batchDetails, error) {
 		failed := details.Counts.Failed()
 		// Successful runs serve only the estimate, which uses the last recentEnds to finish. The history is ordered by
 		// request, not by end, so more are read.
-		s.read(selected.Query(), min(details.Counts.OK, 5*recentEnds), journal.RunOK)
-		s.read(selected.Query(), min(failed, maxGrouped), journal.RunFailed, journal.RunCanceled, journal.RunDeadline, journal.RunLost)
-		details.Failures, details.MoreFailures = s.failures.largest()
-		details.Ungrouped = max(failed-maxGrouped, 0)
+		s.read(selected.Query(), min(details.Counts.OK, 5*recentEnds), journal.RunOK, func([]journal.Run) bool { return true })
+		details.Failures, details.MoreFailures, details.Ungrouped = d.failures.ByCause(func(yield func([]journal.Run) bool) {
+			s.read(selected.Query(), min(failed, maxGrouped), runs.CallStates+","+journal.RunCanceled, yield)
+		}, u.Viewer.Reader())
+		details.Ungrouped += max(failed-maxGrouped, 0)
 		// Paused batches and runs restored from a backup (Held) wait for a person, so their time cannot be estimated.
 		if !details.Paused {
 			details.LeftSeconds = math.Ceil(timeLeft(s.spans, details.Counts.Open()-details.Held, time.Now()).Seconds())

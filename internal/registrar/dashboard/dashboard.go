@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/cancels"
+	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/journal"
@@ -61,10 +62,10 @@ type Work struct {
 // A History has the records of runs. That of a registrar implements it.
 type History interface {
 	Page(q journal.RunQuery) journal.RunList
-	Scan(q journal.RunQuery) journal.RunList
 	ReadRecord(id identity.UUID) (_ *journal.RunRecord, incomplete error)
 	Cancels(owner string, limit int) (_ []cancels.Summary, more bool, incomplete error)
 	batches.Store
+	failures.Store
 }
 
 type noHistory struct{}
@@ -77,6 +78,11 @@ func (noHistory) Tallies(queue.TallyQuery, func(*queue.Tally)) error   { return 
 func (noHistory) Counted([]identity.UUID) ([]journal.Run, error)       { return nil, nil }
 
 func (noHistory) Cancels(string, int) ([]cancels.Summary, bool, error) { return nil, false, nil }
+func (noHistory) ScanCalls(journal.RunQuery) journal.RunList           { return journal.RunList{} }
+
+func (noHistory) Records([]identity.UUID) (map[identity.UUID]*journal.RunRecord, error) {
+	return nil, nil
+}
 
 func (noHistory) Size(identity.UUID, string) (queue.Size, time.Duration, error) {
 	return queue.Size{}, 0, nil
@@ -97,6 +103,7 @@ type View struct {
 type Dashboard struct {
 	cfg           Config
 	encoder       encoder
+	failures      *failures.Source
 	lifetime      context.Context // Of the work that goes on when its browser leaves. Close ends it.
 	end           context.CancelFunc
 	listCache     *memo         // For lists and batches.
@@ -122,7 +129,7 @@ func New(cfg Config) *Dashboard {
 			return errors.New("this registrar cannot join the cluster")
 		}
 	}
-	d := &Dashboard{cfg: cfg, downloadSlots: make(chan struct{}, maxDownloads)}
+	d := &Dashboard{cfg: cfg, failures: failures.NewSource(cfg.History, cfg.Queue), downloadSlots: make(chan struct{}, maxDownloads)}
 	// Actions and shared lookups outlive their requests, so they run in a context that only Close ends.
 	d.lifetime, d.end = context.WithCancel(context.Background())
 	d.listCache, d.logCache = newMemo(d.lifetime, maxLists, listTimeout), newMemo(d.lifetime, maxLogs, readTimeout)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
@@ -25,6 +26,7 @@ const (
 // runDetails is all that the page of a run shows, but its log.
 type runDetails struct {
 	Run           journal.Run          `json:"run"`
+	RetriedAs     identity.UUID        `json:"retried_as,omitzero"`
 	Unreadable    string               `json:"unreadable,omitempty"`
 	Arguments     string               `json:"arguments,omitempty"`
 	ArgumentsGone bool                 `json:"arguments_gone,omitempty"`
@@ -73,6 +75,7 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 		return runDetails{}, err
 	}
 	details := runDetails{Run: run}
+	details.RetriedAs, _ = d.RetryOf(ctx, run) // If the store fails, so does the read of the contents, which says so.
 	if run.State == journal.RunCanceled {
 		details.Explanation = d.explainRun(ctx, &run, u)
 	}

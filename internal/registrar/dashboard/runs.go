@@ -10,8 +10,9 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/failures"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/viewer"
@@ -25,6 +26,7 @@ const (
 	maxRuns     = 1000
 	scanPage    = 2048   // How many runs are read at once.
 	maxSearched = 16_000 // How many are read for one answer, if a filter has no index.
+	maxCauses   = 1000   // How many records of failures are read for it.
 	maxFilter   = 1 << 10
 )
 
@@ -44,11 +46,8 @@ type runFilter struct {
 func (f *runFilter) hasNames(run *journal.Run) bool {
 	is := func(want, got string) bool { return want == "" || want == got }
 	// An entity is the actor for one key of a pool, and its name contains that of the pool.
-	if !is(f.pool, run.Actor.Name) && f.pool != poolOf(run.Actor.Name) {
-		return false
-	}
-	// The endpoint of a program has a suffix that users do not type.
-	if !is(f.function, strings.TrimSuffix(run.Endpoint, spread.ProgramSuffix)) {
+	name := failures.NameOf(run.Actor.Name, run.Endpoint)
+	if !is(f.pool, run.Actor.Name) && f.pool != name.Pool || !is(f.function, name.Function) {
 		return false
 	}
 	return is(f.node, run.Actor.Node.Name) && is(f.schedule, run.Schedule) && is(f.group, run.Group)
@@ -57,12 +56,37 @@ func (f *runFilter) hasNames(run *journal.Run) bool {
 // A listedRun is a run with the cause of its failure, without which many messages mean nothing.
 type listedRun struct {
 	journal.Run
-	cause
+	failures.Cause
+	RetriedAs identity.UUID `json:"retried_as,omitzero"`
+}
+
+// hasCause reports whether run failed with an error whose details u may read.
+func hasCause(run *journal.Run, u user) bool {
+	return run.State == journal.RunFailed && u.Viewer.Reads(run.By)
 }
 
 // listed returns run as u sees it in lists. A search must use only this, or its matches would reveal hidden fields.
 func (d *Dashboard) listed(run *journal.Run, u user) listedRun {
-	return listedRun{viewer.Show(u.Viewer, *run), causeOf(d.cfg.History, run, u)}
+	listed := listedRun{Run: viewer.Show(u.Viewer, *run)}
+	if hasCause(run, u) {
+		record, _ := d.cfg.History.ReadRecord(queue.RecordID(run)) // Without it, the run still has its reason.
+		listed.Cause = failures.CauseOf(run, record)
+	}
+	return listed
+}
+
+// withRetries marks the runs in list that were retried.
+func (d *Dashboard) withRetries(list runList) runList {
+	all := make([]journal.Run, len(list.Runs))
+	for i := range all {
+		all[i] = list.Runs[i].Run
+	}
+	retries, doubt := d.failures.Retries(all...)
+	for i := range all {
+		list.Runs[i].RetriedAs = retries[all[i].ID]
+	}
+	list.Doubt = cmp.Or(list.Doubt, doubt)
+	return list
 }
 
 type runList struct {
@@ -92,7 +116,7 @@ func (d *Dashboard) listRuns(r *http.Request, u user) (runList, error) {
 	case !u.Allows(by):
 		return runList{Runs: []listedRun{}}, nil
 	}
-	return loadCached(r.Context(), d.listCache, f, func(context.Context) (runList, error) { return d.searchRuns(&f), nil })
+	return loadCached(r.Context(), d.listCache, f, func(context.Context) (runList, error) { return d.withRetries(d.searchRuns(&f)), nil })
 }
 
 // filterOf parses the query parameters of r into a filter of runs. The batch is left to the caller, because an
@@ -214,13 +238,4 @@ func (r *listedRun) hasWords(words []string) bool {
 	}
 	text := strings.ToLower(strings.Join(texts, " "))
 	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
-}
-
-// poolOf returns the configured name of an actor's pool: KIND for an entity named entity:KIND:KEY, and otherwise the
-// actor's own name.
-func poolOf(actor string) string {
-	if !actorname.IsEntity(actor) {
-		return actor
-	}
-	return strings.Split(actorname.Shown(actor), ":")[1]
 }

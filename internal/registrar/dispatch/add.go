@@ -25,6 +25,9 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	if answer, isRepeat := s.keys.findEarlier(a); isRepeat {
 		if answer.Run != nil {
 			s.trees.shareEarlier(r, answer.Run.ID)
+			if answer.Run.Repeats == r.Repeats { // An earlier release may have accepted it.
+				s.round.noteRetry(answer.Run)
+			}
 		}
 		return answer
 	}
@@ -110,6 +113,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	// A repeat with the same idempotency key must find this run even before the write is committed.
 	s.keys.markKeyTaken(&a.Record)
 	s.round.write(e)
+	s.round.noteRetry(r)
 	s.enqueue(e)
 	// A cancel of the run's batch or owner that is still under way takes this run, too.
 	s.bulk.joinCancel(e)
@@ -120,6 +124,17 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 		s.cfg.Logger.Warn("queued runs end with the last registrar", slog.String("reason", "give the registrars --state-dir or --database"))
 	}
 	return queue.Answer{Run: publicRun(e)}
+}
+
+// noteRetry records that r repeats an earlier run, if it is the first to do so. The record of an ended run never changes,
+// so this takes a note. It has the kind of an attempt, which every release serves as a record and lets expire.
+func (rd *round) noteRetry(r *journal.Run) {
+	if r.Repeats == (identity.UUID{}) || r.Repeats == r.ID {
+		return
+	}
+	if record := queue.RetryRecord(r); rd.entries[record.Run.ID] == nil {
+		rd.write(&store.Entry{Note: &store.Note{ID: record.Run.ID, Kind: store.NoteAttempt, Owner: r.By, Data: queue.Marshal(record)}})
+	}
 }
 
 // check returns the reason to refuse the new run, or the zero Answer to accept it. isDeclared says that pool declared

@@ -186,6 +186,9 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 		// This asks when runs will be declared lost. For those known to be on a node, the answer is in memory.
 		return append(ids, s.assigned.missing(r)...)
 	case *queue.Add:
+		if run := &r.Record.Run; run.Repeats != (identity.UUID{}) {
+			ids = append(ids, queue.RetryID(run.Repeats, run.By))
+		}
 		return append(append(ids, r.Record.Run.ID, queue.CallID(r.Record.Run.ID)), namedAncestors(&r.Record.Run)...)
 	case queue.ClaimKey:
 		// This reserves an idempotency key for a run, in an entry with the id Attempt. The other two entries show

@@ -1,7 +1,11 @@
 package history
 
 import (
+	"cmp"
+
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -23,4 +27,39 @@ func (h *History) Scan(q journal.RunQuery) journal.RunList {
 		}
 	}
 	return list
+}
+
+// ScanCalls returns the first failed calls that q selects, without any runs.
+func (h *History) ScanCalls(q journal.RunQuery) journal.RunList {
+	if q.Before == (identity.UUID{}) { // Only the first page can lack calls that have just arrived.
+		h.awaitCalls()
+	}
+	calls, more, err := h.entries.Calls(h.lifetime, q)
+	list := journal.RunList{Runs: calls, More: more, Doubt: uncertain.Reason(h.uncertainAfter(err))}
+	if err == nil && len(calls) > 0 && h.droppedCalls() > 0 {
+		list.Doubt = "the history has not kept every failed call"
+	}
+	for i := 0; !q.Private && i < len(calls); i++ {
+		calls[i].Summary = ""
+	}
+	return list
+}
+
+// Records reads the records of many runs, failed calls or earlier attempts at once, and skips unknown ids. They are as the
+// store has them: the caller must neither modify them nor show them to users.
+func (h *History) Records(ids []identity.UUID) (found map[identity.UUID]*journal.RunRecord, incomplete error) {
+	entries, err := h.entries.Get(h.lifetime, ids, true /* with bodies */)
+	found = make(map[identity.UUID]*journal.RunRecord)
+	for _, e := range entries {
+		if e == nil {
+			continue
+		}
+		if e.Record != nil {
+			found[e.ID()] = e.Record
+		} else if e.IsCall() || e.Note != nil && e.Note.Kind == store.NoteAttempt {
+			found[e.ID()] = new(journal.RunRecord)
+			err = cmp.Or(err, store.Unmarshal(e.Note.Data, found[e.ID()]))
+		}
+	}
+	return found, h.uncertainAfter(err)
 }

@@ -52,6 +52,7 @@ var pageScopes = map[string][]keys.Scope{
 	"GET /dashboard/stream": {keys.Observe}, "GET /dashboard/actors": {keys.Observe},
 
 	"GET /dashboard/me": {keys.Observe, keys.Call}, "GET /dashboard/work": {keys.Observe, keys.Call},
+	"GET /dashboard/failures": {keys.Observe, keys.Call}, "GET /dashboard/attention": {keys.Observe, keys.Call},
 	"GET /dashboard/runs": {keys.Observe, keys.Call}, "GET /dashboard/runs/{id}": {keys.Observe, keys.Call},
 	"GET /dashboard/batches": {keys.Observe, keys.Call}, "GET /dashboard/batches/{id}": {keys.Observe, keys.Call},
 	"GET /dashboard/explain/{id}": {keys.Observe, keys.Call}, "GET /dashboard/trees/{id}": {keys.Observe, keys.Call},
@@ -64,7 +65,7 @@ var pageScopes = map[string][]keys.Scope{
 	"POST /dashboard/batches/{id}/cancel": {keys.Cancel, keys.Call}, "POST /dashboard/batches/{id}/pause": {keys.Cancel, keys.Call},
 	"POST /dashboard/batches/{id}/resume": {keys.Cancel, keys.Call}, "POST /dashboard/batches/{id}/retry": {keys.Call},
 	"POST /dashboard/runs/{id}/retry": {keys.Call}, "POST /dashboard/schedules/pause": {keys.Cancel, keys.Call},
-	"POST /dashboard/schedules/resume": {keys.Call}, "POST /dashboard/schedules/run": {keys.Call},
+	"POST /dashboard/schedules/resume": {keys.Call}, "POST /dashboard/schedules/run": {keys.Call}, "POST /dashboard/failures/retry": {keys.Call},
 }
 
 // tokenOfEachScope returns tokens of alice and bob, and the one scope of each. One token is unknown.

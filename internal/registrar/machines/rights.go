@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -40,6 +41,7 @@ var rules = sync.OnceValue(func() map[string]rule {
 		"owned":       {never, queue.Marshal(journal.Located{Doubt: whyRefused})},
 		"work":        {never, queue.Marshal(work.List{Doubt: whyRefused})},
 		"batches":     {never, batches.Refusal(whyRefused)},
+		"failures":    {never, failures.Refusal(whyRefused)},
 		"explain":     {never, work.ExplainRefusal(whyRefused)},
 		"explain-for": {never, work.ExplainRefusal(whyRefused)},
 

@@ -27,7 +27,7 @@ const (
 	NoteSize                              // The size of a batch. It is never released, and ages as a run that has ended does. See also call.go and links.go.
 	NoteCheckpoint                        // How long runs have worked, and nodes have been silent.
 	NoteRetryTemplate                     // A run as it was assigned, with the request for its next attempt.
-	NoteAttempt                           // The record of an attempt that was not the last. It ages as a size does.
+	NoteAttempt                           // The record of an attempt that was not the last, or one that names the retry of a run. It ages as a size does.
 	NoteCancelMarker                      // The cancel of a tree, a batch or an owner.
 	NoteSchedule                          // A schedule.
 	NoteMachine                           // The record of a machine. Registrars write it, and the dispatcher ignores it.

@@ -1,4 +1,4 @@
-package dashboard
+package failures
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package dashboard
+package failures
 
 import (
 	"encoding/json"
@@ -6,42 +6,31 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A cause has what the reason of a failed run lacks. Only its record has that, and only those who may read the run get
+// A Cause has what the reason of a failed run lacks. Only its record has that, and only those who may read the run get
 // it.
-type cause struct {
+type Cause struct {
 	Type string `json:"error_type,omitempty"` // Of the error of a function.
 	Line string `json:"error_line,omitempty"` // What a program has printed about its failure.
 
 	pattern string // Line without the files that the program was given.
 }
 
-// hasCause reports whether run failed with an error whose details u may read.
-func hasCause(run *journal.Run, u user) bool {
-	return run.State == journal.RunFailed && u.Viewer.Reads(run.By)
-}
-
-// causeOf reads from the record of a failed run what its reason lacks: the error type of a function, or the error line
-// of a program. Only programs have an exit status. The result is empty if the run did not fail, if u may not read the
-// record, or if it is unavailable.
-func causeOf(h History, run *journal.Run, u user) cause {
-	if !hasCause(run, u) {
-		return cause{}
+// CauseOf returns the error type of a failed function, or the error line of a failed program. Only programs have an
+// exit status. record may be nil.
+func CauseOf(run *journal.Run, record *journal.RunRecord) Cause {
+	if record == nil {
+		return Cause{}
 	}
-	switch record, _ := h.ReadRecord(queue.RecordID(run)); {
-	case record == nil:
-		return cause{}
-	case run.Exit == nil:
-		return cause{Type: runs.RecordedEnd(*run, record).ErrorType}
-	default:
-		line := errorLine(record.Output)
-		// Failures are grouped by pattern. It masks file names, so that one error for different files forms one group.
-		return cause{Line: line, pattern: withoutFiles(line, record.Args)}
+	// The texts are cloned so that a cached cause does not keep the whole output in memory.
+	if run.Exit == nil {
+		return Cause{Type: strings.Clone(clipMessage(runs.RecordedEnd(*run, record).ErrorType))}
 	}
+	line := strings.Clone(errorLine(record.Output))
+	return Cause{Line: line, pattern: withoutFiles(line, record.Args)}
 }
 
 // maxErrorLines is how many of the last lines of a program are searched for its error.

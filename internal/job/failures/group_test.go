@@ -1,4 +1,4 @@
-package dashboard
+package failures
 
 import (
 	"fmt"
@@ -31,11 +31,11 @@ func TestFailures_groupWhatPeopleCallTheSameError(t *testing.T) {
 		{"canceled", "alice|enough", "bob|enough", ""},
 		{"canceled", "alice|enough", "alice|too dear", ""},
 	} {
-		var f failures
+		var f grouping
 		for _, text := range []string{tt.a, tt.b} {
 			kind, reason, _ := strings.Cut(text, "|")
 			run := journal.Run{State: tt.state, Reason: reason, Actor: identity.ActorID{Name: "w"}, Canceller: identity.ActorID{Name: kind}}
-			f.add(&run, func(string) cause { return cause{Type: kind} })
+			f.add(&FailedRun{Run: run}, Cause{Type: kind})
 		}
 		if groups, _ := f.largest(); (len(groups) == 2) != (tt.want == "") || len(groups) == 1 && groups[0].Error != tt.want {
 			t.Errorf("%q and %q make %d groups, the first %q, want %q", tt.a, tt.b, len(groups), groups[0].Error, tt.want)
@@ -45,10 +45,10 @@ func TestFailures_groupWhatPeopleCallTheSameError(t *testing.T) {
 
 func TestFailures_haveBoundsAndLoseNoCount(t *testing.T) {
 	t.Parallel()
-	var f failures
+	f := grouping{byCause: true}
 	for i := range 2 * maxTracked {
-		f.add(&journal.Run{State: journal.RunCanceled, Canceller: identity.ActorID{Name: fmt.Sprint(i)}}, nil)
-		f.add(&journal.Run{State: journal.RunLost}, nil)
+		f.add(&FailedRun{Run: journal.Run{State: journal.RunCanceled, Canceller: identity.ActorID{Name: fmt.Sprint(i)}}}, Cause{})
+		f.add(&FailedRun{Run: journal.Run{ID: identity.New(), State: journal.RunLost}}, Cause{})
 	}
 	groups, others := f.largest()
 	if first := groups[0]; len(groups) != maxListed || first.Count != 2*maxTracked || len(first.Runs) != maxExamples || others != 2*maxTracked-maxListed+1 {

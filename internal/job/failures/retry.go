@@ -1,0 +1,90 @@
+package failures
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// Limit (history): Runs that one retry of failures takes: about {}. It says so, and the next one continues.
+const maxRetried = 100_000
+
+// Retried is the result of [Client.Retry].
+type Retried struct {
+	batches.Outcome
+	Matched int    `json:"matched" doc:"How many failed runs were selected. Calls and earlier attempts never are."`
+	Doubt   string `json:"doubt,omitempty" doc:"Why further runs may be left."`
+}
+
+// Retry queues a new run for each failed run that q selects, unless another run repeats it already. It may be called
+// again after an error, and by several callers at once. The entrance must set q.By unless the caller, me, may retry
+// the runs of all owners.
+//
+// All runs are selected before the first is queued, so a retry that fails at once is not retried again.
+func (c Client) Retry(ctx context.Context, q Query, me string, r batches.Retry) (result Retried, err error) {
+	if err := r.Check(); err != nil {
+		return result, err
+	}
+	var open batches.FailedRuns
+	repeated := 0
+	for cursor := (identity.UUID{}); ; {
+		a, err := c.ask(ctx, question{Query: q, OpenBefore: &cursor})
+		if err != nil {
+			return result, err
+		}
+		for i := range a.Open {
+			open.Add(&a.Open[i])
+		}
+		repeated += a.Retried
+		result.Matched += a.Retried + len(a.Open)
+		if cursor = a.Next; cursor == (identity.UUID{}) {
+			break
+		}
+		if result.Matched-repeated >= maxRetried {
+			result.Doubt = "older runs are left; retry again for these"
+			break
+		}
+	}
+	result.Outcome, err = batches.ClientOf(c.Node).RetryAll(ctx, open, cmp.Or(q.By, me), r)
+	result.Repeated += repeated
+	return result, err
+}
+
+// openRuns returns one page of the runs for a retry. It refuses if a read is incomplete, because a run that was already
+// retried could then be retried again.
+func (s *Source) openRuns(q Query, before identity.UUID) (a answer) {
+	x := s.newSearch(q, pageSize)
+	x.bytesLeft = math.MaxInt // The size of the page is the bound.
+	if q.Group == "" {
+		x.reader = Reader{} // No cause is needed.
+	}
+	page, next := x.page(s.Store.Scan, runs.CallStates, before)
+	failed := slices.DeleteFunc(failuresIn(page, x.retries(page)), func(f FailedRun) bool {
+		return f.isAttempt || !matches(q.Machine, f.Actor.Node.Name)
+	})
+	x.withCauses(failed, func(f *FailedRun, c Cause) {
+		if k, _ := keyOf(&f.Run, c); !matches(q.Group, k.id()) {
+			return
+		}
+		if f.isRetried() {
+			a.Retried++
+			return
+		}
+		// Only the fields that decide whether and in which order a run is retried are sent.
+		a.Open = append(a.Open, journal.Run{
+			ID: f.ID, By: f.By, Batch: f.Batch, Group: f.Group, State: f.State, Reason: clipMessage(f.Reason),
+			Begun: f.Begun, Ended: f.Ended, NeverBegun: f.NeverBegun,
+		})
+	})
+	if len(x.doubts) > 0 {
+		return answer{Refusal: x.doubts[0]}
+	}
+	a.Next = next
+	return a
+}

@@ -1,0 +1,207 @@
+package failures
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	pageSize = 500
+	// Limit (history): Failed runs, failed calls and successful runs that one report of failures reads: {} of each, and
+	// {maxGlanced} for the dashboard's overview. The report says what it lacks; an owner or `--until` reaches further.
+	maxRead    = 20_000
+	maxGlanced = 4000
+
+	scheduleTimeout = 3 * time.Second
+)
+
+// A search answers one query.
+type search struct {
+	*loader
+	q        Query
+	maxPages int       // Of each kind of work.
+	groups   *grouping // It is nil if only the totals are wanted.
+	totals   totals
+	// uncounted has the failures that the totals lack so far, the newest first. A failure counts only once the successes
+	// around it are read, because the rate of failures would be too high otherwise.
+	uncounted []end
+	newest    identity.UUID // Of all failures.
+}
+
+func (s *Source) newSearch(q Query, limit int) *search {
+	if q.Since.IsZero() {
+		q.Since = time.Now().Add(-DefaultSpan)
+	}
+	return &search{loader: s.newLoader(q.Reader), q: q, maxPages: limit / pageSize, totals: totals{}}
+}
+
+// Report groups the failures that q selects. It fails only if ctx is done.
+func (s *Source) Report(ctx context.Context, q Query) (Report, error) {
+	x := s.newSearch(q, maxRead)
+	x.groups = &grouping{reader: q.Reader, only: q.Group}
+	x.countRuns(ctx)
+	x.readFailures(ctx, s.Store.ScanCalls, "calls")
+
+	r := Report{Attention: x.attention(ctx), Total: x.groups.total}
+	r.Groups, r.Others = x.groups.largest()
+	if r.Total > 0 {
+		r.Until = identity.Born(x.newest).Add(time.Millisecond).UTC()
+	}
+	var isCut bool
+	if r.Functions, isCut = x.totals.ofGroups(r.Groups); isCut {
+		x.doubt(fmt.Sprintf("the totals list only %d machines for each function", maxMachines))
+	}
+	if x.unread > 0 {
+		x.doubt(fmt.Sprintf("%d more failures are in no group yet, because their causes were not read", x.unread))
+	}
+	r.Doubt = strings.Join(x.doubts, "; ")
+	return r, context.Cause(ctx)
+}
+
+// Attention returns what needs attention in the work of owner, or in all work for "". It costs less than a report,
+// because it reads fewer runs, and neither calls nor causes.
+func (s *Source) Attention(ctx context.Context, owner string) (found []Attention, doubt string) {
+	x := s.newSearch(Query{Filter: Filter{By: owner}}, maxGlanced)
+	x.countRuns(ctx)
+	found = x.attention(ctx)
+	return found, strings.Join(x.doubts, "; ")
+}
+
+// page reads one page of work in the given states, and returns what the query selects of it on all machines. next is the
+// cursor of the following page, or zero after the last.
+//
+// The store is ordered by request, and work may end long after that. So the last page is the first in which nothing
+// ended recently enough.
+func (x *search) page(scan func(journal.RunQuery) journal.RunList, states string, before identity.UUID) (selected []journal.Run, next identity.UUID) {
+	list := scan(journal.RunQuery{By: x.q.By, States: states, Until: x.q.Until, Before: before, Limit: pageSize, Private: true})
+	x.doubt(list.Doubt)
+	if list.Trimmed && list.Oldest.After(x.q.Since) && x.groups != nil {
+		x.doubt("the history no longer has the oldest runs of this time")
+	}
+	for _, run := range list.Runs {
+		if endOf(&run).Before(x.q.Since) {
+			continue
+		}
+		if list.More {
+			next = list.Runs[len(list.Runs)-1].ID
+		}
+		if x.q.selects(NameOf(run.Actor.Name, run.Endpoint), run.Schedule) {
+			selected = append(selected, run)
+		}
+	}
+	return selected, next
+}
+
+// readFailures reads failed runs or calls. If it stops early, it returns the id of the oldest that it has read.
+func (x *search) readFailures(ctx context.Context, scan func(journal.RunQuery) journal.RunList, what string) (oldest identity.UUID) {
+	for i := 0; i < x.maxPages && ctx.Err() == nil; i++ {
+		var page []journal.Run
+		page, oldest = x.page(scan, runs.CallStates, oldest)
+		failed := failuresIn(page, x.retries(page))
+		for _, f := range failed {
+			if f.Call {
+				x.totals.of(newEnd(&f.Run, false)).Calls++
+			} else {
+				x.uncounted = append(x.uncounted, newEnd(&f.Run, f.isRetried()))
+			}
+		}
+		x.group(failed)
+		if oldest == (identity.UUID{}) {
+			return oldest
+		}
+	}
+	x.doubt(fmt.Sprintf("failed %s from before %s were not read", what, identity.Born(oldest).UTC().Format(time.RFC3339)))
+	return oldest
+}
+
+// group adds those of failed to their groups that are on the machine of the query. It modifies failed.
+func (x *search) group(failed []FailedRun) {
+	if x.groups == nil {
+		return
+	}
+	failed = slices.DeleteFunc(failed, func(f FailedRun) bool { return !matches(x.q.Machine, f.Actor.Node.Name) })
+	if len(failed) > 0 && isOlder(x.newest, failed[0].ID) {
+		x.newest = failed[0].ID
+	}
+	x.withCauses(failed, x.groups.add)
+}
+
+// countRuns reads the failed runs, and then the successful runs of the same time.
+//
+// A busy cluster has too many successes to read. So the last quarter of the pages skips to the failures of functions
+// about which the totals say too little so far.
+func (x *search) countRuns(ctx context.Context) {
+	oldest := x.readFailures(ctx, x.Store.Scan, "runs")
+	var cursor identity.UUID
+	hasSkipped := false
+	for left := x.maxPages; left > 0 && ctx.Err() == nil; left-- {
+		if left <= x.maxPages/4 {
+			if i := slices.IndexFunc(x.uncounted, x.lacksEvidence); i >= 0 {
+				cursor, x.uncounted = x.uncounted[i].id, x.uncounted[i:]
+				hasSkipped = true
+			}
+		}
+		var page []journal.Run
+		page, cursor = x.page(x.Store.Scan, journal.RunOK, cursor)
+		x.countSuccesses(slices.DeleteFunc(page, func(r journal.Run) bool { return isOlder(r.ID, oldest) }))
+		for len(x.uncounted) > 0 && !isOlder(x.uncounted[0].id, cursor) {
+			x.totals.addFailure(x.uncounted[0])
+			x.uncounted = x.uncounted[1:]
+		}
+		if !isOlder(oldest, cursor) {
+			break
+		}
+	}
+	// The overview of a busy cluster would always have this doubt. There it matters only if failures went uncounted.
+	isWanted := x.groups != nil || len(x.uncounted) > 0
+	if hasSkipped || isOlder(oldest, cursor) && isWanted {
+		x.doubt("there are too many successful runs to read, so the totals of machines and the earlier attempts cover only a part of the time")
+	}
+}
+
+// lacksEvidence reports whether the open failure e could change what the totals say about its machine.
+func (x *search) lacksEvidence(e end) bool {
+	m := x.totals[e.name][e.machine]
+	return !e.isRetried && (m == nil || m.Ended < minRelapse)
+}
+
+func (x *search) countSuccesses(page []journal.Run) {
+	for i := range page {
+		x.totals.addSuccess(newEnd(&page[i], false))
+	}
+	attempts := failuresIn(page, nil)
+	for i := range attempts {
+		x.totals.addFailure(newEnd(&attempts[i].Run, false))
+	}
+	x.group(attempts)
+}
+
+// attention returns the broken machines, and then the schedules that keep failing.
+func (x *search) attention(ctx context.Context) []Attention {
+	found := slices.DeleteFunc(x.totals.brokenMachines(), func(a Attention) bool { return !matches(x.q.Machine, a.Machine) })
+	if x.Schedules != nil && x.q.Machine == "" {
+		ctx, stop := context.WithTimeout(ctx, scheduleTimeout)
+		defer stop()
+		all, err := x.Schedules(ctx, x.q.By)
+		if err != nil {
+			x.doubt("the schedules were not read: " + err.Error())
+		}
+		for _, s := range all {
+			if name := NameOf(s.Actor, s.Endpoint); s.KeepsFailing() && x.q.selects(name, s.Name) {
+				text := fmt.Sprintf("its last %d runs failed", s.Failures)
+				found = append(found, Attention{Kind: "schedule", Schedule: s.Name, Owner: s.Owner, Name: name, Text: text})
+			}
+		}
+	}
+	if len(found) > maxMachines {
+		x.doubt(fmt.Sprintf("%d more machines and schedules need attention", len(found)-maxMachines))
+	}
+	return found[:min(len(found), maxMachines)]
+}
