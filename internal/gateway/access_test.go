@@ -64,6 +64,8 @@ var routeAccess = map[string]access{
 	"POST /v1/actors/{name}/{endpoint}": {"call", "call"},
 	"POST /v1/exec/{name}":              {"call", "call"},
 	"DELETE /v1/actors/{name}":          {"cancel", "cancel"},
+	"GET /v1/failures":                  {"observe call", "observe"},
+	"POST /v1/failures/retry":           {"call", ""},
 	"GET /v1/batches":                   {"observe call", "observe"},
 	"GET /v1/batches/{id}":              {"observe call", "observe"},
 	"DELETE /v1/batches/{id}":           {"cancel call", "cancel"},
@@ -116,7 +118,7 @@ func TestLongAccess_everyRouteWithEveryScope(t *testing.T) {
 			w.tryScheduleRoute(route, all, access)
 			continue
 		}
-		if strings.Contains(route, pathBatches) || strings.Contains(route, pathRelease) {
+		if strings.Contains(route, pathBatches) || strings.Contains(route, pathRelease) || strings.Contains(route, pathFailures) {
 			w.tryBatchRoute(route, all, access)
 			continue
 		}

@@ -132,6 +132,7 @@ func (g *Gateway) register(routes huma.API) {
 	g.registerRuns(routes)
 	g.registerRetry(routes)
 	g.registerBatches(routes)
+	g.registerFailures(routes)
 	g.registerExplain(routes)
 	g.registerListing(routes)
 	g.registerQueues(routes)

@@ -23,6 +23,9 @@ func (w *world) tryBatchRoute(route string, all []visitor, may access) {
 	if path += "?by=alice"; strings.Contains(path, "/limit") {
 		path += "&at_once=1"
 	}
+	if strings.HasPrefix(path, pathFailures) { // The runs of the other routes must not be retried.
+		path += "&function=none"
+	}
 	path = strings.Replace(path, "/size?by=alice", "/size?size=2", 1)
 	for _, v := range all {
 		if !may.allows(v) {

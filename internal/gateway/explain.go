@@ -68,6 +68,7 @@ func detailReader(ctx context.Context, client runs.Client) *lookup.DetailReader 
 	return &lookup.DetailReader{
 		Rights: lookup.Rights{Sees: client.Owner, Viewer: viewer.Of(ctx)},
 		List:   client.List,
+		Retry:  client.RetryOf,
 		Failure: func(ctx context.Context, call journal.Run) (*runs.Failure, error) {
 			record, err := client.Record(ctx, call)
 			if err != nil {

@@ -237,7 +237,7 @@ func scopeOf(r *http.Request) tokens.Scope {
 // owns the work, or is the scope tools, so the guard cannot decide by the method alone.
 func checksScopes(r *http.Request) bool {
 	switch r.URL.Path {
-	case pathSchedules, pathContexts, pathJobs, pathBatches, pathRelease, pathMCP, pathRuns:
+	case pathSchedules, pathContexts, pathJobs, pathBatches, pathRelease, pathFailures, pathRetryFailures, pathMCP, pathRuns:
 		return true
 	}
 	for _, prefix := range [...]string{pathSchedules + "/", pathBatches + "/", pathRuns + "/", pathExplain} {

@@ -56,6 +56,8 @@ func (g *Gateway) registerResource(routes huma.API, resource string) {
 		g.registerBatches(routes)
 	case "explain":
 		g.registerExplain(routes)
+	case "failures":
+		g.registerFailures(routes)
 	case "jobs", "names":
 		g.registerListing(routes)
 	case "queues":

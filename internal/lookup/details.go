@@ -15,6 +15,9 @@ type Details struct {
 	Error    *runs.Failure     `json:"error,omitempty" doc:"The error of that call. Only for its owner and admins."`
 	Schedule string            `json:"schedule,omitempty" doc:"The schedule that started the run."`
 
+	Repeats   identity.UUID `json:"repeats,omitzero" doc:"The earlier run whose job the run does again."`
+	RetriedAs identity.UUID `json:"retried_as,omitzero" doc:"The queued run that repeats it."`
+
 	DescendantCancels     []journal.Cancel `json:"descendant_cancels,omitempty" doc:"The cancels that stopped runs which descend from the run or job."`
 	MoreDescendantCancels bool             `json:"more_descendant_cancels,omitempty" doc:"Whether descendant_cancels may lack cancels or runs."`
 
@@ -31,6 +34,8 @@ type Records struct {
 	// Call returns the failed call with a whole id, or nil. It adds its error if the client may read that.
 	Call func(ctx context.Context, id string) (*journal.Run, *runs.Failure)
 	List runs.Lister
+	// Retry returns the id of the run that repeats an ended one, or zero. It may be nil.
+	Retry func(ctx context.Context, run journal.Run) (identity.UUID, error)
 }
 
 // Details returns what the records add to x. It leaves out what it cannot read, because x is right without that.
@@ -38,6 +43,10 @@ func (r Records) Details(ctx context.Context, x *journal.Explanation) (d Details
 	if x.Of == runs.KindRun {
 		run, _ := r.Run(ctx, x.ID) // Events may explain a run that the history no longer has.
 		d.Attempts, d.Schedule = run.Earlier(), run.Schedule
+		d.Repeats = run.Repeats
+		if r.Retry != nil && !run.Ended.IsZero() {
+			d.RetriedAs, _ = r.Retry(ctx, run)
+		}
 	}
 	d.Call, d.Error = r.failedCall(ctx, x)
 	d.DescendantCancels, d.MoreDescendantCancels = r.descendantCancels(ctx, RootOf(x))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -20,6 +21,8 @@ type DetailReader struct {
 	List   runs.Lister
 	// Failure returns the error of a failed call.
 	Failure func(ctx context.Context, call journal.Run) (*runs.Failure, error)
+	// Retry returns the id of the run that repeats an ended one, or zero. It may be nil.
+	Retry func(ctx context.Context, run journal.Run) (identity.UUID, error)
 
 	incomplete error // Why a read failed.
 }
@@ -28,7 +31,7 @@ type DetailReader struct {
 func (r *DetailReader) Read(ctx context.Context, x *journal.Explanation) (_ Details, incomplete error) {
 	ctx, stop := context.WithTimeout(ctx, detailsTimeout)
 	defer stop()
-	d := Records{Run: r.run, Call: r.call, List: r.list}.Details(ctx, x)
+	d := Records{Run: r.run, Call: r.call, List: r.list, Retry: r.Retry}.Details(ctx, x)
 	d.owner = r.Rights.Sees
 	return d, r.incomplete
 }

@@ -36,6 +36,7 @@ type RunState struct {
 	ResultGone bool            `json:"result_gone,omitempty" doc:"The run had a result, and neither its node nor the history has it."`
 	Error      *runs.Failure   `json:"error,omitempty" doc:"Why a run in the state error has failed. Only for its owner and admins."`
 	Canceled   *int            `json:"canceled,omitempty" doc:"Only after the cancel of a batch: how many of its runs were canceled. The other members then describe its newest run."`
+	RetriedAs  identity.UUID   `json:"retried_as,omitzero" doc:"The queued run that repeats this one, which did not succeed. Only in the answer to a GET."`
 	Link       string          `json:"link,omitempty" doc:"Its page in the dashboard, if the address of that is known."`
 	Stopped    *runs.Work      `json:"stopped,omitempty" doc:"Only after the cancel of something that is neither a run nor a batch: what that was. The other members then describe it as a canceled run."`
 	Tree       *runs.Tree      `json:"tree,omitempty" doc:"With tree=true, the state of the run and its descendants together."`
@@ -58,11 +59,14 @@ func StateOf(run journal.Run) RunState { return RunState{API: apiVersion, Run: r
 func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 	state := StateOf(end.Run)
 	state.Waits = runs.Client{Node: n}.WhyQueued(ctx, end.Run)
+	ctx, stop := context.WithTimeout(ctx, argumentsTimeout)
+	defer stop()
+	if run := end.Run; run.IsOver() && run.State != journal.RunOK && !run.Call {
+		state.RetriedAs, _ = runs.Client{Node: n}.RetryOf(ctx, run) // The state is right without it.
+	}
 	if !viewer.Of(ctx).Reads(end.Run.By) {
 		return state
 	}
-	ctx, stop := context.WithTimeout(ctx, argumentsTimeout)
-	defer stop()
 	record, _ := runs.Client{Node: n}.Record(ctx, end.Run) // Without a registrar, the answer lacks the arguments.
 	state.Summary = record.Run.Summary
 	state.Result = end.Result

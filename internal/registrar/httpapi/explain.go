@@ -54,6 +54,7 @@ func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explain
 	reader := lookup.DetailReader{
 		Rights:  lookup.Rights{Sees: owner, Viewer: viewer.Of(ctx)},
 		List:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return s.findRuns(q), nil },
+		Retry:   s.ui.RetryOf,
 		Failure: func(_ context.Context, call journal.Run) (*runs.Failure, error) { return s.ui.ErrorOf(call) },
 	}
 	details, incomplete := reader.Read(forDetails, explanation)
