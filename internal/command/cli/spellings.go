@@ -42,7 +42,7 @@ var Spellings = []Spelling{
 
 // nodeCommands lists the commands of tandem that the program node has under the same name.
 var nodeCommands = []string{
-	"attach", "batch", "cancel", "completion", "config", "exec", "explain", "help", "local", "logs", "ps", "queue", "retry",
+	"attach", "batch", "cancel", "completion", "config", "exec", "explain", "failures", "help", "local", "logs", "ps", "queue", "retry",
 	"runs", "schedule", "top", "wait", "worker",
 }
 

@@ -39,15 +39,9 @@ The values of variables and the input of a run are never kept. Give the variable
 	c := addConnection(cmd)
 	out := cli.AddOutput(cmd)
 	flags := addLabelFlags(cmd)
-	cmd.Flags().StringSliceVar(&r.Also, "also", nil, "also repeat runs of these `KINDS`: "+strings.Join(batches.Optional, ", ")+" (default: none)")
-	env := addRepeatFlags(cmd, &r)
-	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "only say what would be queued")
-	_ = cmd.RegisterFlagCompletionFunc("also", cobra.FixedCompletions(batches.Optional, cobra.ShellCompDirectiveNoFileComp)) // The flag exists.
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if err := r.Check(); err != nil {
-			return cli.Errorf(cli.Usage, "separate several with commas", "--also: %w", err)
-		}
-		if r.Env, err = parseVariables(*env); err != nil {
+	parseRetry := addBulkRetryFlags(cmd, &r, batches.Optional...)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := parseRetry(); err != nil {
 			return err
 		}
 		return withBatch(cmd, c, flags, args, func(ctx context.Context, to remote.Batches, ref batches.Ref) error {
@@ -63,14 +57,29 @@ The values of variables and the input of a run are never kept. Give the variable
 			if b, err := to.Describe(ctx, ref); err == nil && b.Missing > 0 && !b.Adding {
 				printLack(cmd, &b)
 			}
-			return reportSkipped(cmd, &result)
+			return reportSkipped(cmd, &result.Outcome, "the tandem exec --each that has made the batch repeats the others")
 		})
 	}
 	return cmd
 }
 
-// reportSkipped says which runs were not repeated. It fails if some should have been.
-func reportSkipped(cmd console, r *batches.Retried) error {
+// addBulkRetryFlags adds the flags for a retry of many runs, with the kinds that --also offers. parse completes r with them.
+func addBulkRetryFlags(cmd *cobra.Command, r *batches.Retry, kinds ...string) (parse func() error) {
+	cmd.Flags().StringSliceVar(&r.Also, "also", nil, "also repeat runs of these `KINDS`: "+strings.Join(kinds, ", ")+" (default: none)")
+	env := addRepeatFlags(cmd, r)
+	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "only say what would be queued")
+	_ = cmd.RegisterFlagCompletionFunc("also", cobra.FixedCompletions(kinds, cobra.ShellCompDirectiveNoFileComp)) // The flag exists.
+	return func() (err error) {
+		if err := r.Check(); err != nil {
+			return cli.Errorf(cli.Usage, "separate several with commas", "--also: %w", err)
+		}
+		r.Env, err = parseVariables(*env)
+		return err
+	}
+}
+
+// reportSkipped says which runs were not repeated. It fails if some should have been, with a hint that ends in otherwise.
+func reportSkipped(cmd console, r *batches.Outcome, otherwise string) error {
 	w := cmd.ErrOrStderr()
 	for _, kind := range batches.Optional {
 		if n := r.LeftOut[kind]; n > 0 {
@@ -86,7 +95,7 @@ func reportSkipped(cmd console, r *batches.Retried) error {
 	if r.Skipped == 0 {
 		return nil
 	}
-	const hint = "--env gives variables again, and --no-input an empty input; the tandem exec --each that has made the batch repeats the others"
+	hint := "--env gives variables again, and --no-input an empty input; " + otherwise
 	return cli.Errorf(cli.Failed, hint, "runs that cannot be repeated: %d", r.Skipped)
 }
 
@@ -97,15 +106,18 @@ type retried struct {
 }
 
 // Table is one line.
-func (r retried) Table() cli.Table {
+func (r retried) Table() cli.Table { return retryLine(&r.Outcome, " of "+r.Name(), r.isDry) }
+
+// retryLine says how many runs were queued again. of follows their number.
+func retryLine(r *batches.Outcome, of string, isDry bool) cli.Table {
 	verb, noun := "queued", "runs"
-	if r.isDry {
+	if isDry {
 		verb = "would queue"
 	}
 	if r.Queued == 1 {
 		noun = "run"
 	}
-	line := fmt.Sprintf("%s %d %s of %s again", verb, r.Queued, noun, r.Name())
+	line := fmt.Sprintf("%s %d %s%s again", verb, r.Queued, noun, of)
 	if r.Drained > 0 {
 		line += fmt.Sprintf("; drained among them: %d", r.Drained)
 	}

@@ -37,6 +37,12 @@ func (x explained) Table() cli.Table {
 	if x.Schedule != "" {
 		lines = append(lines, "", "started by the schedule "+x.Schedule)
 	}
+	if x.Repeats != (identity.UUID{}) {
+		lines = append(lines, "", "a retry of run "+journal.Short(x.Repeats))
+	}
+	if x.RetriedAs != (identity.UUID{}) {
+		lines = append(lines, "", "retried as run "+journal.Short(x.RetriedAs))
+	}
 	if len(x.Attempts) > 0 {
 		lines = append(lines, "", "earlier attempts; "+cli.Named("tandem logs --attempt N")+" prints their output:")
 	}

@@ -45,6 +45,7 @@ func commands(isTandem bool) cli.Commands {
 		"runs": runsCommand, "attach": attachCommand, "wait": waitCommand, "batch": batchCommand, "queue": queueCommand,
 		"run": runCommand, "config": configCommand, "top": topCommand, "worker": workerCommand, "version": cli.VersionCommand,
 		"schedule": scheduleCommand,
+		"failures": failuresCommand,
 		"retry":    retryRunCommand,
 
 		"local":            func() *cobra.Command { return localCommand(isTandem) },

@@ -135,6 +135,7 @@ type runList gateway.Runs
 // Table has a row for each run.
 func (l runList) Table() cli.Table {
 	t := cli.Table{Header: []string{"ID", "ACTOR", "BY", "NODE", "SINCE", "STATE", "LABEL", "ARGUMENTS", "ENDPOINT", "ATTACHED", "ENDED", "BATCH", "PRIORITY", "GROUP", "PARENT", "UNIQUE", "SCHEDULE"}, Wide: 9}
+	retries := make(map[identity.UUID]identity.UUID) // A retry is newer, so it comes before the run that it repeats.
 	for _, r := range l.Runs {
 		var batch, parent string
 		if r.Parent != (identity.UUID{}) {
@@ -144,6 +145,10 @@ func (l runList) Table() cli.Table {
 			batch = r.Batch.String()
 		}
 		state := fmt.Sprintf("%.200s%s", shownText(r.Verdict()), remote.Details(&r, time.Now()))
+		if again, ok := retries[queue.RetryID(r.ID, r.By)]; ok {
+			state += " (retried as " + journal.Short(again) + ")"
+		}
+		retries[queue.RetryID(r.Repeats, r.By)] = r.ID
 		t.Rows = append(t.Rows, []string{
 			journal.Short(r.ID), shownName(r.Actor.Name), shownText(r.By), squeeze(r.Node.Name), cli.Ago(time.Now(), r.Since), state,
 			squeeze(r.Label), squeeze(r.Summary), squeeze(r.Endpoint), strconv.Itoa(r.Attached), cli.Moment(r.Ended), batch,

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
@@ -17,7 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Batches finds and changes batches in the name of the user. Its errors have exit codes and hints.
+// Batches finds and changes batches and groups of failures in the name of the user. Its errors have exit codes and hints.
 type Batches interface {
 	Describe(ctx context.Context, ref batches.Ref) (batches.Batch, error)
 	Recent(ctx context.Context, label, by string, limit int) (batches.BatchList, error)
@@ -26,6 +27,8 @@ type Batches interface {
 	Retry(ctx context.Context, ref batches.Ref, r batches.Retry) (batches.Retried, error)
 	RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (repeat journal.Run, isNew bool, err error)
 	Release(ctx context.Context, r batches.Release) (int, error)
+	Failures(ctx context.Context, q failures.Query) (failures.Report, error)
+	RetryFailures(ctx context.Context, q failures.Query, r batches.Retry) (failures.Retried, error)
 	// SetSize fills in the owner.
 	SetSize(ctx context.Context, size queue.Size) error
 }
@@ -143,4 +146,18 @@ func (c gatewayBatches) SetSize(ctx context.Context, size queue.Size) error {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, describeTimeout)
 	defer stop()
 	return explainBatchProblem(c.gw.SizeBatch(ctx, size))
+}
+
+func (c gatewayBatches) Failures(ctx context.Context, q failures.Query) (failures.Report, error) {
+	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
+	defer stop()
+	report, err := c.gw.Failures(ctx, q)
+	return report, explainBatchProblem(err)
+}
+
+func (c gatewayBatches) RetryFailures(ctx context.Context, q failures.Query, r batches.Retry) (failures.Retried, error) {
+	ctx, stop := withGatewayTimeout(ctx, c.gw, changeTimeout)
+	defer stop()
+	result, err := c.gw.RetryFailures(ctx, q, r)
+	return result, explainBatchProblem(err)
 }

@@ -21,6 +21,9 @@ func Details(run *journal.Run, now time.Time) string {
 	if run.Call {
 		parts = append(parts, "call")
 	}
+	if run.Repeats != (identity.UUID{}) {
+		parts = append(parts, "retry of "+journal.Short(run.Repeats))
+	}
 	if run.Attempt > 1 {
 		parts = append(parts, fmt.Sprintf("attempt %d of %d", run.Attempt, max(run.Attempt, run.Retries+1)))
 	}

@@ -13,7 +13,7 @@ var groups = []struct {
 	commands []string
 }{
 	{"Everyday commands:", []string{"demo", "local", "exec", "ps", "logs", "cancel", "explain"}},
-	{"Background runs:", []string{"runs", "attach", "wait", "retry", "batch", "queue", "schedule"}},
+	{"Background runs:", []string{"runs", "attach", "wait", "failures", "retry", "batch", "queue", "schedule"}},
 	{"Query a cluster:", []string{"actors", "nodes", "machines", "servers", "top", "watch", "status", "check"}},
 	{"Set up a cluster:", []string{"server", "join", "start", "token", "config", "worker"}},
 	{"Choose a cluster:", []string{"login", "logout", "clusters", "use"}},

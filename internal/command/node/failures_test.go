@@ -1,0 +1,37 @@
+package node
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/failures"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestFailures_tableComparesAMachineWithTheOthers(t *testing.T) {
+	t.Parallel()
+	name := failures.Name{Pool: "img", Function: "resize"}
+	var list failureList
+	list.Groups = []*failures.Group{{ID: "9f2c41d07ab3", Name: name, Machine: "bad", Count: 17, Open: 16}}
+	list.Functions = []failures.FunctionTotals{
+		{Name: name, Machines: []failures.MachineTotals{{Machine: "bad", Failed: 17, Ended: 17}, {Machine: "a", Ended: 50}, {Machine: "b", Ended: 5}}},
+		{Machines: []failures.MachineTotals{{Machine: "bad", Ended: 9}}},
+	}
+	if got, want := strings.Join(list.Table().Rows[0][:7], "|"), "9f2c41d07ab3|img/resize|bad|17|16|17 of 17|0 of 55"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestRuns_tableNamesBothRunsOfARetry(t *testing.T) {
+	t.Parallel()
+	old, again := identity.New(), identity.New()
+	var list runList
+	list.Runs = []journal.Run{{ID: again, Repeats: old}, {ID: old}}
+	rows := list.Table().Rows
+	for i, want := range []string{"retry of " + journal.Short(old), "retried as " + journal.Short(again)} {
+		if got := strings.Join(rows[i], " "); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q in it", got, want)
+		}
+	}
+}
