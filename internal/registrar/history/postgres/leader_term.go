@@ -260,7 +260,7 @@ func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
 		if len(entries) == 0 {
 			err = t.work.Query(ctx, `SELECT`+whileLeader, t.store.seen.last(), uuid(t.id), t.server).Scan()
 		} else {
-			err = saver{db: t.work, leaderTerm: t}.saveNew(ctx, slices.Collect(maps.Values(entries)))
+			err = saver{db: t.work, leaderTerm: t, onEnd: t.store.cfg.OnEnd}.saveNew(ctx, slices.Collect(maps.Values(entries)))
 		}
 		if err != nil {
 			return asDeposed(err)

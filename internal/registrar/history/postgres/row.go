@@ -28,6 +28,7 @@ type row struct {
 	*store.Entry
 	follows pgtype.Int8 // The version that the table must still have. If null, the entry needs nothing of an earlier one.
 	age     time.Duration
+	isEnd   bool // Writing it ends a run.
 }
 
 // columns are those that a write sets, in the order of [row.values].

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // errDeposed is the error of a leader term that another has followed.
@@ -24,7 +25,8 @@ type saver struct {
 	leaderTerm *leaderTerm // Unless it is nil, nothing is written once this leader term is over.
 	// declared gets the runs of the entries that the table has as declared lost. It may be nil.
 	declared    batch
-	holdsQueued bool // Each queued run that save adds or changes is put on hold.
+	holdsQueued bool               // Each queued run that save adds or changes is put on hold.
+	onEnd       func(*journal.Run) // It may be nil.
 }
 
 // save stores entries, whose ids differ. It reads the table first, so entries that are there already cost no write.
@@ -49,7 +51,7 @@ func (s saver) saveNew(ctx context.Context, entries []*store.Entry) (err error) 
 	rows := make([]row, len(entries))
 	for i, e := range entries {
 		// An entry copied from another store keeps its age, the time since its last change.
-		rows[i] = row{Entry: e, age: e.Age}
+		rows[i] = row{Entry: e, age: e.Age, isEnd: e.IsFirstEnd(nil)}
 	}
 	if slices.ContainsFunc(entries, needsEarlier) {
 		if rows, err = s.merge(ctx, entries); err != nil {
@@ -110,16 +112,18 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 			if s.holdsQueued && e.IsUnbegun() {
 				e = e.Held()
 			}
-			changed = append(changed, row{e, pgtype.Int8{Int64: was.version, Valid: true}, next.Age})
+			changed = append(changed, row{e, pgtype.Int8{Int64: was.version, Valid: true}, next.Age, e.IsFirstEnd(old)})
 		}
 	}
 	return changed, nil
 }
 
-// upsert writes rows. It writes nothing if the leader term $1 is over, and returns the rows that need another look.
+// upsert writes rows. It writes nothing if the leader term $1 is over, and returns the rows that need another look, and
+// the ended runs that it has written.
 //
 // A row that follows none replaces the table's only where [store.Merge] would surely take it as it is. The bits of a
-// version above the eighth are the moves of a run, and those of a restored run may still rise below the fourth.
+// version above the eighth are the moves of a run, and those of a restored run may still rise below the fourth. Nor does
+// such a row replace one end of a run by another, because its writer would count the run again.
 //
 // All statements lock rows in the order of their ids, so they do not wait for each other in a circle.
 var upsert = sync.OnceValue(func() string {
@@ -145,9 +149,10 @@ var upsert = sync.OnceValue(func() string {
 				AND excluded.version > (e.version | CASE WHEN e.epoch < excluded.epoch THEN 15 ELSE 0 END)
 				AND (e.node IS NOT DISTINCT FROM excluded.node OR excluded.version >> 8 > e.version >> 8)
 				AND (e.key IS NULL OR excluded.key IS NOT NULL)
-			RETURNING id
+				AND (e.kind <> 'run' OR e.pinned OR excluded.pinned)
+			RETURNING id, kind = 'run' AND NOT pinned AS is_over
 		)
-		SELECT ARRAY (SELECT id FROM n EXCEPT SELECT id FROM written)`,
+		SELECT ARRAY (SELECT id FROM n EXCEPT SELECT id FROM written), ARRAY (SELECT id FROM written WHERE is_over)`,
 		strings.Join(names, ", "), strings.Join(arrays, ", "), strings.Join(updates[1:], ", "), tailDigits)
 })
 
@@ -175,7 +180,7 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 	for _, array := range arrays {
 		args = append(args, array)
 	}
-	var conflicts [][16]byte
+	var conflicts, ended [][16]byte
 	statements := func(b *pgx.Batch) {
 		if s.leaderTerm != nil {
 			for _, r := range rows {
@@ -185,16 +190,26 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 			s.leaderTerm.addStamp(b)
 			args[0] = uuid(s.leaderTerm.id)
 		}
-		b.Queue(upsert(), args...).QueryRow(func(r pgx.Row) error { return r.Scan(&conflicts) })
+		b.Queue(upsert(), args...).QueryRow(func(r pgx.Row) error { return r.Scan(&conflicts, &ended) })
 	}
 	if err := retryOnLockError(ctx, s.db, func() error { return s.db.send(ctx, statements) }); err != nil {
 		return nil, err
 	}
+	s.reportEnds(rows, ended)
 	isLeft := make(map[identity.UUID]bool, len(conflicts))
 	for _, id := range conflicts {
 		isLeft[id] = true
 	}
 	return slices.DeleteFunc(slices.Clone(entries), func(e *store.Entry) bool { return len(conflicts) == 0 || !isLeft[e.ID()] }), nil
+}
+
+// reportEnds passes the runs of those rows to onEnd that end them, and whose ids are among written.
+func (s saver) reportEnds(rows []row, written [][16]byte) {
+	for _, r := range rows {
+		if s.onEnd != nil && r.isEnd && slices.Contains(written, [16]byte(r.ID())) {
+			s.onEnd(&r.Record.Run)
+		}
+	}
 }
 
 // A batch has at most one entry for each id.

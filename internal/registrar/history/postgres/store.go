@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Config configures a [Store]. Only Address must be set.
@@ -38,6 +39,8 @@ type Config struct {
 	Linked func() []identity.UUID
 	// Timeout is how long the database may take to connect or read. A write may take twice as long. If zero, 5 seconds.
 	Timeout time.Duration
+	// OnEnd gets each run whose first end this registrar has written. It may be nil, and must not block.
+	OnEnd func(*journal.Run)
 	// Logger gets failures of the database. If nil, nothing is logged.
 	Logger *slog.Logger
 }

@@ -121,7 +121,7 @@ func (s *Store) writeRound(entries []*store.Entry) error {
 	// Collect the runs among entries that the registrars have already given up as lost. PutReport tells its caller if a
 	// node still reports one of them as open.
 	s.declared = make(batch)
-	to := saver{db: s.background, declared: s.declared}
+	to := saver{db: s.background, declared: s.declared, onEnd: s.cfg.OnEnd}
 	began, wasDurable := time.Now(), s.isDurable
 	s.isDurable = false
 	for len(entries) > 0 {

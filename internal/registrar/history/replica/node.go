@@ -59,6 +59,7 @@ type node struct {
 	results       map[uint64]chan uint64  // Each gets the index for a command or a read.
 	lastHeard     map[uint64]time.Time    // When members have last sent something.
 	votersNeeded  int                     // How many voters a leader must hear.
+	ledTerm       uint64                  // The last Raft term that it has led.
 	quietTicks    int                     // Ticks since the last heartbeat, or change of the leader.
 	stalled       int                     // Ticks for which a committed entry has waited for the disk.
 	isFresh       bool                    // It has neither campaigned nor had a leader since its start.
@@ -162,6 +163,9 @@ func (n *node) handle(ready raft.Ready) {
 	if status := n.raft.BasicStatus(); status.Lead != n.leader || status.GetTerm() != n.Term {
 		// quietTicks counts how long the leader has sent no heartbeat.
 		n.leader, n.quietTicks = status.Lead, 0
+		if n.leads() {
+			n.ledTerm = status.GetTerm()
+		}
 		// Once a leader is known (non-zero), the node may no longer start an election without a timeout.
 		n.isFresh = n.isFresh && n.leader == 0
 		n.endEpoch(errNoLeader)
@@ -308,7 +312,7 @@ func (n *node) apply(e *raftpb.Entry) {
 	if slices.ContainsFunc(entries, (*store.Entry).HasKey) {
 		n.logOnlyUntil = time.Time{}
 	}
-	n.s.file.Stage(entries)
+	n.stage(entries, e.GetTerm(), c.IsImport)
 	// Wake the caller that proposed the command, if it waits on this node.
 	chans.TrySend(n.results[c.ID], e.GetIndex())
 }

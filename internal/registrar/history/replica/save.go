@@ -113,6 +113,16 @@ func (n *node) appendLog(m *raftpb.Message, mustSave bool) {
 	chans.TrySend(n.wake, struct{}{})
 }
 
+// stage gives the file the entries of a command from that Raft term. All members apply it, so only the one that has led the
+// term counts the runs that it ends. Those of an import have ended earlier. n.mu is held.
+func (n *node) stage(entries []*store.Entry, term uint64, isImport bool) {
+	if term == n.ledTerm && !isImport {
+		n.s.file.StageOwn(entries)
+	} else {
+		n.s.file.Stage(entries)
+	}
+}
+
 // logged returns the entries of the in-memory Raft log from index first to last inclusive, whatever their size. n.mu is
 // held.
 func (n *node) logged(first, last uint64) []*raftpb.Entry {

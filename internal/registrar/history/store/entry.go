@@ -154,6 +154,18 @@ func (e *Entry) Version() uint32 {
 // IsOpen reports whether e is a run that may still be going on.
 func (e *Entry) IsOpen() bool { return e.Record != nil && !e.Record.Run.IsOver() && e.Verdict != Lost }
 
+// IsFirstEnd reports whether e ends its run when it replaces old, which may be nil. The list of a node may bring back a run
+// that the limits have removed, so an unknown run in a list is news only for an hour.
+func (e *Entry) IsFirstEnd(old *Entry) bool {
+	if e.Record == nil || e.IsOpen() {
+		return false
+	}
+	if old != nil {
+		return old.IsOpen()
+	}
+	return e.Source != FromList || time.Since(e.Record.Run.Ended) < time.Hour
+}
+
 // isPending reports whether e is a cancel that its node has not got yet.
 func (e *Entry) isPending() bool { return e.Cancel != nil && !e.Released }
 

@@ -125,6 +125,7 @@ type txn struct {
 	reads     int      // How many entries it has looked for.
 	bytesRead int      // Their size.
 	damaged   []Change // Those that were unreadable.
+	ends      []*Entry // The runs that it has ended.
 }
 
 // meta returns the number stored under key in the bucket meta, or zero if it is absent or malformed.

@@ -160,11 +160,16 @@ func (l Log) unapplied() (entries []*Entry) {
 // Stage makes entries that Raft committed visible to readers, without causing a write. They reach the disk with the
 // next write other than [Store.ExtendLog]. Unlike other buffered entries, they are never dropped when the disk fails,
 // and the Raft log keeps them until the file has them (invariant S22).
-func (s *Store) Stage(entries []*Entry) {
+func (s *Store) Stage(entries []*Entry) { s.stage(entries, false) }
+
+// StageOwn stages entries that this registrar has proposed, and reports the ends among them to [Config].OnEnd.
+func (s *Store) StageOwn(entries []*Entry) { s.stage(entries, true) }
+
+func (s *Store) stage(entries []*Entry, isOwn bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range entries {
-		s.push(write{entry: e, isStaged: true})
+		s.push(write{entry: e, isStaged: true, isOwn: isOwn})
 	}
 }
 

@@ -33,6 +33,7 @@ const (
 	NoteMachine                           // The record of a machine. Registrars write it, and the dispatcher ignores it.
 	NoteSegment                           // A series of commits that have assigned runs.
 	NoteHold                              // A hold that the next dispatcher must finish.
+	NoteStreaks                           // The latest failures of functions. Registrars write it, and the dispatcher ignores it.
 )
 
 // ages reports whether notes of this kind are removed by the limits of the history, and never released.

@@ -47,6 +47,9 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 			e.Entry = e.Stripped()
 		}
 	}
+	if e.IsFirstEnd(old.entry()) {
+		t.ends = append(t.ends, e.Entry)
+	}
 	// If e is a claim whose run is already stored, passKey gives that run the key.
 	return true, cmp.Or(t.replace(old, e), t.passKey(e))
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Defaults and limits of a [Config].
@@ -40,6 +41,9 @@ type Config struct {
 	Logger *slog.Logger
 	// Wall reads the wall clock. If nil, it is [time.Now].
 	Wall func() time.Time
+	// OnEnd gets each run whose first end the file has taken from [Store.Put] or [Store.StageOwn]. It may be nil, and must
+	// not block.
+	OnEnd func(*journal.Run)
 	// BeforeWrite is called before each round of the writer, unless it is nil. Tests make a slow disk with it.
 	BeforeWrite func()
 }

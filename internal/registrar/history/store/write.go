@@ -35,6 +35,7 @@ var (
 type write struct {
 	entry     *Entry
 	isStaged  bool
+	isOwn     bool // No other registrar counts the entry if it ends a run.
 	apply     func(*txn) error
 	done      chan<- error // Gets one result: when this write is on disk, or when writing has failed.
 	overtakes bool         // Staged entries before it may reach the disk later. All other writes keep their order.
@@ -60,7 +61,7 @@ func (s *Store) Put(entries []*Entry) {
 			s.noteDropped(e)
 		} else {
 			// Queue the merged entry, because an earlier write for this id may be dropped if the disk fails.
-			s.push(write{entry: merged})
+			s.push(write{entry: merged, isOwn: true})
 		}
 	}
 	chans.Signal(s.wake)
@@ -234,9 +235,16 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	if len(writes) == 0 {
 		return false, s.probeFailedDisk(f)
 	}
-	if err := f.update(func(t *txn) error { return t.apply(writes) }); err != nil {
+	var ends []*Entry
+	err = f.update(func(t *txn) error {
+		result := t.apply(writes)
+		ends = t.ends
+		return result
+	})
+	if err != nil {
 		return false, err
 	}
+	s.reportEnds(f, ends)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range writes {
@@ -244,6 +252,18 @@ func (s *Store) commit(f *file) (wrote bool, err error) {
 	}
 	s.queue = slices.Delete(s.queue, from, to)
 	return true, nil
+}
+
+// reportEnds passes the runs that f has just stored as ended to [Config].OnEnd. A temporary file starts empty, and nodes then
+// report the runs again that the previous process has counted.
+func (s *Store) reportEnds(f *file, ends []*Entry) {
+	for _, e := range ends {
+		r := &e.Record.Run
+		isRepeat := f.temporary && !r.Ended.IsZero() && r.Ended.Before(s.opened)
+		if s.cfg.OnEnd != nil && !isRepeat {
+			s.cfg.OnEnd(r)
+		}
+	}
 }
 
 // probeFailedDisk commits an empty transaction if the last write has met a failed or read-only disk. Otherwise a round
@@ -262,6 +282,7 @@ func (t *txn) apply(writes []write) error {
 	for _, w := range writes {
 		// A function always counts as a change. A write with neither entry nor function only waits for earlier ones.
 		changed, err := w.apply != nil, error(nil)
+		ownEnds := len(t.ends)
 		if w.entry != nil {
 			changed, err = t.put(w.entry)
 		} else if w.apply != nil {
@@ -269,6 +290,9 @@ func (t *txn) apply(writes []write) error {
 		}
 		if err != nil {
 			return err
+		}
+		if !w.isOwn {
+			t.ends = t.ends[:ownEnds]
 		}
 		if changed {
 			result = nil
