@@ -137,9 +137,10 @@ func (t *txn) latestTimes() (n latest) {
 	return n
 }
 
-// firstBorn returns the time in the lowest id, or zero.
+// firstBorn returns the time in the lowest id, or zero. It skips the derived ids of notes, which have no time.
 func (t *txn) firstBorn() time.Time {
-	if k, _ := t.Bucket(bucketEntries).Cursor().First(); len(k) == len(identity.UUID{}) {
+	from := FirstID(time.UnixMilli(1))
+	if k, _ := t.Bucket(bucketEntries).Cursor().Seek(from[:]); len(k) == len(identity.UUID{}) {
 		return identity.Born(identity.UUID(k))
 	}
 	return time.Time{}
