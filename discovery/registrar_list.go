@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/directory"
 )
 
 // List returns the actors that q selects, sorted by name, node and uuid. It returns none once the registrar is
@@ -37,6 +38,12 @@ func (r *Registrar) Nodes() []NodeRecord {
 	r.onLoop(func() { records = r.core.nodes() })
 	slices.SortFunc(records, func(a, b NodeRecord) int { return compareNodes(a.Node, b.Node) })
 	return records
+}
+
+// HasLeft reports whether the instance with that uuid has lately announced its shutdown. One that was evicted has not.
+func (r *Registrar) HasLeft(node identity.UUID) (hasLeft bool) {
+	r.onLoop(func() { hasLeft = r.core.nodeItem(identity.NodeID{UUID: node}).State == directory.Left })
+	return hasLeft
 }
 
 // Known returns the nodes that are up, and their actors.

@@ -17,11 +17,13 @@
 //	    change. Those that have not confirmed it are named.
 //	M6  An ephemeral machine expires when it has been gone for its time while all servers
 //	    were up, and has no open run. That ends no run, and disturbs no other node.
+//	M7  An absent machine has vanished unless its last nodes have announced their stop,
+//	    it is ephemeral, or another has since joined under its name.
 //
 // # Inside
 //
 // login.go labels the clients of the broker. rights.go says what a machine may ask, and guard.go enforces that.
 // record.go merges what is known about a machine, without I/O, and tracker.go stores it. list.go and remove.go answer
 // operators. cordon.go closes machines to new work. absences.go measures how long they are gone, and expire.go
-// removes ephemeral ones.
+// removes ephemeral ones. vanished.go tells a crash from a stop.
 package machines

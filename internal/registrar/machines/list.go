@@ -44,6 +44,7 @@ type Machine struct {
 	Nodes    []identity.NodeID    `json:"nodes" doc:"Those that run now, or else those that ran last."`
 	Pools    []enroll.MachinePool `json:"pools" doc:"Those of these nodes."`
 
+	Vanished    bool              `json:"vanished,omitempty" doc:"Whether it is absent without having stopped in order. An ephemeral machine never is."`
 	RemoveAfter string            `json:"remove_after,omitempty" doc:"How long an ephemeral machine may be gone, like 10m. Other machines have none."`
 	Cordon      *Cordon           `json:"cordon,omitempty" doc:"It is present while the machine is closed to new work."`
 	Unconfirmed []identity.NodeID `json:"unconfirmed,omitempty" doc:"Its nodes that have not confirmed the last cordon or uncordon. Programs of your own and nodes of release 0.5.0 go on taking work."`
@@ -77,6 +78,7 @@ func (t *Tracker) List(ctx context.Context) (all []Machine, incomplete error) {
 	}
 	all = append(all, t.describeOthers(live, roster)...)
 	slices.SortFunc(all, func(a, b Machine) int { return cmp.Or(strings.Compare(a.Name, b.Name), a.Joined.Compare(b.Joined)) })
+	excuseReplaced(all)
 	return all, incomplete
 }
 
@@ -93,7 +95,8 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 		if err == nil {
 			stored = parseRecord(notes[i].Data)
 		}
-		one := t.summarize(stored.mergedWith(recent[m.Hash]), live)
+		known := stored.mergedWith(recent[m.Hash])
+		one := t.summarize(known, live)
 		// Each of these machines enrolled, and so has a key of its own.
 		one.ID, one.Key = m.ID(), OwnKey
 		one.Name = cmp.Or(m.Name, one.Name, m.ID())
@@ -105,6 +108,7 @@ func (t *Tracker) describe(ctx context.Context, machines []*enroll.Machine, live
 		if err != nil && one.State == Absent {
 			one.State = Unknown
 		}
+		one.Vanished = one.State == Absent && m.RemoveAfter == 0 && known.endsAbruptly()
 		all = append(all, one)
 	}
 	return all, err

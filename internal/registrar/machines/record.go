@@ -33,6 +33,7 @@ type observation struct {
 	Node    identity.NodeID `json:"node"`
 	Seen    time.Time       `json:"seen"`
 	Version string          `json:"version,omitempty"`
+	Stage   stage           `json:"stage,omitempty"`
 	enroll.Description
 
 	actors int // How many it had.
@@ -60,7 +61,7 @@ func (r record) encode() []byte {
 
 // mergedWith merges new observations into r, so that servers can add theirs in any order. The result has one entry for
 // each of the maxNodes most recently seen nodes, newest first, with gaps filled from older observations. Nodes that
-// ended long before the newest no longer describe the machine. They keep only their id and time, which suffices to
+// ended long before the newest no longer describe the machine. They keep only their id, time and stage, which suffices to
 // declare their runs lost if the machine is removed.
 func (r record) mergedWith(news []observation) record {
 	all := slices.Concat(r.Nodes, news)
@@ -80,7 +81,7 @@ func (r record) mergedWith(news []observation) record {
 	for i, s := range merged {
 		// The time of a connected node is renewed only every seenInterval, so allow for that lag.
 		if merged[0].Seen.Sub(s.Seen) > lastSeenWindow+seenInterval {
-			merged[i] = observation{Node: s.Node, Seen: s.Seen}
+			merged[i] = observation{Node: s.Node, Seen: s.Seen, Stage: s.Stage}
 		}
 	}
 	return record{merged}
@@ -92,6 +93,7 @@ func (r record) mergedWith(news []observation) record {
 func (s observation) filledFrom(earlier observation) observation {
 	s.Node.Name = cmp.Or(s.Node.Name, earlier.Node.Name)
 	s.Version = cmp.Or(s.Version, earlier.Version)
+	s.Stage = max(s.Stage, earlier.Stage)
 	if s.KeyHash == "" && (earlier.KeyHash != "" || s.Pools == nil) { // The node has not described itself to this server.
 		s.Description = earlier.Description
 	}
@@ -102,7 +104,7 @@ func (s observation) filledFrom(earlier observation) observation {
 func (s observation) equalExceptTime(other observation) bool {
 	isSameNode := s.Node == other.Node && s.Version == other.Version && slices.Equal(s.Pools, other.Pools)
 	isReachedAlike := s.Address == other.Address && s.KeyHash == other.KeyHash && s.IsTunneled == other.IsTunneled
-	return isSameNode && isReachedAlike
+	return isSameNode && isReachedAlike && s.Stage == other.Stage
 }
 
 // lastRunning returns the nodes that ran when the machine was last seen.

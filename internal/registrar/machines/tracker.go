@@ -32,6 +32,7 @@ const (
 // A Registry knows the nodes that are alive. [*discovery.Registrar] implements it.
 type Registry interface {
 	Nodes() []discovery.NodeRecord
+	HasLeft(node identity.UUID) bool
 	List(query discovery.Query) []discovery.Record
 	Evict(ctx context.Context, target discovery.EvictTarget) (discovery.EvictResult, error)
 }
@@ -66,6 +67,7 @@ type Tracker struct {
 	mu           sync.Mutex // Guards what follows. It is not held while the store is used.
 	descriptions map[identity.UUID]described
 	present      map[Login]observation // The nodes of machines at this broker, as they were last noted.
+	departed     map[Login]observation // Those that have lately disconnected, and are not known to have stopped.
 	unsaved      map[string]record     // What the store may lack, by the hash of the machine.
 	isSettled    map[string]bool       // It has each removed machine that the tracker has heard of.
 	resets       resets
@@ -105,6 +107,7 @@ func Start(cfg Config) (*Tracker, error) {
 func newTracker(cfg Config) *Tracker {
 	t := &Tracker{cfg: cfg, descriptions: make(map[identity.UUID]described), present: make(map[Login]observation)}
 	t.unsaved = make(map[string]record)
+	t.departed = make(map[Login]observation)
 	t.isSettled = make(map[string]bool)
 	for _, m := range cfg.Service.State.Roster().Machines {
 		if m.IsRemoved() { // An earlier start may not have finished that.
@@ -122,8 +125,16 @@ func repeat(ctx context.Context, task func()) {
 	}
 }
 
-// Stop makes the tracker end.
-func (t *Tracker) Stop() { t.stop() }
+// Stop makes the tracker end. It takes up to a second to store what it has last seen, because machines that have stopped
+// just before their server would otherwise count as vanished.
+func (t *Tracker) Stop() {
+	t.stop()
+	ctx, stop := context.WithTimeout(context.Background(), interval)
+	defer stop()
+	t.scanClients(time.Now())
+	changed, _ := t.pending()
+	_ = t.save(ctx, changed) // No time is left for another attempt.
+}
 
 // Wait returns when the tracker has ended.
 func (t *Tracker) Wait() { t.running.Wait() }
@@ -228,7 +239,11 @@ func (t *Tracker) scanClients(now time.Time) {
 		delete(t.present, l)
 		s.Seen = now.UTC()
 		t.addUnsaved(l.Machine, s)
+		if s.Stage == stageServing {
+			t.departed[l] = s
+		}
 	}
+	t.noteStops(now)
 }
 
 // updateNode updates the snapshot of the connected node l. To limit writes, the snapshot is queued for saving only if
@@ -242,6 +257,9 @@ func (t *Tracker) updateNode(l Login, n discovery.NodeRecord, now time.Time) {
 	}
 	s := t.observe(l.Node, &n, now).filledFrom(before)
 	s.actors = actors
+	if s.KeyHash != "" || len(s.Pools) > 0 { // Commands have neither.
+		s.Stage = stageServing
+	}
 	if s.equalExceptTime(before) && now.Sub(before.Seen) <= seenInterval {
 		// Keep the time of the last save, from which seenInterval counts.
 		s.Seen = before.Seen
@@ -263,8 +281,18 @@ func (t *Tracker) addUnsaved(machine string, s observation) {
 func (t *Tracker) store(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, storeTimeout)
 	defer stop()
-	var changed, removed []*enroll.Machine
+	changed, removed := t.pending()
+	// The second save confirms the first at once. A server of release 0.5.0 drops the stages from a record, so the two
+	// would otherwise rewrite it in turns.
+	if err := errors.Join(t.settle(ctx, removed), t.save(ctx, changed), t.save(ctx, changed)); err != nil {
+		t.cfg.Logger.Debug("records of machines not stored", slog.String("error", err.Error()))
+	}
+}
+
+// pending returns the machines whose records must be saved, and the removed ones that need a cleanup.
+func (t *Tracker) pending() (changed, removed []*enroll.Machine) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	roster := t.cfg.Service.State.Roster() // Under the lock, so that it has each machine that was seen, unless that is forgotten.
 	maps.DeleteFunc(t.isSettled, func(hash string, _ bool) bool { return roster.Find(hash) == nil })
 	maps.DeleteFunc(t.unsaved, func(hash string, _ record) bool { return roster.Find(hash) == nil })
@@ -278,10 +306,7 @@ func (t *Tracker) store(ctx context.Context) {
 			changed = append(changed, m)
 		}
 	}
-	t.mu.Unlock()
-	if err := errors.Join(t.settle(ctx, removed), t.save(ctx, changed)); err != nil {
-		t.cfg.Logger.Debug("records of machines not stored", slog.String("error", err.Error()))
-	}
+	return changed, removed
 }
 
 // readRecords returns the stored record of each machine, in the same order. Data is nil for a machine without one.

@@ -25,6 +25,7 @@ type world struct {
 	nodes   []discovery.NodeRecord
 	notes   map[identity.UUID]history.MachineNote
 	lost    map[identity.UUID]string
+	left    identity.UUID // The node that has announced its shutdown.
 	failure error
 	busy    identity.UUID // The node that has an open run.
 	onWrite func()        // It is called once, before the next write.
@@ -54,6 +55,8 @@ func (w *world) add(name string) enroll.Machine {
 
 func (w *world) Nodes() []discovery.NodeRecord         { return w.nodes }
 func (*world) List(discovery.Query) []discovery.Record { return nil }
+
+func (w *world) HasLeft(node identity.UUID) bool { return node == w.left }
 
 func (w *world) Evict(_ context.Context, target discovery.EvictTarget) (discovery.EvictResult, error) {
 	w.nodes = slices.DeleteFunc(w.nodes, func(n discovery.NodeRecord) bool { return n.Node.UUID == target.Node })
