@@ -56,7 +56,7 @@ func (r *registrar) awaitSeries(line string) {
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
 		if err == nil && !strings.Contains(string(text), "\n"+line+"\n") {
-			err = fmt.Errorf("no %s among %q", line, regexp.MustCompile(`(?m)^tandem_queue.*`).FindAll(text, -1))
+			err = fmt.Errorf("no %s among %q", line, regexp.MustCompile(`(?m)^tandem_(queue|runs|function).*`).FindAll(text, -1))
 		}
 		return err
 	})
@@ -98,4 +98,22 @@ func TestQueue_countsInTheMetricOfTheChartAndInCommands(t *testing.T) {
 	shows(row, "node", "queue", "--join", r.NATS)
 	shows(row, "node", "queue", "--gateway", gateway)
 	shows(`queue +s: 10 waiting`, "registrar", "status", "--registrar", r.HTTP)
+}
+
+// Prometheus often reaches no node.
+func TestMetrics_ofARegistrarTellFailedRuns(t *testing.T) {
+	t.Parallel()
+	r := serveWith(t, emptyState(t), bin, "--queue-for", "s")
+	start(t, nil, "node", "run", "--join", r.NATS, "--name", "b", "--pool", "s=test")
+	n := r.join("client")
+	awaitDispatcher(t, n)
+	const ended = `tandem_runs_ended_total{function="run",machine="b",outcome=%q,tandem_pool="s"} %d`
+	for range 3 {
+		succeed(t, queueProgram(soon(t), n, "")) // The program fails for an empty text.
+	}
+	r.awaitSeries(`tandem_function_failing{function="run",tandem_pool="s"} 1`)
+	succeed(t, queueProgram(soon(t), n, "text"))
+	r.awaitSeries(`tandem_functions_failing 0`)
+	r.awaitSeries(fmt.Sprintf(ended, "error", 3))
+	r.awaitSeries(fmt.Sprintf(ended, "ok", 1))
 }

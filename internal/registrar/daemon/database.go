@@ -33,7 +33,7 @@ func (r *registrar) openDatabase() (history.Database, error) {
 	}
 	return postgres.Open(postgres.Config{
 		Address: r.cfg.Database, Realm: r.cfg.Realm, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize,
-		Name: r.cfg.Name, ID: r.discovery.Status().ID, Logger: r.cfg.Logger, Cluster: r.fingerprints, Stamp: stamp,
+		Name: r.cfg.Name, ID: r.discovery.Status().ID, Logger: r.cfg.Logger, Cluster: r.fingerprints, Stamp: stamp, OnEnd: r.outcomes.Count,
 		Linked: func() []identity.UUID { return r.linked(r.discovery.Status()) },
 		// After a failover of the database, the other live registrars must confirm that it lost no commit.
 		Others: func() (ids []identity.UUID) {

@@ -42,8 +42,8 @@ func (r *registrar) startHistory() (err error) {
 		return err
 	}
 	r.history = history.Open(history.Config{
-		Database: database, Fail: func(err error) { chans.TrySend(r.failed, err) }, Meter: r.storeMeter,
-		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger},
+		Database: database, Fail: func(err error) { chans.TrySend(r.failed, err) }, Meter: r.storeMeter, Outcomes: r.outcomes,
+		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger, OnEnd: r.outcomes.Count},
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
 	})

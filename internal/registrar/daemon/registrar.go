@@ -30,6 +30,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/internal/registrar/natsapi"
+	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -119,6 +120,7 @@ type registrar struct {
 	journal     *journal.Collector
 	history     *history.History
 	storeMeter  *httpapi.StoreMeter
+	outcomes    *outcomes.Meter
 	machines    *machines.Tracker // nil without Config.Server
 	clocks      *clocks.Monitor
 	oldNodes    oldNodes
@@ -208,7 +210,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServerFunc(),
-		Servers: serverAdmin{r}, StoreMeter: r.storeMeter,
+		Servers: serverAdmin{r}, StoreMeter: r.storeMeter, Outcomes: r.outcomes, FailingFunctions: r.history.FailingFunctions,
 	})
 	// The following services answer requests over NATS.
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
@@ -280,7 +282,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err := r.dialData(ctx, url, natsapi.Name+" "+r.cfg.Name); err != nil {
 		return err
 	}
-	r.storeMeter = httpapi.NewStoreMeter()
+	r.storeMeter, r.outcomes = httpapi.NewStoreMeter(), outcomes.NewMeter()
 	if err := r.startHistory(); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	Fail func(error)
 	// Meter may be nil.
 	Meter Meter
+	// Outcomes shares what it counts through the store. It may be nil.
+	Outcomes *outcomes.Meter
 }
 
 // A Registrar has a name that outlasts restarts, and an id that does not.
@@ -146,6 +149,9 @@ func (h *History) Serve(c *journal.Collector) error {
 	h.running.Go(h.watchForgotten)
 	h.running.Go(h.writeCalls)
 	h.running.Go(func() { h.cancelList.write(h.lifetime) })
+	if m := h.cfg.Outcomes; m != nil {
+		h.running.Go(func() { m.Share(h.lifetime, h.entries) })
+	}
 	// Fail stops a registrar whose store differs from the cluster's. Without it, stores are not compared.
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
@@ -176,6 +182,9 @@ func (h *History) work(tasks <-chan func()) {
 func (h *History) Close() error {
 	// Buffered records of failed calls get a moment to reach the store.
 	h.awaitCalls()
+	if m := h.cfg.Outcomes; m != nil {
+		m.Flush(h.lifetime, h.entries)
+	}
 	h.stop()
 	for _, stop := range h.unsubscribes {
 		stop()

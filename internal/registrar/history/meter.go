@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
 )
 
 // A Meter measures the leader terms of this registrar, with either store.
@@ -16,6 +17,11 @@ type Meter interface {
 
 // Replication says who leads the store, and how far its copies are. It does not wait for the store.
 func (h *History) Replication() store.Replication { return h.entries.Replication() }
+
+// FailingFunctions returns the functions whose runs keep failing.
+func (h *History) FailingFunctions(ctx context.Context) ([]outcomes.Function, error) {
+	return outcomes.Failing(ctx, h.entries)
+}
 
 // leadMetered waits for a leader term of the store, and reports it and its commits to the meter.
 func (h *History) leadMetered(ctx context.Context) (dispatch.LeaderTerm, error) {

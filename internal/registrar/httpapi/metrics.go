@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -15,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// metrics are the metrics of /metrics. No label holds a uuid, or the name of a node, since there would
-// be a series for each one that ever existed.
+// metrics are the metrics of /metrics. Series that name a node are limited in number and expire, since there would
+// otherwise be one for each node that ever existed.
 type metrics struct {
 	server   *Server
 	requests *prometheus.CounterVec
@@ -51,8 +52,8 @@ func gauge(name, help string, labels ...string) description {
 	return description{prometheus.NewDesc(name, help, labels, nil), prometheus.GaugeValue}
 }
 
-func counter(name, help string) description {
-	return description{prometheus.NewDesc(name, help, nil, nil), prometheus.CounterValue}
+func counter(name, help string, labels ...string) description {
+	return description{prometheus.NewDesc(name, help, labels, nil), prometheus.CounterValue}
 }
 
 // textName returns a name of package telemetry as Prometheus writes it.
@@ -155,7 +156,12 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	for _, c := range m.server.gradedChecks(new(Status)) {
 		send(metricWarning, oneIf(c.warns()), c.name)
 	}
+	// These may each wait for the store.
+	var reading sync.WaitGroup
+	reading.Go(func() { m.collectOutcomes(send) })
+	reading.Go(func() { m.collectMachines(send) })
 	m.collectQueue(send)
+	reading.Wait()
 	m.collectStore(out, send)
 	send(metricWatchers, float64(len(m.server.streamSlots)))
 	send(metricWaiters, float64(len(m.server.waitSlots)))

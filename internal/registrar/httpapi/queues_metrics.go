@@ -78,6 +78,7 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 	if s.Total().Held > 0 {
 		send(metricQueueHold, 1, string(cmp.Or(s.Hold.Cause, queue.HoldUnknown)))
 	}
+	sendSchedules(send, s.Schedules)
 	labeled := labeledQueues(s.Queues)
 	send(metricQueueOmitted, float64(len(s.Queues)-len(labeled)))
 	for _, q := range labeled {

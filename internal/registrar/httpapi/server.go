@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
+	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
@@ -105,6 +106,9 @@ type Config struct {
 	// Servers has the list of servers, and StoreMeter metrics of their store. Both may be nil, but the second needs the first.
 	Servers    ServerAdmin
 	StoreMeter *StoreMeter
+	// Outcomes has the counts of ended runs, and FailingFunctions is that of the history. Both are set, or neither.
+	Outcomes         *outcomes.Meter
+	FailingFunctions func(context.Context) ([]outcomes.Function, error)
 	// Enrolling answers the requests of machines that join. If its Handler is nil, there are no such routes.
 	Enrolling web.Mount
 	// Beside has the routes of other parts of this process, which guard themselves.
