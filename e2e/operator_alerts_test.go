@@ -32,6 +32,9 @@ func TestOperator_isAlerted(t *testing.T) {
 		_, ok := d.query("increase(tandem_workers_failed_total[5m]) > 5")
 		return out, ok
 	})
+	if out, err := d.shell(`node exec --keys keys --join nats://10.77.0.1:4222 --queue crash/run --json 1`); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
 	d.drawsDashboard()
 	page := d.quote("docs/metrics.md", "(?s)(.*)")
 	all, _ := d.query(`count by (__name__) ({__name__=~"(tandem|rpc)_.*"})`)
@@ -68,20 +71,87 @@ func TestOperator_isAlertedOfAJoinedMachine(t *testing.T) {
 	operate(t, "prometheus", "promtool")
 	d := &deployment{lab: newLab(t, "a", "b", "desk"), dir: t.TempDir()}
 	d.desk = d.hosts[2]
-	tandem := func(h *host, env []string, args ...string) *program {
-		command := slices.Concat([]string{"netns", "exec", h.ns(), filepath.Join(bin, "tandem")}, args, []string{"--name=" + h.name, "--state-dir=" + filepath.Join(d.dir, h.name)})
-		return launch(t, append(env, "HOME="+d.dir, "XDG_CONFIG_HOME=", "XDG_STATE_HOME="), exec.Command("ip", command...))
-	}
-	join := strings.Fields(tandem(d.hosts[0], nil, "server").prints(1, `^  tandem (join \S+ --token \S+)$`)[1])
+	join := strings.Fields(d.tandem(d.hosts[0], nil, "server").prints(1, `^  tandem (join \S+ --token \S+)$`)[1])
 	variables := strings.Fields(d.quote("docs/monitoring.md", "(?s)```sh\n(OTEL_.*?)```"))
-	machine := tandem(d.hosts[1], variables, append(join, "--pool=env=env")...)
-	script := d.quote("docs/monitoring.md", "(?s)```sh\n(tandem token login .*?)```")
-	d.startPrometheus("With tandem server", strings.NewReplacer(" -o ", " --state-dir a -o ", "/var/lib/tandem/server", "a").Replace(script))
+	machine := d.tandem(d.hosts[1], variables, append(join, "--pool=env=env")...)
+	d.scrapeServer()
 	d.shows("all three are scraped", "sum(up) == 3")
 	d.shows("the machine has its pool", `tandem_pools_down{tandem_pool="env"} and on (instance) tandem_node_start_time_seconds`)
 	d.shows("no alert is pending", "absent(ALERTS)")
 	machine.stop(syscall.SIGKILL)
 	d.shows("the pool is missed", `ALERTS{alertname="TandemPoolLost", tandem_pool="env", instance="10.77.0.2:9464"}`)
+}
+
+// Prometheus reaches only the server, and starts after all failures and a restart, so no counter can tell it of them.
+func TestOperator_isAlertedByTheServerAlone(t *testing.T) {
+	operate(t, "prometheus", "promtool")
+	d := &deployment{lab: newLab(t, "a", "b", "crashed", "removed", "stopped", "spot", "desk"), dir: t.TempDir()}
+	d.desk = d.hosts[6]
+	d.desk.drop(nil, []string{"ip daddr != 10.77.0.1"})
+	server := d.tandem(d.hosts[0], nil, "server", "--drain-grace=0")
+	join := strings.Fields(server.prints(1, `^  tandem (join \S+ --token \S+)$`)[1])
+	start := func(h *host, flags ...string) *program {
+		machine := d.tandem(h, nil, slices.Concat(join, flags)...)
+		machine.prints(1, "joined the cluster")
+		return machine
+	}
+	start(d.hosts[1], "--pool=backup=test", "--pool=report=test")
+	doomed := []*program{start(d.hosts[2], "--pool=env=env"), start(d.hosts[3], "--pool=env=env"), start(d.hosts[5], "--pool=env=env", "--ephemeral")}
+	stopped := start(d.hosts[4], "--pool=env=env")
+	admin := func(script string) {
+		t.Helper()
+		if out, err := d.shell("export HOME=$PWD/desk\n" + script); err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, out)
+		}
+	}
+	admin("tandem login 10.77.0.1 --token " + server.prints(1, `admin~\S+`)[0])
+	// Listing the machines makes the server look at all of them.
+	admin(`tandem machines; tandem schedule add nightly backup --cron @yearly -- -e $PWD/repaired`)
+	const runSchedule, runFunction = `tandem wait $(tandem schedule run nightly)`, `tandem wait $(tandem exec --queue report -- -e $PWD/repaired)`
+	stopped.stop(syscall.SIGTERM)
+	for _, machine := range doomed {
+		machine.stop(syscall.SIGKILL)
+	}
+	for _, run := range []string{runSchedule, runFunction, runFunction} {
+		admin("! " + run)
+	}
+	server.stop(syscall.SIGTERM)
+	d.tandem(d.hosts[0], nil, "server")
+	inMinutes(t, "the server is back", func() (string, bool) {
+		out, err := d.shell("HOME=$PWD/desk tandem schedule list")
+		return out, err == nil
+	})
+	admin("! " + runSchedule)
+	admin("! " + runFunction)
+
+	d.scrapeServer()
+	for _, alert := range []string{
+		`"TandemScheduleFailing", schedule="nightly"`, `"TandemFunctionFailing", tandem_pool="report"`,
+		`"TandemMachineVanished", machine="crashed"`, `"TandemMachineVanished", machine="removed"`,
+	} {
+		d.shows(alert+" fires", `ALERTS{alertstate="firing", alertname=`+alert+`}`)
+	}
+	const alerts = `ALERTS{alertname=~"Tandem(Schedule|Function|Machine).*"}`
+	d.shows("no other fires", "count("+alerts+") == 4")
+	d.shows("the failures since the restart count once", `sum(tandem_runs_ended_total{machine="b", outcome="error"}) == 2`)
+
+	admin("touch repaired; tandem machines remove removed; " + runSchedule + "; " + runFunction)
+	start(d.hosts[2], "--pool=env=env")
+	d.shows("the alerts end", "absent("+alerts+")")
+}
+
+// tandem starts a server or a machine on h.
+func (d *deployment) tandem(h *host, env []string, args ...string) *program {
+	d.Helper()
+	command := slices.Concat([]string{"netns", "exec", h.ns(), filepath.Join(bin, "tandem")}, args, []string{"--name=" + h.name, "--state-dir=" + filepath.Join(d.dir, h.name)})
+	return launch(d.T, append(env, "HOME="+d.dir, "XDG_CONFIG_HOME=", "XDG_STATE_HOME="), exec.Command("ip", command...))
+}
+
+// scrapeServer starts Prometheus for the server a.
+func (d *deployment) scrapeServer() {
+	d.Helper()
+	script := d.quote("docs/monitoring.md", "(?s)```sh\n(tandem token login .*?)```")
+	d.startPrometheus("With tandem server", strings.NewReplacer(" -o ", " --state-dir a -o ", "/var/lib/tandem/server", "a").Replace(script))
 }
 
 func TestOperator_alertRulesPassTheirTests(t *testing.T) {

@@ -212,3 +212,56 @@ groups:
             The runs of node {{ $labels.tandem_node }} are unknown, and will be settled by {{ $value | humanizeTimestamp }}.
             If that machine is off, settle them now with
             "tandem evict --dead {{ $labels.tandem_node_uuid }} --reason gone".
+
+      # The next three read what the registrars have stored, so they need no window that a nightly job must fit into.
+      # Their second part keeps an alert firing for up to an hour while no registrar can tell, as during a restart.
+      - alert: TandemScheduleFailing
+        # When: The last two runs of a schedule have failed.
+        # Do: `tandem schedule list` names its last run. After the repair, `tandem schedule run NAME` ends the alert.
+        expr: |
+          max without (instance, pod) (tandem_schedule_failures)
+          or (max without (alertname, alertstate, severity) (ALERTS{alertname="TandemScheduleFailing", alertstate="firing"})
+            and on (job, namespace) last_over_time(tandem_schedules_failing[1h])
+            unless on (job, namespace) tandem_schedules_failing)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The schedule {{ $labels.schedule }} of {{ $labels.owner }} keeps failing. "tandem schedule list" names its last run.
+
+      - alert: TandemFunctionFailing
+        # When: The last three runs of a function have failed.
+        # Do: `tandem runs --state failed` shows why. A run that succeeds ends the alert.
+        expr: |
+          max without (instance, pod) (tandem_function_failing)
+          or (max without (alertname, alertstate, severity) (ALERTS{alertname="TandemFunctionFailing", alertstate="firing"})
+            and on (job, namespace) last_over_time(tandem_functions_failing[1h])
+            unless on (job, namespace) tandem_functions_failing)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Runs of {{ $labels.tandem_pool }}/{{ $labels.function }} keep failing. "tandem runs --state failed" shows why.
+
+      - alert: TandemMachineVanished
+        # When: A machine that has joined is gone, and has not stopped in order.
+        # Do: Start it, or remove it with `tandem machines remove`.
+        expr: |
+          max without (instance, pod) (tandem_machine_vanished)
+          or (max without (alertname, alertstate, severity) (ALERTS{alertname="TandemMachineVanished", alertstate="firing"})
+            and on (job, namespace) last_over_time(tandem_machines_vanished[1h])
+            unless on (job, namespace) tandem_machines_vanished)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Machine {{ $labels.machine }} has vanished. Start it, or remove it with "tandem machines remove {{ $labels.machine_id }}".
+
+      # It waits for longer than its window, so that one burst of failures does not fire it.
+      - alert: TandemFunctionFailsOften
+        # When: Runs of a function go on failing more often than they succeed, at least five in ten minutes.
+        # Do: `tandem runs --state failed` shows why.
+        expr: |
+          sum without (instance, pod, machine, outcome) (increase(tandem_runs_ended_total{outcome=~"error|deadline|lost"}[10m])) >= 5
+          > (sum without (instance, pod, machine, outcome) (increase(tandem_runs_ended_total{outcome="ok"}[10m])) > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Most runs of {{ $labels.tandem_pool }}/{{ $labels.function }} fail. "tandem runs --state failed" shows why.

@@ -150,3 +150,40 @@ tests:
                 If that machine is off, settle them now with "tandem evict --dead u --reason gone".
       - alertname: TandemRunsUnknown
         eval_time: 7m
+
+  - name: stored failures fire without a gap while the server restarts, and end with their cause
+    interval: 1m
+    input_series:
+      - {series: 'tandem_registrar_ready{instance="r"}', values: 1x30}
+      - {series: 'tandem_schedule_failures{job="t", instance="a", schedule="nightly"}', values: 1x5 stale _x9 1x4 stale}
+      - {series: 'tandem_schedules_failing{job="t", instance="a"}', values: 1x5 stale _x9 1x4 0x10}
+      - {series: 'tandem_function_failing{job="t", instance="a", function="f"}', values: 1x5 stale _x9 1x4 stale}
+      - {series: 'tandem_functions_failing{job="t", instance="a"}', values: 1x5 stale _x9 1x4 0x10}
+      - {series: 'tandem_machine_vanished{job="t", instance="a", machine="b"}', values: 1x5 stale _x9 1x4 stale}
+      - {series: 'tandem_machines_vanished{job="t", instance="a"}', values: 1x5 stale _x9 1x4 0x10}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="TandemScheduleFailing"}', value: 20}
+          - {labels: '{alertname="TandemFunctionFailing"}', value: 20}
+          - {labels: '{alertname="TandemMachineVanished"}', value: 20}
+
+  - name: a function that mostly fails, beside one that mostly works and one with a burst
+    interval: 1m
+    input_series:
+      - {series: 'tandem_registrar_ready{instance="r"}', values: 1x60}
+      - {series: 'tandem_runs_ended_total{instance="a", function="bad", outcome="error"}', values: 0+3x30 90x30}
+      - {series: 'tandem_runs_ended_total{instance="b", function="bad", outcome="ok"}', values: 0+1x60}
+      - {series: 'tandem_runs_ended_total{function="good", outcome="error"}', values: 0+3x60}
+      - {series: 'tandem_runs_ended_total{function="good", outcome="ok"}', values: 0+9x60}
+      - {series: 'tandem_runs_ended_total{function="burst", outcome="error"}', values: 0x22 900x40}
+      - {series: 'tandem_runs_ended_total{function="burst", outcome="ok"}', values: 0+1x60}
+    promql_expr_test:
+      - expr: count by (alertname, function) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="TandemFunctionFailsOften", function="bad"}', value: 1}
+      - expr: ALERTS
+        eval_time: 45m
+        exp_samples: []
