@@ -40,6 +40,7 @@ nav:
       - batches.md
       - queue.md
       - background.md
+      - failures.md
       - sessions.md
       - agents.md
       - who-stopped-it.md
