@@ -37,6 +37,6 @@
 // follow.go takes a reader from one attempt (attempt.go) to the next. tree.go cancels and awaits descendants.
 // protocol.go, frame.go and record.go have what managers send and store. earlier.go reads records of release 0.4.
 //
-// With call.go, an entrance reports a failed call. What a function prints is a second output of its run, which readers
-// get only if they ask for it (printed.go).
+// With call.go, an entrance reports a failed call. Readers get what a function prints only if they ask for it
+// (printed.go).
 package runs

@@ -3,6 +3,7 @@ package runs
 import (
 	"encoding/json"
 
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -14,9 +15,10 @@ type RecordedLog struct {
 	Cut    bool   `json:"cut,omitempty"`  // The first of them lacks its beginning.
 }
 
-// LogOf packs the output frames of record into a RecordedLog, the form in which a record's details keep printed text.
-// It carries over the number of the last frame, and whether the first one is cut.
-func LogOf(record *journal.RunRecord) *RecordedLog {
+// LogOf packs as many of the newest frames as a record may have. last is the number of the last one.
+func LogOf(last uint64, frames []journal.RunFrame) *RecordedLog {
+	record := &journal.RunRecord{Frames: last, Output: frames}
+	work.Trim(record)
 	log := &RecordedLog{Frames: record.Frames, Cut: record.Cut}
 	for _, f := range record.Output {
 		log.Data = AppendFrame(log.Data, Kind(f.Kind), f.Data)
@@ -31,10 +33,15 @@ func useLog(record *journal.RunRecord) bool {
 	if json.Unmarshal(record.Details, &d) != nil || d.Log == nil {
 		return false
 	}
-	record.Frames, record.Cut = d.Log.Frames, d.Log.Cut
+	d.Log.copyTo(record)
+	return true
+}
+
+// copyTo replaces the output of record with l.
+func (l *RecordedLog) copyTo(record *journal.RunRecord) {
+	record.Frames, record.Cut = l.Frames, l.Cut
 	record.Output = nil
-	for f := range (Block{Data: d.Log.Data}).Frames() {
+	for f := range (Block{Data: l.Data}).Frames() {
 		record.Output = append(record.Output, journal.RunFrame{Kind: byte(f.Kind), Data: f.Data})
 	}
-	return true
 }

@@ -180,7 +180,7 @@ func (m *Manager) countReader(ctx context.Context, r *run, v runs.View, n int, e
 type cursor struct {
 	runs.Cursor
 	wantsLogs bool              // It also gets what a function has printed.
-	log       identity.UUID     // The log that has the frames of the latest message.
+	numbering numbering         // That of the latest message, and of pieces.
 	wasQueued bool              // The reader was told that the run has not begun.
 	pieces    []piece           // The unread parts of the segment of the log that was loaded last.
 	progress  *journal.Progress // The last that the reader has got.
@@ -190,27 +190,25 @@ type cursor struct {
 // backward, first in memory and then in the log file, without holding the lock.
 func (m *Manager) newCursor(r *run, v runs.View) cursor {
 	m.mu.Lock()
-	// With v.Logs, the output also has the text that a function printed, besides the messages that it sent. id names
-	// its log file.
-	o, id := r.source(v.Logs)
-	last := o.last
-	var blocks []runs.Block
+	n := r.output.numberingFor(v.Logs)
+	last := r.output.newest(n)
+	var blocks []block
 	if v.Tail != nil {
-		blocks = slices.Clone(o.blocks)
+		blocks = slices.Clone(r.output.kept(n))
 	}
 	m.mu.Unlock()
 	c := v.Cursor(last, func(yield func(runs.Block) bool) {
 		for _, b := range slices.Backward(blocks) {
-			if !yield(b) {
+			if !yield(b.view(n)) {
 				return
 			}
 		}
 		// Continue in the log file with the frames that precede those in memory, or with all if memory has none.
 		before := uint64(math.MaxUint64)
 		if len(blocks) > 0 {
-			before = blocks[0].First
+			before = n.first(blocks[0].at)
 		}
-		m.logs.walkBack(id, before, yield)
+		m.logs.walkBack(r.logID, n, before, yield)
 	})
 	return cursor{Cursor: c, wantsLogs: v.Logs}
 }
@@ -222,10 +220,10 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 func (m *Manager) nextUpdate(r *run, c *cursor) (next runs.Update, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	// If a function printed text, readers that want logs get a second output that includes it. log names the file of
-	// the chosen output.
-	o, log := r.source(c.wantsLogs)
-	c.log = log
+	n := r.output.numberingFor(c.wantsLogs)
+	if n != c.numbering {
+		c.numbering, c.pieces = n, nil
+	}
 	switch {
 	// The run returned to the queue, or began after the reader saw it queued. Moved makes the reader attach again.
 	case r.state == returned, c.wasQueued && r.Run.State != journal.RunQueued:
@@ -235,11 +233,11 @@ func (m *Manager) nextUpdate(r *run, c *cursor) (next runs.Update, changed <-cha
 		c.progress = r.progress
 		next.Progress = r.progress
 	// Once the run is over, frames beyond c.To are sent as well, so that its End never comes with output missing.
-	case c.At < o.last && (c.At < c.To || r.state == over):
+	case c.At < r.output.newest(n) && (c.At < c.To || r.state == over):
 		before := c.At
-		next.Frames, c.At = o.read(before)
+		next.Frames, c.At = r.output.read(n, before)
 		// Dropped counts the frames that left memory unread. InLog marks the output that includes printed text.
-		next.Dropped, next.InLog = next.Frames.First-before-1, o != r.output
+		next.Dropped, next.InLog = next.Frames.First-before-1, n == withText
 	// The reader has the output of this attempt, and must attach again to find the next one.
 	case r.isRetried:
 		next.End, next.Moved = &runs.End{Run: r.Run}, true
@@ -281,7 +279,7 @@ func (m *Manager) Output(id identity.UUID, size int) []byte {
 	text := runs.Frame{Kind: runs.Value, Data: result}.Text()
 	for i := len(blocks) - 1; i >= 0 && len(text) < size; i-- {
 		var before []byte
-		for f := range blocks[i].Frames() {
+		for f := range blocks[i].view(withoutText).Frames() {
 			before = append(before, f.Text()...)
 		}
 		text = append(before, text...)

@@ -47,6 +47,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	info := end.Run
 	m.mu.Unlock()
 	if !isOver {
+		r.log.Discard() // A function may print before it refuses the work.
 		return
 	}
 	m.logs.writeEnd(r, end, result)
@@ -122,10 +123,6 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	r.noRetry = r.forbidsRetry(err)
 	r.End = end
 	m.report(r)
-	// A function that printed text has a second output. Only the main output holds the result.
-	if r.printed != nil {
-		m.outputs.finish(r.printed.output, nil)
-	}
 	m.outputs.finish(r.output, end.Result)
 	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the cache holds the result, so that it can free it.
 	// The run is over, so this only stops the countdown that cancels a run without readers.
@@ -176,10 +173,6 @@ func (m *Manager) forget(r *run) {
 	m.retried = slices.DeleteFunc(m.retried, func(other *run) bool { return other == r })
 	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })
 	m.outputs.remove(r.output)
-	// A function that printed text has a second output, which includes that text.
-	if r.printed != nil {
-		m.outputs.remove(r.printed.output)
-	}
 }
 
 const (

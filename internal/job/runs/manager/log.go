@@ -2,8 +2,11 @@ package manager
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
+	"math"
 	"slices"
+	"sort"
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -28,21 +31,26 @@ type loggedEnd struct {
 	Run     journal.Run `json:"run"`
 	Frames  uint64      `json:"frames"` // How many there were, including those that the log has lost.
 	Result  []byte      `json:"result,omitempty"`
-	Printed uint64      `json:"printed,omitempty"` // Like Frames, for the log of its [printed].
+	Printed uint64      `json:"printed,omitempty"` // Frames with those of printed text, if there were any.
 	runs.Details
 }
 
 // writeFrame adds a frame to the log of r. r.writing is held. A slow disk slows the work down, as it would if the
 // program wrote the file itself. Without a log directory, the frame is only counted.
-func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte) {
-	r.written++
+func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte, isText bool) {
+	at := runlog.Segment{First: r.written + 1, Printed: r.printed, HasText: isText || r.printed > 0}
+	if isText {
+		r.printed++
+	} else {
+		r.written++
+	}
 	if l.dir == nil {
 		return
 	}
 	if r.log == nil {
 		r.log = l.dir.Create(r.logID)
 	}
-	r.log.Write(r.written, runs.AppendFrame(nil, kind, data))
+	r.log.Write(at, runs.AppendFrame(nil, kind, data))
 }
 
 // writeEnd writes the outcome, the result and the frame counts of r to its log, and closes the log. It does nothing if
@@ -58,9 +66,8 @@ func (l *logFiles) writeEnd(r *run, end runs.End, result []byte) {
 	// The number of current readers means nothing to those who read the file later.
 	end.Run.Attached = 0
 	logged := loggedEnd{Run: end.Run, Frames: r.written, Result: result, Details: runs.DetailsOf(&end)}
-	// A function that printed text has a second log, with its own frame numbers.
-	if r.printed != nil {
-		logged.Printed = r.printed.written
+	if r.printed > 0 {
+		logged.Printed = r.written + r.printed
 	}
 	data, _ := json.Marshal(logged) // All of its types can be encoded.
 	r.log.Close(data)
@@ -69,12 +76,36 @@ func (l *logFiles) writeEnd(r *run, end runs.End, result []byte) {
 // has reports whether this node has the log of a run. The error is always nil; the signature is that of an endpoint.
 func (l *logFiles) has(_ context.Context, id identity.UUID) (bool, error) {
 	_, ok := l.dir.Segments(id)
-	// Printed text has a second log. That is the only one if the node was killed before the function sent or returned
-	// anything.
+	// A killed node of release 0.5.0 may have left only the log with printed text.
 	if !ok {
 		_, ok = l.dir.Segments(printedID(id))
 	}
 	return ok, nil
+}
+
+// printedID returns the id of the second log that release 0.5.0 wrote for a function that printed. That log has all
+// frames, and the first one only the messages.
+func printedID(logID identity.UUID) (id identity.UUID) {
+	sum := sha256.Sum256(logID[:])
+	copy(id[:], sum[:])
+	copy(id[:6], logID[:]) // The timestamp.
+	id[6] |= 0x80          // A UUID version that no run has.
+	return id
+}
+
+// segments returns the files in which n may count frames of the log id, and the id under which they are stored.
+func (l *logFiles) segments(id identity.UUID, n numbering) (_ identity.UUID, found []runlog.Segment) {
+	all, _ := l.dir.Segments(id)
+	if n == withText && (len(all) == 0 || !all[len(all)-1].HasText) {
+		id = printedID(id)
+		all, _ = l.dir.Segments(id)
+	}
+	for i, at := range all {
+		if i+1 == len(all) || n.first(at) < n.first(all[i+1]) {
+			found = append(found, at)
+		}
+	}
+	return id, found
 }
 
 // readEnd returns the final record of a run, with its outcome and result, from its log. ok is false if that record is
@@ -84,7 +115,7 @@ func (l *logFiles) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
 	l.loading.Lock()
 	defer l.loading.Unlock()
 	// File 0 of a log holds the final record. Segments serves only to check that the log exists.
-	if _, ok := l.dir.Segments(id); !ok || json.Unmarshal(l.dir.Read(id, 0), &end) != nil || !end.Run.IsOver() {
+	if _, ok := l.dir.Segments(id); !ok || json.Unmarshal(l.dir.Read(id, runlog.Segment{}), &end) != nil || !end.Run.IsOver() {
 		return loggedEnd{}, false
 	}
 	return end, true
@@ -110,39 +141,31 @@ func (l *logFiles) loadRun(id identity.UUID) *run {
 		}
 	} else {
 		// Without a final record, the frame counts come from the files themselves.
-		r.output.last, lastPrinted = l.lastFrame(id), l.lastFrame(printedID(id))
+		r.output.last, lastPrinted = l.lastFrame(id, withoutText), l.lastFrame(id, withText)
 	}
-	// The function printed text, which has a second log. Like r.output, it gets only the number of its last frame, so
-	// readers get all frames from disk.
-	if lastPrinted > 0 {
-		r.printed = &printed{output: &output{last: lastPrinted}}
-	}
+	// The output gets only its counters, so readers get all frames from disk.
+	r.output.printed = lastPrinted - min(lastPrinted, r.output.last)
 	return r
 }
 
 // lastFrame returns the number of the last frame in a log, or 0.
-func (l *logFiles) lastFrame(id identity.UUID) (last uint64) {
-	// Each segment is a file, and is known by the number of its first frame.
-	segments, _ := l.dir.Segments(id)
-	if len(segments) == 0 {
-		return 0
-	}
-	// Only one file is loaded at a time, to bound memory.
-	l.loading.Lock()
-	defer l.loading.Unlock()
-	first := segments[len(segments)-1]
-	// This is the result if a crash left no whole frame in the newest segment.
-	last = first - 1
-	for f := range (runs.Block{First: first, Data: l.dir.Read(id, first)}).Frames() {
-		last = f.Seq
-	}
+func (l *logFiles) lastFrame(id identity.UUID, n numbering) (last uint64) {
+	l.walkBack(id, n, math.MaxUint64, func(newest runs.Block) bool {
+		// This is the result if a crash left no whole frame in the newest segment.
+		last = newest.First - 1
+		for f := range newest.Frames() {
+			last = f.Seq
+		}
+		return false
+	})
 	return last
 }
 
 // A piece is a part of a file of a log that makes one message.
 type piece struct {
-	log          identity.UUID // Of a segment.
-	file         uint64        // The number of the segment, or zero for the end.
+	log          identity.UUID  // Of a segment.
+	file         runlog.Segment // Zero for the end.
+	numbering    numbering
 	offset, size int
 	first, last  uint64 // The numbers of its frames.
 }
@@ -156,7 +179,7 @@ type piece struct {
 func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) piece {
 	if next.End != nil && next.End.NoResult {
 		// File 0 of a log holds the end, with the result.
-		return piece{size: l.dir.Size(id, 0)}
+		return piece{size: l.dir.Size(id, runlog.Segment{})}
 	}
 	if next.Dropped == 0 {
 		return piece{}
@@ -168,8 +191,7 @@ func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) p
 		c.pieces = c.pieces[1:]
 	}
 	if len(c.pieces) == 0 || c.pieces[0].first != after+1 {
-		// Printed text has a log of its own, so the log with these frames, c.log, may differ from id.
-		c.pieces = l.splitSegment(c.log, after)
+		c.pieces = l.splitSegment(id, c.numbering, after)
 	}
 	// The log has nothing older than the frames in memory.
 	if len(c.pieces) == 0 || c.pieces[0].first >= next.Frames.First {
@@ -199,7 +221,8 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 		}
 		return
 	}
-	if next.Frames.Data = l.dir.ReadPart(p.log, p.file, p.offset, p.size); next.Frames.Data == nil {
+	part := block{p.file, l.dir.ReadPart(p.log, p.file, p.offset, p.size)}
+	if next.Frames.Data = part.view(p.numbering).Data; next.Frames.Data == nil {
 		// The file is gone, so skip the frames of p and count them as dropped.
 		next.Frames.First, next.Dropped = p.last+1, next.Dropped+p.last+1-p.first
 	}
@@ -208,28 +231,29 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 // splitSegment finds the first file of a log that has frames beyond the number after, and divides these frames into
 // pieces of about blockSize. Frames are the numbered chunks of a run's output. Each piece makes one message, so
 // messages are no larger than when the output is still in memory. A missing log yields no pieces.
-func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
-	segments, _ := l.dir.Segments(id)
-	// A file is known by the number of its first frame. File i is the first to begin beyond frame after+1, so the file
-	// before it may have that frame.
-	i, _ := slices.BinarySearch(segments, after+2)
+func (l *logFiles) splitSegment(id identity.UUID, n numbering, after uint64) (pieces []piece) {
+	id, segments := l.segments(id, n)
+	// File i is the first to begin beyond frame after+1, so the file before it may have that frame.
+	i := sort.Search(len(segments), func(i int) bool { return n.first(segments[i]) > after+1 })
 	for _, file := range segments[max(0, i-1):] {
 		// Only one file is loaded at a time, to bound memory.
 		l.loading.Lock()
 		data := l.dir.Read(id, file)
-		for b := (runs.Block{First: file, Data: data}).After(after); ; {
-			f, rest, ok := b.Cut()
-			if !ok {
-				break
+		seq, end := n.first(file)-1, 0
+		for f, rest, ok := (runs.Block{Data: data}).Cut(); ok; f, rest, ok = rest.Cut() {
+			start := end
+			end = len(data) - len(rest.Data)
+			if !n.counts(file, f) {
+				continue
 			}
-			size := len(b.Data) - len(rest.Data)
-			if len(pieces) == 0 || pieces[len(pieces)-1].size+size > blockSize {
-				pieces = append(pieces, piece{log: id, file: file, offset: len(data) - len(b.Data), first: f.Seq})
+			if seq++; seq <= after {
+				continue
+			}
+			if len(pieces) == 0 || end-pieces[len(pieces)-1].offset > blockSize {
+				pieces = append(pieces, piece{log: id, file: file, numbering: n, offset: start, first: seq})
 			}
 			p := &pieces[len(pieces)-1]
-			p.size += size
-			p.last = f.Seq
-			b = rest
+			p.size, p.last = end-p.offset, seq
 		}
 		l.loading.Unlock()
 		if len(pieces) > 0 {
@@ -240,24 +264,14 @@ func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece)
 }
 
 // walkBack yields the segments of a log that begin before the frame with that number, the newest first.
-func (l *logFiles) walkBack(id identity.UUID, before uint64, yield func(runs.Block) bool) {
+func (l *logFiles) walkBack(id identity.UUID, n numbering, before uint64, yield func(runs.Block) bool) {
 	// Only one file is loaded at a time, to bound memory.
 	l.loading.Lock()
 	defer l.loading.Unlock()
-	segments, _ := l.dir.Segments(id)
-	for _, first := range slices.Backward(segments) {
-		if first < before && !yield(runs.Block{First: first, Data: l.dir.Read(id, first)}) {
+	id, segments := l.segments(id, n)
+	for _, at := range slices.Backward(segments) {
+		if n.first(at) < before && !yield(block{at, l.dir.Read(id, at)}.view(n)) {
 			return
 		}
 	}
-}
-
-// create starts a log with the frames of blocks. It returns nil if the node keeps no logs.
-func (l *logFiles) create(id identity.UUID, blocks []runs.Block) *runlog.Writer {
-	// A nil directory returns a nil writer, which ignores writes.
-	log := l.dir.Create(id)
-	for _, b := range blocks {
-		log.Write(b.First, b.Data)
-	}
-	return log
 }

@@ -6,35 +6,104 @@ import (
 	"sort"
 
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 )
 
 // blockSize is how many bytes of small frames share a block.
 const blockSize = 16 << 10
 
-// An output is what is kept of one run: its latest frames, and its result.
+// A numbering says which frames a reader gets, and counts only these. Readers who have not asked for the text that a
+// function prints must not notice it, by the numbers of frames or by messages that it has pushed out. Both numberings
+// agree up to the first text, so the positions of readers stay valid.
+type numbering bool
+
+const (
+	withoutText numbering = false
+	withText    numbering = true
+)
+
+// first returns the number of the first frame of a block or a file.
+func (n numbering) first(at runlog.Segment) uint64 {
+	if n == withText {
+		return at.First + at.Printed
+	}
+	return at.First
+}
+
+// counts reports whether readers get f, which is in the block or file at. All messages of a function are values, so its
+// other frames are printed text.
+func (n numbering) counts(at runlog.Segment, f runs.Frame) bool {
+	return n == withText || !at.HasText || f.Kind == runs.Value
+}
+
+// A block holds frames in a row, in the encoding of a [runs.Block]. Its bytes never change, so readers share them.
+type block struct {
+	at   runlog.Segment
+	data []byte
+}
+
+// view returns the frames of b that n counts.
+func (b block) view(n numbering) runs.Block {
+	view := runs.Block{First: n.first(b.at), Data: b.data}
+	if n == withText || !b.at.HasText {
+		return view
+	}
+	view.Data = nil
+	for f := range (runs.Block{Data: b.data}).Frames() {
+		if n.counts(b.at, f) {
+			view.Data = runs.AppendFrame(view.Data, f.Kind, f.Data)
+		}
+	}
+	return view
+}
+
+// An output is what is kept of one run: its latest frames, and its result. An old block first loses its printed text.
+// It is then stripped, and serves only the readers of messages until it is dropped.
 type output struct {
-	blocks []runs.Block
-	last   uint64 // The number of the newest frame that there was.
-	result []byte
-	length int // Bytes in blocks.
-	memory int // Bytes allocated for blocks and result.
-	ended  bool
+	blocks   []block
+	stripped int    // How many of the first blocks are stripped.
+	last     uint64 // The number of the newest frame that there was, without printed text.
+	printed  uint64 // How many frames of printed text there were.
+	result   []byte
+	ended    bool
+
+	length         int // Bytes in blocks.
+	textLength     int // The part of length that is printed text.
+	strippedLength int // The part of length that is in stripped blocks.
+	memory         int // Bytes allocated for blocks and result.
+}
+
+// numberingFor returns the numbering for a reader with or without [runs.View].Logs.
+func (o *output) numberingFor(wantsLogs bool) numbering { return numbering(wantsLogs && o.printed > 0) }
+
+// newest returns the number of the newest frame that there was.
+func (o *output) newest(n numbering) uint64 {
+	return n.first(runlog.Segment{First: o.last, Printed: o.printed})
+}
+
+// kept returns the blocks that lack none of the frames that n counts.
+func (o *output) kept(n numbering) []block {
+	if n == withText {
+		return o.blocks[o.stripped:]
+	}
+	return o.blocks
 }
 
 // read returns the frames that follow number after, up to the end of their block, and the number of the last of
-// them. If the next frames were dropped, b begins later. If all were, b is empty. after must be less than
-// o.last.
-func (o *output) read(after uint64) (b runs.Block, last uint64) {
-	if len(o.blocks) == 0 {
-		return runs.Block{First: o.last + 1}, o.last
+// them. If the next frames were dropped, b begins later. If all were, b is empty. after must be less than the number of
+// the newest frame.
+func (o *output) read(n numbering, after uint64) (b runs.Block, last uint64) {
+	blocks, last := o.kept(n), o.newest(n)
+	if len(blocks) == 0 {
+		return runs.Block{First: last + 1}, last
 	}
-	// next is the block after the one with frame after+1. If that frame was dropped, the oldest block takes its place.
-	next := max(1, sort.Search(len(o.blocks), func(i int) bool { return o.blocks[i].First > after+1 }))
-	b = o.blocks[next-1].After(after)
-	if next < len(o.blocks) {
-		return b, o.blocks[next].First - 1
+	wanted := max(after+1, n.first(blocks[0].at))
+	// A block in which n counts no frame begins at the same number as its successor, so the search passes it.
+	next := sort.Search(len(blocks), func(i int) bool { return n.first(blocks[i].at) > wanted })
+	if next < len(blocks) {
+		last = n.first(blocks[next].at) - 1
 	}
-	return b, o.last
+	return blocks[next-1].view(n).After(after), last
 }
 
 // An outputCache bounds the output of all runs of a node. When a run has more than its limit, it loses its
@@ -51,45 +120,43 @@ func (c *outputCache) open() *output {
 	return c.all[len(c.all)-1]
 }
 
-// copy returns a new output that begins with the frames of from. The two share their bytes, and the slices are clipped
-// so that later appends do not collide.
-func (c *outputCache) copy(from *output) *output {
-	o := c.open()
-	o.last, o.length = from.last, from.length
-	for _, b := range from.blocks {
-		o.blocks = append(o.blocks, runs.Block{First: b.First, Data: slices.Clip(b.Data)})
-	}
-	c.addMemory(o, o.length)
-	return o
-}
-
 // remove takes o out of the cache, and frees its frames and its result.
 func (c *outputCache) remove(o *output) {
 	c.all = slices.DeleteFunc(c.all, func(other *output) bool { return other == o })
 	c.used -= o.memory
-	*o = output{last: o.last} // A reader that is still attached can then tell how many frames it has missed.
+	// A reader that is still attached can then tell how many frames it has missed.
+	*o = output{last: o.last, printed: o.printed}
 }
 
 // add adds a copy of data to o, as its next frame. Small frames share a block. add then drops old blocks to keep the
-// limits for one run (c.each) and for the whole cache.
-func (c *outputCache) add(o *output, kind runs.Kind, data []byte) {
+// limits for one run (c.each) and for the whole cache. isText says that a function has printed data.
+func (c *outputCache) add(o *output, kind runs.Kind, data []byte, isText bool) {
 	// A frame is its kind in one byte, the length of its data as a varint, and the data.
 	var room [1 + binary.MaxVarintLen64]byte
 	head := binary.AppendUvarint(append(room[:0], byte(kind)), uint64(len(data)))
 	size := len(head) + len(data)
-	o.last++
-	if len(o.blocks) == 0 || len(o.blocks[len(o.blocks)-1].Data)+size > blockSize {
-		o.blocks = append(o.blocks, runs.Block{First: o.last})
+	if len(o.blocks) == o.stripped || len(o.blocks[len(o.blocks)-1].data)+size > blockSize {
+		o.blocks = append(o.blocks, block{at: runlog.Segment{First: o.last + 1, Printed: o.printed}})
 	}
 	b := &o.blocks[len(o.blocks)-1]
-	before := cap(b.Data)
-	b.Data = append(append(slices.Grow(b.Data, size), head...), data...)
+	if isText {
+		b.at.HasText = true
+		o.printed++
+		o.textLength += size
+	} else {
+		o.last++
+	}
+	before := cap(b.data)
+	b.data = append(append(slices.Grow(b.data, size), head...), data...)
 	o.length += size
 	// The cache counts allocated memory, so only growth of the capacity adds to it.
-	c.addMemory(o, cap(b.Data)-before)
-	// Drop a block only if the rest still reaches the limit, so that a run keeps at least that much.
-	for len(o.blocks) > 1 && o.length-len(o.blocks[0].Data) >= c.each {
-		c.dropOldest(o)
+	c.addMemory(o, cap(b.data)-before)
+	// Readers lose a block only if the rest still reaches the limit, so that each kind of reader has at least that much.
+	for len(o.blocks) > o.stripped+1 && o.length-o.strippedLength-len(o.blocks[o.stripped].data) >= c.each {
+		c.strip(o)
+	}
+	for o.stripped > 0 && o.length-o.textLength-len(o.blocks[0].data) >= c.each {
+		c.dropStripped(o)
 	}
 	c.trim()
 }
@@ -115,7 +182,7 @@ func (c *outputCache) addMemory(o *output, memory int) {
 // trim drops output until all of it fits.
 func (c *outputCache) trim() {
 	for c.used > c.total {
-		c.dropOldest(c.victim())
+		c.shrink(c.victim())
 	}
 }
 
@@ -153,15 +220,50 @@ func (c *outputCache) victim() *output {
 	return c.all[slices.IndexFunc(c.all, func(o *output) bool { return o.memory > 0 })]
 }
 
-// dropOldest drops the oldest block of o or, if there is none, its result.
-func (c *outputCache) dropOldest(o *output) {
-	if len(o.blocks) == 0 {
+// shrink takes a step toward freeing the memory of o. Its old messages or its text go first, whichever is larger, and its
+// result goes last.
+func (c *outputCache) shrink(o *output) {
+	switch {
+	case len(o.blocks) == 0:
 		c.addMemory(o, -cap(o.result))
 		o.result = nil
-		return
+	case o.strippedLength > o.textLength:
+		c.dropStripped(o)
+	default:
+		c.strip(o)
 	}
-	o.length -= len(o.blocks[0].Data)
-	c.addMemory(o, -cap(o.blocks[0].Data))
-	o.blocks[0] = runs.Block{} // Let the garbage collector free the data.
-	o.blocks = o.blocks[1:]
+}
+
+// strip removes the printed text from the oldest block of o that is not stripped.
+func (c *outputCache) strip(o *output) {
+	i := o.stripped
+	old := o.blocks[i]
+	messages := old.view(withoutText).Data
+	text := len(old.data) - len(messages)
+	o.length, o.textLength = o.length-text, o.textLength-text
+	o.strippedLength += len(messages)
+	c.addMemory(o, -cap(old.data))
+	switch {
+	case len(messages) == 0:
+		o.blocks = slices.Delete(o.blocks, i, i+1)
+	// Rare messages between much text would otherwise have a block each.
+	case i > 0 && len(o.blocks[i-1].data)+len(messages) <= blockSize:
+		before := o.blocks[i-1].data
+		o.blocks[i-1].data = append(o.blocks[i-1].data, messages...)
+		c.addMemory(o, cap(o.blocks[i-1].data)-cap(before))
+		o.blocks = slices.Delete(o.blocks, i, i+1)
+	default:
+		o.blocks[i] = block{runlog.Segment{First: old.at.First}, messages}
+		c.addMemory(o, cap(messages))
+		o.stripped++
+	}
+}
+
+// dropStripped drops the oldest block of o, which must be stripped.
+func (c *outputCache) dropStripped(o *output) {
+	data := o.blocks[0].data
+	o.length, o.strippedLength = o.length-len(data), o.strippedLength-len(data)
+	c.addMemory(o, -cap(data))
+	o.blocks[0] = block{} // Let the garbage collector free the data.
+	o.blocks, o.stripped = o.blocks[1:], o.stripped-1
 }

@@ -17,7 +17,7 @@ import (
 func kept(o *output, after uint64) (frames []runs.Frame) {
 	for after < o.last {
 		var b runs.Block
-		b, after = o.read(after)
+		b, after = o.read(withoutText, after)
 		frames = slices.AppendSeq(frames, b.Frames())
 	}
 	return frames
@@ -31,13 +31,13 @@ func TestStore_keepsTheNewestWithinItsBounds(t *testing.T) {
 		for n := range rapid.IntRange(1, 100).Draw(t, "frames") {
 			i := rapid.IntRange(0, 2).Draw(t, "run")
 			data := bytes.Repeat([]byte{byte(n)}, rapid.SampledFrom([]int{1, 127, 128, 5000, blockSize, 120 << 10}).Draw(t, "size"))
-			s.add(outputs[i], runs.Stdout, data)
+			s.add(outputs[i], runs.Stdout, data, false)
 			written[i] = append(written[i], data)
 		}
 		memory := 0
 		for i, o := range outputs {
 			for _, b := range o.blocks {
-				memory += cap(b.Data)
+				memory += cap(b.data)
 			}
 			after := rapid.Uint64Range(0, o.last).Draw(t, "after")
 			frames := kept(o, after)
@@ -49,7 +49,7 @@ func TestStore_keepsTheNewestWithinItsBounds(t *testing.T) {
 			if uint64(len(frames)) < o.last-after && s.total == 1<<30 && o.length < s.each {
 				t.Fatalf("frames were dropped although the run has only %d bytes", o.length)
 			}
-			if len(o.blocks) > 0 && o.length-len(o.blocks[0].Data) >= s.each {
+			if len(o.blocks) > 0 && o.length-len(o.blocks[0].data) >= s.each {
 				t.Fatalf("a run keeps %d bytes", o.length)
 			}
 		}
@@ -59,15 +59,55 @@ func TestStore_keepsTheNewestWithinItsBounds(t *testing.T) {
 	})
 }
 
+func TestStore_numbersOneListForBothKindsOfReaders(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		s := outputCache{each: 32 << 10, total: rapid.SampledFrom([]int{40 << 10, 1 << 30}).Draw(t, "total")}
+		o, written := s.open(), make(map[numbering][][]byte)
+		for i := range rapid.IntRange(1, 60).Draw(t, "frames") {
+			data := bytes.Repeat([]byte{byte(i)}, rapid.SampledFrom([]int{1, 5000, blockSize}).Draw(t, "size"))
+			kind := rapid.SampledFrom([]runs.Kind{runs.Value, runs.Stdout, runs.Stderr}).Draw(t, "kind")
+			s.add(o, kind, data, kind != runs.Value)
+			written[withText] = append(written[withText], data)
+			if kind == runs.Value {
+				written[withoutText] = append(written[withoutText], data)
+			}
+		}
+		for n, all := range written {
+			count, size := 0, 0
+			for at := uint64(0); at < uint64(len(all)); {
+				b, last := o.read(n, at)
+				frames := slices.Collect(b.Frames())
+				isSame := slices.EqualFunc(frames, all[b.First-1:last], func(f runs.Frame, data []byte) bool { return bytes.Equal(f.Data, data) })
+				if !isSame || at > 0 && b.First != at+1 {
+					t.Fatalf("with text %t: after frame %d come wrong frames, from %d to %d", n, at, b.First, last)
+				}
+				count, size = count+len(frames), size+len(b.Data)
+				at = last
+			}
+			if count < len(all) && s.total == 1<<30 && size < s.each {
+				t.Fatalf("with text %t: frames were dropped although only %d bytes are left", n, size)
+			}
+		}
+		memory := 0
+		for _, b := range o.blocks {
+			memory += cap(b.data)
+		}
+		if memory != s.used || memory > s.total || o.length > 2*s.each+3*blockSize {
+			t.Fatalf("%d bytes are used and %d counted, for %d bytes of frames", memory, s.used, o.length)
+		}
+	})
+}
+
 func TestStore_loudRunsLeaveQuietOnesAlone(t *testing.T) {
 	s := outputCache{each: 1 << 20, total: 1 << 20}
 	quiet := s.open()
-	s.add(quiet, runs.Value, []byte("1"))
+	s.add(quiet, runs.Value, []byte("1"), false)
 	s.finish(quiet, []byte("2"))
 	for range 8 {
 		loud := s.open()
 		for range 100 {
-			s.add(loud, runs.Stdout, make([]byte, 20<<10))
+			s.add(loud, runs.Stdout, make([]byte, 20<<10), false)
 		}
 	}
 	if len(kept(quiet, 0)) != 1 || quiet.result == nil {
@@ -111,7 +151,7 @@ func FuzzUnsplit(f *testing.F) {
 func TestStore_oldRunsMakeRoomForNewResults(t *testing.T) {
 	for name, fill := range map[string]func(*outputCache, *output){
 		"results": func(s *outputCache, o *output) { s.finish(o, make([]byte, 5<<10)) },
-		"output":  func(s *outputCache, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)); s.finish(o, nil) },
+		"output":  func(s *outputCache, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10), false); s.finish(o, nil) },
 		"running": func(s *outputCache, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)) },
 	} {
 		s := outputCache{each: 1 << 20, total: 1 << 20}
@@ -137,15 +177,16 @@ func TestView_tailCountsLines(t *testing.T) {
 		s := outputCache{each: 1 << 20, total: 1 << 30}
 		o, text := s.open(), ""
 		for _, piece := range rapid.SliceOf(rapid.StringMatching(`[ab\n]{1,5}`)).Draw(t, "frames") {
-			s.add(o, runs.Stdout, []byte(piece))
+			s.add(o, runs.Stdout, []byte(piece), false)
 			text += piece
 		}
 		n := rapid.IntRange(0, 8).Draw(t, "lines")
 		lines := slices.Collect(strings.Lines(text))
 		want, got := strings.Join(lines[max(0, len(lines)-n):], ""), ""
-		c := runs.View{Tail: new(uint64(n))}.Cursor(o.last, slices.Values(o.blocks))
+		all, _ := o.read(withoutText, 0) // One block holds such a short text.
+		c := runs.View{Tail: new(uint64(n))}.Cursor(o.last, slices.Values([]runs.Block{all}))
 		if c.At < o.last {
-			b, _ := o.read(c.At)
+			b, _ := o.read(withoutText, c.At)
 			c.CutFirst(&b)
 			for f := range b.Frames() {
 				got += string(f.Data)
@@ -165,7 +206,7 @@ func TestStore_dropsOldResultsBeforeLiveOutput(t *testing.T) {
 	s.finish(recent, make([]byte, 400<<10))
 	live := s.open()
 	for range 3 {
-		s.add(live, runs.Stdout, make([]byte, 100<<10))
+		s.add(live, runs.Stdout, make([]byte, 100<<10), false)
 	}
 	if n := len(kept(live, 0)); n != 3 || old.result != nil || recent.result == nil {
 		t.Errorf("%d of 3 frames are left, %d bytes of the old result, and %d of the recent one", n, len(old.result), len(recent.result))

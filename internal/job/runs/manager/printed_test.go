@@ -5,6 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,6 +42,34 @@ func TestPrinted_reachesOnlyReadersOfLogs(t *testing.T) {
 	}, WithLogs(openLogs(t)))
 }
 
+func TestPrinted_isReadFromTheLogsOfKilledNodes(t *testing.T) {
+	t.Parallel()
+	const id = "01a00000-0000-7000-8000-000000000003"
+	const one, two = "\x01\x011", "\x01\x012"
+	const text = "\x02\x02a\n"
+	for release, files := range map[string]map[string]string{
+		"0.5.0":   {id + ".1": one + two, "01a00000-0000-e3ef-ce74-7131beb5c051.1": one + text + text + two + text},
+		"current": {id + ".1": one, id + ".2+0": text, id + ".2+1": text + two, id + ".3+2": text},
+	} {
+		dir := t.TempDir()
+		inEmptyWorld(t, func(w *world) {
+			for name, frames := range files {
+				w.must(os.WriteFile(filepath.Join(dir, name+".log"), []byte("tandem run log 1\n"+frames), 0o600))
+			}
+			defer w.withLogs(dir, Limits{})()
+			run := journal.Run{Actor: w.actor.ID(), By: "alice", State: journal.RunLost}
+			w.must(run.ID.UnmarshalText([]byte(id)))
+			for v, want := range map[runs.View]string{
+				{}: "12", {After: 1}: "2", {Tail: new(uint64(1))}: "2", {Logs: true}: "1aa2a", {Logs: true, After: 3}: "2a",
+			} {
+				if got, _ := w.transcript(w.Context(), run, v); strings.ReplaceAll(got, "\n", "") != want {
+					w.Errorf("release %s, %+v: got %q, want the lines %s", release, v, got, want)
+				}
+			}
+		})
+	}
+}
+
 func TestPrinted_isDroppedAfterTheEndOfTheRun(t *testing.T) {
 	t.Parallel()
 	logs := openLogs(t)
@@ -52,7 +83,7 @@ func TestPrinted_isDroppedAfterTheEndOfTheRun(t *testing.T) {
 		w.manager.CancelAll(errors.New("maintenance"))
 		for _, when := range []string{"during the cleanup", "after the cleanup"} {
 			w.print(run, "too late\n")
-			if _, ok := logs.Segments(printedID(run.ID)); ok {
+			if segments, _ := logs.Segments(run.ID); len(segments) > 0 {
 				w.Errorf("the log has text that was printed %s", when)
 			}
 			time.Sleep(2 * time.Second)

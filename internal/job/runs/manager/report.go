@@ -73,8 +73,9 @@ func (m *Manager) report(r *run) {
 		d.Message = ""
 		record.Run.Reason = r.publicReason()
 	} else {
-		record.Result, record.Output = r.Result, r.output.lastFrames()
-		r.fitsRecord = len(r.Result) <= journal.MaxRecordResult && frames == uint64(len(record.Output)) && r.output.length <= journal.MaxRecordOutput
+		record.Result, record.Output = r.Result, r.output.lastFrames(withoutText)
+		size := r.output.length - r.output.textLength
+		r.fitsRecord = len(r.Result) <= journal.MaxRecordResult && frames == uint64(len(record.Output)) && size <= journal.MaxRecordOutput
 	}
 	if d != (runs.Details{}) {
 		record.Details = d.Encode()
@@ -161,13 +162,18 @@ func (r *run) listed() journal.Run {
 
 // lastFrames returns the newest frames of o for a history record, at most MaxRecordFrames. It may return more bytes
 // than a record holds, because records are trimmed later.
-func (o *output) lastFrames() (frames []journal.RunFrame) {
-	first := len(o.blocks)
+func (o *output) lastFrames(n numbering) (frames []journal.RunFrame) {
+	var views []runs.Block
+	blocks, next := o.kept(n), o.newest(n)+1
 	// Take blocks for twice the record's limit, since their size includes the headers of the frames.
-	for size := 0; first > 0 && size < 2*journal.MaxRecordOutput; first-- {
-		size += len(o.blocks[first-1].Data)
+	for i, size := len(blocks)-1, 0; i >= 0 && size < 2*journal.MaxRecordOutput; i-- {
+		if n.first(blocks[i].at) < next { // Otherwise it has only text, which n does not count.
+			b := blocks[i].view(n)
+			views = append(views, b)
+			size, next = size+len(b.Data), b.First
+		}
 	}
-	for _, b := range o.blocks[first:] {
+	for _, b := range slices.Backward(views) {
 		for f := range b.Frames() {
 			frames = append(frames, journal.RunFrame{Kind: byte(f.Kind), Data: f.Data})
 		}

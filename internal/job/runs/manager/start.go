@@ -169,7 +169,6 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 			err = m.awaitGone(r, err)
 		}
 		m.untrack(r, r.tracker)
-		// Close the log of the text that the job printed.
 		r.closePrinted()
 		// unguard removes the run's deadlines from the pool. If the work failed after one of them, that becomes the
 		// error.

@@ -199,22 +199,18 @@ func (m *Manager) write(r *run, kind runs.Kind, data []byte) {
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	// Write to disk first, so that a reader finds the frame there if the cache drops it at once.
-	m.logs.writeFrame(r, kind, data)
-	m.addFrame(r, r.output, kind, data)
-	// Once a function prints text, its run has a second output with both that text and the frames, for readers who ask
-	// for logs. The text thus neither renumbers nor displaces the frames in r.output.
-	if r.printed != nil {
-		m.writePrinted(r, kind, data)
-	}
+	m.addFrame(r, kind, data, false)
 }
 
-// addFrame adds a frame to an output of r, and wakes the readers.
-func (m *Manager) addFrame(r *run, o *output, kind runs.Kind, data []byte) {
+// addFrame adds a frame to the output of r, and wakes the readers. isText says that a function has printed data.
+// r.writing is held.
+func (m *Manager) addFrame(r *run, kind runs.Kind, data []byte, isText bool) {
+	// Write to disk first, so that a reader finds the frame there if the cache drops it at once.
+	m.logs.writeFrame(r, kind, data, isText)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r.state != over { // Stop ends a run before its work has ended. No frame may follow the end.
-		m.outputs.add(o, kind, data)
+		m.outputs.add(r.output, kind, data, isText)
 		r.wakeReaders()
 	}
 }
