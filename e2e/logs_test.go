@@ -12,8 +12,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 const printingWorker = `
@@ -214,4 +216,43 @@ func TestLogs_outlastTheirNode(t *testing.T) {
 	startNode("next")
 	o.wantPrinted("logs "+private, "7\n", "attempt 1\n")
 	o.wantPrinted("attach "+private, "7\n", "")
+}
+
+func TestLongLogs_outlastANodeThatNeverReturns(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	o := newPrintingCluster(t)
+	o.write("pools.yaml", printingPools+"  train: {command: [sh, -c, 'echo epoch 1; exec sleep 600'], protocol: lines}\n")
+	work := o.worker("work")
+	work.prints(4, `"actor registered"`)
+	printed := make(map[string]string) // By run.
+	for target, text := range map[string]string{"train": "epoch 1", "fit/wait": "60%"} {
+		out, _, _ := run(t, o.env, "node", "exec", "-d", target)
+		id := strings.TrimSpace(out)
+		start(t, o.env, "node", "logs", "-f", id).prints(1, text)
+		printed[id] = text
+	}
+	time.Sleep(10 * time.Second) // Nothing shows the saved output while its node lives.
+	work.signal(syscall.SIGKILL)
+	work.wait()
+	check := func(state string, wantCode int) {
+		for id, text := range printed {
+			askUntil(t, "a run that is "+state, func() bool {
+				out, _ := o.node("runs", "--state", state)
+				return strings.Contains(out, id[len(id)-8:])
+			})
+			for _, way := range []string{"", " --gateway " + o.url + " --token-file " + o.path("bob")} {
+				out, errOut, code := run(t, o.env, "node", strings.Fields("logs "+id+way)...)
+				if code != wantCode || !strings.Contains(out+errOut, text) || !strings.Contains(errOut, "end of the output may be missing") {
+					t.Errorf("%s: node logs%s: exit %d, %q, %q", state, way, code, out, errOut)
+				}
+			}
+		}
+	}
+	check("unknown", 5)
+	askUntil(t, "the verdict", func() bool {
+		_, _, code := run(t, o.env, "registrar", "declare-dead", "--node", "work", "--reason", "it is scrapped", "--token-file", o.path("bob"))
+		return code == 0
+	})
+	check("lost", 0)
 }

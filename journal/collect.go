@@ -179,6 +179,10 @@ func (c *Collector) receive(subject, reply string, data []byte) {
 		c.receiveReport(b.Node, b.Report, reply)
 		return
 	}
+	if b.Tails != nil {
+		c.receiveTails(&b, reply)
+		return
+	}
 	if b.Calls != nil {
 		c.receiveCalls(b.Calls, reply)
 		return

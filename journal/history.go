@@ -89,6 +89,13 @@ func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string)
 	}
 }
 
+// receiveTails passes the latest output of a node's runs to the history, which confirms it at the subject reply.
+func (c *Collector) receiveTails(b *batch, reply string) {
+	if h, ok := c.cfg.History.(work.TailKeeper); ok && reply != "" {
+		h.AddTails(b.Node, b.Tails, func() { _ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion}) })
+	}
+}
+
 // NodeRuns is what a node says about its runs.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.

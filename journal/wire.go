@@ -118,6 +118,9 @@ type batch struct {
 	Public []identity.UUID `cbor:"20,keyasint,omitempty"`
 	// Callers answers question.CallersOf, unless the node is of an earlier release.
 	Callers *calls.Counts `cbor:"21,keyasint,omitempty"`
+	// Tails has the latest output of open runs, encoded by package runs. Such a batch has nothing else, and registrars
+	// of earlier releases take it for an empty one.
+	Tails []byte `cbor:"30,keyasint,omitempty"`
 }
 
 // A question is a registrar's request to a node. By default it asks for the events with numbers above After

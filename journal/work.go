@@ -45,6 +45,11 @@ func init() {
 		r, _ := record.(*RunRecord)
 		n.reportCall(r)
 	}
+	work.SaveTails = func(ctx context.Context, node any, report []byte) error {
+		n, _ := node.(*Node)
+		_, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), n.encode(&batch{Tails: report}))
+		return err
+	}
 	work.SetPrivate = func(node any, isPrivate func(identity.ActorID) bool) {
 		n, _ := node.(*Node)
 		n.isPrivate.Store(&isPrivate)

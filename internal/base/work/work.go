@@ -52,8 +52,16 @@ var (
 	Transfers func(node any) *lag.Meter
 	// ReportCall gives the registrars the *journal.RunRecord of a failed call, and takes it over. It does not wait.
 	ReportCall func(node, record any)
+	// SaveTails sends the registrars an encoded runs.TailReport, and waits until one has stored it.
+	SaveTails func(ctx context.Context, node any, report []byte) error
 	// SetPrivate gives node the function that reports whether an actor of it keeps its jobs out of the history.
 	SetPrivate func(node any, isPrivate func(identity.ActorID) bool)
 	// Trim applies the limits of the history to a *journal.RunRecord.
 	Trim func(record any)
 )
+
+// A TailKeeper is a journal.History that takes what [SaveTails] sends.
+type TailKeeper interface {
+	// AddTails calls confirm once the report is stored. It must not block.
+	AddTails(node identity.NodeID, report []byte, confirm func())
+}

@@ -22,7 +22,8 @@ print new output until the run ends; Ctrl-C only leaves. The last eight digits o
 enough. Only runs keep their output; "tandem exec -d" starts one. The messages and the result
 of a function go to standard output. What it prints or logs goes to standard error; if the
 start of that is no longer kept, a line says so, and the command does not fail. For a failed call,
-the command prints the last 8 KiB of its output, and fails if there was more.
+the command prints the last 8 KiB of its output, and fails if there was more. If the node of a run
+has crashed, it prints what the node had saved, and says that the end may be missing.
 
 For a batch, the command prints the output of each run that has begun, the oldest first.
 Each line begins with the id of its run and a tab. With -f, it goes on until all have ended.

@@ -25,6 +25,12 @@ import (
 // command exits with code 5.
 const readTimeout = 5 * time.Minute
 
+// The lines that follow the output which a node had saved.
+const (
+	lineLost   = "(the end of the output may be missing, because the work was lost)\n"
+	lineSilent = "(the end of the output may be missing, because its node does not answer)\n"
+)
+
 // Attach prints the output of the run with that id, and returns the error that [Exec] and [ExitStatus] would have
 // returned. When ctx is done, the run goes on.
 func Attach(ctx context.Context, c Cluster, id string, view runs.View, stdout, stderr io.Writer) error {
@@ -118,6 +124,9 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 		if failure := f.out.Flush(); failure != nil {
 			return end, fmt.Errorf("print: %w", failure)
 		}
+		if end.Run.Kept && runs.MayLackEnd(&end.Run) && !f.isOfExec {
+			fmt.Fprint(f.errOut, lineLost)
+		}
 		trace := end.Stack
 		if !f.isOfExec {
 			trace = end.Trace()
@@ -129,6 +138,9 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 			return end, err
 		}
 		if f.view.NoFollow && f.run.IsSilent() {
+			if f.view.After > 0 {
+				fmt.Fprint(f.errOut, lineSilent)
+			}
 			return end, cli.Errorf(cli.Unreachable, queue.HintSettle(f.run.Node), "run %s: %s", journal.Short(f.run.ID), f.run.Verdict())
 		}
 		if err := f.findAgain(ctx, err); err != nil {
@@ -194,6 +206,9 @@ func (f *follower) retried(run journal.Run) error {
 	}
 	if !f.view.NoFollow { // Only the output of the last attempt decides the exit code.
 		f.dropped = 0
+	}
+	if failed := run.Earlier(); f.view.Logs && len(failed) > 0 && failed[len(failed)-1].State == journal.RunLost {
+		lines = lineLost + lines
 	}
 	if f.onRetry != nil {
 		f.onRetry()

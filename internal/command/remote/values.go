@@ -52,6 +52,9 @@ func (v *valueReader) decide(ctx context.Context, f *follower, frame runs.Frame)
 
 // isNeededBy reports whether f has missed a part of the log, or may fall behind a function that goes on printing.
 func (v *valueReader) isNeededBy(f *follower) bool {
+	if v.view.NoFollow && f.run.IsSilent() { // Only readers of the log get what a silent node has saved.
+		return false
+	}
 	if v.view.Tail != nil {
 		return *v.view.Tail > 0
 	}

@@ -96,6 +96,9 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 		p.Stack = end.Stack
 	case journal.RunLost:
 		p = web.Problemf(http.StatusBadGateway, codeLinkLost, "%s", run.Reason).WithHint("the work is not started again")
+		if runs.MayLackEnd(&run) {
+			p.Hint += ", and the end of its output may be missing"
+		}
 		if run.Canceller.Name != "" {
 			p.Canceller = run.Canceller.String()
 		}

@@ -198,6 +198,8 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 	isDroppedByNode := run.IsOver() && !run.Kept && run.Node != identity.NodeID{}
 	if isDroppedByNode && page.text == "" {
 		page.text = "[the output is no longer kept]"
+	} else if runs.MayLackEnd(&run) {
+		state += "\nThe end of its output may be missing."
 	}
 	a.Content = append(texts(page.text), a.Content...)
 	return withTexts(a, state), nil

@@ -38,5 +38,5 @@
 // protocol.go, frame.go and record.go have what managers send and store. earlier.go reads records of release 0.4.
 //
 // With call.go, an entrance reports a failed call. Readers get what a function prints only if they ask for it
-// (printed.go).
+// (printed.go). tail.go has the output that outlasts the crash of a node.
 package runs

@@ -32,9 +32,12 @@ func (e *Excerpt) isOf(run *journal.Run) bool {
 //
 // Peek asks the run's node with single requests instead of a stream. These leave no events in the journal and do not
 // count as a reader that keeps the run going. If they do not suffice, as for a large frame or a run that the node
-// lacks, it attaches to the run as a regular reader.
+// lacks, it attaches to the run as a regular reader. It does not ask a silent node, but reads what that has saved.
 func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (End, error) {
 	v.NoFollow, v.Logs = true, true
+	if run.IsSilent() && v.Attempt == 0 {
+		return End{Run: run}, a.readTail(ctx, run, v, Reader{Frame: r.Frame, Gap: r.Gap})
+	}
 	// A single request works only for the current attempt, and only while a node has the output (Kept), which none does
 	// while the run is queued. So v must neither name an attempt nor begin in an earlier one.
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)

@@ -67,12 +67,17 @@ func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader)
 	}
 	f := a.newFollower(run, v, r)
 	end, err := f.follow(ctx)
+	// Other readers wait for a silent node, which has more than it has saved.
+	wantsSaved := v.NoFollow && v.Logs
 	switch {
 	// v asks for another attempt than the current one. Its output comes from the history, or from the node that ran it.
 	case errors.Is(err, errOtherAttempt):
 		return a.replayAttempt(ctx, f.run, v.Attempt, f.view, r)
 	case errors.Is(err, errGone):
 		return a.replay(ctx, queue.RecordID(&run), f.run, f.view, r)
+	case err != nil && wantsSaved && f.run.IsSilent():
+		_ = a.readTail(ctx, f.run, f.view, r) // The silence of the node is the error to report.
+		return end, err
 	case err != nil:
 		return end, err
 	}

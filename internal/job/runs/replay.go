@@ -61,17 +61,7 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 	inLog := v.Logs && useLog(&record)
 	// hasEnd says that the record is the node's full report of the end, whose state then replaces run.
 	run, hasEnd := recordedRun(run, record)
-	// Output consists of numbered pieces, called frames, and record.Frames is the number of the last. The reader wants
-	// the frames after at.At.
-	frames := Block{First: record.Frames - uint64(len(record.Output)) + 1}
-	for _, f := range record.Output {
-		frames.Data = AppendFrame(frames.Data, Kind(f.Kind), f.Data)
-	}
-	at := v.Cursor(record.Frames, slices.Values([]Block{frames}))
-	// record.Cut says that the record lacks the start of its first frame. A reader that wants this frame misses that
-	// part, unless its first line begins later. That line begins at.skip bytes into the frame at.partial.
-	skipsStart := at.partial == frames.First && at.skip != 0
-	isCut := record.Cut && at.At < frames.First && !skipsStart
+	frames, at, isCut := v.within(&record)
 	lacksOutput := isCut || at.At+1 < frames.First
 	isIncomplete := !hasEnd || record.NoResult || lacksOutput
 	if isIncomplete && !run.Call { // No node has the log of a call.
@@ -93,9 +83,26 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 	return end, nil
 }
 
+// within returns the output of record, and where v begins in it. isCut says that the reader misses the start of the
+// first frame.
+func (v View) within(record *journal.RunRecord) (frames Block, at Cursor, isCut bool) {
+	// Output consists of numbered pieces, called frames, and record.Frames is the number of the last. The reader wants
+	// the frames after at.At.
+	frames = Block{First: record.Frames - uint64(len(record.Output)) + 1}
+	for _, f := range record.Output {
+		frames.Data = AppendFrame(frames.Data, Kind(f.Kind), f.Data)
+	}
+	at = v.Cursor(record.Frames, slices.Values([]Block{frames}))
+	// record.Cut says that the record lacks the start of its first frame. A reader that wants this frame misses that
+	// part, unless its first line begins later. That line begins at.skip bytes into the frame at.partial.
+	skipsStart := at.partial == frames.First && at.skip != 0
+	isCut = record.Cut && at.At < frames.First && !skipsStart
+	return frames, at, isCut
+}
+
 // recordedRun returns the state of run for a reader of its record, and whether the record is the node's full report of
 // the end. Only such a record overrides run. Kept is set if that record lost neither the result nor all that the run
-// produced.
+// produced, or if a lost run has saved some output.
 func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasEnd bool) {
 	// A Partial record lacks the node's report. A run without an end time is merely presumed lost, as after a restore
 	// from a backup.
@@ -107,6 +114,7 @@ func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasE
 	run.Attached = 0
 	isAllDropped := record.Frames > 0 && len(record.Output) == 0 && record.Result == nil
 	run.Kept = hasEnd && !record.NoResult && !isAllDropped
+	run.Kept = run.Kept || MayLackEnd(&run) && len(record.Output) > 0
 	return run, hasEnd
 }
 

@@ -20,6 +20,8 @@
 //	    open, the run is canceled.
 //	H6  A receipt has all cancels that the store keeps for the node. A cancel
 //	    is kept until its node has it, or is dead.
+//	H7  The output that a node has saved stands in for the final record of a silent
+//	    or lost attempt. It is removed when the store has that record (tails.go).
 //	C1  A failed call is no run: only a query with Calls finds it, and its record has an id of its own.
 //	C2  Failed calls are stored at a bounded rate, and those that are dropped are counted.
 //	C3  A failed call has its details only if the node of its actor allows that.

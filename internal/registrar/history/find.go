@@ -342,7 +342,8 @@ func (h *History) Record(id identity.UUID) (_ *journal.RunRecord, doubt string) 
 }
 
 // ReadRecord returns the record of a run, a failed call or an earlier attempt, with its arguments, result and output.
-// If there is none, it returns nil, with an [*uncertain.Error] if the record may exist nevertheless.
+// If there is none, it returns nil, with an [*uncertain.Error] if the record may exist nevertheless. If the node of the
+// run is silent or lost, the output is what it has saved, and an error beside the record says that this is unreadable.
 func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	e, err := h.get(id, true /* with bodies */)
 	// A failed read may still return an outdated entry. That is good enough for a finished run.
@@ -375,7 +376,7 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	// the arguments, such as "$tuple", and the job's standard input.
 	untagSummary(&record.Run)
 	record.HideStdin()
-	return &record, nil
+	return &record, h.uncertainAfter(h.addTail(h.lifetime, &record))
 }
 
 // untagSummary removes the tags that earlier releases have left in the summary of a Python function's run.

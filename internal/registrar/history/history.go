@@ -56,6 +56,8 @@ type Group = replica.Group
 
 // A History implements [journal.History] and [journal.Finder].
 type History struct {
+	*tailStore
+
 	cfg          Config
 	entries      Store
 	collector    *journal.Collector
@@ -105,6 +107,7 @@ func Open(cfg Config) *History {
 	h.calls = fairbox.New[*journal.RunRecord](maxCallBytes)
 	h.deathNotices = make(chan func(), maxDeathNotices)
 	h.cancelList = &cancelList{entries: h.entries, changed: make(chan struct{}, 1)}
+	h.tailStore = newTailStore(h.entries)
 	h.gone.all = make(map[identity.UUID]string)
 	h.forgotten.due = make(map[identity.UUID]time.Time)
 	h.nodes.all = make(map[identity.NodeID]*node)
@@ -148,6 +151,7 @@ func (h *History) Serve(c *journal.Collector) error {
 	h.running.Go(h.watchLiveness)
 	h.running.Go(h.watchForgotten)
 	h.running.Go(h.writeCalls)
+	h.running.Go(func() { h.writeTails(h.lifetime) })
 	h.running.Go(func() { h.cancelList.write(h.lifetime) })
 	if m := h.cfg.Outcomes; m != nil {
 		h.running.Go(func() { m.Share(h.lifetime, h.entries) })

@@ -23,6 +23,8 @@
 //	R16 No attempt follows a cancel, a bad request, or an attempt that has taken input
 //	    or its end. Input that no attempt has taken goes to the next.
 //	    A run counts as drained if only the stop of its node has canceled it.
+//	R17 The latest output of an open run is saved in the history, at a bounded rate,
+//	    unless the run is private. The work never waits for that.
 //
 // # Inside
 //
@@ -33,13 +35,14 @@
 // goactor.go does the runs of Go endpoints, each in a slot (slot.go) that the actor's node grants.
 // entity.go finds or starts the entity of a queued run.
 //
-// Four parts change together with the state of a run, and so share the manager's lock:
+// Five parts change together with the state of a run, and so share the manager's lock:
 //
 //   - The consumer (consumer.go) takes runs from the queue. It reserves workers first (reserver.go), and then starts or
 //     returns the runs that it gets (assignment.go).
 //   - The outbox (outbox.go) keeps each run on disk until the store has its end.
 //   - The leaseTable (lease.go) renews leases.
 //   - The outputCache (output.go) decides which output stays in memory.
+//   - The tailSaver (tails.go) saves the latest output of open runs.
 //
 // The other parts do not use that lock. log.go keeps output on disk, actors.go knows the settings of pools, declare.go
 // tells the queue of them, standin.go lets package cluster cancel queued runs, and access.go finds out whether clients

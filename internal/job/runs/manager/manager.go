@@ -62,6 +62,7 @@ type Manager struct {
 	leases   *leaseTable
 	outbox   *outbox
 	consumer *consumer
+	tails    *tailSaver
 
 	mu        sync.Mutex // Guards what follows, and what changes in each run.
 	all       map[identity.UUID]*run
@@ -158,6 +159,7 @@ func (m *Manager) createParts() {
 	// queue. declarer tells the queue which pools this node has. access finds out whether clients can reach the
 	// cluster, so that runs are not canceled for lack of a reader while no reader can connect.
 	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
+	m.tails = &tailSaver{m: m, wake: make(chan struct{}, 1), byRun: make(map[*run]*savedTail)}
 	m.declarer = newDeclarer(n, m.dispatcher)
 	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}
 	// The consumer takes runs from the queue. One with more than maxArgs bytes of arguments can never start here.
@@ -198,6 +200,7 @@ func (m *Manager) serve() error {
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
 	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
+	m.working.Go(func() { m.tails.saveAll(exchanging) })
 	m.working.Go(func() { m.consumer.position.saveAll(exchanging, m.log) })
 	// With a state directory, report what became of the runs of earlier instances of this node.
 	if m.successor != nil {

@@ -211,6 +211,7 @@ func (m *Manager) addFrame(r *run, kind runs.Kind, data []byte, isText bool) {
 	defer m.mu.Unlock()
 	if r.state != over { // Stop ends a run before its work has ended. No frame may follow the end.
 		m.outputs.add(r.output, kind, data, isText)
+		m.tails.noteOutput()
 		r.wakeReaders()
 	}
 }

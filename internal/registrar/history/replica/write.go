@@ -175,10 +175,15 @@ func (s *Store) submit(ctx context.Context, n *node, c store.Command) error {
 	return n.awaitApplied(ctx, a.Applied)
 }
 
-// senderFor returns the outbox for entries, which are all of the same sort as the first. Events and failed calls have
-// their own, so that a flood of them does not delay the records of runs.
+// senderFor returns the outbox for entries, which are all of the same sort as the first. Events, failed calls and the
+// saved output of attempts have their own, so that a flood of them does not delay the records of runs.
 func (s *Store) senderFor(entries []*store.Entry) *sender {
-	if len(entries) > 0 && (entries[0].Event != nil || entries[0].IsCall()) {
+	if len(entries) == 0 {
+		return s.records
+	}
+	e := entries[0]
+	isOfAttempt := e.Note != nil && e.Note.Kind == store.NoteAttempt
+	if e.Event != nil || e.IsCall() || isOfAttempt {
 		return s.events
 	}
 	return s.records
