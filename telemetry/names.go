@@ -109,6 +109,8 @@ const (
 	KeyCancelHop      = attribute.Key("tandem.cancel.hop")
 	KeyCancelAck      = attribute.Key("tandem.cancel.ack")
 	KeyCancelRelation = attribute.Key("tandem.cancel.relation")
+	// KeyCancelTruncated marks the last span that a node makes for a large cancel. Further work has no spans.
+	KeyCancelTruncated = attribute.Key("tandem.cancel.truncated")
 )
 
 // Keys that OpenTelemetry's conventions name, as of semconv 1.43.
@@ -146,6 +148,11 @@ const (
 const (
 	ScopeContext = "context"
 	ScopeActor   = "actor"
+	ScopeRun     = "run" // One run, or a selection of runs.
+	ScopeBatch   = "batch"
+	ScopeTree    = "tree"
+	ScopeOwner   = "owner"
+	ScopeGroup   = "group" // The runs that a newer one replaces.
 )
 
 // Values of [KeyCancelAck]: how a peer responded to a cancel.

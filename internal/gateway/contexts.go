@@ -8,11 +8,13 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // A Why is the reason for a cancel.
@@ -45,13 +47,25 @@ func (y Why) Cause() error {
 	return y.reason()
 }
 
-// canceledBy returns a new cancel with this reason and that canceller.
-func (y Why) canceledBy(by identity.ActorID) *cluster.Canceled {
-	c := &cluster.Canceled{Canceller: by, Cause: y.reason(), Kill: y.Kill}
-	if c.Wave.UnmarshalText([]byte(y.Wave)) != nil {
-		c.Wave = identity.New()
+// WaveID returns the id that the client has chosen for the cancel, or zero.
+func (y Why) WaveID() (id identity.UUID) {
+	if id.UnmarshalText([]byte(y.Wave)) != nil {
+		return identity.UUID{}
 	}
-	return c
+	return id
+}
+
+// causeFor returns the cause with which to cancel j, as a step of the cancel that ctx has begun.
+func (y Why) causeFor(ctx context.Context, j *job.Job) error {
+	by, _ := cluster.Self(ctx)
+	request := canceltrace.From(ctx)
+	own := &cluster.Canceled{Canceller: by, Cause: y.reason(), Kill: y.Kill, Wave: request.ID()}
+	// If the client is a canceled job, that cancel comes first. If it has no trace, the cancel joins that of j.
+	cause := j.Cause(own)
+	if errors.Is(cause, own) && !j.IsCanceled() && !telemetry.Inject(ctx).IsZero() {
+		_, own.Span = request.Step(telemetry.ScopeContext)
+	}
+	return cause
 }
 
 type cancelActorInput struct {
@@ -147,8 +161,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 // newCancel returns the cancel of id with the rights of the client of ctx. It also reaches the jobs of this gateway
 // while no registrar answers. The error is a problem.
 func (g *Gateway) newCancel(ctx context.Context, id string, why Why) (*lookup.Cancel, error) {
-	c := &lookup.Cancel{ID: id, Reason: why.Reason, Tree: why.Tree, Kill: why.Kill}
-	_ = c.Wave.UnmarshalText([]byte(why.Wave)) // Without a wave, the cancel gets a new one.
+	c := &lookup.Cancel{ID: id, Reason: why.Reason, Tree: why.Tree, Kill: why.Kill, Wave: why.WaveID()}
 	c.Local = func(id identity.UUID) *runs.LocalJob { return g.localJob(id, why) }
 	return c, c.Authorize(ctx)
 }
@@ -175,8 +188,7 @@ func (g *Gateway) localJob(id identity.UUID, why Why) *runs.LocalJob {
 // stopJob cancels j in the name that ctx carries, and waits for its end until ctx is done. The error is a problem if the
 // link to the work's node was lost, because the work may then still run.
 func stopJob(ctx context.Context, j *job.Job, why Why) (hasEnded bool, err error) {
-	by, _ := cluster.Self(ctx)
-	if hasEnded, err = j.Stop(ctx, why.canceledBy(by)); err != nil {
+	if hasEnded, err = j.Stop(ctx, why.causeFor(ctx, j)); err != nil {
 		return false, web.Problemf(http.StatusServiceUnavailable, lookup.CodeInDoubt, "the work may still run: %v", err).
 			WithHint("its node ends it when it notices that the link is lost; ask again to be sure").WithRetry(1)
 	}

@@ -97,7 +97,7 @@ func (f *ForJobs) handler() http.Handler {
 		})
 	}
 	guard := &web.Guard{Where: "node", Delegates: f.admit, WatchDelegate: f.watch, Count: countResponses(f.g.cfg.Meters, mux)}
-	return guard.Protect(web.WhileValid(traced(mux)), f.g.cfg.Logger)
+	return guard.Protect(web.WhileValid(web.Traced(mux)), f.g.cfg.Logger)
 }
 
 // admit implements [web.Guard].Delegates.

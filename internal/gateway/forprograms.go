@@ -45,7 +45,7 @@ func ForPrograms(mayWait context.Context, n *cluster.Node) http.RoundTripper {
 		g.register(web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version, ""))
 		mux.HandleFunc("/", web.NotFound(mux))
 		guard := &web.Guard{Where: "node", Delegates: admitSender}
-		return guard.Protect(traced(mux), g.cfg.Logger)
+		return guard.Protect(web.Traced(mux), g.cfg.Logger)
 	}))
 }
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/propagation"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -30,7 +29,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
-	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // Title is that of the OpenAPI document, in all releases.
@@ -193,7 +191,7 @@ func New(cfg Config) *Gateway {
 	guard.Trouble, guard.Holds = g.cfg.Fitness.Trouble, g.holds
 	guard.Standby = g.cfg.Standby
 	guard.Count = countResponses(g.cfg.Meters, mux)
-	routes := web.WithLinks(traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })
+	routes := web.WithLinks(web.Traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })
 	guarded := guard.Protect(web.WhileValid(g.closeWhenStopping(routes)), g.cfg.Logger)
 	if g.cfg.Share != nil {
 		g.cfg.Share(guarded)
@@ -254,17 +252,6 @@ func (g *Gateway) closeWhenStopping(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if n := g.node.Load(); n == nil || n.Err() != nil {
 			w.Header().Set("Connection", "close")
-		}
-		h.ServeHTTP(w, r)
-	})
-}
-
-// traced returns h, but continues the trace of the client and takes its baggage.
-func traced(h http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if baggage := r.Header["Baggage"]; baggage != nil || r.Header["Traceparent"] != nil {
-			ctx := telemetry.ExtractBaggage(r.Context(), strings.Join(baggage, ","))
-			r = r.WithContext(propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header)))
 		}
 		h.ServeHTTP(w, r)
 	})

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -14,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // This file has the routes for all work of one owner.
@@ -112,7 +114,10 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
 	by, _ := cluster.Self(ctx)
-	stopped, err := runs.Client{Node: n, Kill: in.Kill}.StopOwner(ctx, in.By, in.Reason)
+	client := runs.Client{Node: n, Kill: in.Kill, Wave: in.WaveID()}
+	ctx, end := client.BeginCancel(ctx, in.Reason, telemetry.ScopeOwner)
+	defer end()
+	stopped, err := client.StopOwner(ctx, in.By, in.Reason)
 	recordCanceled(ctx, stopped...)
 	recordError(ctx, err)
 	out := &cancelOwnerOutput{http.StatusOK, CanceledWork{API: apiVersion, By: in.By, Canceled: []string{}, Canceller: by.String()}}
@@ -122,7 +127,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	case err != nil:
 		for _, j := range g.jobs.List() { // The work of this gateway needs no registrar.
 			if journal.IsOwnedBy(j.By, in.By) {
-				j.Cancel(in.canceledBy(by))
+				j.Cancel(&cluster.Canceled{Canceller: by, Cause: in.reason(), Kill: in.Kill, Wave: canceltrace.From(ctx).ID()})
 			}
 		}
 		return nil, api.ProblemAt(lookup.GatewayCancel, err)

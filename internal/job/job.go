@@ -127,8 +127,7 @@ func (j *Job) Cause(own error) error {
 // Stop cancels j for its client or another one, and waits for the end of the work until ctx is done. If the link to the
 // node of the work was lost, the work may still run, and the error is that [*cluster.LinkLost].
 func (j *Job) Stop(ctx context.Context, cause error) (hasEnded bool, err error) {
-	// If the client is itself a job that was canceled, j.Cause substitutes that cancel.
-	j.cancel(j.Cause(cause))
+	j.cancel(cause)
 	if !j.assigned.Load() { // The work has not been sent to an actor, and now never will be.
 		return true, nil
 	}

@@ -10,10 +10,12 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/calls"
+	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // errWouldWait refuses a job that waits for a worker while its table drains.
@@ -170,8 +172,12 @@ func (j *Job) recordCancel(cause error) {
 			c.Canceller = j.node.ID()
 		}
 	}
+	tracer, traced := canceltrace.Of(j.node), *c // Other jobs may share c.
+	defer tracer.Open(j.ctx, &traced, telemetry.ScopeContext)()
+	tracer.Apply(&traced, telemetry.Inject(j.ctx).SpanContext(),
+		telemetry.KeyActorID.String(j.ID.String()), telemetry.KeyRPCMethod.String(j.Actor+"/"+j.Endpoint))
 	j.node.Journal().Add(&journal.Event{
 		Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Endpoint: j.Endpoint,
-		Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave,
+		Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave, Trace: journal.TraceID(traced.Span[:]),
 	})
 }

@@ -8,13 +8,14 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // This file gets what a function prints for a client that wants to see it. A call has no stream, so the text comes in a
 // context of its own, from the node of the pool.
 
 // Service is the name under which a node offers [WatchOutput], and the endpoints for runs.
-const Service = "runs"
+const Service = work.RunService
 
 // WatchOutput sends the output of the job that its opener sends next to the pool with that id. When the opener ends its
 // direction of the stream, it sends the rest and returns. For other actors, it fails with [cluster.ErrNotFound].

@@ -69,8 +69,8 @@ func (c *Cancel) check(name string) error {
 // Stop cancels what has the id of c, in the name that ctx carries, and waits for its end until ctx is done. Work that had
 // ended before is no error. The result has only what the client may see, because callers quote it in texts.
 func (c *Cancel) Stop(ctx context.Context, n *cluster.Node) (runs.Stopped, error) {
-	stopped, err := runs.Client{Node: n, Kill: c.Kill, Me: c.me}.Stop(ctx, runs.Order{
-		ID: c.ID, Reason: c.Reason, Wave: c.Wave, Tree: c.Tree, Local: c.Local,
+	stopped, err := runs.Client{Node: n, Kill: c.Kill, Me: c.me, Wave: c.Wave}.Stop(ctx, runs.Order{
+		ID: c.ID, Reason: c.Reason, Tree: c.Tree, Local: c.Local,
 		May: c.check, Owner: c.Rights.Only, SeesAll: c.findsAll,
 	})
 	if isNotOwn(err) && c.Rights.Sees != "" {

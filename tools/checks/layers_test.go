@@ -18,7 +18,7 @@ var library = []string{"internal/base", "identity", "fault", "telemetry", "conte
 var uses = map[string][]string{
 	"identity":      nil,
 	"telemetry":     nil,
-	"internal/base": {"identity", "fault", "transport"},
+	"internal/base": {"identity", "fault", "telemetry", "transport"},
 	"worker":        {"internal/base", "telemetry"}, // Only otelworker needs the latter.
 	"fault":         {"internal/base", "identity"},
 	"context":       {"identity", "fault"},
@@ -94,9 +94,9 @@ var owners = map[string][]string{
 	"net/http":                          {"internal/command/cli/asking", "e2e/gotasks", "examples/scans", "examples/chat", "examples/twins", "internal/testkit/copies", "internal/serve/web", "internal/base/webcore", "internal/base/tunnel", "internal/lookup", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/gateway/backend", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/node/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/handover", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine", "internal/node/runner", "internal/node/program", "service", "internal/enroll/membership"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
-	"go.opentelemetry.io/otel/propagat": {"internal/gateway/backend", "internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/node/otelsetup", "worker/otelworker"},
+	"go.opentelemetry.io/otel/propagat": {"internal/serve/web", "internal/gateway/backend", "internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/node/otelsetup", "worker/otelworker"},
 	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers"},
-	"go.opentelemetry.io/otel":          {"internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "cluster/internal/engine", "internal/base/attempts", "internal/job", "internal/job/pool/output"},
+	"go.opentelemetry.io/otel":          {"internal/base/canceltrace", "internal/registrar/dispatch", "internal/serve/web", "internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "cluster/internal/engine", "internal/base/attempts", "internal/job", "internal/job/pool/output"},
 	"google.golang.org/protobuf":        {"internal/registrar/history/replica", "internal/testkit/otlpsink"},
 	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery", "fault", "internal/base/directory", "internal/base/goworker", "internal/base/lease", "internal/base/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
 	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/base/keys", "internal/node/otelsetup"},

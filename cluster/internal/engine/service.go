@@ -1,16 +1,14 @@
 package engine
 
 import (
-	"crypto/sha256"
-
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // ServiceID returns the identity of a node's service. Every node can compute it, so it needs no registry.
 func ServiceID(node identity.NodeID, name string) identity.ActorID {
-	sum := sha256.Sum256(append(node.UUID[:], name...))
-	return identity.ActorID{Name: name, UUID: identity.UUID(sum[:]), Node: node}
+	return identity.ActorID{Name: name, UUID: work.ServiceUUID(node.UUID, name), Node: node}
 }
 
 // Provide starts a service: an actor that is not registered, and that other nodes address by [ServiceID]. See

@@ -31,6 +31,8 @@ type Client struct {
 // CancelID cancels the work with the given id. If all of that work was canceled before, the error matches
 // [engine.ErrEnding].
 func (l Client) CancelID(ctx context.Context, id string, cause error) (canceled []journal.Target, err error) {
+	ctx, end := l.Engine.BeginCancel(ctx, cause, "")
+	defer end()
 	c := cancellation{client: l, id: id, cause: cause}
 	if err = c.run(ctx); err == nil && len(c.canceled) == 0 {
 		err = fmt.Errorf("cancel %v: %w", c.ending[0], engine.ErrEnding)
@@ -42,6 +44,8 @@ func (l Client) CancelID(ctx context.Context, id string, cause error) (canceled 
 // is done during the wait, StopID returns the targets and the cause of ctx. After any other error, it returns no
 // targets.
 func (l Client) StopID(ctx context.Context, id string, cause error) (stopped []journal.Target, err error) {
+	ctx, end := l.Engine.BeginCancel(ctx, cause, "")
+	defer end()
 	c := cancellation{client: l, id: id, cause: cause}
 	if err := c.run(ctx); err != nil {
 		return nil, err

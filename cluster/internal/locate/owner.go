@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // LocateOwner asks a registrar once for the work of owner. The answer may be incomplete; its fields More, Silent and
@@ -36,6 +37,8 @@ func (l Client) LocateOwner(ctx context.Context, owner string) (journal.Located,
 // StopOwner cancels all work of owner, and waits for its end. With an error, it still returns what it has canceled so
 // far.
 func (l Client) StopOwner(ctx context.Context, owner string, cause error) (stopped []journal.Target, err error) {
+	ctx, end := l.Engine.BeginCancel(ctx, cause, telemetry.ScopeOwner)
+	defer end()
 	c := ownerCancellation{client: l, owner: owner, cause: cause, seen: make(map[journal.Target]bool)}
 	if err := c.run(ctx); err != nil {
 		return c.distinct(), err

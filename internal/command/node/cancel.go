@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -108,6 +109,9 @@ func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 		if len(targets) > 1 && !journal.IsID(target) {
 			return cli.Errorf(cli.Usage, "give one name, or several ids", "%.64q is not an id", target)
 		}
+	}
+	if len(targets) > 1 { // Their requests are one cancel.
+		c.why.Wave = identity.New().String()
 	}
 	return c.withCluster(cmd, "node-cancel", func(ctx context.Context, to remote.Cluster) error {
 		if c.by != "" {

@@ -106,7 +106,7 @@ func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx 
 			finder := weblink.Watch(registrars.Bus, registrars.Realm)
 			defer finder.Close()
 			c.findLinks = func() weblink.Base { return finder.Address().Base }
-			return f(ctx, remote.Joined(n))
+			return f(remote.WithTrace(ctx), remote.Joined(n))
 		})
 	}
 	gw, err := c.client()
@@ -116,5 +116,5 @@ func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx 
 	defer gw.Close()
 	defer catchBrokenPipe()()
 	c.findLinks = gw.Links
-	return f(cmd.Context(), remote.Through(gw))
+	return f(remote.WithTrace(cmd.Context()), remote.Through(gw))
 }

@@ -160,7 +160,7 @@ func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
 	defer stop()
 	e.Refusal = Denied
-	return cli.Errorf(cli.Failed, hint, "%w", errors.Join(why, c.cancelRun(ctx, e.run, why.Error(), false)))
+	return cli.Errorf(cli.Failed, hint, "%w", errors.Join(why, c.cancelRun(ctx, e.run, gateway.Why{Reason: why.Error()})))
 }
 
 // runMatchesRequest reports whether the run shows the options that were sent for it in headers.

@@ -124,13 +124,13 @@ func (c viaGateway) arguments(ctx context.Context, run journal.Run) []byte {
 	return args
 }
 
-func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {
+func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, why gateway.Why) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	wg.Go(func() { stop(c.awaitUnresponsive(ctx)) }) // The answer takes as long as the work cleans up.
-	_, err := c.gw.CancelRun(ctx, run.ID.String(), gateway.Why{Reason: reason, Kill: kill})
+	_, err := c.gw.CancelRun(ctx, run.ID.String(), why)
 	return err
 }
 

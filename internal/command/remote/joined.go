@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -191,8 +192,8 @@ func (c *joined) arguments(ctx context.Context, run journal.Run) []byte {
 	return record.Args
 }
 
-func (c *joined) cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error {
-	_, err := runs.Client{Node: c.node, Kill: kill}.Cancel(ctx, run, reason)
+func (c *joined) cancelRun(ctx context.Context, run journal.Run, why gateway.Why) error {
+	_, err := runs.Client{Node: c.node, Kill: why.Kill, Wave: why.WaveID()}.Cancel(ctx, run, why.Reason)
 	return err
 }
 

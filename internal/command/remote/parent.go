@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"os"
 	"sync"
 	"time"
 
@@ -17,6 +18,15 @@ import (
 
 // lineageTimeout is how long a call waits for the lineage of its job, before it begins without one.
 const lineageTimeout = 2 * time.Second
+
+// WithTrace returns a ctx whose requests continue the trace in $TRACEPARENT and $TRACESTATE, if that is valid.
+func WithTrace(ctx context.Context) context.Context {
+	var w3c propagation.TraceContext
+	ctx = w3c.Extract(ctx, propagation.MapCarrier{"traceparent": os.Getenv("TRACEPARENT"), "tracestate": os.Getenv("TRACESTATE")})
+	header := make(map[string][]string)
+	w3c.Inject(ctx, propagation.HeaderCarrier(header))
+	return client.WithHeader(ctx, header)
+}
 
 // WithParent leaves the rest to the gateway, which learns of the parent from each request.
 func (c viaGateway) WithParent(ctx context.Context, _ bool) (context.Context, func()) {

@@ -68,7 +68,7 @@ type Cluster interface {
 	// tieRun makes run end with the job of this process, if there is one, while it is followed in the returned ctx.
 	tieRun(ctx context.Context, run journal.Run, kill bool) (_ context.Context, untie func())
 	// cancelRun cancels a run, and waits for its end.
-	cancelRun(ctx context.Context, run journal.Run, reason string, kill bool) error
+	cancelRun(ctx context.Context, run journal.Run, why gateway.Why) error
 }
 
 // A Job is work for an actor.

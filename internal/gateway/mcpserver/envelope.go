@@ -30,7 +30,8 @@ type envelope struct {
 		Reason     string
 		ClientInfo struct{ Name string }
 		Meta       struct {
-			Kill bool `json:"tandem/kill"`
+			Kill        bool `json:"tandem/kill"`
+			Traceparent any  // A wrong type must not spoil the message.
 		} `json:"_meta"`
 	}
 }

@@ -27,6 +27,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
@@ -34,6 +35,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 const (
@@ -122,7 +124,7 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, n *cluster.Node, 
 			name := m.Params.ClientInfo.Name
 			w.Header().Set(headerMCPSession, rand.Text()+"."+base64.RawURLEncoding.EncodeToString([]byte(name[:min(len(name), maxClientName)])))
 		case methodCancel:
-			s.cancelCall(x, x.idOf(m.Params.RequestID), m.Params.Reason, m.Params.Meta.Kill)
+			s.cancelCall(x, &m)
 		}
 	}
 	w.Header().Set("X-Accel-Buffering", "no") // Keep nginx from buffering the stream.
@@ -131,18 +133,29 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, n *cluster.Node, 
 	s.handler.ServeHTTP(x, r)
 }
 
-// cancelCall cancels the call with that id, through whichever gateway it runs. x is the request that carries the
-// cancel. With kill, the work gets no time to clean up.
-func (s *Server) cancelCall(x *exchange, id identity.UUID, reason string, kill bool) {
+// cancelCall cancels the call that the notification m names, through whichever gateway it runs. x is the request that
+// carries m.
+func (s *Server) cancelCall(x *exchange, m *envelope) {
+	id, kill := x.idOf(m.Params.RequestID), m.Params.Meta.Kill
 	if id == (identity.UUID{}) { // Without a session, a client cancels by disconnecting.
 		return
 	}
-	cause := fmt.Errorf("%.1024s", cmp.Or(reason, "the client canceled the call"))
+	cause := fmt.Errorf("%.1024s", cmp.Or(m.Params.Reason, "the client canceled the call"))
 	if kill {
 		cause = cluster.Kill(cause)
 	}
+	ctx := withTrace(context.WithoutCancel(x.caller(nil)), mcp.Meta{"traceparent": m.Params.Meta.Traceparent})
+	local := cause
+	if !telemetry.Inject(ctx).IsZero() { // Otherwise the cancel joins the trace of the call.
+		c := cluster.Canceled{Canceller: identity.ActorID{Name: web.Caller(ctx), UUID: id, Node: x.node.ID().Node}, Cause: cause, Kill: kill}
+		var end func()
+		ctx, end = canceltrace.Of(x.node).Begin(ctx, c, "")
+		defer end()
+		c.Wave, c.Span = canceltrace.From(ctx).Step(telemetry.ScopeContext)
+		local = &c
+	}
 	// A kill may follow another cancel, and must then reach the worker's node.
-	if s.calls.cancel(id, cause) && !kill {
+	if s.calls.cancel(id, local) && !kill {
 		return
 	}
 	search := func(ctx context.Context, pauses ...time.Duration) {
@@ -158,7 +171,6 @@ func (s *Server) cancelCall(x *exchange, id identity.UUID, reason string, kill b
 			}
 		}
 	}
-	ctx := context.WithoutCancel(x.caller(nil))
 	ctx = x.node.As(ctx, web.Caller(ctx), cancellerOf(id))
 	// Search in the background if possible, because some clients send nothing else until they are answered.
 	if !s.background.Go(ctx, func(ctx context.Context) { search(ctx, cancelPauses...) }) {

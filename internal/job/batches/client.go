@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // A Client acts on batches through a node. It checks no rights.
@@ -108,8 +108,9 @@ const maxAtOnce = 32
 // batch, Cancel stops that command and cancels the batch again, to catch the runs that were added in between. With
 // kill, the runs get no time to clean up.
 func (c Client) Cancel(ctx context.Context, s Selection, reason string, kill bool) (int, error) {
-	// Wave is the id under which all of these cancels are explained as one.
-	client := runs.Client{Node: c.node, Kill: kill, Wave: identity.New()}
+	client := runs.Client{Node: c.node, Kill: kill}
+	ctx, end := client.BeginCancel(ctx, reason, telemetry.ScopeBatch)
+	defer end()
 	if !s.IsBatch() {
 		return cancelEach(ctx, client, s, reason)
 	}
@@ -165,9 +166,7 @@ func cancelEach(ctx context.Context, client runs.Client, s Selection, reason str
 				continue
 			}
 			g.Go(func() error {
-				// Wave is the id of the cancel. All runs get the same one, so that their events show a single
-				// operation.
-				stopped, err := client.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: reason, Wave: client.Wave})
+				stopped, err := client.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: reason})
 				if err == nil && !stopped.HadEnded {
 					canceled.Add(1)
 				}

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // Limits of the protocol.
@@ -127,6 +128,8 @@ type Waiting struct {
 	Limits     *Limits       `cbor:"12,keyasint,omitempty"` // Nil if release 0.4 has written the entry.
 	Gateway    string        `cbor:"30,keyasint,omitempty"` // As in an [Await], for the client that has queued the run.
 	Plan       *Plan         `cbor:"13,keyasint,omitempty"`
+	// Span is that of the client, if Replace is set. The cancel of the older runs is its child.
+	Span telemetry.Carrier `cbor:"40,keyasint,omitzero"`
 
 	// The dispatcher sets the following fields.
 

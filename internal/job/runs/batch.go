@@ -12,11 +12,13 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // maxRounds ends the cancel of a batch to which a client keeps adding runs.
@@ -96,8 +98,11 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
 	// With Me set, lists would prefer the caller's own runs, and could hide others that the cancel selects.
 	c.Me = ""
-	// The wave is the id under which the queue and all nodes record this cancel.
-	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: cmp.Or(c.Wave, identity.New())}
+	ctx, end := c.BeginCancel(ctx, reason, telemetry.ScopeBatch)
+	defer end()
+	wave, span := canceltrace.From(ctx).Step(telemetry.ScopeBatch)
+	ctx = telemetry.Extract(ctx, span) // The nodes take the span from their calls.
+	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: wave}
 	awaitQueue := c.beginQueueCancel(ctx, request.forRegistrars())
 	var nodes []identity.NodeID
 	var queueErr error

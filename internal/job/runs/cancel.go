@@ -8,9 +8,37 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
+
+// BeginCancel returns a ctx in which all cancels of c are one, with one id and one trace, until end is called. scope
+// describes it in that trace. If scope is empty, the first thing that is canceled decides it.
+func (c Client) BeginCancel(ctx context.Context, reason, scope string) (_ context.Context, end func()) {
+	return c.beginAs(ctx, Cancellation{Reason: reason}, scope)
+}
+
+// beginAs begins a cancel, or continues the one that request passes on.
+func (c Client) beginAs(ctx context.Context, request Cancellation, scope string) (_ context.Context, end func()) {
+	why := cluster.Canceled{Canceller: cmp.Or(request.By, c.self(ctx)), Wave: cmp.Or(request.Wave, c.Wave), Span: request.Span}
+	if request.Reason != "" {
+		why.Cause = errors.New(request.Reason)
+	}
+	return canceltrace.Of(c.Node).Begin(ctx, why, scope)
+}
+
+// stamp completes a cancel for the registrars. It gets an id of its own, and the wave and the span of the cancel that
+// ctx has begun, which may take several such requests.
+func (c Client) stamp(ctx context.Context, cancel journal.KeptCancel, scope string) journal.KeptCancel {
+	wave, span := canceltrace.From(ctx).Step(scope)
+	cancel.ID, cancel.Wave = identity.New(), wave
+	cancel.By = cmp.Or(cancel.By, c.self(ctx))
+	queue.SetSpan(&cancel, span)
+	return cancel
+}
 
 // Cancel cancels run, and returns it when its work has ended. A run that is over stays as it is. If its node does
 // not answer, the error is a [*SilentError].
@@ -32,7 +60,10 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 // A run that is over stays as it is. But if it only counts as lost, as after a restore from a backup, its work may go
 // on, and the error matches [cluster.ErrUnreachable].
 func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
+	ctx, end := c.beginAs(ctx, request, telemetry.ScopeRun)
+	defer end()
 	for !run.IsOver() {
+		request.Wave, request.Span = canceltrace.From(ctx).Step(telemetry.ScopeRun)
 		var queueErr, err error
 		if run, queueErr = c.cancelInQueue(ctx, run, &request); run.IsOver() {
 			break
@@ -89,8 +120,7 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 var errMayRetry = &refusalError{"the run may be retried, because the registrars have not confirmed its cancel; cancel again later", cluster.ErrUnreachable}
 
 // cancelInQueue stores the cancel in the queue, so that run neither begins nor is retried, and returns the run's new
-// state. It skips a run that cannot get into the queue: one that was never queued, or that began its last attempt. It
-// gives request a wave (the id of a cancel), so that the queue and the node record the same cancel.
+// state. It skips a run that cannot get into the queue: one that was never queued, or that began its last attempt.
 func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Cancellation) (journal.Run, error) {
 	hasBegun := !run.Begun.IsZero()
 	if !run.Stored || hasBegun && !run.MayRetry() {
@@ -102,7 +132,6 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 		ctx, stop = context.WithTimeoutCause(ctx, headStart, errMayRetry)
 		defer stop()
 	}
-	request.Wave = cmp.Or(request.Wave, identity.New())
 	a, err := c.sendQueueCancel(ctx, request.forRegistrars())
 	switch {
 	case err != nil:
@@ -119,6 +148,7 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 // cancelAt sends request to the manager of run, and waits for the end of the work. It tries once more after a lost
 // link, and cancels the work directly if the manager is too busy to answer.
 func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
+	ctx = telemetry.Extract(ctx, request.Span)
 	manager := c.Node.Service(run.Node, Service)
 	now, err := CancelRun.Call(ctx, manager, request)
 	switch {

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -12,17 +11,13 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // sendQueueCancel asks the dispatcher to cancel the selected runs that have not begun. It fills in the ids and the
 // canceller. After an error, these runs may still begin.
 func (c Client) sendQueueCancel(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
-	// ID identifies this request. Wave identifies the user's cancel, which may take several requests.
-	cancel.ID, cancel.Wave = identity.New(), cmp.Or(cancel.Wave, identity.New())
-	if cancel.By.IsZero() {
-		cancel.By = c.self(ctx)
-	}
-	a, err := c.queueClient().Cancel(ctx, cancel)
+	a, err := c.queueClient().Cancel(ctx, c.stamp(ctx, cancel, telemetry.ScopeRun))
 	switch {
 	case err == nil:
 		return a, nil
@@ -41,13 +36,15 @@ func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Can
 		_, err := c.CancelAs(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
 		return err
 	}
+	ctx, end := c.beginAs(ctx, request, telemetry.ScopeOwner)
+	defer end()
 	// The queue cancels the waiting runs. Those that nodes took are then canceled in the canceller's name.
 	cancel := request.forRegistrars()
 	cancel.Owner = s.Owner
 	if _, err := c.sendQueueCancel(ctx, cancel); err != nil {
 		return err
 	}
-	_, err := c.cancelAssigned(c.Node.As(ctx, request.By.Name, identity.New()), s.Owner, request.Reason)
+	_, err := c.cancelAssigned(ctx, s.Owner, request)
 	return err
 }
 
@@ -76,7 +73,7 @@ func (c Client) beginQueueCancel(ctx context.Context, cancel journal.KeptCancel)
 
 // cancelAssigned cancels the runs of owner that nodes have got from the queue and that still go on, and returns their
 // ids. A search for running work misses those that have left the queue but have not started yet.
-func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids []identity.UUID, err error) {
+func (c Client) cancelAssigned(ctx context.Context, owner string, request Cancellation) (ids []identity.UUID, err error) {
 	list, err := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunQueued + "," + journal.RunRunning, Limit: math.MaxInt32})
 	if err != nil {
 		return nil, fmt.Errorf("runs that have left the queue may go on: %w", err)
@@ -84,7 +81,8 @@ func (c Client) cancelAssigned(ctx context.Context, owner, reason string) (ids [
 	for _, run := range list.Runs {
 		// Stored says that the run was queued at the registrars.
 		if run.Stored && !IsInQueue(&run) {
-			if _, err := c.Cancel(ctx, run, reason); err != nil {
+			request.ID = run.ID
+			if _, err := c.CancelAs(ctx, run, request); err != nil {
 				return ids, err
 			}
 			ids = append(ids, run.ID)

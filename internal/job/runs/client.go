@@ -40,7 +40,7 @@ type Client struct {
 	Me string
 	// Waiter is the lineage of the job for which it awaits trees, if there is one.
 	Waiter journal.Lineage
-	// Wave is the id of its cancels of batches. If it is zero, each gets a new one.
+	// Wave is the id of its cancels. If it is zero, each gets a new one.
 	Wave identity.UUID
 }
 

@@ -57,8 +57,7 @@ func (c Client) CancelStarted(ctx context.Context, run journal.Run, cause error)
 	// ctx is already done, so the cancel gets its own timeout.
 	ctx, stop := context.WithTimeout(c.Node.As(context.WithoutCancel(ctx), why.Canceller.Name, identity.New()), racedCancelTimeout)
 	defer stop()
-	c.Kill = why.Kill
-	ended, err := c.Cancel(ctx, run, why.Reason())
+	ended, err := c.CancelAs(ctx, run, Cancellation{ID: run.ID, Reason: why.Reason(), Kill: why.Kill, Wave: why.Wave, Span: why.Span})
 	if err != nil {
 		return run, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // A cancel that cannot reach the node of a run is left with the registrars. They give it to that node when it is back.
@@ -45,16 +46,10 @@ func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
 // if ctx is done. The result is the error for the user, and what names the runs in it. Its Err is nil if the registrars
 // stored the cancel. nodes must not be empty.
 func (c Client) cancelLater(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) *SilentError {
-	if cancel.By.IsZero() {
-		cancel.By = c.self(ctx)
-	}
-	// oldestFirst removes duplicates, so each node gets one copy with its own ID. The common Wave identifies the copies
-	// as one cancel.
-	cancel.Wave = cmp.Or(cancel.Wave, identity.New())
+	// oldestFirst removes duplicates, so each node gets one copy.
 	var cancels []journal.KeptCancel
 	for _, cancel.Node = range oldestFirst(slices.Clone(nodes)) {
-		cancel.ID = identity.New()
-		cancels = append(cancels, cancel)
+		cancels = append(cancels, c.stamp(ctx, cancel, telemetry.ScopeRun))
 	}
 	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
 }
@@ -67,6 +62,8 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 		// The node rejects the invalid name with the proper error, and cancels nothing.
 		return c.Node.StopOwner(ctx, owner, nil)
 	}
+	ctx, end := c.BeginCancel(ctx, reason, telemetry.ScopeOwner)
+	defer end()
 	asked := time.Now()
 	awaitQueue := c.beginQueueCancel(ctx, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill})
 	// beginQueueCancel waits for at most headStart. If that was not enough, the jobs that end now may still queue runs,
@@ -77,7 +74,7 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	// Both cancels miss runs that were on their way from the queue to a node, so look for these separately.
 	if queueErr == nil && (queueAnswer.OnTheirWay > 0 || isLate) {
 		var ids []identity.UUID
-		ids, queueErr = c.cancelAssigned(ctx, owner, reason)
+		ids, queueErr = c.cancelAssigned(ctx, owner, Cancellation{Reason: reason, Kill: c.Kill})
 		queueAnswer.Ended = append(queueAnswer.Ended, ids...)
 	}
 	for _, id := range queueAnswer.Ended {
@@ -136,7 +133,7 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	return silent
 }
 
-// forRegistrars returns c in the form that registrars keep, without its id and its node.
+// forRegistrars returns c in the form that registrars keep, without its ids and its node.
 func (c *Cancellation) forRegistrars() journal.KeptCancel {
-	return journal.KeptCancel{Run: c.ID, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
+	return journal.KeptCancel{Run: c.ID, By: c.By, Reason: c.Reason, Kill: c.Kill}
 }

@@ -15,9 +15,11 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // Service is the name under which a node offers its manager.
@@ -31,7 +33,7 @@ const (
 	StartRun  = cluster.Func[StartRequest, journal.Run]("start")
 	AttachRun = cluster.Task[Attachment, journal.Run, cluster.None, Update, cluster.None]("attach")
 	SendToRun = cluster.Func[InputRequest, bool]("send")
-	CancelRun = cluster.Func[Cancellation, journal.Run]("cancel")
+	CancelRun = cluster.Func[Cancellation, journal.Run](work.CancelRunEndpoint)
 	QueueRun  = cluster.Func[StartRequest, journal.Run]("queue")
 	HasLog    = cluster.Func[identity.UUID, bool]("has-log")
 	HasRun    = cluster.Func[identity.UUID, bool]("has-run")      // Also one that its actor may still refuse.
@@ -39,7 +41,7 @@ const (
 	// AttachLog is AttachRun with [View].Logs.
 	AttachLog = cluster.Task[Attachment, journal.Run, cluster.None, Update, cluster.None]("attach-log")
 	// CancelBatch reaches only the runs that the node has.
-	CancelBatch = cluster.Func[BatchCancellation, BatchCanceled]("cancel-kept")
+	CancelBatch = cluster.Func[BatchCancellation, BatchCanceled](work.CancelBatchEndpoint)
 )
 
 // Forever is the [job.Spec.Unattended] of a run that needs no reader.
@@ -207,13 +209,16 @@ type Cancellation struct {
 	// A manager that passes a cancel on names its canceller and its wave.
 	By   identity.ActorID `cbor:",omitzero"`
 	Wave identity.UUID    `cbor:",omitzero"`
+	// Span is the latest span of the cancel. It travels as the trace of the call, because managers of the previous
+	// release refuse unknown fields.
+	Span telemetry.Carrier `cbor:"-" json:"-"`
 }
 
 // Cause returns the cause with which to cancel the work. ctx is that of the endpoint that has received c. Unless c is
 // passed on for somebody else, the canceller is the endpoint's caller, and the cancel gets a new id (Wave).
 func (c *Cancellation) Cause(ctx context.Context) *cluster.Canceled {
 	call, _ := cluster.Current(ctx)
-	why := &cluster.Canceled{Canceller: cmp.Or(c.By, call.Peer), Wave: cmp.Or(c.Wave, identity.New()), Kill: c.Kill}
+	why := &cluster.Canceled{Canceller: cmp.Or(c.By, call.Peer), Wave: cmp.Or(c.Wave, identity.New()), Span: telemetry.Inject(ctx), Kill: c.Kill}
 	if c.Reason != "" {
 		why.Cause = errors.New(c.Reason)
 	}
@@ -232,7 +237,7 @@ type BatchCancellation struct {
 
 // forRegistrars returns b in the form that registrars take.
 func (b *BatchCancellation) forRegistrars() journal.KeptCancel {
-	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, Reason: b.Reason, Kill: b.Kill, Wave: b.Wave}
+	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, Reason: b.Reason, Kill: b.Kill}
 }
 
 // A BatchCanceled is the answer to a BatchCancellation. It comes when the canceled runs have ended.

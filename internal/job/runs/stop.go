@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,10 +18,9 @@ import (
 
 // An Order asks [Client.Stop] to cancel what has an id.
 type Order struct {
-	ID     string        // The whole id, or at least its last six digits.
-	Reason string        // It may be empty.
-	Wave   identity.UUID // The id of the cancel. If zero, it gets a new one.
-	Tree   bool          // Also cancel the descendants of the run or job, and wait for their ends.
+	ID     string // The whole id, or at least its last six digits.
+	Reason string // It may be empty.
+	Tree   bool   // Also cancel the descendants of the run or job, and wait for their ends.
 
 	// May returns an error unless the canceller may cancel work that was started under name. For an actor and the work
 	// that it has opened, name is empty. If May is nil, everything may be canceled.
@@ -66,6 +64,8 @@ func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
 	if !o.SeesAll {
 		c.Owner = o.Owner
 	}
+	ctx, end := c.BeginCancel(ctx, o.Reason, "")
+	defer end()
 	// Tree also cancels all descendants. Otherwise the result only counts those that go on.
 	if o.Tree {
 		return c.stopTree(ctx, &o)
@@ -149,7 +149,7 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	if err := c.mayStop(ctx, o, targets); err != nil {
 		return Stopped{}, err
 	}
-	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.causeOf(ctx, o))
+	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.cause(o.Reason))
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
 		// The lookup fails if its answer stays uncertain in one of these ways. A silent node is never among them,
@@ -241,8 +241,7 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	if err := o.may(run.By); err != nil {
 		return s, err
 	}
-	// Wave is the id of the cancel itself.
-	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
+	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill}
 	now, err := c.CancelAs(ctx, run, request)
 	// After a SilentError, the cancel was already left with the registrars.
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(err, new(*SilentError)) {
@@ -277,7 +276,7 @@ func (c Client) isEnding(ctx context.Context, o *Order, run journal.Run) bool {
 	}
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), confirmTimeout)
 	defer stop()
-	if stopped, _ := c.StopWork(ctx, run, c.Node.StopID, c.causeOf(ctx, o)); len(stopped) > 0 {
+	if stopped, _ := c.StopWork(ctx, run, c.Node.StopID, c.cause(o.Reason)); len(stopped) > 0 {
 		return true
 	}
 	// No work was reached, perhaps because it has just ended. A run that only counts as lost (in doubt) may go on.
@@ -295,15 +294,12 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 		return failed, err
 	}
 	id := m.batch.Batch
-	// All steps share one wave, the id under which they are recorded as one cancel.
-	o.Wave = cmp.Or(o.Wave, identity.New())
-	c.Wave = o.Wave
 	canceled, err := c.CancelBatch(ctx, id, o.Owner, o.Reason)
 	// A request with the id of the batch is the command that still adds runs to it. It may have another owner than the
 	// newest run, so it needs its own permission check.
 	isAdding := len(m.targets) > 0 && c.mayStop(ctx, o, m.targets) == nil
 	if isAdding {
-		if _, err := c.Node.StopID(ctx, id.String(), c.causeOf(ctx, o)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+		if _, err := c.Node.StopID(ctx, id.String(), c.cause(o.Reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 			return failed, err
 		}
 		var more int
@@ -332,16 +328,6 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 // markUnreachable marks a timeout after which work may go on.
 func markUnreachable(err error) error {
 	return &refusalError{err.Error(), errors.Join(err, cluster.ErrUnreachable)}
-}
-
-// causeOf returns the cause to pass to the cancels of package cluster. If o has a wave (the id of a cancel), the cause
-// carries it, so that all steps of the order are recorded as one cancel.
-func (c Client) causeOf(ctx context.Context, o *Order) error {
-	if o.Wave == (identity.UUID{}) {
-		return c.cause(o.Reason)
-	}
-	request := Cancellation{Reason: o.Reason, Kill: c.Kill, By: c.self(ctx), Wave: o.Wave}
-	return request.Cause(ctx)
 }
 
 // The kinds of [Work].

@@ -92,6 +92,9 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 	}
 	add.Record.Run.Since = time.Now().UTC()
 	SetTrace(&add.Record, trace.SpanContextFromContext(ctx))
+	if r.Spec.Replace {
+		add.Waiting.Span = telemetry.Inject(ctx)
+	}
 	// Unattended is how long the run may wait without a reader. The queue takes zero for forever. It needs the client's
 	// gateway only so as not to cancel the run while that gateway is down and the client cannot read.
 	if r.Spec.Unattended != Forever {

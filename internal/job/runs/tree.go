@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // This file asks the dispatcher about trees: a run or a job, with all runs that descend from it.
@@ -118,9 +119,7 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	if err := o.may(tree.By); err != nil {
 		return failed, err
 	}
-	// The wave is an id that marks the cancels of the root and of all descendants as one operation.
-	o.Wave = cmp.Or(o.Wave, identity.New())
-	tree.Cancel = &queue.Cancel{ID: identity.New(), By: c.self(ctx), Reason: o.Reason, Kill: c.Kill, Wave: o.Wave}
+	tree.Cancel = new(c.stamp(ctx, queue.Cancel{Reason: o.Reason, Kill: c.Kill}, telemetry.ScopeTree))
 	_, canceled, err := c.queueClient().Tree(ctx, tree)
 	if err != nil {
 		return failed, incompleteCancelError(root.ID, err)

@@ -125,7 +125,7 @@ func Cancellation(run identity.UUID, cause error, isForeign bool) runs.Cancellat
 	if c, ok := errors.AsType[*cluster.Canceled](cause); ok {
 		// Origin is the first cancel in a chain, and Wave the id that all its effects share.
 		first := c.Origin()
-		request = runs.Cancellation{ID: run, Reason: first.Reason(), Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
+		request = runs.Cancellation{ID: run, Reason: first.Reason(), Kill: c.Kill, By: first.Canceller, Wave: c.Wave, Span: c.Span}
 	}
 	if isForeign {
 		request.By, request.Reason = identity.ActorID{}, "its parent was canceled or has failed"

@@ -17,9 +17,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // maxAtOnce is how many runs of a selection are looked up or canceled at a time.
@@ -69,7 +71,7 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 	found = slices.DeleteFunc(found, func(run journal.Run) bool { return run.ID == identity.UUID{} })
 	d.cfg.Logger.Info("dashboard cancels", slog.Int("runs", len(found)), slog.String("by", c.By), slog.String("reason", c.Reason))
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) error {
-		result = stopRuns(ctx, n, &c, found)
+		result = stopRuns(inTraceOf(ctx, r), n, &c, found)
 		return nil
 	})
 	for i, failure := range errs {
@@ -86,7 +88,8 @@ func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []jour
 	// Act under the user's name, so that the runs name the user as their canceller. Each such use of a name needs a
 	// fresh caller id.
 	ctx = n.As(ctx, c.By, identity.New())
-	wave := identity.New()
+	ctx, end := runs.Client{Node: n}.BeginCancel(ctx, c.Reason, telemetry.ScopeRun)
+	defer end()
 	result := canceledRuns{Failed: []uncanceled{}}
 	var mu sync.Mutex // Guards result.
 	// Queued runs come first. Otherwise they would take the workers that the others free.
@@ -98,7 +101,7 @@ func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []jour
 			limited, stop := context.WithTimeout(ctx, endTimeout)
 			defer stop()
 			one := *c
-			one.ID, one.Wave = all[i].ID.String(), wave
+			one.ID = all[i].ID.String()
 			stopped, err := one.Stop(limited, n)
 			mu.Lock()
 			defer mu.Unlock()
@@ -157,7 +160,9 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
 		begun := time.Now()
 		// n.As makes the user the canceller. It needs a fresh caller id for each use.
-		limited, stop := context.WithTimeout(n.As(ctx, c.By, identity.New()), maxAction)
+		ctx, end := runs.Client{Node: n}.BeginCancel(n.As(inTraceOf(ctx, r), c.By, identity.New()), c.Reason, telemetry.ScopeBatch)
+		defer end()
+		limited, stop := context.WithTimeout(ctx, maxAction)
 		defer stop()
 		result.Canceled, err = batches.ClientOf(n).Cancel(limited, selected, c.Reason, c.Kill)
 		if errors.Is(err, context.DeadlineExceeded) {

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // Limits of an action.
@@ -78,6 +79,11 @@ func (d *Dashboard) beginAction(timeout time.Duration) (ctx context.Context, don
 	}
 }
 
+// inTraceOf returns ctx with the trace of r, which a proxy or a script may have sent.
+func inTraceOf(ctx context.Context, r *http.Request) context.Context {
+	return telemetry.Extract(ctx, telemetry.Inject(r.Context()))
+}
+
 // cancel cancels the actor, job or run in the path. It answers 204 if the work ended, and 202 if it is still cleaning
 // up. If descendants of the work continue, the body has their number, and 200 replaces 204.
 func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error {
@@ -88,6 +94,7 @@ func (d *Dashboard) cancel(w http.ResponseWriter, r *http.Request, u user) error
 	// The cancel goes on for up to maxAction, even if the browser disconnects.
 	ctx, done := d.beginAction(maxAction)
 	defer done()
+	ctx = inTraceOf(ctx, r)
 	survivors := 0
 	if err = d.setTarget(ctx, &c, r.PathValue("id"), u); err == nil {
 		survivors, err = d.cfg.Cancel(ctx, c)

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -39,7 +41,8 @@ type Config struct {
 	// KeptCancels returns the cancels that clients have left for a silent node. It may be nil.
 	KeptCancels func(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error)
 
-	started time.Time // When Start was called.
+	started time.Time            // When Start was called.
+	traces  trace.TracerProvider // If nil, it is the global one.
 }
 
 // Limits of the requests that wait for their round. Their senders repeat further ones.

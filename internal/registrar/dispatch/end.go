@@ -1,23 +1,25 @@
 package dispatch
 
 import (
+	"slices"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // An ending is how a run ends that has not begun.
 type ending struct {
-	state      string
-	canceller  identity.ActorID
-	reason     string
-	isReplaced bool
+	state  string
+	reason string
+	cancel *journal.KeptCancel // Nil unless the run is canceled.
 }
 
 func canceledBy(c *journal.KeptCancel) ending {
-	return ending{journal.RunCanceled, c.By, c.Reason, c.Replaces}
+	return ending{journal.RunCanceled, c.Reason, c}
 }
 
 // end finishes the waiting run e without starting it. It stores the final state, deletes the run's request, and frees
@@ -30,9 +32,11 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	e = revise(e, 1)
 	r := &e.Record.Run
 	r.State = how.state
-	r.Canceller = how.canceller
 	r.Reason = how.reason
-	r.Replaced = how.isReplaced
+	if c := how.cancel; c != nil {
+		r.Canceller, r.Replaced = c.By, c.Replaces
+		s.spans.add(r, c)
+	}
 	r.Ended = s.round.now.UTC()
 	e.Waiting = nil
 	// Restored makes a run from a backup wait for an operator's approval, which an ended run does not need.
@@ -60,6 +64,7 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 // cancel cancels the runs that c selects, as far as they have not begun. One run is canceled in the next commit. The
 // cancel of a batch or an owner may take several commits.
 func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
+	s.spans.remember(c)
 	switch e := s.round.runAt(c.Run); {
 	case c.Run == identity.UUID{} && c.Batch == identity.UUID{} && c.Owner == "":
 		return refusal(queue.Invalid, "a cancel needs a run, a batch or an owner")
@@ -129,7 +134,9 @@ func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 
 // cancelFor returns c as the cancel of one run.
 func cancelFor(run identity.UUID, c *journal.KeptCancel) *journal.KeptCancel {
-	return &journal.KeptCancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
+	one := &journal.KeptCancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
+	queue.SetSpan(one, queue.SpanOf(c))
+	return one
 }
 
 // stopRun cancels the run e in any state: a waiting run ends, and the node of an assigned run gets the cancel after the
@@ -147,21 +154,28 @@ func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
 // For a running run, the node gets a cancel, unless one is already pending.
 func (s *queueState) replace() {
 	for _, r := range s.order.Replacements() {
-		// The canceller is the newer run, under its owner's name. The shared Wave makes these cancels appear as one.
-		c := journal.KeptCancel{
-			By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run),
-			Wave: identity.New(), Replaces: true,
+		working := slices.DeleteFunc(slices.Clone(r.Working), func(id identity.UUID) bool {
+			return !s.assigned.has(id) || s.assigned.of(id).cancel != nil
+		})
+		if len(r.Waiting)+len(working) == 0 {
+			continue
 		}
+		// The canceller is the newer run, under its owner's name.
+		c := journal.KeptCancel{By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run), Replaces: true}
+		var client telemetry.Carrier // A new leader that resumes a replacement has not read the newer run.
+		if e := s.round.runAt(r.Run); e != nil && e.Waiting != nil {
+			client = e.Waiting.Span
+		}
+		s.spans.begin(&c, client, telemetry.ScopeGroup)
 		// The change is nil if no waiting run is superseded.
 		if change := s.endAll(r.Waiting, canceledBy(&c)); change != nil {
 			change.done = func() { s.order.Replaced(r) }
 		}
-		for _, id := range r.Working {
-			if a := s.assigned.of(id); a != nil && a.cancel == nil {
-				c.ID, c.Run = identity.New(), id
-				a.cancel = new(c)
-				s.assigned.sendCancel(a)
-			}
+		for _, id := range working {
+			a := s.assigned.of(id)
+			c.ID, c.Run = identity.New(), id
+			a.cancel = new(c)
+			s.assigned.sendCancel(a)
 		}
 	}
 }

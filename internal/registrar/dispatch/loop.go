@@ -139,6 +139,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 		return err
 	}
 	s.sendResults(calls, isMaintenanceDue)
+	s.spans.export()
 	return nil
 }
 

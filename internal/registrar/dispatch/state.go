@@ -48,11 +48,12 @@ type queueState struct {
 	losses    *lossMonitor     // Leases and silent nodes.
 	retries   *retryTable      // Templates for the next attempts.
 	markers   *markerTable     // Cancels that forbid new runs.
-	trees     *treeTable       // Where new runs belong.
-	waits     *waitTable       // Runs that wait for other work.
-	bulk      *bulkTable       // Changes that take several rounds.
-	timeline  *timeline        // Which commits the store has.
-	witnesses *witnessTable    // Which nodes have said what they have seen.
+	spans     *cancelSpans
+	trees     *treeTable    // Where new runs belong.
+	waits     *waitTable    // Runs that wait for other work.
+	bulk      *bulkTable    // Changes that take several rounds.
+	timeline  *timeline     // Which commits the store has.
+	witnesses *witnessTable // Which nodes have said what they have seen.
 }
 
 // newQueueState returns the empty state for a new term, the period in which this registrar leads the queue. The caller
@@ -64,6 +65,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 		cfg: cfg, round: &round{store: term, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
+	s.spans = newCancelSpans(cfg)
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
 	s.pools = newPoolTable(cfg, s.round, s.order)
 	s.offers = newOfferTable(s.round, s.order, &s.health, s.pools)

@@ -146,7 +146,7 @@ func (s *queueState) cancelUnattended() {
 	by := identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}
 	s.bulk.start(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		if isQueued(e) && !s.readers.hasTimeLeft(e.ID()) {
-			s.end(e, ending{state: journal.RunCanceled, canceller: by, reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)})
+			s.end(e, canceledBy(&journal.KeptCancel{By: by, Reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)}))
 		}
 		// The result only feeds a count, which nobody reads here.
 		return true

@@ -251,5 +251,5 @@ func (s *Server) handler() http.Handler {
 	// The dashboard's static files need no token, and its other routes check scopes themselves.
 	guard.Exempts, guard.Defers = dashboard.Rules(mux)
 	// WhileValid ends a request when its token becomes invalid. WithLinks tells clients the dashboard's address.
-	return guard.Protect(web.WhileValid(web.WithLinks(mux, func() weblink.Address { return s.cfg.Links })), s.cfg.Logger)
+	return guard.Protect(web.WhileValid(web.WithLinks(web.Traced(mux), func() weblink.Address { return s.cfg.Links })), s.cfg.Logger)
 }

@@ -9,10 +9,15 @@ import (
 	"slices"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/canceltrace"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // cancel cancels a run in the name of the caller, forbids a retry, and returns the run's state when its work has ended.
@@ -23,12 +28,22 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	if err != nil {
 		return journal.Run{}, err
 	}
-	why := c.Cause(ctx)
 	m.mu.Lock()
+	why := m.reach(r, *c.Cause(ctx))
 	m.cancelForGood(r, why)
 	m.mu.Unlock()
 	err = m.awaitCanceled(ctx, r, why)
 	return m.stateForClient(r), err
+}
+
+// reach adds r to the trace of the cancel why, and returns the cause with which to cancel r. Only the first cancel of an
+// open run gets a span, because both the client and the dispatcher may send it, and repeatedly. m.mu is held.
+func (m *Manager) reach(r *run, why cluster.Canceled) *cluster.Canceled {
+	if !r.isCanceled && !r.Run.IsOver() {
+		canceltrace.Of(m.node).Apply(&why, trace.SpanContextFromContext(r.ctx),
+			telemetry.KeyRunID.String(r.id.String()), telemetry.KeyRPCMethod.String(r.Run.Actor.Name+"/"+r.Run.Endpoint))
+	}
+	return &why
 }
 
 // awaitCanceled waits until r, which was canceled with why, ends or returns to the queue. If r has a retry left, it
@@ -71,7 +86,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 		if r.ctx.Err() == nil || b.Kill && r.isCleaningUp() {
 			answer.Runs++
 		}
-		causes[r] = c.Cause(ctx)
+		causes[r] = m.reach(r, *c.Cause(ctx))
 		// This also forbids a retry.
 		m.cancelForGood(r, causes[r])
 	}
@@ -129,13 +144,13 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 // canceled only once, so a later kill is sent to the work separately. m.mu is held.
 func (m *Manager) applyCancel(c *journal.KeptCancel) {
 	// The canceller defaults to this node. The wave, an id that all effects of one cancel share, defaults to that of c.
-	// No request is behind this cancel, so it uses m.stopped, the context that lasts until the manager stops.
-	request := runs.Cancellation{Reason: c.Reason, Kill: c.Kill, By: cmp.Or(c.By, m.node.ID()), Wave: cmp.Or(c.Wave, c.ID)}
-	why := request.Cause(m.stopped)
+	cause := queue.CauseOf(c)
+	cause.Canceller, cause.Wave = cmp.Or(c.By, m.node.ID()), cmp.Or(c.Wave, c.ID)
 	for _, r := range m.all {
 		if !c.Selects(&r.Run) || r.Run.IsOver() {
 			continue
 		}
+		why := m.reach(r, *cause)
 		if r.ctx.Err() == nil {
 			// Replaces says that the cancel comes from a newer run of the same group.
 			r.isReplaced = c.Replaces

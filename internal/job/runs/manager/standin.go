@@ -93,7 +93,7 @@ func cancellationOf(ctx context.Context, id identity.UUID) *runs.Cancellation {
 	}
 	// Name the original canceller, not those who passed the cancel on. Wave is the id that all its effects share.
 	first := c.Origin()
-	passed := &runs.Cancellation{ID: id, Kill: c.Kill, By: first.Canceller, Wave: c.Wave}
+	passed := &runs.Cancellation{ID: id, Kill: c.Kill, By: first.Canceller, Wave: c.Wave, Span: c.Span}
 	if first.Cause != nil {
 		passed.Reason = first.Reason()
 	}
