@@ -4,7 +4,7 @@ import { Gateway } from "./gateway.js";
 import type { CancelOptions, Job, Output } from "./job.js";
 import { Manifest } from "./manifest.js";
 import { map, type MapOptions } from "./map.js";
-import { findParent, type Parent } from "./parent.js";
+import type { Parent } from "./parent.js";
 import {
   type Attempts, complete, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
   type SpawnOptions,
@@ -15,7 +15,7 @@ import { type ClientOptions, Route } from "./route.js";
 import * as runs from "./runs.js";
 import * as schedules from "./schedules.js";
 import type { Source } from "./streams.js";
-import { activeTrace } from "./trace.js";
+import { inherit } from "./trace.js";
 import { actorRequest, type InstanceOptions, type LogOptions, openWork, type Target, type WorkOptions } from "./work.js";
 
 /**
@@ -76,8 +76,7 @@ export class Client {
 
   /** Returns what work inherits from the calling code. */
   #parent(): Parent {
-    const job = this.#route.options.parent === false ? {} : findParent();
-    return { ...job, ...activeTrace(job, this.#route.options.headers) };
+    return inherit(this.#route.options);
   }
 
   /**

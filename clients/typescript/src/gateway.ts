@@ -8,6 +8,7 @@ import type { Route, Server } from "./route.js";
 import { Search } from "./search.js";
 import { encode } from "./streams.js";
 import { jobToken, tooLate } from "./token.js";
+import { inherit } from "./trace.js";
 import { systemError } from "./trust.js";
 import { type User, userName } from "./user.js";
 import { abortable, duration, onAbort, sleep, within } from "./waiting.js";
@@ -64,6 +65,12 @@ export class Gateway {
   /** Whether work may wait for a worker, or be tried again for that. */
   get waits(): boolean {
     return this.#route.waits;
+  }
+
+  /** Returns the trace headers of the calling code, for a request that starts no work. */
+  traceHeaders(): Request["headers"] {
+    const { traceparent, tracestate } = inherit(this.#route.options);
+    return { traceparent, tracestate };
   }
 
   get clock(): Route["clock"] {

@@ -1,7 +1,7 @@
 // Finds the active span of OpenTelemetry. Its API keeps what a program registers in a global, so that several copies of it
 // work together. The client reads that, and needs no copy.
 
-import { findParent, type Trace } from "./parent.js";
+import { findParent, type Parent, type Trace } from "./parent.js";
 import { decode, encode } from "./streams.js";
 
 interface API {
@@ -20,12 +20,18 @@ interface Baggage {
 const maxBaggage = 8192;
 const maxMembers = 64;
 
+/** Returns what a request inherits from the calling code. options are those of the client. */
+export function inherit(options: { parent?: boolean; headers?: Record<string, string> }): Parent {
+  const job = options.parent === false ? {} : findParent();
+  return { ...job, ...activeTrace(job, options.headers) };
+}
+
 /**
  * Returns what replaces the inherited headers: the active span, and the active baggage added to the inherited one.
  * headers are those of the client. A traceparent among them is more specific than the span. The span and the baggage
  * that the worker has made active do not count: inherited has them, unless the work is not to inherit them.
  */
-export function activeTrace(inherited: Trace, headers: Record<string, string> | undefined): Trace {
+function activeTrace(inherited: Trace, headers: Record<string, string> | undefined): Trace {
   const api = Reflect.get(globalThis, Symbol.for("opentelemetry.js.api.1")) as API | undefined;
   const context = api?.context?.active();
   if (!context) return {};

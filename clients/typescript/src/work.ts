@@ -97,7 +97,8 @@ export async function sendCancel(
 ): Promise<CancelAnswer> {
   // The gateway refuses a longer reason.
   const query = { reason: reason?.slice(0, 1024), kill: kill || undefined, tree: tree || undefined };
-  const ask = (): Promise<CancelAnswer> => gateway.json({ ...request, method: "DELETE", query, silence: Infinity });
+  const headers = gateway.traceHeaders();
+  const ask = (): Promise<CancelAnswer> => gateway.json({ ...request, method: "DELETE", query, headers, silence: Infinity });
   const first = await ask();
   try {
     for (let answer = first; answer.ending; ) answer = await ask();

@@ -6,18 +6,22 @@ import contextlib
 import sys
 from typing import TYPE_CHECKING
 
-from . import _wire
+from . import _trace, _wire
 from ._errors import Error, NotFound
 from ._io import Interrupted
 from ._wire import Request
 
 if TYPE_CHECKING:
     from ._gateway import Gateway
+    from ._parent import Parent
 
 
-async def cancel(gateway: Gateway, kind: str, id: str, reason: str, kill: bool, tree: bool = False) -> tuple[int, int]:
+async def cancel(
+    gateway: Gateway, parent: Parent, kind: str, id: str, reason: str, kill: bool, tree: bool = False
+) -> tuple[int, int]:
     """Cancels a context or a run, and waits for its end. It returns how many descendants are canceled, and go on."""
-    request = Request("DELETE", _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill, tree=tree))
+    path = _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill, tree=tree)
+    request = Request("DELETE", path, _trace.headers_of(parent, gateway.headers))
     answer = await gateway.ask(request, probes=True)
     canceled = answer.get("descendants", 0)
     with contextlib.suppress(NotFound):  # It has ended between two requests.

@@ -402,7 +402,7 @@ class AsyncClient(_Schedules):
         if queue:  # Its time begins with its work, and may be too short for a request.
             run = parse_run(await gateway.ask(request, probes=True, attempt=seconds + _job.LATE, retry=retry))
             if error := order.error_for(run):
-                await cancel(gateway, "runs", run.id, error.args[0], False)
+                await cancel(gateway, parent, "runs", run.id, error.args[0], False)
                 raise error
             return run
         request.on_time = time.monotonic() + MAX_LAG  # Each attempt has the whole timeout, because the run needs that.
@@ -508,10 +508,11 @@ class AsyncClient(_Schedules):
 
         With tree, it also cancels the runs that the work has queued, and theirs, even if the work itself has ended.
         """
+        gateway, parent = self._gateway.for_caller(), _parent.find_parent(self._program_job)
         try:
-            return Stopped(*await cancel(self._gateway.for_caller(), "runs", id_of(work), reason, kill, tree))
+            return Stopped(*await cancel(gateway, parent, "runs", id_of(work), reason, kill, tree))
         except NotFound:
-            return Stopped(*await cancel(self._gateway.for_caller(), "contexts", id_of(work), reason, kill, tree))
+            return Stopped(*await cancel(gateway, parent, "contexts", id_of(work), reason, kill, tree))
 
     async def retry(self, run: HasId | str, *, env: Mapping[str, str] | None = None, no_input: bool = False) -> Run:
         """Queues the job of an ended run again, as a new run. A second call returns the same one.

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from . import _wire
+from . import _parent, _trace, _wire
 from ._calls import Caller
 from ._data import Run, entity
 from ._endpoint import Endpoint
@@ -238,11 +238,13 @@ async def _cancel(is_blocking: bool, handle: Any, reason: str = "", *, kill: boo
         raise TypeError(f"cancel_entity takes what `of` returns, not {handle!r}")
     key = handle._key
     connection = key.kind.app._connection
-    gateway = (connection.blocking() if is_blocking else connection.on_loop().client)._gateway.for_caller()
+    client = connection.blocking() if is_blocking else connection.on_loop().client
+    gateway = client._gateway.for_caller()
+    trace = _trace.headers_of(_parent.find_parent(client._program_job), gateway.headers)
     instance = key.instances.get(key.owner_at(gateway), "")
     path = _wire.path("actors", key.actor, reason=reason[: _wire.MAX_REASON] or None, kill=kill)
     with contextlib.suppress(NotFound):  # The key does not run.
-        await gateway.ask(Request("DELETE", path), probes=True)
+        await gateway.ask(Request("DELETE", path, trace), probes=True)
     key.forget(instance)
 
 

@@ -259,6 +259,7 @@ class AsyncJob(Generic[V]):
             return False
         try:
             request = Request("DELETE", _wire.path(self._kind, self.id, reason=reason or None, kill=kill))
+            request.headers.update(_trace.headers_of(self._parent, self._gateway.headers))
             deadline, never = time.monotonic() + END_TIMEOUT, Retry(self._gateway, deadline=0)
             answer = await self._holder().ask(request, silence=END_TIMEOUT, deadline=deadline, retry=never)
         except NotFound:
@@ -482,4 +483,4 @@ class AsyncJob(Generic[V]):
 
     async def _cancel_by_id(self, id: str, reason: str, kill: bool) -> None:
         with contextlib.suppress(NotFound):
-            await cancel(self._holder(), self._kind, id, reason, kill)
+            await cancel(self._holder(), self._parent, self._kind, id, reason, kill)

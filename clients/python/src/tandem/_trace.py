@@ -41,6 +41,11 @@ def join(parent: Parent, headers: Headers) -> Parent:
     return parent
 
 
+def headers_of(parent: Parent, headers: Headers) -> dict[str, str]:
+    """Returns the trace headers for a request that starts no work, such as a cancel. headers are the client's."""
+    return join(parent, headers)._replace(id=None).headers()
+
+
 def _merge(inherited: str, active: Mapping[str, object], given: str) -> str:
     """Returns the header for all three. A later member replaces one with its key, and the longest may be left out."""
     added = [f"{_escape(key)}={_escape(value)}" for key, value in active.items()]
