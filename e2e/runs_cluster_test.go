@@ -58,7 +58,7 @@ func newRunCluster(t *testing.T, env ...string) *runCluster {
 	}
 	o.write("pools.yaml", fmt.Sprintf(officePools, o.mark))
 	o.write("tools.yaml", "tools: {countdown: {description: Counts.}}")
-	o.registrar = serve(t, "--name", "office", "--keys", o.path("keys"), "--dashboard-actions", "--http", testkit.FreeAddr(t), "--nats-listen", testkit.FreeAddr(t), "--gossip", testkit.FreeAddr(t))
+	o.registrar = serveWith(t, append(emptyState(t), env...), bin, "--name", "office", "--keys", o.path("keys"), "--dashboard-actions", "--http", testkit.FreeAddr(t), "--nats-listen", testkit.FreeAddr(t), "--gossip", testkit.FreeAddr(t))
 	o.env = append(env, "TANDEM_KEYS="+o.path("keys"), "TANDEM_CLUSTER="+o.registrar.NATS, "REGISTRAR_ADDR="+o.registrar.HTTP, "TANDEM_AS=carol")
 	o.openGate("gate")
 	return o

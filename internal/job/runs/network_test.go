@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
@@ -26,6 +28,7 @@ type network struct {
 	memory  *transport.Memory
 	history *history.History
 	dying   sync.WaitGroup
+	traces  trace.TracerProvider // Of new nodes. It may be nil.
 
 	registry    *discovery.Registrar
 	stopHistory func()
@@ -111,7 +114,7 @@ func (n *network) check(err error) {
 
 func (n *network) Node(name string) *cluster.Node {
 	bus := n.memory.Attach()
-	node, err := cluster.Start(n.t.Context(), cluster.Config{Name: name, Bus: bus})
+	node, err := cluster.Start(n.t.Context(), cluster.Config{Name: name, Bus: bus, TracerProvider: n.traces})
 	n.check(err)
 	n.t.Cleanup(func() {
 		if err := node.Close(); err != nil && !n.isKilled(node.ID().Node.UUID) {
