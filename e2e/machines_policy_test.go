@@ -284,7 +284,10 @@ func TestLongEphemeral_machinesComeAndGoInWaves(t *testing.T) {
 		return nil
 	})
 	t.Logf("after %d machines: %+v", waves*size, last)
-	if text := s.get(token, "/metrics") + s.get(token, "/gateway/metrics"); strings.Contains(text, "spot-") {
-		t.Errorf("metrics still name machines:\n%s", text)
-	}
+	awaitSlowly(t, func() error { // The counts of their runs stay for two minutes, so that Prometheus gets them.
+		if text := s.get(token, "/metrics") + s.get(token, "/gateway/metrics"); strings.Contains(text, "spot-") {
+			return fmt.Errorf("metrics still name machines:\n%s", text)
+		}
+		return nil
+	})
 }
