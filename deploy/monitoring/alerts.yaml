@@ -185,7 +185,7 @@ groups:
 
       - alert: TandemQueueNodesFail
         # When: Queued runs fail on a node, but not on others.
-        # Do: `tandem queue` names it, and `tandem runs --state failed` shows why.
+        # Do: `tandem queue` names it, and `tandem failures` shows why.
         expr: max without (instance, pod) (tandem_queue_failing_nodes) > 0
         for: 1m
         labels: {severity: warning}
@@ -230,7 +230,7 @@ groups:
 
       - alert: TandemFunctionFailing
         # When: The last three runs of a function have failed.
-        # Do: `tandem runs --state failed` shows why. A run that succeeds ends the alert.
+        # Do: `tandem failures` shows why. A run that succeeds ends the alert.
         expr: |
           max without (instance, pod) (tandem_function_failing)
           or (max without (alertname, alertstate, severity) (ALERTS{alertname="TandemFunctionFailing", alertstate="firing"})
@@ -239,7 +239,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Runs of {{ $labels.tandem_pool }}/{{ $labels.function }} keep failing. "tandem runs --state failed" shows why.
+          summary: Runs of {{ $labels.tandem_pool }}/{{ $labels.function }} keep failing. "tandem failures" shows why.
 
       - alert: TandemMachineVanished
         # When: A machine that has joined is gone, and has not stopped in order.
@@ -257,11 +257,11 @@ groups:
       # It waits for longer than its window, so that one burst of failures does not fire it.
       - alert: TandemFunctionFailsOften
         # When: Runs of a function go on failing more often than they succeed, at least five in ten minutes.
-        # Do: `tandem runs --state failed` shows why.
+        # Do: `tandem failures` shows why.
         expr: |
           sum without (instance, pod, machine, outcome) (increase(tandem_runs_ended_total{outcome=~"error|deadline|lost"}[10m])) >= 5
           > (sum without (instance, pod, machine, outcome) (increase(tandem_runs_ended_total{outcome="ok"}[10m])) > 0)
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Most runs of {{ $labels.tandem_pool }}/{{ $labels.function }} fail. "tandem runs --state failed" shows why.
+          summary: Most runs of {{ $labels.tandem_pool }}/{{ $labels.function }} fail. "tandem failures" shows why.
