@@ -134,13 +134,17 @@ func TestBatch_isFoundByItsLabelAndRepeated(t *testing.T) {
 
 		u.touch("b")
 		u.expect(1, "queued 0 runs.*variables were not kept: KEY", "batch retry decade")
-		u.expect(0, "1 of 2.*exit status 1", "failures")
+		var own batchState // Both ways share the cluster.
+		if _, out := u.run("batch -o json " + id); json.NewDecoder(strings.NewReader(out)).Decode(&own) != nil {
+			u.Fatalf("the batch is %s", out)
+		}
+		u.expect(0, "1 of 2.*exit status 1", "failures --by "+own.By)
 		u.expect(cli.NotFound, "no failure is in group", "failures 0123456789ab")
-		u.expect(0, "would queue 1 run again", "failures retry --all --env KEY=2 --dry-run")
+		u.expect(0, "would queue 1 run again", "failures retry --env KEY=2 --dry-run --by "+own.By)
 		u.expect(0, "would queue 1 run", "batch retry decade --env KEY=2 --dry-run")
 		u.expect(0, "queued 1 run.*none had them before: OTHER", "batch retry decade --env KEY=2 --env OTHER=3")
 		u.expect(0, "queued 0 runs", "batch retry decade --env KEY=2")
-		u.expect(0, "queued 0 runs again; repeated before: 1", "failures retry --all --env KEY=2")
+		u.expect(0, "queued 0 runs again; repeated before: 1", "failures retry --env KEY=2 --by "+own.By)
 		u.expect(0, "do not count: 1\n2 runs: 2 ok", "wait "+id)
 		u.each("2 skipped", "-d --label decade --env KEY=1", script, "a", "b")
 		u.each("a 1b 2", "-k --env KEY=1", script, "a", "b")
