@@ -23,7 +23,7 @@ export function failureGroup(g, isOpen, where, ...children) {
 }
 
 // groupCard lists the groups of an answer for filter. It calls done after a retry.
-export function groupCard(title, tools, { groups, others, doubt }, filter, done) {
+export function groupCard(title, tools, { groups, others, doubt, until }, filter, done) {
   function group(g, i) {
     const runs = (g.runs ?? []).slice(0, groups.length > 1 ? maxExamples : undefined);
     const only = (key, text, more) => !filter[key] && more[key] && link('failures', { ...filter, ...more }, text);
@@ -31,7 +31,7 @@ export function groupCard(title, tools, { groups, others, doubt }, filter, done)
       g.last && [', last ', ago(g.last)], g.retried > 0 && `, ${number(g.retried)} retried`);
     return failureGroup(g, i === 0, where,
       el('div', { className: 'head' },
-        retryFailures('Retry this group…', [g], 0, { ...filter, group: g.id }, done),
+        retryFailures('Retry this group…', [g], 0, { ...filter, until, group: g.id }, done),
         only('function', 'Only this function', { pool: g.pool, function: g.function }),
         only('machine', 'Only this machine', { machine: g.machine }),
         only('group', 'Only this group', { group: g.id })),
@@ -39,7 +39,7 @@ export function groupCard(title, tools, { groups, others, doubt }, filter, done)
       note(g.count > runs.length && runs.length > 0 && 'These are the newest. ',
         g.attempts > 0 && `The queue has already retried ${count(g.attempts, 'attempt')}. `, g.calls > 0 && 'Only its caller can repeat a call.'));
   }
-  return card('failures', title, el('div', { className: 'tools' }, tools, groups.length > 1 && retryFailures('Retry all…', groups, others, filter, done)),
+  return card('failures', title, el('div', { className: 'tools' }, tools, groups.length > 1 && retryFailures('Retry all…', groups, others, { ...filter, until }, done)),
     warning(doubt, 'Some may be missing. '),
     groups.length > 0 ? groups.map(group) : note('No failure was found.'),
     others > 0 && note(`These groups leave out ${count(others, 'failure')}. Choose a function, a machine or a shorter time to see more.`));
