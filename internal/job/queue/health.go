@@ -64,7 +64,7 @@ func (s *Status) Problems() (problems []string) {
 		failing = append(failing[:maxNamed], fmt.Sprintf("and %d more", len(failing)-maxNamed))
 	}
 	if len(failing) > 0 {
-		problems = append(problems, fmt.Sprintf("runs fail at %s, but not on other nodes: tandem runs --state failed shows why", strings.Join(failing, ", ")))
+		problems = append(problems, fmt.Sprintf("runs fail at %s, but not on other nodes: tandem failures shows why", strings.Join(failing, ", ")))
 	}
 	// Lasts says that the queue is on a disk or in a database.
 	if sum.Waiting > 0 && !s.Lasts {
