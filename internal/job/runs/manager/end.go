@@ -27,6 +27,10 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	// The arguments no longer count toward the node's memory limit.
 	m.argBytes -= r.argSize
 	e := workEnded
+	// Only its cancel keeps such a run from returning to the queue, so that is its outcome.
+	if isRefused && r.isCanceled && isTemporaryRefusal(err) {
+		err = cmp.Or(context.Cause(r.ctx), err)
+	}
 	// After a temporary refusal the run may be tried elsewhere, unless it was canceled meanwhile.
 	if isRefused && r.ctx.Err() == nil && isTemporaryRefusal(err) {
 		e = workRefused

@@ -85,19 +85,19 @@ func (o *outbox) addBegin(r *run) {
 
 // awaitNote waits until the node's crash recovery file has a note of each run that is about to begin. Work must not
 // begin sooner, because after a crash a run without a note counts as never begun, and is queued again (invariant R10).
-// If the write takes too long, the error refuses the run as busy.
-func (o *outbox) awaitNote() error {
+// If the write takes too long, the error refuses the run as busy. If the run is canceled first, the error is the cause
+// of ctx.
+func (o *outbox) awaitNote(ctx context.Context) error {
 	// A node without a state directory keeps no notes.
 	if o.notes == nil {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(context.Background(), noteTimeout)
+	ctx, stop := context.WithTimeoutCause(ctx, noteTimeout, errSlowDisk)
 	defer stop()
-	if o.notes.AwaitWrite(ctx) != nil {
-		return fmt.Errorf("%w: this node could not note the run within %v; check the disk of its state directory", cluster.ErrBusy, noteTimeout)
-	}
-	return nil
+	return o.notes.AwaitWrite(ctx)
 }
+
+var errSlowDisk = fmt.Errorf("%w: this node could not note the run within %v; check the disk of its state directory", cluster.ErrBusy, noteTimeout)
 
 // awaitSync waits briefly until the ends so far would outlast a power cut.
 func (o *outbox) awaitSync() {

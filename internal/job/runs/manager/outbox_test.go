@@ -62,6 +62,22 @@ func TestNotes_R10_noWorkBeginsWhileTheDiskHangs(t *testing.T) {
 	})
 }
 
+func TestCancel_keepsItsCancellerWhileTheDiskHangs(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, _ func() *notes.Left) {
+		w.manager.outbox.notes.Close(notes.Unfinished) // Nothing is written from now on.
+		d := w.offer("count", 0)
+		time.Sleep(2 * time.Second)
+		asked := time.Now()
+		_, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: d.run.ID, Reason: "wrong input"})
+		w.must(err)
+		_, ended := d.heard()
+		if len(ended) != 1 || ended[0].Run.Verdict() != "canceled by bob@near: wrong input" || ended[0].Run.Ended.Sub(asked) > time.Second {
+			w.Errorf("after the cancel at %v, the queue gets %+v", asked, ended)
+		}
+	})
+}
+
 func TestNotes_R11_keepAnEndUntilItIsStored(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {

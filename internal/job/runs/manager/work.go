@@ -73,7 +73,7 @@ type jobClient struct {
 // run is recorded on disk, so that a crash cannot make it run twice. A function does not report its begin, so a quick
 // one is marked as begun afterwards. isRefused says that nothing ran.
 func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
-	if err := m.outbox.awaitNote(); err != nil {
+	if err := m.outbox.awaitNote(r.ctx); err != nil {
 		return end, true, err
 	}
 	c := jobClient{m, r, m.actors.pool(p.ID().UUID)}
