@@ -258,7 +258,7 @@ func eachStopsAsOne(u *user) {
 		u.Errorf("exit %d, %d processes, printed %q", code, u.cluster.processes(), p.printed())
 	}
 	for _, id := range ids[1:] {
-		u.explains(ids[0], `(?s)\ncanceled by alice\S*: got signal interrupt\n.*canceled in run:exec `+id[len(id)-8:])
+		u.explains(ids[0], `(?s)\ncanceled by alice\S*: got signal interrupt\n.*canceled in run `+id[len(id)-8:])
 	}
 	if err := os.RemoveAll(filepath.Join(u.dir, "tandem")); err != nil {
 		u.Fatal(err)

@@ -64,7 +64,7 @@ func TestPerKey_showsKeysAsTheyWereGivenAndTakesThemBack(t *testing.T) {
 	shows("canceled job "+id[28:]+", hold of "+shown, "node", "cancel", "--join", r.registrar, "--kill", id)
 	job.wait()
 	shows("job "+id+": hold of "+shown, "node", "explain", "--registrar", registrar, id)
-	shows("2 actors and 1 job", "node", "explain", "--registrar", registrar, id)
+	shows("1 actor and 1 job", "node", "explain", "--registrar", registrar, id)
 
 	// The name of this key is cut, and ends with a hash.
 	r.wantCall(url.PathEscape("entity:s:"+strings.Repeat("é", 100))+"/who", "200")

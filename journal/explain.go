@@ -42,7 +42,8 @@ type Explanation struct {
 	process identity.UUID // The node of an actor that has a process of its own.
 }
 
-// A Step is one actor that a cancel reached, or should have reached.
+// A Step is one actor that a cancel reached, or should have reached. In the answers of registrars, an Actor or a By
+// without a node is not known to be an actor: it is a caller, such as a request or a run.
 type Step struct {
 	Depth    int              `json:"depth" doc:"How many steps are above it: it was told by the last one before that has one less."`
 	Actor    identity.ActorID `json:"actor"`
@@ -135,7 +136,18 @@ func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 	if x.Of == "cancel" {
 		x.findCancels(events)
 	}
+	if x.Of == "context" && key.Kind == CancelRequested && cameTooLate(key, events) {
+		x.Outcome, x.Reason = RunUnknown, "it had already ended when the cancel arrived"
+		x.Canceller, x.Cause = identity.ActorID{}, ""
+	}
 	return x, true
+}
+
+// cameTooLate reports whether the answer to a request for a cancel was that its context had ended.
+func cameTooLate(request *Event, events []Event) bool {
+	return slices.ContainsFunc(events, func(e Event) bool {
+		return e.Kind == CancelAnswered && e.Context == request.Context && e.Outcome == "already_done"
+	})
 }
 
 // explainRun explains the run with that full ID. It returns nil if there is none.
@@ -174,8 +186,8 @@ func requestContext(events []Event, of subject) (context string) {
 	return context
 }
 
-// findProcess finds the process of the actor that x is about, if it has one. Canceling anything
-// that runs there cancels the actor.
+// findProcess finds the process of the actor that x is about, if it has one. Canceling the context
+// that has started the actor there cancels it.
 func (x *Explanation) findProcess(events []Event) {
 	i := slices.IndexFunc(events, func(e Event) bool { return e.isOwnProcess() && e.Peer.UUID.String() == x.ID })
 	if i >= 0 {
@@ -204,7 +216,9 @@ func (x *Explanation) findOutcome(events []Event) (key *Event) {
 		}
 	}
 	if key == nil || x.weight(key) == 0 {
-		x.Others = nil
+		if x.Of != "actor" { // An actor outlives the cancels of its jobs.
+			x.Others = nil
+		}
 		return nil
 	}
 	x.Others = slices.DeleteFunc(x.Others, func(w identity.UUID) bool { return w == key.Wave })
@@ -264,7 +278,8 @@ func (x *Explanation) concerns(e *Event) bool {
 		return e.Trace.String() == x.ID
 	}
 	isPeerInProcess := x.process != (identity.UUID{}) && e.Peer.Node.UUID == x.process
-	if isPeerInProcess && (e.isOwnProcess() || e.Kind == CancelRequested) {
+	endsActor := e.Kind == CancelRequested && (e.Context == identity.UUID{} || e.Endpoint == "start")
+	if isPeerInProcess && (e.isOwnProcess() || endsActor) {
 		return true
 	}
 	return e.Actor.UUID.String() == x.ID
@@ -287,6 +302,9 @@ func (x *Explanation) weight(e *Event) int {
 	case ActorCanceled:
 		return 7
 	case CancelReached:
+		if x.Of == "actor" && !e.Opener && e.Context != (identity.UUID{}) { // It reached only one of its jobs.
+			return 0
+		}
 		return 4
 	case CancelRequested:
 		if x.Of == "cancel" || x.Of == "trace" {
@@ -294,6 +312,9 @@ func (x *Explanation) weight(e *Event) int {
 		}
 		return 3
 	case Overrun, ContextAbandoned:
+		if x.Of == "actor" {
+			return 0
+		}
 		return 2
 	case ProcessStep:
 		if x.Of == "actor" && e.Reason != "" && e.isOwnProcess() {

@@ -206,7 +206,7 @@ func TestExplain_isShortForAnActorCanceledOften(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if lines := x.Lines(); len(lines) > 30 || lines[len(lines)-1] != "… and 4989 more" || len(x.Others) != 4999 {
+	if lines := x.Lines(); len(lines) > 30 || lines[len(lines)-1] != "… and 4990 more" || len(x.Others) != 5000 {
 		t.Errorf("%d lines, the last %q, of %d other cancels", len(lines), lines[len(lines)-1], len(x.Others))
 	}
 }
@@ -229,7 +229,7 @@ func TestLongExplain_takesTimeInProportion(t *testing.T) {
 		}
 	}
 	begun := time.Now()
-	x, err := Explain(events, pool.UUID.String())
+	x, err := Explain(events, events[0].Wave.String())
 	if err != nil || len(x.Path) != 2*jobs || len(x.Path[0].Process) != 1 || x.Path[1].Depth != 1 {
 		t.Errorf("%d steps, %v", len(x.Path), err)
 	}

@@ -14,12 +14,16 @@ import (
 // maxSteps is how many steps of a path Lines shows, and maxOthers how many other cancels.
 const maxSteps, maxOthers = 100, 10
 
+// unreachable replaces the words of the transport, which stored errors and those of older nodes have.
+const unreachable = "it cannot be reached"
+
 // Lines returns the explanation as text. Names and reasons may contain control characters for
 // terminals.
 func (x *Explanation) Lines() []string {
 	lines := x.lines()
 	for i, line := range lines {
-		lines[i] = actorname.InText(line)
+		line = strings.ReplaceAll(line, "nobody listens there any more", unreachable)
+		lines[i] = actorname.InText(strings.ReplaceAll(line, "nobody listens there", unreachable))
 	}
 	return lines
 }
@@ -28,12 +32,12 @@ func (x *Explanation) Lines() []string {
 func (x *Explanation) lines() []string {
 	lines := []string{x.title()}
 	if x.Outcome == OutcomeRunning {
-		return slices.Concat(lines, []string{"nothing is known to have ended it"}, x.cancelLines())
+		return slices.Concat(lines, []string{"nothing is known to have ended it"}, x.cancelLines(), x.otherLines())
 	}
 	lines = append(lines, x.summary())
 	switch {
 	case x.isPassedOn():
-		lines = append(lines, "passed on by "+x.Canceller.String())
+		lines = append(lines, "passed on by "+x.nameOf(x.Canceller))
 	case x.causeAddsToReason() && x.Origin.IsZero():
 		lines = append(lines, "since "+x.Cause)
 	case x.causeAddsToReason():
@@ -56,6 +60,11 @@ func (x *Explanation) lines() []string {
 		lines = append(append(lines, ""), x.tree()...)
 		lines = append(lines, "", "reached "+count(x.Actors, "actor")+" and "+count(x.Contexts, "job"))
 	}
+	return append(lines, x.otherLines()...)
+}
+
+// otherLines returns a line for each of the first of x.Others.
+func (x *Explanation) otherLines() (lines []string) {
 	others := x.Others[:min(len(x.Others), maxOthers)]
 	for _, other := range others {
 		lines = append(lines, "see also cancel "+other.String())
@@ -90,6 +99,10 @@ func (x *Explanation) cancelLines() (lines []string) {
 func (x *Explanation) title() string {
 	var title string
 	switch {
+	case x.Of == "actor" && x.Actor.IsZero(): // Events of others mention it, and do not say what it is.
+		title = "id " + x.ID
+	case x.Of == "actor" && x.Actor.Node.UUID.String() == x.ID:
+		title = "node " + x.ID
 	case x.Job == identity.UUID{}:
 		title = noun(x.Of) + " " + x.ID
 	case x.Of == "context":
@@ -100,14 +113,38 @@ func (x *Explanation) title() string {
 	if !x.Actor.IsZero() {
 		title += ": "
 		if x.Endpoint != "" {
-			title += x.Endpoint + " of "
+			title += plainEndpoint(x.Endpoint) + " of "
 		}
-		title += x.Actor.String()
+		title += x.nameOf(x.Actor)
 	}
 	if !x.Opener.IsZero() {
-		title += ", opened by " + x.Opener.String()
+		title += ", opened by " + x.nameOf(x.Opener)
 	}
 	return title
+}
+
+// nameOf returns the name of a. Requests and runs have the names of their owners, and would look like actors with a node.
+func (x *Explanation) nameOf(a identity.ActorID) string {
+	isSubject := a.UUID == x.Job || x.Of != "actor" && a.UUID.String() == x.ID
+	caller := identity.ActorID{Name: a.Name, UUID: a.UUID}
+	if isSubject && a.UUID != (identity.UUID{}) || slices.ContainsFunc(x.Path, func(s Step) bool { return s.Actor == caller || s.By == caller }) {
+		return a.Name
+	}
+	return a.String()
+}
+
+// plainEndpoint returns an endpoint without the suffix that marks a program.
+func plainEndpoint(name string) string { return strings.TrimSuffix(name, ":exec") }
+
+// label returns whom s reached.
+func (s *Step) label() string {
+	switch {
+	case s.Actor.Node != identity.NodeID{}:
+		return s.Actor.String()
+	case s.Opener:
+		return "caller " + s.Actor.Name
+	}
+	return "work of " + s.Actor.Name
 }
 
 // noun returns the word of people for a kind of id. Lists of work call each context a job.
@@ -177,7 +214,11 @@ func (x *Explanation) tree() (lines []string) {
 	names, below := branches(path)
 	width := 0
 	for i := range path {
-		names[i] += actorname.InText(path[i].Actor.String())
+		label := path[i].label()
+		if isRelay[i] && path[i+1].ByRun { // Its name says what it is.
+			label = path[i].Actor.Name
+		}
+		names[i] += actorname.InText(label)
 		width = max(width, utf8.RuneCountInString(names[i]))
 	}
 	for i, s := range path {
@@ -262,7 +303,7 @@ func (s *Step) describe() string {
 	var parts []string
 	over := ""
 	if s.Context != (identity.UUID{}) {
-		over = s.Endpoint + " " + Short(s.Context)
+		over = plainEndpoint(s.Endpoint) + " " + Short(s.Context)
 	}
 	switch {
 	case !s.Told:

@@ -160,7 +160,7 @@ func TestExplain_thePathOfARunBeginsAtItsCanceller(t *testing.T) {
 			x, _ := w.explained(id, "observe")
 			text := strings.Join(x.Lines(), "\n")
 			w.lacks(text, "who asked")
-			if !strings.Contains(text, "\nadmin@near\n└─ run "+run[len(run)-8:]+" of alice@") {
+			if !strings.Contains(text, "\nadmin@near\n└─ run "+run[len(run)-8:]+" of alice ") {
 				t.Errorf("after DELETE %s:\n%s", way, text)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -40,6 +39,8 @@ type Explainer struct {
 	History EventHistory
 	// Runs returns the runs that a query selects.
 	Runs func(journal.RunQuery) journal.RunList
+	// Stored is like Runs, but asks no nodes. It may be nil.
+	Stored func(journal.RunQuery) journal.RunList
 	// Actors returns the registered actors that a query selects.
 	Actors func(discovery.Query) []discovery.Record
 	// Locate asks the nodes for the running work with an id. If nil, nodes are not asked.
@@ -130,6 +131,13 @@ func (s search) explainStored(id string) (*journal.Explanation, error) {
 	if isUnknown(err) && incomplete != nil {
 		return nil, uncertain.Errorf("%w; %w", err, incomplete)
 	}
+	if err == nil {
+		s.correctBystander(x, events)
+		if incomplete == nil { // Otherwise another read of the store would only delay the answer.
+			x = s.withRecord(x)
+		}
+		s.markCallers(x, events)
+	}
 	if err == nil && s.owner != "" && viewer.ExplanationFor(s.owner, x) == nil { // A batch may have the id, too.
 		x, err = nil, &journal.UnknownError{ID: id, Oldest: s.oldestEvent()}
 	}
@@ -164,7 +172,7 @@ func (s search) eventsFor(id string) (events []journal.Event, incomplete error) 
 		events = withoutEarly(ownEvents(events, s.owner), s.owner, time.Now())
 		hideForeignCancels(events, s.owner)
 	}
-	return events, incomplete
+	return withoutInternal(events, id), incomplete
 }
 
 // confirmRunning returns an error that says why the subject of x may no longer run, or nil if nothing suggests that.
@@ -181,11 +189,8 @@ func (s search) confirmRunning(ctx context.Context, x *journal.Explanation) erro
 		} else if !isRunning {
 			return uncertain.Because(ended)
 		}
-	// Actors without a name in the registry cannot be checked, so events count while they are complete.
-	case x.Of == "actor" && s.Journal.Ring().Since(0, 1).Missed:
-		if x.Actor.IsZero() || !slices.ContainsFunc(s.Actors(discovery.Query{Name: x.Actor.Name}), func(r discovery.Record) bool { return r.Actor.UUID == id }) {
-			return uncertain.Because("it is not registered, and no event is left that says whether it has ended")
-		}
+	case x.Of == "actor":
+		return s.confirmActor(ctx, x, id)
 	}
 	return nil
 }

@@ -203,6 +203,9 @@ func NewServer(cfg Config) *Server {
 		Journal: s.cfg.Journal, History: s.cfg.History, Runs: s.findRuns, Actors: s.cfg.Registrar.List,
 		Locate: s.cfg.Locate, TraceURL: s.cfg.TraceURL,
 	}
+	if h := s.cfg.Work.History; h != nil {
+		s.explainer.Stored = h.Scan
+	}
 	s.ui = s.dashboard()
 	// Other parts of this process serve their routes on the same port.
 	s.web = web.NewServer(web.Beside(s.handler(), s.cfg.Beside...), s.cfg.Logger)

@@ -24,7 +24,7 @@ func TestPage_namesWhoAskedFirstAtAnyWidth(t *testing.T) {
 	stop("too expensive")
 	p.Shows("#stops .stopped", "ann@one stopped work at relay-0@one")
 	job := p.NewTab(leaf)
-	job.Shows("#explained .verdict", "ann@one canceled leaf@three, which relay-2@three passed on.")
+	job.Shows("#explained .verdict", "ann@one canceled work at leaf@three, which relay-2@three passed on.")
 	job.Shows("#explained blockquote", "too expensive")
 	job.Keep("_explained")
 	for _, width := range []int64{1280, 400} {

@@ -55,7 +55,7 @@ func TestPage_cancelIsAskedForSeenAndExplained(t *testing.T) {
 	p.Type(kb.Enter, "#stops button", "alice@dashboard stopped render@three")
 	p.Shows("#explanation .verdict", "alice@dashboard canceled render@three.")
 	p.Shows("#explanation blockquote", "too expensive")
-	for _, reached := range []string{"render@three", "relay@two", "customer@one"} {
+	for _, reached := range []string{"render@three", "relay@two", "caller customer"} {
 		p.Shows("#explanation .path", reached)
 	}
 	p.Do(chromedp.KeyEvent(kb.Escape))

@@ -27,7 +27,8 @@ export async function explain(id, actor, node) {
   title.focus();
   const done = () => dialog.close();
   const x = await get(`dashboard/explain/${id}`).catch((error) => error);
-  if (actor && (x.outcome === 'running' || (x instanceof Refusal && x.status === 404))) {
+  const isExplainedByNode = x.outcome === 'running' || (!['canceled', 'exited', undefined].includes(x.outcome) && node?.state !== 'up');
+  if (actor && (isExplainedByNode || (x instanceof Refusal && x.status === 404))) {
     patch(text, condition(node));
     patch(buttons, node?.state === 'up' && cancelActor(actor, done));
   } else if (x instanceof Error) {

@@ -2,7 +2,7 @@
 
 import { el, name } from './dom.js';
 import { facts, link, time } from './parts.js';
-import { clean, count, precise, short, who, words } from './text.js';
+import { clean, count, endpointName, precise, short, who, withPlainNames, words } from './text.js';
 
 const maxSteps = 100;
 
@@ -10,23 +10,42 @@ const maxSteps = 100;
 export function explanation(x, what) {
   const reason = x.cause || x.reason;
   return [
-    el('p', { className: 'verdict' }, verdict(x, what ?? (x.actor ? who(x.actor) : 'It'))),
-    reason && el('blockquote', { dir: 'auto', className: x.canceller ? 'canceled' : '' }, clean(reason)),
+    el('p', { className: 'verdict' }, verdict(x, what ? name(what) : subject(x))),
+    reason && el('blockquote', { dir: 'auto', className: x.canceller ? 'canceled' : '' }, clean(withPlainNames(reason))),
     x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'job')}` : 'Path of the cancel'), path(steps(x))],
     details(x, !what),
   ];
 }
 
+// subject returns what x is about. It names an actor alone only if that is meant, and not just its work.
+function subject(x) {
+  const step = !x.actor && x.path?.[0];
+  const actor = step ? step.actor : x.actor;
+  if (!actor) return 'the work';
+  if (isCaller(x, actor)) return ['work of ', name(actor.name)];
+  const isWhole = step ? !step.context : x.of === 'actor';
+  return [!isWhole && 'work at ', name(who(actor))];
+}
+
+// isCaller reports whether actor is a request or a run, which has the name of its owner.
+function isCaller(x, { uuid }) {
+  return uuid === x.job || (x.of !== 'actor' && uuid === x.id) || x.path?.some((s) => [s.actor, s.by].some((a) => a.uuid === uuid && !a.node.name));
+}
+
+const nameIn = (x, actor) => name(isCaller(x, actor) ? actor.name : who(actor));
+
+// The verdicts for the outcomes that no cancel has caused.
+const verdicts = {
+  running: 'It is running. Nobody has canceled it.', queued: 'It is waiting.', ok: 'It succeeded.', unknown: 'Its outcome is unknown.',
+  asked: 'It asked others to end.', told: 'It was told of a cancel.',
+};
+
 // verdict says who stopped what.
 function verdict(x, what) {
-  if (x.outcome === 'running') return 'It is running. Nobody has canceled it.';
-  if (x.outcome === 'unknown') return 'It is unknown whether it has ended.';
-  if (!x.canceller || x.outcome === 'lost') return [name(what), x.outcome === 'ok' ? ' succeeded.' : ` ended: ${words(x.outcome)}.`];
+  if (Object.hasOwn(verdicts, x.outcome)) return verdicts[x.outcome];
+  if (!x.canceller || x.outcome === 'lost') return `It ended: ${words(x.outcome)}.`;
   const first = x.origin && x.origin.uuid !== x.canceller.uuid ? x.origin : x.canceller;
-  return [
-    name(who(first), { className: 'canceller' }), ' canceled ', name(x.of === 'cancel' && x.path?.length ? who(x.path[0].actor) : what),
-    first !== x.canceller && [', which ', name(who(x.canceller)), ' passed on'], '.',
-  ];
+  return [name(who(first), { className: 'canceller' }), ' canceled ', what, first !== x.canceller && [', which ', nameIn(x, x.canceller), ' passed on'], '.'];
 }
 
 // details lists the facts of x, and with aboutWork also those of its subject.
@@ -35,10 +54,10 @@ function details(x, aboutWork) {
   const isLinked = /^https?:\/\//.test(x.trace_url ?? '');
   return facts({
     When: time(x.time),
-    ...(aboutWork && { Job: code(x.job), Endpoint: x.endpoint && name(x.endpoint), 'Started by': x.opener && name(who(x.opener)) }),
+    ...(aboutWork && { Job: code(x.job), Endpoint: x.endpoint && name(endpointName(x.endpoint)), 'Started by': x.opener && nameIn(x, x.opener) }),
     Cancel: code(x.wave),
     Trace: isLinked ? el('a', { href: x.trace_url, target: '_blank', rel: 'noreferrer' }, code(x.trace)) : code(x.trace),
-    'All cancels': x.cancels?.map((c) => el('p', {}, name(who(c.canceller)), c.reason && [': ', name(c.reason)])),
+    'All cancels': x.cancels?.map((c) => el('p', {}, name(who(c.canceller)), c.reason && [': ', name(withPlainNames(c.reason))])),
     'Other cancels': x.others?.slice(0, maxSteps).map((id) => [link(`explain/${id}`, {}, short(id)), ' ']),
   });
 }
@@ -51,7 +70,7 @@ function steps(x) {
     const moved = { ...step, depth: step.depth + shift };
     if (!step.for) return [moved];
     const actor = step.by_run ? { ...step.by, name: `run ${short(step.by.uuid)}` } : step.by;
-    return [{ depth: 0, by: step.for, actor, isRelay: true }, moved];
+    return [{ depth: 0, by: step.for, actor, isRelay: true, isRun: step.by_run }, moved];
   });
 }
 
@@ -61,7 +80,7 @@ function path(steps) {
   for (const s of steps.slice(0, maxSteps)) {
     if (s.depth === 0) list.append(el('li', { className: 'root' }, name(who(s.by))));
     const item = el('li', {},
-      el('span', { className: 'who' }, name(who(s.actor)), s.endpoint ? el('span', { className: 'note', textContent: ` ${clean(s.endpoint)}` }) : ''),
+      el('span', { className: 'who' }, role(s), name(who(s.actor)), s.endpoint ? el('span', { className: 'note', textContent: ` ${clean(endpointName(s.endpoint))}` }) : ''),
       el('span', { className: 'number', textContent: s.told ? `+${precise(s.after_ms ?? 0)}` : '' }),
       el('span', { className: 'note', textContent: fate(s) }));
     item.style.setProperty('--depth', Math.min(s.depth + 1, 12));
@@ -71,10 +90,14 @@ function path(steps) {
   return list;
 }
 
+// role returns the words before the name in a step that reached no actor.
+const role = (s) => !s.actor.node.name && !s.isRun && (s.opener ? 'caller ' : 'work of ');
+
 // fate says what happened to an actor or context after the cancel.
 function fate(s) {
   if (s.isRelay) return 'passed it on';
-  const parts = [s.told ? (s.opener ? 'told' : 'canceled') : 'asked'];
+  const canceled = s.context ? 'job canceled' : 'canceled';
+  const parts = [s.told ? (s.opener ? 'told' : canceled) : 'asked'];
   if (!s.told && s.answer) parts.push(words(s.answer));
   if (s.tasks) parts.push(`with ${count(s.tasks, 'task')}`);
   if (s.outcome) parts.push(`ended after ${precise(s.ended_ms ?? 0)}`);
