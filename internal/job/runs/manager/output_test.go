@@ -152,7 +152,7 @@ func TestStore_oldRunsMakeRoomForNewResults(t *testing.T) {
 	for name, fill := range map[string]func(*outputCache, *output){
 		"results": func(s *outputCache, o *output) { s.finish(o, make([]byte, 5<<10)) },
 		"output":  func(s *outputCache, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10), false); s.finish(o, nil) },
-		"running": func(s *outputCache, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10)) },
+		"running": func(s *outputCache, o *output) { s.add(o, runs.Stdout, make([]byte, 5<<10), false) },
 	} {
 		s := outputCache{each: 1 << 20, total: 1 << 20}
 		late := s.open() // It is the oldest, and ends last.
