@@ -250,9 +250,6 @@ func TestLongLogs_outlastANodeThatNeverReturns(t *testing.T) {
 		}
 	}
 	check("unknown", 5)
-	askUntil(t, "the verdict", func() bool {
-		_, _, code := run(t, o.env, "registrar", "declare-dead", "--node", "work", "--reason", "it is scrapped", "--token-file", o.path("bob"))
-		return code == 0
-	})
+	o.declareDead("work")
 	check("lost", 0)
 }

@@ -167,6 +167,7 @@ func (f *follower) findAgain(ctx context.Context, err error) error {
 		ctx, stop = context.WithDeadlineCause(ctx, f.away.since().Add(readTimeout), err)
 		defer stop()
 	}
+	wantsSaved := f.view.NoFollow && f.view.Logs && f.view.After == 0 // It can read what a silent node has saved.
 	notices := waiter{cluster: f.cluster, note: f.note}
 	for {
 		if err := f.away.backOff(ctx, err); err != nil {
@@ -175,7 +176,7 @@ func (f *follower) findAgain(ctx context.Context, err error) error {
 		switch run, failure := f.cluster.Find(ctx, f.run.ID.String()); {
 		case failure != nil:
 			err = failure
-		case run.IsSilent():
+		case run.IsSilent() && !wantsSaved:
 			notices.noteSilentNodes(ctx, &run)
 			err = classifiedError{fmt.Errorf("run %s: its node does not answer", journal.Short(run.ID)), cluster.ErrUnreachable}
 		default:

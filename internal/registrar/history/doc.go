@@ -42,6 +42,6 @@
 // to the dispatcher. calls.go has failed calls. entries.go has the interface of both stores, and database.go compares
 // those of the registrars. cancel_list.go stores a summary of each cancel.
 //
-// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, claims, calls, summaries, outcomes
+// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, claims, calls, tails, summaries, outcomes
 // and that comparison. [History.Close] waits for them.
 package history
