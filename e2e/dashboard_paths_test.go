@@ -112,6 +112,9 @@ func TestDashboard_leadsFromAParentToAFailedGrandchildAndItsRetry(t *testing.T) 
 	if saved := browser.Eval[string](p, `fetch(document.querySelector("#attempts a[download]").href).then((answer) => answer.text())`); saved != "reading page 7\n" {
 		t.Errorf("the log of the first attempt is %q", saved)
 	}
+	p.Click("#attempts a", "Show")
+	p.Shows("#attempt-failure", "Why attempt 1 failed", "ValueError")
+	p.Shows("#log", "Log of attempt 1", "reading page 7")
 
 	s.write("mended", "")
 	p.Click(".heading button", "Retry")

@@ -25,13 +25,14 @@ var errFull = errors.New("the excerpt is full")
 
 // An excerpt is a part of a log, as text. It does no I/O.
 type excerpt struct {
-	Pieces  []piece  `json:"pieces"`
-	After   position `json:"after"`
-	More    bool     `json:"more"`
-	Over    bool     `json:"over"`
-	Gone    bool     `json:"gone,omitempty"`
-	Skipped bool     `json:"skipped,omitempty"`
-	Doubt   string   `json:"doubt,omitempty"` // Why the log cannot be read now.
+	Pieces   []piece  `json:"pieces"`
+	After    position `json:"after"`
+	More     bool     `json:"more"`
+	Over     bool     `json:"over"`
+	Gone     bool     `json:"gone,omitempty"`
+	LacksEnd bool     `json:"lacks_end,omitempty"` // The work was lost, perhaps with its last output.
+	Skipped  bool     `json:"skipped,omitempty"`
+	Doubt    string   `json:"doubt,omitempty"` // Why the log cannot be read now.
 
 	isTail       bool   // When it is full, it drops its first pieces, and does not refuse further ones.
 	framesBefore uint64 // The frames of the attempt have higher numbers.
@@ -114,7 +115,7 @@ func (e *excerpt) put(p piece) {
 }
 
 // finish marks the end of the log. A UTF-8 character that is still incomplete becomes a replacement character. If
-// lacksEnd is set, later output may be lost, which a final gap and Gone tell the page.
+// lacksEnd is set, later output may be lost.
 func (e *excerpt) finish(lacksEnd bool) {
 	// e.After is the position after the last frame. It has the incomplete bytes of stdout (0) and stderr (1).
 	for i, begun := range e.After.partialRunes {
@@ -123,9 +124,7 @@ func (e *excerpt) finish(lacksEnd bool) {
 		}
 	}
 	e.After, e.Over = position{seq: e.After.seq}, true
-	if lacksEnd {
-		e.Pieces, e.Gone = append(e.Pieces, piece{Seq: e.After.seq, Kind: kindGap}), true
-	}
+	e.LacksEnd = lacksEnd
 }
 
 // wholeCharacters returns the length of text without an incomplete UTF-8 character at its end.

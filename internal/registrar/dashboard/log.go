@@ -2,12 +2,12 @@ package dashboard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"strconv"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -15,11 +15,11 @@ import (
 )
 
 // showLog returns the part of a run's log that follows the position in the parameter after. Without that parameter, it
-// returns the tail of the log.
+// returns the tail of the log. The parameter attempt selects an earlier attempt.
 func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
-	// The position is part of the cache key, as q.detail.
-	q := cacheKeyOf(r, u, r.URL.Query().Get("after"))
-	at, err := parsePosition(q.detail)
+	after, attempt := r.URL.Query().Get("after"), r.URL.Query().Get("attempt")
+	q := cacheKeyOf(r, u, after+" "+attempt)
+	at, err := parsePosition(after)
 	if err != nil {
 		return excerpt{}, badFilter("after: %v", err)
 	}
@@ -28,22 +28,26 @@ func (d *Dashboard) showLog(r *http.Request, u user) (excerpt, error) {
 		if err != nil {
 			return excerpt{}, err
 		}
-		return d.readLog(ctx, run, excerpt{Pieces: []piece{}, After: at, isTail: q.detail == ""})
+		n, err := earlierAttempt(&run, attempt)
+		if err != nil {
+			return excerpt{}, err
+		}
+		return d.readLog(ctx, run, n, excerpt{Pieces: []piece{}, After: at, isTail: after == ""})
 	})
 }
 
-// readLog fills e with the output that run has now, without waiting for more. A queued run has nothing to read. If the
-// run's node is known to be unresponsive, it is not asked, and e says why.
-func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (excerpt, error) {
-	if run.IsSilent() {
+// readLog fills e with the output that an earlier attempt of run has, or the latest if attempt is zero. It does not wait
+// for more. If the run's node is known to be unresponsive, e gets what that has saved, and says why.
+func (d *Dashboard) readLog(ctx context.Context, run journal.Run, attempt int, e excerpt) (excerpt, error) {
+	if attempt == 0 && run.IsSilent() {
 		e.Doubt = run.Reason
 	}
-	if run.IsSilent() || run.State == journal.RunQueued {
+	if attempt == 0 && run.State == journal.RunQueued {
 		return e, nil
 	}
 	// Frames are numbered across attempts. The excerpt needs this offset to tell whether it starts at the beginning.
-	e.framesBefore = runs.FramesBefore(&run)
-	v := runs.View{After: e.After.seq}
+	e.framesBefore = runs.FramesBefore(&journal.Run{Attempt: cmp.Or(attempt, run.Attempt)})
+	v := runs.View{After: e.After.seq, Attempt: attempt}
 	if e.isTail {
 		v.Tail = new(uint64(tailLines))
 	}
@@ -62,20 +66,15 @@ func (d *Dashboard) readLog(ctx context.Context, run journal.Run, e excerpt) (ex
 		return e, fmt.Errorf("read the log of run %s: %w", journal.Short(run.ID), err)
 	case end.Run.IsOver():
 		// The log is complete, unless the run was lost together with its last output.
-		e.finish(lacksEnd(&end))
+		e.finish(runs.MayLackEnd(&end.Run))
 	}
 	return e, nil
-}
-
-// lacksEnd reports whether a run that is over may have had output after the last frame that is known.
-func lacksEnd(end *runs.End) bool {
-	return end.Run.State == journal.RunLost && !runs.HasNeverBegun(&end.Run)
 }
 
 // The lines that stand for what a saved log lacks.
 const (
 	lineGone = "[a part of the output is no longer kept]\n"
-	lineLost = "[the run is lost, and so is any output that follows]\n"
+	lineLost = "[the end of the output may be missing, because the work was lost]\n"
 )
 
 // saveLog sends all kept output of a run as a download. The parameter attempt selects an earlier attempt. The headers
@@ -89,11 +88,12 @@ func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) erro
 	defer release()
 	// Read only the output that exists now, including what a function printed.
 	v := runs.View{NoFollow: true, Logs: true}
-	if text := r.URL.Query().Get("attempt"); text != "" {
-		// A run without retries has Attempt 0, and its only attempt counts as 1.
-		if v.Attempt, err = strconv.Atoi(text); err != nil || v.Attempt < 1 || v.Attempt > max(1, run.Attempt) {
-			return notFound("run %s has no attempt %.40q", journal.Short(run.ID), text)
-		}
+	attempt := r.URL.Query().Get("attempt")
+	if v.Attempt, err = earlierAttempt(&run, attempt); err != nil {
+		return err
+	}
+	if attempt != "" { // Otherwise a run that waits for its retry would give the output of its previous attempt.
+		v.Attempt = cmp.Or(v.Attempt, run.Attempt)
 	}
 	hasHeaders, isMidLine := false, false
 	write := func(text []byte) error {
@@ -127,7 +127,7 @@ func (d *Dashboard) saveLog(w http.ResponseWriter, r *http.Request, u user) erro
 		return fmt.Errorf("read the log of run %s: %w", journal.Short(run.ID), err)
 	case err != nil:
 		_ = note(fmt.Sprintf("[the rest could not be read: %v]\n", err)) // The browser is gone if these fail.
-	case lacksEnd(&end):
+	case runs.MayLackEnd(&end.Run):
 		_ = note(lineLost)
 	default:
 		// Set the headers even if the log is empty.

@@ -35,6 +35,9 @@ type runDetails struct {
 	ResultGone    bool                 `json:"result_gone,omitempty"`
 	ResultCut     bool                 `json:"result_cut,omitempty"`
 	Error         *runs.Failure        `json:"error,omitempty"`
+	AttemptError  *runs.Failure        `json:"attempt_error,omitempty"` // Of the earlier attempt that the request names.
+	Trace         journal.TraceID      `json:"trace,omitzero"`
+	TraceURL      string               `json:"trace_url,omitempty"`
 	Doubt         string               `json:"doubt,omitempty"`
 	Explanation   *journal.Explanation `json:"explanation,omitempty"`
 }
@@ -54,9 +57,15 @@ func cacheKeyOf(r *http.Request, u user, detail string) cacheKey {
 // showRun returns the data for the page of a run. If u may not read the run's contents, the answer says why. A request
 // without a token cannot be the owner's, so it is told why it lacks the rights of an admin instead.
 func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
-	// The answer depends only on the user and the path, so the key needs no further detail.
-	q := cacheKeyOf(r, u, "")
-	details, err := loadCached(r.Context(), d.logCache, q, func(ctx context.Context) (runDetails, error) { return d.describeRun(ctx, q.id, u) })
+	q := cacheKeyOf(r, u, r.URL.Query().Get("attempt"))
+	details, err := loadCached(r.Context(), d.logCache, q, func(ctx context.Context) (runDetails, error) {
+		details, err := d.describeRun(ctx, q.id, u)
+		if err == nil {
+			d.addTrace(&details)
+			err = d.addAttempt(&details, q.detail, u)
+		}
+		return details, err
+	})
 	if err == nil && !u.Viewer.Reads(details.Run.By) {
 		details.Unreadable = "only its owner and admins may read its arguments, its result and its log"
 		// An empty owner means that the request has no token.

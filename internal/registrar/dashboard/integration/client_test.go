@@ -92,7 +92,7 @@ func newOffice(t *testing.T, scopes map[string][]keys.Scope) (*office, map[strin
 		}
 		users[name] = visitor{o, token}
 	}
-	o.world = newWorld(t, daemon.Config{Keys: o.keys, Actions: true})
+	o.world = newWorld(t, daemon.Config{Keys: o.keys, Actions: true, TraceURL: "http://127.0.0.1/trace/{trace_id}"})
 	n, err := cluster.Start(t.Context(), cluster.Config{Name: "one", Join: o.NATSURL, Keys: o.keys, CancelGrace: testTimeout})
 	if err != nil {
 		t.Fatal(err)

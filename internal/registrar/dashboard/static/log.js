@@ -19,7 +19,9 @@ function versions(line) {
 }
 
 export class Log {
-  constructor(id) {
+  // attempt is the number of an earlier attempt, or undefined to follow the run.
+  constructor(id, attempt) {
+    this.attempt = attempt;
     this.path = `dashboard/runs/${id}/log`;
     this.lines = el('div');
     this.last = el('div'); // The line that has no end yet.
@@ -30,8 +32,8 @@ export class Log {
       clearTimeout(this.timer);
       this.timer = setTimeout(() => this.restart(search.value, search.value ? 0 : undefined), typing);
     });
-    const save = el('a', { className: 'button', href: address(`${this.path}.txt`), download: '' }, 'Save');
-    this.element = card('log', 'Log', el('div', { className: 'tools' }, search, save), this.notes, this.box);
+    const save = el('a', { className: 'button', href: address(`${this.path}.txt`, { attempt }), download: '' }, 'Save');
+    this.element = card('log', attempt ? `Log of attempt ${attempt}` : 'Log', el('div', { className: 'tools' }, search, save), this.notes, this.box);
     this.reset('');
     this.refresh = poll((signal) => this.read(signal));
   }
@@ -53,7 +55,7 @@ export class Log {
   async read(signal) {
     let answer;
     try {
-      answer = await get(this.path, { after: this.after }, signal);
+      answer = await get(this.path, { after: this.after, attempt: this.attempt }, signal);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       patch(this.notes, problem(error));
@@ -125,9 +127,13 @@ export class Log {
     return el('div', { className: 'match' }, el('span', { className: 'note' }, number(n)), el('span', {}, parts.map((part, i) => (i % 2 ? el('mark', {}, part) : part)), rest));
   }
 
-  describe({ more, over, doubt }) {
-    if (doubt) return warning(doubt, 'The log cannot be read now. ');
-    const gone = warning(this.gone && (this.lineCount === 0 && !this.rest ? 'The log is no longer kept' : 'A part of the log is no longer kept'));
+  describe({ more, over, doubt, lacks_end: lacksEnd }) {
+    const isEmpty = this.lineCount === 0 && !this.rest;
+    if (doubt) return warning(doubt, isEmpty ? 'The log cannot be read now. ' : 'The end of the log may be missing. ');
+    const gone = (this.gone || lacksEnd) && [
+      warning(this.gone && (isEmpty ? 'The log is no longer kept' : 'A part of the log is no longer kept')),
+      warning(lacksEnd && (isEmpty ? 'The work was lost, and no output of it is kept' : 'The end of the log may be missing, because the work was lost')),
+    ];
     if (this.pattern) {
       const matches = this.matches + this.last.childElementCount;
       const found = `${count(matches, 'line')} ${matches === 1 ? 'matches' : 'match'}${more ? ' so far' : ''}.`;

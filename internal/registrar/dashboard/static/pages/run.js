@@ -7,7 +7,7 @@ import { el, name, patch } from '../dom.js';
 import { explanation } from '../explanation.js';
 import { Live, me } from '../live.js';
 import { Log } from '../log.js';
-import { block, card, copyLink, facts, heading, link, note, silence, table, time, warning } from '../parts.js';
+import { block, card, copyLink, facts, heading, link, machineLink, note, silence, table, time, warning } from '../parts.js';
 import { poolLink } from '../pools.js';
 import { attempt, badge, functionOf, isActive, progress, target, took, withoutSource } from '../runs.js';
 import { scheduleLink } from '../schedules.js';
@@ -22,18 +22,20 @@ export function show(main, query, id) {
   let log, tree;
   let askedSinceEnd = 0; // The path of a cancel may arrive after the end.
   const pause = ({ run, doubt }) => (isActive(run) ? 1000 : doubt || ++askedSinceEnd < 3 ? 2000 : Infinity);
-  const live = new Live(top, `dashboard/runs/${id}`, {}, (answer) => {
+  const live = new Live(top, `dashboard/runs/${id}`, { attempt: query.attempt }, (answer) => {
     const { run } = answer;
-    if (id !== run.id) history.replaceState(history.state, '', address(`runs/${run.id}`)); // Its last digits may fit others later.
-    if (!answer.unreadable) log ??= main.appendChild(new Log(run.id).element);
+    const earlier = run.attempts?.find((a) => a.attempt === Number(query.attempt));
+    if (id !== run.id) history.replaceState(history.state, '', address(`runs/${run.id}`, query)); // Its last digits may fit others later.
+    if (!answer.unreadable) log ??= main.appendChild(new Log(run.id, earlier?.attempt).element);
     tree ??= showTree(relatives, run.id, run.by);
-    patch(rest, el('div', { className: 'halves' }, details(run), el('div', {}, values(answer))));
+    patch(rest, el('div', { className: 'halves' }, details(answer), el('div', {}, values(answer))));
     return [
       heading(title(run), [badge(run.state), el('span', { className: 'note' }, run.call ? 'call ' : 'run ', el('code', {}, short(run.id)))],
         isActive(run) ? cancelJob('run', run.id, run.by, live.refresh) : retryRun(run), copyLink()),
       warning(answer.doubt, 'A part of this run cannot be shown now. '),
       run.waits ? waiting(run.waits) : outcome(answer),
-      attempts(answer),
+      attempts(answer, earlier),
+      earlier && failure('attempt-failure', `attempt ${earlier.attempt}`, asRun(run, earlier), answer.attempt_error),
     ];
   }, pause);
 }
@@ -64,42 +66,52 @@ function outcome({ run, error = {}, explanation: x }) {
   }
   if (run.state === 'unknown') return silence(run.node, 'The run may go on', run.settles_at);
   if (run.state === 'ok' || isActive(run)) return warning(run.reason);
+  return failure('failure', 'it', run, error);
+}
+
+// failure shows the error of a run or an attempt, which subject names.
+function failure(id, subject, run, error = {}) {
   const [first, ...more] = withoutSource(run, error.message ?? run.reason ?? '').split('\n');
   const isLong = first.length > 300;
-  return card('failure', { deadline: 'Why it timed out', lost: 'Why it was lost' }[run.state] ?? 'Why it failed', undefined,
+  return card(id, `Why ${subject} ${{ deadline: 'timed out', lost: 'was lost', canceled: 'was stopped' }[run.state] ?? 'failed'}`, undefined,
     el('p', { className: 'verdict' }, error.type && [name(error.type, { className: 'error' }), ': '], el('bdi', {}, clean(isLong ? `${first.slice(0, 300)}…` : first))),
     (isLong || more.some(Boolean)) && block((isLong ? [first, ...more] : more).join('\n'), 'Whole message'),
     error.stack && block(error.stack, 'Traceback'));
 }
 
-// attempts lists the attempts of a run that has had several.
-function attempts({ run, unreadable }) {
-  const columns = { id: 'Attempt', by: 'Node', command: 'State', took: 'Duration', age: 'Log' };
+const asRun = (run, a) => ({ ...a, actor: { ...run.actor, node: a.node } });
+
+// attempts lists the attempts of a run that has had several. The page has the error and the log of shown.
+function attempts({ run, unreadable }, shown = run) {
+  const columns = { id: 'Attempt', by: 'Node', command: 'State', took: 'Duration', action: 'Error and log' };
   const isPast = run.attempts?.some((a) => a.attempt === (run.attempt ?? 1));
   return run.attempts && card('attempts', 'Attempts', undefined, table(columns, isPast ? run.attempts : [...run.attempts, run], (a) => [
     String(a.attempt),
     String(a.attempt),
-    a.node?.name && nodeLink(a.node.name),
-    [badge(a.state), ' ', name(withoutSource({ actor: { ...run.actor, node: a.node } }, a.reason ?? ''), { className: 'note' })],
+    a.node?.name && machineLink(a.node.name),
+    [badge(a.state), ' ', name(withoutSource(asRun(run, a), a.reason ?? ''), { className: 'note' })],
     took(a),
-    !unreadable && a.begun && el('a', { href: address(`dashboard/runs/${run.id}/log.txt`, { attempt: a.attempt }), download: '' }, 'Save'),
+    !unreadable && [
+      a === shown ? el('span', { className: 'note' }, 'Shown') : link(`runs/${run.id}`, a === run ? {} : { attempt: a.attempt }, 'Show'),
+      a.begun && [' · ', el('a', { href: address(`dashboard/runs/${run.id}/log.txt`, { attempt: a.attempt }), download: '' }, 'Save')],
+    ],
   ]));
 }
 
-const nodeLink = (node) => (me.cluster ? link('nodes', { filter: node }, name(node)) : name(node));
-
-function details(run) {
+function details({ run, trace, trace_url: traceURL = '', retried_as: retriedAs }) {
+  const traceID = trace && el('code', {}, trace);
   const filter = (key, text) => (text.includes('"') ? name(text) : link('runs', { q: `${key}:"${text}"` }, name(text)));
   const page = (section, id) => id && link(`${section}/${id}`, {}, el('code', {}, short(id)));
   return card('run-facts', 'Details', undefined, facts({
     Command: me.cluster ? link('pools', { name: poolOf(run.actor.name), function: functionOf(run) }, name(target(run))) : name(target(run)),
-    Node: run.actor.node?.name && nodeLink(run.actor.node.name),
+    Node: run.actor.node?.name && machineLink(run.actor.node.name),
     Progress: run.progress && name(progress(run)),
     Attempt: attempt(run),
     [run.call ? 'Caller' : 'Owner']: filter('by', run.by),
     Label: run.label && filter('label', run.label),
     Batch: page('batches', run.batch),
     Repeats: page('runs', run.repeats),
+    'Retried as': page('runs', retriedAs),
     'Started by': page('explain', run.parent),
     After: page('explain', run.after),
     Schedule: run.schedule && scheduleLink({ name: run.schedule, owner: run.by.split('/')[0] }),
@@ -113,6 +125,7 @@ function details(run) {
     Duration: took(run),
     Ended: time(run.ended),
     'Exit status': run.exit_status?.toString(),
+    Trace: /^https?:\/\//.test(traceURL) ? el('a', { href: traceURL, target: '_blank', rel: 'noreferrer' }, traceID) : traceID,
     Id: el('code', {}, run.id),
   }), isActive(run) && withoutActions(run.id));
 }
