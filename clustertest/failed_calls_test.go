@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	basework "github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -215,7 +215,7 @@ func TestFailedCalls_haveNoArgumentsAndNoPrivateText(t *testing.T) {
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := t.Context()
 		from, at := c.Node("shop"), c.Node("at")
-		work.SetPrivate(at.Journal(), func(a identity.ActorID) bool { return a.Name == "vault" })
+		basework.SetPrivate(at.Journal(), func(a identity.ActorID) bool { return a.Name == "vault" })
 		isPublic := map[string]bool{"bank": true, "vault": false}
 		for name := range isPublic {
 			spawnBank(ctx, at, name)
