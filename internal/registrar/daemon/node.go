@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/transport"
@@ -29,6 +31,9 @@ func (r *registrar) work() dashboard.Work {
 	return dashboard.Work{
 		History: r.history, Queue: &queue.Client{Bus: r.data, Realm: r.cfg.Realm},
 		WithNode: func(ctx context.Context, f func(*cluster.Node) error) error { return r.node.use(ctx, pageLinger, f) },
+		Callers: func(ctx context.Context, node identity.UUID, actor string) (*calls.Counts, error) {
+			return calls.Ask(ctx, r.journal, node, actor)
+		},
 	}
 }
 

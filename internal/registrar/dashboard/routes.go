@@ -47,6 +47,7 @@ var routes = map[string]route{
 	"GET /schedules":    {anyone, plain((*Dashboard).page)},
 	"GET /machines":     {anyone, plain((*Dashboard).page)},
 	"GET /pools":        {anyone, plain((*Dashboard).page)},
+	"GET /actors":       {anyone, plain((*Dashboard).page)},
 	"GET /nodes":        {anyone, plain((*Dashboard).page)},
 	"GET /explain/{id}": {anyone, plain((*Dashboard).page)},
 
@@ -55,6 +56,8 @@ var routes = map[string]route{
 
 	"GET /dashboard/stream": {observers, plain((*Dashboard).stream)},
 	"GET /dashboard/actors": {observers, plain((*Dashboard).actors)},
+
+	"GET /dashboard/callers": {observers, asJSON((*Dashboard).listCallers)},
 
 	"GET /dashboard/me":           {viewers, asJSON((*Dashboard).me)},
 	"GET /dashboard/runs":         {viewers, asJSON((*Dashboard).listRuns)},

@@ -50,6 +50,7 @@ var pageScopes = map[string][]keys.Scope{
 	"GET /dashboard/{file}": {open}, "GET /dashboard/static/{version}/{file...}": {open},
 
 	"GET /dashboard/stream": {keys.Observe}, "GET /dashboard/actors": {keys.Observe},
+	"GET /actors": {open}, "GET /dashboard/callers": {keys.Observe},
 
 	"GET /dashboard/me": {keys.Observe, keys.Call}, "GET /dashboard/work": {keys.Observe, keys.Call},
 	"GET /dashboard/failures": {keys.Observe, keys.Call}, "GET /dashboard/attention": {keys.Observe, keys.Call},

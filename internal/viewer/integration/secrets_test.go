@@ -226,7 +226,7 @@ var withoutRecords = map[server][]string{
 	atDashboard: {
 		"GET /{$}", "GET /runs", "GET /runs/{id}", "GET /batches", "GET /batches/{id}", "GET /schedules", "GET /machines", "GET /failures", "GET /pools",
 		"GET /nodes", "GET /explain/{id}", "GET /dashboard/{file}", "GET /dashboard/static/{version}/{file...}",
-		"GET /dashboard/me", "GET /dashboard/actors",
+		"GET /dashboard/me", "GET /dashboard/actors", "GET /actors", "GET /dashboard/callers",
 	},
 }
 

@@ -37,7 +37,8 @@ func TestPage_cancelIsAskedForSeenAndExplained(t *testing.T) {
 	p.Shows("#nodes [data-node]", "render")
 	w.begin(one, "customer", job{Then: []string{"relay", "render"}})
 	p.Shows("[data-actor] .open", "1 open")
-	p.Counts("#links path", 2)
+	p.Shows("[data-actor]", "relay", "1 open")
+	p.Shows("[data-actor]", "render", "1 open")
 
 	p.Type(kb.Enter, "#nodes button", "render")
 	p.Type(kb.Enter, "#ask button", "Cancel this actor")

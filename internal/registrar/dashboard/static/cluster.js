@@ -1,12 +1,11 @@
-// The nodes and their actors, with a curve between actors that have a context open.
+// The nodes and their actors.
 
-import { byId, el, name, patch, set, svg, sync } from './dom.js';
+import { byId, el, name, patch } from './dom.js';
 import { explain } from './explain.js';
 import { Live, since } from './live.js';
 import { button, card, note } from './parts.js';
 import { actorName, clean, count, lasting, number, stem } from './text.js';
 
-const maxLinked = 24; // Maximum number of nodes with curves between them.
 const maxContexts = 300;
 const maxGroups = 8; // How many lines a node has, until the user asks for all.
 const silent = 5000; // Milliseconds of silence after which a node that is up is marked as quiet.
@@ -18,23 +17,19 @@ export class Cluster {
   // filter shows the actors that match a text.
   constructor(watch, filter) {
     Object.assign(this, { watch, filter, cards: el('div') });
-    const map = el('div', { id: 'map' }, svg('svg', { id: 'links', 'aria-hidden': true }), this.cards);
-    this.element = card('cluster', 'Nodes and their actors', el('p', { id: 'cluster-note', className: 'note' }), map);
-    new ResizeObserver(() => this.drawLinks()).observe(map);
+    this.element = card('cluster', 'Nodes and their actors', el('p', { id: 'cluster-note', className: 'note' }), this.cards);
     new Live(el('div'), 'v1/contexts', { limit: maxContexts }, ({ contexts }) => void (this.contexts = contexts));
   }
 
   draw() {
-    const { nodes, clients, more } = this.watch.health;
-    this.linked = nodes.length + clients > 1 && nodes.length <= maxLinked;
-    patch(byId('cluster-note'), this.linked ? 'Dashed curves are jobs between nodes.' : more && `${count(more, 'more node')} not shown.`);
+    const { nodes, more } = this.watch.health;
+    patch(byId('cluster-note'), more && `${count(more, 'more node')} not shown.`);
     this.load = this.count();
     patch(this.cards,
       nodes.length > 0 ? el('ul', { id: 'nodes' }, nodes.map((node) => this.node(node))) : noNodes(),
       this.watch.clients.length > 0 && el('div', { id: 'clients' },
         el('h3', {}, 'Clients ', el('span', { className: 'note' }, 'Commands and programs that run no actors.')),
         el('ul', { id: 'client-list' }, this.watch.clients.map((client) => this.client(client)))));
-    this.drawLinks();
   }
 
   // count returns the number of open contexts by the uuid of the actor, by its group, and by the node that opened them.
@@ -83,44 +78,6 @@ export class Cluster {
     const open = this.load.get(key);
     return el('li', { data: { actor: key, key } }, button(text, choose, ''), el('span', { className: 'open' }, open && `${number(open)} open`));
   }
-
-  // drawLinks draws the contexts that are open between nodes. Cards hide the curves
-  // that pass behind them.
-  drawLinks() {
-    const map = byId('map').getBoundingClientRect();
-    const links = new Map();
-    for (const task of this.linked ? this.contexts : []) {
-      if (!task.opener || task.opener.node.uuid === task.actor.node.uuid) continue;
-      const from = this.find(task.opener);
-      const to = this.find(task.actor);
-      if (!from || !to) continue;
-      const key = `${task.opener.uuid} ${task.actor.uuid}`;
-      links.set(key, { key, from, to, n: (links.get(key)?.n ?? 0) + 1 });
-      if (links.size === 200) break;
-    }
-    set(byId('links'), { width: Math.floor(map.width), height: Math.floor(map.height) });
-    sync(byId('links'), [...links.values()], (l) => l.key, () => svg('path'), (path, { from, to, n }) => {
-      set(path, { d: curve(from.getBoundingClientRect(), to.getBoundingClientRect(), map), 'stroke-width': Math.min(4, 1 + Math.log2(n)) });
-    });
-  }
-
-  // find returns the element that shows an actor: its own line, its group, its node or its client.
-  find(actor) {
-    const card = byId('map').querySelector(`[data-node="${CSS.escape(actor.node.uuid)}"]`);
-    const line = (key) => card.querySelector(`[data-actor="${CSS.escape(key)}"]`);
-    return card && (line(actor.uuid) ?? line(actor.node.uuid + stem(actor.name)) ?? card.querySelector('h3') ?? card);
-  }
-}
-
-// curve returns a path from one line to another: from side to side, or, if one is
-// above the other, around their right.
-function curve(a, b, map) {
-  const left = b.right <= a.left;
-  const beside = left || b.left >= a.right;
-  const [x1, x2] = [left ? a.left : a.right, beside && !left ? b.left : b.right].map((x) => Math.round(x - map.left));
-  const [y1, y2] = [a, b].map((box) => Math.round(box.top + box.height / 2 - map.top));
-  const bend = beside ? (x2 - x1) / 2 : 24;
-  return `M${x1} ${y1}C${x1 + bend} ${y1} ${beside ? x2 - bend : x2 + bend} ${y2} ${x2} ${y2}`;
 }
 
 function noNodes() {

@@ -34,7 +34,7 @@ export function svg(tag, attributes = {}, ...children) {
 }
 
 // set sets the attributes that differ.
-export function set(e, attributes) {
+function set(e, attributes) {
   for (const [name, value] of Object.entries(attributes)) {
     const text = String(value);
     if (e.getAttribute(name) !== text) e.setAttribute(name, text);
@@ -89,32 +89,4 @@ function update(old, wanted) {
   old.onclick = wanted.onclick;
   if (old.type === 'checkbox') old.checked = wanted.checked;
   patch(old, [...wanted.childNodes]);
-}
-
-const kept = new WeakMap(); // The children of an element, by key.
-
-// sync gives parent one child for each item, in order. Unlike patch, it makes only the children that are new, which
-// suits pictures that change often.
-export function sync(parent, items, key, make, update = () => {}) {
-  const old = kept.get(parent) ?? new Map();
-  const all = new Map();
-  for (const item of items) all.set(key(item), item);
-  for (const [k, child] of old) {
-    if (!all.has(k)) {
-      child.remove();
-      old.delete(k);
-    }
-  }
-  let next = parent.firstChild;
-  for (const [k, item] of all) {
-    let child = old.get(k);
-    if (!child) {
-      child = make(item);
-      old.set(k, child);
-    }
-    update(child, item);
-    if (child === next) next = next.nextSibling;
-    else parent.insertBefore(child, next);
-  }
-  kept.set(parent, old);
 }

@@ -37,6 +37,7 @@ export async function explain(id, actor, node) {
     patch(text, explanation(x));
     patch(buttons, el('a', { className: 'button', href: address(pageOf(x)) }, 'Open its page'), cancelButton(x, done));
   }
+  if (actor) buttons.append(el('a', { className: 'button', href: address('actors', { name: actor.name }) }, 'Who calls it'));
 }
 
 // condition describes an actor that nobody has canceled.

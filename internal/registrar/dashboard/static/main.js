@@ -40,7 +40,7 @@ byId('find').addEventListener('submit', async (event) => {
 keepScroll();
 const [page] = await Promise.all([import(`./pages/${pageName()}.js`), start()]);
 showHeader();
-if (me.cluster || !['pools', 'machines'].includes(section)) {
+if (me.cluster || !['pools', 'machines', 'actors'].includes(section)) {
   page.show(byId('page'), query, id);
 } else {
   byId('page').append(el('h1', {}, 'Not allowed'), el('p', {}, 'This page needs a token with the scope observe. Yours shows ', link('runs', {}, 'your own runs'), '.'));

@@ -29,7 +29,7 @@ export async function findNames(text) {
     Schedule: schedules.filter((s) => has(s.name)).map(scheduleLink),
     Machine: machines.filter((m) => has(m.name)).map((m) => machineLink(m.name)),
     Node: distinct(nodes.map((n) => n.node.name)).filter((node) => has(node) && !machines.some((m) => m.name === node)).map(machineLink),
-    Actor: distinct(rows.map((r) => r.actor.name)).filter((a) => !isPool(a) && has(actorName(a))).map((a) => link('machines', { filter: actorName(a) }, name(actorName(a)))),
+    Actor: distinct(rows.map((r) => r.actor.name)).filter((a) => !isPool(a) && has(actorName(a))).map((a) => link('actors', { name: a }, name(actorName(a)))),
   };
   const items = Object.entries(found).flatMap(([kind, links]) => links.slice(0, maxEach).map((a) => el('li', {}, el('span', { className: 'note' }, kind), ' ', a)));
   return items.length > 0 && el('ul', { id: 'names', ariaLabel: 'Other things with that name' }, items);

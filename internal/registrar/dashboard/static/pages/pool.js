@@ -1,5 +1,6 @@
 // The pools of one name, or one of their functions: how many jobs end, fail and wait, what runs, and the workers on each node.
 
+import { showCallers } from '../callers.js';
 import { el, name } from '../dom.js';
 import { explain } from '../explain.js';
 import { Live, since } from '../live.js';
@@ -26,6 +27,7 @@ export function show(main, { name: wanted, function: f }) {
     if (!pool) return [warnings(answer), card('none', 'No pool', undefined, note('No pool has this name now, and no run waits for one.'))];
     return [warnings(answer), warning(troubles(pool)), f ? aboutFunction(pool, f) : aboutPool(pool)];
   });
+  showCallers(main, wanted, f);
   showRuns(main, { pool: poolName(wanted), function: f });
 }
 

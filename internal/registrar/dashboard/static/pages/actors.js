@@ -1,0 +1,13 @@
+// The actors of one name, or the entities of one kind: who calls them, and what has failed.
+
+import { showCallers } from '../callers.js';
+import { copyLink, heading, link } from '../parts.js';
+import { showRuns } from '../runs.js';
+import { poolName, poolOf } from '../text.js';
+
+export function show(main, { name = '' }) {
+  const title = poolName(poolOf(name));
+  main.append(heading(title || 'Actor', undefined, link('machines', { filter: title }, 'Show where it runs'), copyLink()));
+  showCallers(main, name);
+  if (name) showRuns(main, { pool: title });
+}
