@@ -19,7 +19,7 @@ type page struct {
 func (s *scene) open() page {
 	s.t.Helper()
 	p := &browser.Page{TB: s.t, Tab: browser.Open(s.t, s.HTTP+"/nodes")}
-	p.Until(`document.querySelectorAll("[data-actor] .open:not(:empty)").length >= 3`)
+	p.Shows("[data-actor]", "engine", "1 open") // It is the last of the chain.
 	return page{p, s.HTTP}
 }
 
