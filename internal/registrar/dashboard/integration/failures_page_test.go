@@ -94,7 +94,7 @@ func TestFailuresPage_showsAndRetriesOnlyTheOwnersGroups(t *testing.T) {
 	}
 	p := open(t, o.HTTPURL+"/failures?by=robert")
 	p.Type(users["alice"].token+kb.Enter, "input[name=token]")
-	p.Shows("#failures", "No failure was found.")
+	p.Shows(".problem", "only with the work of alice")
 	p.Click("#filters a", "robert")
 	p.Shows("#failures summary", "1 run", "secret of alice")
 	p.Shows("#failures summary", "1 run", "no disk")
@@ -125,7 +125,9 @@ func TestFailuresPage_leadsToAFailingScheduleAndSaysWhatIsMissing(t *testing.T) 
 			group := object{"id": "1", "pool": "sh", "state": "lost", "error": r.FormValue("schedule") + " of " + r.FormValue("by"), "count": 20, "retryable": 20}
 			return object{"groups": []object{group}, "others": 7, "doubt": "a copy is behind"}
 		},
-		"/dashboard/failures/retry": func(*http.Request) any { return object{"queued": 19, "doubt": "a copy is behind"} },
+		"/dashboard/failures/retry": func(*http.Request) any {
+			return object{"queued": 19, "left_out": object{"lost": 1}, "doubt": "a copy is behind"}
+		},
 	}))
 	p.Shows("#attention p", "Schedule "+schedule+": its last 20 runs failed.")
 	p.Shows("main", "may go unnoticed. A copy is behind.")
@@ -136,5 +138,5 @@ func TestFailuresPage_leadsToAFailingScheduleAndSaysWhatIsMissing(t *testing.T) 
 	p.Click("#failures button", "Retry this group")
 	p.Shows("#repeat", "Lost runs may have done some or all of their work.")
 	p.Click("#repeat-submit")
-	p.Shows("#repeat-error", "Queued 19 runs again. Some may be left. A copy is behind.")
+	p.Shows("#repeat-error", "Queued 19 runs again. Left out 1 lost run. Some may be left. A copy is behind.")
 }

@@ -97,8 +97,8 @@ export function pauseBatch(batch, done) {
 }
 
 // repeated returns the outcome of a retry of many runs. It throws if some may be left, so that the dialog stays.
-function repeated({ queued, skipped, reasons, doubt }) {
-  const text = `Queued ${count(queued, 'run')} again.`;
+function repeated({ queued, left_out: left = {}, skipped, reasons, doubt }) {
+  const text = [`Queued ${count(queued, 'run')} again.`, ...Object.entries(left).map(([kind, n]) => `Left out ${count(n, `${kind} run`)}.`)].join(' ');
   if (skipped) throw new Refusal(409, { detail: `${text} ${count(skipped, 'run')} cannot be repeated here, such as ${short(reasons[0].run)}: ${reasons[0].why}`, hint: doubt });
   if (doubt) throw new Refusal(409, { detail: `${text} Some may be left`, hint: doubt });
   return text;

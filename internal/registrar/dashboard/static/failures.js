@@ -22,7 +22,8 @@ export function failureGroup(g, isOpen, where, ...children) {
     el('summary', {}, el('strong', {}, count(g.count, what)), badge(g.state), el('bdi', {}, clean(withPlainNames(g.error ?? ''))), where), children);
 }
 
-// groupCard lists the groups of an answer for filter. It calls done after a retry.
+// groupCard lists the groups of an answer for filter. It calls done after a retry. That takes no run which is newer than
+// the answer, so a second click leaves the first retries alone even if they have failed.
 export function groupCard(title, tools, { groups, others, doubt, until }, filter, done) {
   function group(g, i) {
     const runs = (g.runs ?? []).slice(0, groups.length > 1 ? maxExamples : undefined);
