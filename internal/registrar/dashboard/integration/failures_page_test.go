@@ -79,6 +79,8 @@ func TestFailuresPage_filtersByClickAndShowsNamesAsText(t *testing.T) {
 		p.Counts("#failures details", step.groups)
 		hasOnlyText(p)
 	}
+	p.Click("#rates a", machine)
+	p.Shows("#filters", machine, function)
 	p.Click("#failures a", "Show as a list")
 	p.Counts("#run-list tbody tr", 17)
 }

@@ -78,8 +78,8 @@ export function runTable(runs, select) {
   ]);
 }
 
-// runFilter returns a filter as users type it into the list of runs.
-export const runFilter = (filter) => Object.entries(filter).filter(([, value]) => value).map(([key, value]) => `${key}:"${value}"`).join(' ');
+// runFilter returns a filter as users type it into the list of runs. A quote in a value is doubled.
+export const runFilter = (filter) => Object.entries(filter).filter(([, value]) => value).map(([key, value]) => `${key}:"${value.replaceAll('"', '""')}"`).join(' ');
 
 // showRuns adds the latest runs that a filter selects to parent.
 export function showRuns(parent, filter) {

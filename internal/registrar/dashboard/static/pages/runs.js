@@ -18,9 +18,10 @@ const states = { '': 'All', queued: 'Queued', 'running,unknown': 'Running', [fai
 // request returns the query of the route for that of the page.
 function request({ q = '', state, within, after }) {
   const [query, words] = [{ state, within, after, limit: pageSize }, []];
-  for (const [, key, quoted, word] of q.matchAll(/(?:(label|by|batch|tree|actor|pool|function|node|schedule|group|since|until):)?(?:"([^"]*)"?|(\S+))/g)) {
-    if (key) query[key] = quoted ?? word;
-    else words.push(quoted ?? word);
+  for (const [, key, quoted, word] of q.matchAll(/(?:(label|by|batch|tree|actor|pool|function|node|schedule|group|since|until):)?(?:"((?:[^"]|"")*)"?|(\S+))/g)) {
+    const value = quoted?.replaceAll('""', '"') ?? word;
+    if (key) query[key] = value;
+    else words.push(value);
   }
   return { ...query, since: instant(query.since), until: instant(query.until, '24:00'), text: words.join(' ') };
 }
