@@ -83,6 +83,7 @@ func TestLongDashboard_everyPageIsAccessible(t *testing.T) {
 		{"failures", "failures?pool=model", "#failures table"},
 		{"machines", "machines", "#rows"},
 		{"machine", "machines?name=gpu-1", "#failures table"},
+		{"actor", "actors?name=model", "#callers"},
 		{"job", "explain/" + job.id, ".path"},
 		{"unknown", "runs/" + identity.New().String(), ".problem"},
 		{"batch", strings.TrimPrefix(batch, s.site), "#running"},

@@ -64,8 +64,8 @@ func TestFigures_dashboard(t *testing.T) {
 		return browser.Eval[bool](p, `document.querySelector('#connection').dataset.state === 'live'`)
 	})
 	browser.Eval[*struct{}](p, `void (window.seen = {}, new MutationObserver(() => {
-		for (const e of document.querySelectorAll('.hops [data-explain]')) seen[e.dataset.explain] ??= performance.timeOrigin + performance.now();
-	}).observe(document.querySelector('.hops'), { childList: true }))`)
+		for (const e of document.querySelectorAll('#stops li')) seen[e.dataset.key.split(' ')[0]] ??= performance.timeOrigin + performance.now();
+	}).observe(document.querySelector('main'), { childList: true, subtree: true }))`)
 	for i := range cancels {
 		victim, err := nodes[1].Find(t.Context(), fmt.Sprintf("actor-%d", i))
 		if err == nil {
@@ -75,7 +75,7 @@ func TestFigures_dashboard(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-time.After(spread)
-		testkit.Eventually(t, "an arrow", func() bool { return browser.Eval[int](p, `Object.keys(seen).length`) > i })
+		testkit.Eventually(t, "its row", func() bool { return browser.Eval[int](p, `Object.keys(seen).length`) > i })
 	}
 	seen := browser.Eval[map[string]float64](p, `seen`)
 	var late []time.Duration
@@ -85,7 +85,7 @@ func TestFigures_dashboard(t *testing.T) {
 		}
 	}
 	slices.Sort(late)
-	t.Logf("from a cancel to its arrow on the page: p50 %v, least %v, most %v; %s", late[len(late)/2], late[0], late[len(late)-1], loadavg())
+	t.Logf("from a cancel to its row on the page: p50 %v, least %v, most %v; %s", late[len(late)/2], late[0], late[len(late)-1], loadavg())
 }
 
 // load returns which part of a core the registrar takes for so long.
