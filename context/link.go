@@ -104,7 +104,7 @@ func (l *Link) Lost(now time.Time, limits Limits) string {
 			return "this node has had no connection for " + round(away)
 		}
 	case l.IsRefused() && now.Sub(l.refused) >= limits.Refusal && l.refused.Sub(l.heard) < maxRefusalDelay:
-		return "nobody listens there any more"
+		return "it can no longer be reached"
 	case now.Sub(l.heard) >= limits.Silence && (l.blind.IsZero() || now.Sub(l.blind) >= limits.Grace):
 		return "no echo for " + round(now.Sub(l.heard))
 	}

@@ -68,7 +68,7 @@ func TestLink_H23_refusalIsFaster(t *testing.T) {
 	if !l.IsRefused() || l.Lost(after(2*time.Second-1), limits) != "" {
 		t.Errorf("refused %v, lost early: %q", l.IsRefused(), l.Lost(after(2*time.Second-1), limits))
 	}
-	if why := l.Lost(after(2*time.Second), limits); why != "nobody listens there any more" {
+	if why := l.Lost(after(2*time.Second), limits); why != "it can no longer be reached" {
 		t.Errorf("refused for a second: %q", why)
 	}
 	l.Heard(after(1950 * time.Millisecond))

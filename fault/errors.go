@@ -24,7 +24,7 @@ var (
 	// ErrNotStarted: the endpoint returned without calling Started.
 	ErrNotStarted = errors.New("endpoint returned before it started")
 	// ErrUnreachable: the subject that the message was sent to has no subscriber.
-	ErrUnreachable = errors.New("nobody listens there")
+	ErrUnreachable = errors.New("it cannot be reached")
 	// ErrBusy: a bounded queue or table is full.
 	ErrBusy = errors.New("too busy")
 	// ErrDraining: the actor's node accepts no more work, and has not run this call. Only the caller that was

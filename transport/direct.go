@@ -50,7 +50,7 @@ var ErrListen = errors.New("cannot listen for direct connections")
 // ErrGone is the reason for a lost link when the peer's process has ended. The port concludes that from three
 // signs together: the direct connection broke, the peer's TCP port refuses connections, and the peer has no
 // subscription on the bus.
-var ErrGone = errors.New("nobody listens there any more")
+var ErrGone = errors.New("it can no longer be reached")
 
 const (
 	maxDirectConns = 256 // per port; further peers are reached over the bus
