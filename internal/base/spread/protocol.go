@@ -30,6 +30,9 @@ const WatchEndpoint = "pool:watch"
 // their input or output stays unread, so logs leave that out.
 const ProgramSuffix = ":exec"
 
+// Function returns the name by which users know an endpoint, which lacks the [ProgramSuffix].
+func Function(endpoint string) string { return strings.TrimSuffix(endpoint, ProgramSuffix) }
+
 // Fanout is the number of subscriptions that a backlog opens as soon as a job has to wait, and the limit of
 // [Ask].Queues.
 const Fanout = 16
