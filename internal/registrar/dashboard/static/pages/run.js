@@ -9,7 +9,7 @@ import { Live, me } from '../live.js';
 import { Log } from '../log.js';
 import { block, card, copyLink, facts, heading, link, machineLink, note, silence, table, time, warning } from '../parts.js';
 import { poolLink } from '../pools.js';
-import { attempt, badge, functionOf, isActive, progress, target, took, withoutSource } from '../runs.js';
+import { attempt, badge, functionOf, isActive, progress, runFilter, target, took, withoutSource } from '../runs.js';
 import { scheduleLink } from '../schedules.js';
 import { clean, duration, indented, poolOf, sentence, short } from '../text.js';
 import { showTree } from '../tree.js';
@@ -100,7 +100,7 @@ function attempts({ run, unreadable }, shown = run) {
 
 function details({ run, trace, trace_url: traceURL = '', retried_as: retriedAs }) {
   const traceID = trace && el('code', {}, trace);
-  const filter = (key, text) => (text.includes('"') ? name(text) : link('runs', { q: `${key}:"${text}"` }, name(text)));
+  const filter = (key, text) => link('runs', { q: runFilter({ [key]: text }) }, name(text));
   const page = (section, id) => id && link(`${section}/${id}`, {}, el('code', {}, short(id)));
   return card('run-facts', 'Details', undefined, facts({
     Command: me.cluster ? link('pools', { name: poolOf(run.actor.name), function: functionOf(run) }, name(target(run))) : name(target(run)),
