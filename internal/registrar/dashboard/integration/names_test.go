@@ -38,6 +38,7 @@ func TestPage_showsAndFindsKeysAsPeopleWroteThem(t *testing.T) {
 
 func TestPage_showsNoInternalNames(t *testing.T) {
 	t.Parallel()
+	const reason = "my run:exec asked mcp:tools, but nobody listens there" // A user's own words must stay as they are.
 	w := newWorld(t, daemon.Config{})
 	n := w.node("one")
 	for actor, names := range map[string][]string{"mcp:tools": {"announcement"}, "ffmpeg": {"run", "run:exec", "mcp:tools", "pool:watch", "pool:size"}} {
@@ -52,10 +53,9 @@ func TestPage_showsNoInternalNames(t *testing.T) {
 	now := time.Now()
 	run := journal.Run{
 		ID: identity.New(), Actor: identity.ActorID{Name: "ffmpeg", UUID: identity.New(), Node: n.ID().Node}, Endpoint: "run:exec", By: "alice", Node: n.ID().Node,
-		State: journal.RunFailed, Reason: `open "cut:exec" on ffmpeg@two: nobody listens there`, Since: now, Begun: now, Ended: now,
+		State: journal.RunFailed, Reason: reason, Since: now, Begun: now, Ended: now,
 	}
 	n.Journal().Report(journal.RunRecord{Run: run})
-	const reason = `open "cut" on ffmpeg@two: it cannot be reached`
 	p := open(t, w.HTTPURL)
 	for path, texts := range map[string][]string{
 		"/": {reason, "1 actor"}, "/runs/" + run.ID.String(): {reason}, "/failures": {reason},
@@ -63,7 +63,7 @@ func TestPage_showsNoInternalNames(t *testing.T) {
 	} {
 		p.Go(w.HTTPURL + path)
 		p.Shows("main:not(:has([aria-busy]))", texts...)
-		p.Until(`!/mcp:|:exec|pool:watch|nobody listens/.test(document.title + document.querySelector("main").innerHTML)`)
+		p.Until(`!/mcp:|:exec|pool:watch/.test(document.title + document.querySelector("main").innerHTML.replaceAll("` + reason + `", ""))`)
 	}
 }
 

@@ -4,7 +4,7 @@ import { byId, el, name, patch } from './dom.js';
 import { explain } from './explain.js';
 import { Live, since } from './live.js';
 import { button, card, machineLink, note } from './parts.js';
-import { actorName, clean, count, lasting, number, stem, withPlainNames } from './text.js';
+import { actorName, clean, count, lasting, number, stem } from './text.js';
 
 const maxContexts = 300;
 const maxGroups = 8; // How many lines a node has, until the user asks for all.
@@ -48,7 +48,7 @@ export class Cluster {
     const state = { up: silence || 'up', draining: silence ? `draining, ${silence}` : 'draining', suspect: 'suspect', evicted: 'dead' }[shown];
     return el('li', { className: `node ${shown}`, data: { node: node.uuid, key: node.uuid } },
       el('h3', {}, el('span', { className: 'dot' }), machineLink(node.name), el('span', { className: 'state' }, state)),
-      node.reason && el('p', { className: 'reason' }, clean(withPlainNames(node.reason))),
+      node.reason && el('p', { className: 'reason' }, clean(node.reason)),
       el('ul', { data: { key: 'actors' } }, this.groups(node).map((group) => this.entry(node, group))));
   }
 

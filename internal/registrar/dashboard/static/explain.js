@@ -7,7 +7,7 @@ import { el, patch } from './dom.js';
 import { explanation } from './explanation.js';
 import { problem } from './live.js';
 import { note } from './parts.js';
-import { clean, who, withPlainNames } from './text.js';
+import { clean, who } from './text.js';
 
 // pageOf returns the path of the page for the subject of an explanation.
 export const pageOf = (x) => `${{ run: 'runs', batch: 'batches' }[x.of] ?? 'explain'}/${x.job ?? x.id}`;
@@ -43,5 +43,5 @@ export async function explain(id, actor, node) {
 // condition describes an actor that nobody has canceled.
 function condition(node) {
   const verdict = { up: 'It is up. Nobody has canceled it.', suspect: 'Its node does not answer.', evicted: 'It ended with its node.' }[node?.state];
-  return [el('p', { className: 'verdict' }, verdict ?? 'It no longer exists.'), node?.reason && el('p', {}, `${clean(node.name)}: ${clean(withPlainNames(node.reason))}`)];
+  return [el('p', { className: 'verdict' }, verdict ?? 'It no longer exists.'), node?.reason && el('p', {}, `${clean(node.name)}: ${clean(node.reason)}`)];
 }

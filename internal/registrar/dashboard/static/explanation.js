@@ -2,7 +2,7 @@
 
 import { el, name } from './dom.js';
 import { facts, link, time } from './parts.js';
-import { clean, count, endpointName, precise, short, who, withPlainNames, words } from './text.js';
+import { clean, count, endpointName, precise, short, who, words } from './text.js';
 
 const maxSteps = 100;
 
@@ -11,7 +11,7 @@ export function explanation(x, what) {
   const reason = x.cause || x.reason;
   return [
     el('p', { className: 'verdict' }, verdict(x, what ? name(what) : subject(x))),
-    reason && el('blockquote', { dir: 'auto', className: x.canceller ? 'canceled' : '' }, clean(withPlainNames(reason))),
+    reason && el('blockquote', { dir: 'auto', className: x.canceller ? 'canceled' : '' }, clean(reason)),
     x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'job')}` : 'Path of the cancel'), path(steps(x))],
     details(x, !what),
   ];
@@ -57,7 +57,7 @@ function details(x, aboutWork) {
     ...(aboutWork && { Job: code(x.job), Endpoint: x.endpoint && name(endpointName(x.endpoint)), 'Started by': x.opener && nameIn(x, x.opener) }),
     Cancel: code(x.wave),
     Trace: isLinked ? el('a', { href: x.trace_url, target: '_blank', rel: 'noreferrer' }, code(x.trace)) : code(x.trace),
-    'All cancels': x.cancels?.map((c) => el('p', {}, name(who(c.canceller)), c.reason && [': ', name(withPlainNames(c.reason))])),
+    'All cancels': x.cancels?.map((c) => el('p', {}, name(who(c.canceller)), c.reason && [': ', name(c.reason)])),
     'Other cancels': x.others?.slice(0, maxSteps).map((id) => [link(`explain/${id}`, {}, short(id)), ' ']),
   });
 }

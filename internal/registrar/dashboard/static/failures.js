@@ -5,7 +5,7 @@ import { el, name } from './dom.js';
 import { Live } from './live.js';
 import { ago, card, link, note, table, warning } from './parts.js';
 import { badge, runTable, target } from './runs.js';
-import { clean, count, number, withPlainNames } from './text.js';
+import { clean, count, number } from './text.js';
 
 const maxExamples = 3; // Runs of each group, if there are several groups.
 const maxFunctions = 20;
@@ -19,7 +19,7 @@ const functionName = (f) => target({ actor: { name: f.pool }, endpoint: f.functi
 export function failureGroup(g, isOpen, where, ...children) {
   const what = g.calls === g.count ? 'call' : g.calls || g.attempts ? 'failure' : 'run';
   return el('details', { open: isOpen, data: { key: g.id || `${g.state} ${g.error}` } },
-    el('summary', {}, el('strong', {}, count(g.count, what)), badge(g.state), el('bdi', {}, clean(withPlainNames(g.error ?? ''))), where), children);
+    el('summary', {}, el('strong', {}, count(g.count, what)), badge(g.state), el('bdi', {}, clean(g.error)), where), children);
 }
 
 // groupCard lists the groups of an answer for filter. It calls done after a retry. That takes no run which is newer than

@@ -3,7 +3,7 @@
 import { el, name } from './dom.js';
 import { now } from './live.js';
 import { note } from './parts.js';
-import { clean, count, lasting, who, withPlainNames } from './text.js';
+import { clean, count, lasting, who } from './text.js';
 
 // Texts for the changes of nodes.
 const changes = {
@@ -60,6 +60,6 @@ export class Losses {
     if (this.entries.length === 0) return note('No node or process has been lost.');
     return el('ol', { id: 'losses', className: 'scroll', tabIndex: 0, ariaLabel: 'Losses, newest first' }, this.entries.map((e) => el('li', { className: e.kind, data: { key: e.key } },
       el('span', { className: 'note' }, lasting(now() - e.at)),
-      el('span', {}, name(e.who), ` ${e.what}`, el('span', { className: 'why' }, clean(withPlainNames(e.why ?? '')))))));
+      el('span', {}, name(e.who), ` ${e.what}`, el('span', { className: 'why' }, clean(e.why))))));
   }
 }

@@ -4,7 +4,7 @@ import { el, name } from './dom.js';
 import { since } from './live.js';
 import { ago, link, table } from './parts.js';
 import { badge, target } from './runs.js';
-import { count, date, lasting, withPlainNames } from './text.js';
+import { count, date, lasting } from './text.js';
 
 export const scheduleLink = (s) => link('schedules', { name: s.name, by: s.owner }, name(s.name));
 
@@ -24,6 +24,6 @@ export const last = (s) => s.last_run && [
 export function scheduleTable(schedules) {
   const columns = { command: 'Schedule', bar: 'When', by: 'Owner', state: 'Last run', took: 'Next run' };
   return table(columns, schedules, (s) => [
-    JSON.stringify([s.owner, s.name]), [scheduleLink(s), ' ', !s.paused && name(withPlainNames(s.reason ?? ''), { className: 'error' })], timing(s), name(s.owner), last(s), next(s),
+    JSON.stringify([s.owner, s.name]), [scheduleLink(s), ' ', !s.paused && name(s.reason, { className: 'error' })], timing(s), name(s.owner), last(s), next(s),
   ]);
 }

@@ -4,7 +4,7 @@ import { el, name } from './dom.js';
 import { explain } from './explain.js';
 import { Live, since } from './live.js';
 import { button, card, note, warning } from './parts.js';
-import { clean, count, lasting, who, withPlainNames } from './text.js';
+import { clean, count, lasting, who } from './text.js';
 
 // What each effect of a cancel did to its target.
 const verbs = { asked: 'sent a cancel to', idle: 'ended', work: 'stopped work at', actor: 'stopped' };
@@ -21,7 +21,7 @@ function item({ id, canceller, reason, time, runs, effect, target, others }) {
   const what = target ? [` ${verbs[effect]} `, name(who(target)), others && ' and others'] : ' stopped a job';
   return el('li', { className: effect === 'idle' ? 'ended' : 'stopped', data: { key: `${id} ${time}` } }, button([
     el('span', { className: 'what' }, name(who(canceller)), what),
-    el('span', { className: 'why' }, clean(withPlainNames(reason ?? 'no reason given'))),
+    el('span', { className: 'why' }, clean(reason ?? 'no reason given')),
     el('span', { className: 'note' }, `${lasting(since(time))} ago`, runs > 1 && ` · at least ${count(runs, 'run')}`),
   ], () => explain(id), ''));
 }

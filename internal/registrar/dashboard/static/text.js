@@ -32,12 +32,8 @@ const purposes = new Map(Object.entries({
 // endpointName returns an endpoint as users know it: without the suffix that marks a program, or by its purpose.
 export const endpointName = (text) => purposes.get(text) ?? text.replace(/:exec$/, '');
 
-// withPlainNames rewrites the actors, the endpoints and the network errors in a message of the cluster. Such messages
-// quote their endpoints. Stored runs and older nodes have them, too, so their source cannot do this alone.
-export const withPlainNames = (text) => text
-  .replace(/\bentity:[\w.~%-]+:[\w.~%-]*|\bkind:[^\s@]+(?=@)/g, (actor) => actorName(actor))
-  .replace(/(?<=")[\w.-]+:[a-z]+(?=")|\brun:exec\b|\bmcp:tools\b/g, endpointName)
-  .replace(/nobody listens there( any more)?/g, 'it cannot be reached');
+// withPlainNames applies actorName to the actors that a message names.
+export const withPlainNames = (text) => text.replace(/\bentity:[\w.~%-]+:[\w.~%-]*|\bkind:[^\s@]+(?=@)/g, (actor) => actorName(actor));
 
 // decoded removes the escapes of text. It leaves out a last character that is cut, whose escapes have up to 12 bytes.
 function decoded(text) {
@@ -54,7 +50,6 @@ function decoded(text) {
 // who returns name@node.
 export function who(actor) {
   if (!actor) return 'nobody';
-  if (actor.name === 'mcp:tools') return who({ ...actor, name: purposes.get(actor.name) });
   return actor.uuid === actor.node.uuid || !actor.node.name ? clean(actorName(actor.name)) : `${clean(actorName(actor.name))}@${clean(actor.node.name)}`;
 }
 

@@ -6,7 +6,6 @@ import { Live, me } from '../live.js';
 import { lastSeen, pools, state } from '../machines.js';
 import { ago, card, copyLink, facts, heading, link, machineLink, note, table, time, warning } from '../parts.js';
 import { badge, showRuns } from '../runs.js';
-import { withPlainNames } from '../text.js';
 
 const keys = { own: 'its own', shared: 'the shared one', server: 'those of a server' };
 
@@ -28,7 +27,7 @@ const isAbsent = (m) => Number(m.state === 'absent');
 function showNode(parent, wanted) {
   const columns = { name: 'Node', state: 'State', took: 'Version', heard: 'Last seen' };
   const stateOf = (n) => ({ up: n.draining ? 'draining' : 'up', evicted: 'dead' })[n.state] ?? n.state;
-  const row = (n) => [n.node.uuid, name(wanted), [badge(stateOf(n)), ' ', name(withPlainNames(n.reason ?? ''), { className: 'note' })], name(n.version), n.last_seen && ago(n.last_seen)];
+  const row = (n) => [n.node.uuid, name(wanted), [badge(stateOf(n)), ' ', name(n.reason, { className: 'note' })], name(n.version), n.last_seen && ago(n.last_seen)];
   new Live(parent.appendChild(el('div')), 'v1/nodes', {}, ({ nodes }) => {
     const own = (nodes ?? []).filter((n) => n.node.name === wanted);
     return card('node', 'Node', own.length > 0 && el('div', { className: 'tools' }, link('machines', { filter: wanted }, 'Show its actors')),

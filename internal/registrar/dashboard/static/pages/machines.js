@@ -6,7 +6,7 @@ import { Live, me, since } from '../live.js';
 import { machineTable } from '../machines.js';
 import { card, heading, note, table, warning } from '../parts.js';
 import { Registry } from '../registry.js';
-import { actorName, count, lasting, withPlainNames } from '../text.js';
+import { actorName, count, lasting } from '../text.js';
 import { Watch } from '../watch.js';
 
 const maxLeases = 20;
@@ -31,7 +31,7 @@ function leases({ total, leases }) {
   const columns = { name: 'Name', by: 'Holder', age: 'For', last: 'Last holder' };
   const row = ({ name: text, holder, since: from, last }) => [
     text, name(actorName(text)), name(holder?.name ?? 'nobody'), from && lasting(since(from)),
-    last && [name(last.holder.name), ' ', name(`lost it ${lasting(since(last.at))} ago: ${withPlainNames(last.why ?? '')}`, { className: 'note' })],
+    last && [name(last.holder.name), ' ', name(`lost it ${lasting(since(last.at))} ago: ${last.why}`, { className: 'note' })],
   ];
   return total > 0 && card('leases', 'Singletons and entities', note(total > leases.length && `${leases.length} of `, count(total, 'name')),
     table(columns, leases, row), total > leases.length && note(el('code', {}, 'tandem actors --leases'), ' lists all.'));

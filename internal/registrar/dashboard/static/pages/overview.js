@@ -11,7 +11,7 @@ import { poolLink, poolTable, troubles, warnings } from '../pools.js';
 import { failedStates, runTable } from '../runs.js';
 import { scheduleLink } from '../schedules.js';
 import { showStops } from '../stops.js';
-import { clean, number, withPlainNames } from '../text.js';
+import { clean, number } from '../text.js';
 import { Watch } from '../watch.js';
 
 const few = 5; // Rows of each table.
@@ -85,7 +85,7 @@ class Attention {
   }
 }
 
-const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, subject, `: ${clean(withPlainNames(why))}.`);
+const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, subject, `: ${clean(why)}.`);
 
 // failing returns the item for a machine or a schedule that keeps failing. Its link leads to these failures.
 function failing({ kind, machine, schedule, owner, text }) {
