@@ -206,9 +206,9 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 		// Continue in the log file with the frames that precede those in memory, or with all if memory has none.
 		before := uint64(math.MaxUint64)
 		if len(blocks) > 0 {
-			before = n.first(blocks[0].at)
+			before = blocks[0].first(n)
 		}
-		m.logs.walkBack(r.logID, n, before, yield)
+		m.logs.walkBack(n.logID(r.logID), before, yield)
 	})
 	return cursor{Cursor: c, wantsLogs: v.Logs}
 }

@@ -51,7 +51,6 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	info := end.Run
 	m.mu.Unlock()
 	if !isOver {
-		r.log.Discard() // A function may print before it refuses the work.
 		return
 	}
 	m.logs.writeEnd(r, end, result)

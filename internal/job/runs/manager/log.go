@@ -4,9 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"math"
 	"slices"
-	"sort"
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -16,7 +14,8 @@ import (
 )
 
 // This file defines the content of the files of package runlog, in version 1. A segment is the data of a [runs.Block].
-// The end is a loggedEnd as JSON.
+// The end is a loggedEnd as JSON. A function that prints has a log for each [numbering], because whole files are removed
+// to make room, and text must not push out messages.
 
 // logFiles writes the output of runs to the node's disk, and reads it back when it is no longer in memory. It is safe
 // for concurrent use.
@@ -31,14 +30,13 @@ type loggedEnd struct {
 	Run     journal.Run `json:"run"`
 	Frames  uint64      `json:"frames"` // How many there were, including those that the log has lost.
 	Result  []byte      `json:"result,omitempty"`
-	Printed uint64      `json:"printed,omitempty"` // Frames with those of printed text, if there were any.
+	Printed uint64      `json:"printed,omitempty"` // Like Frames, with those of printed text, if there are any.
 	runs.Details
 }
 
-// writeFrame adds a frame to the log of r. r.writing is held. A slow disk slows the work down, as it would if the
+// writeFrame adds a frame to the logs of r. r.writing is held. A slow disk slows the work down, as it would if the
 // program wrote the file itself. Without a log directory, the frame is only counted.
 func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte, isText bool) {
-	at := runlog.Segment{First: r.written + 1, Printed: r.printed, HasText: isText || r.printed > 0}
 	if isText {
 		r.printed++
 	} else {
@@ -47,10 +45,27 @@ func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte, isText bool) 
 	if l.dir == nil {
 		return
 	}
+	frame := runs.AppendFrame(nil, kind, data)
+	r.textLog.Write(r.written+r.printed, frame)
+	if isText {
+		return
+	}
 	if r.log == nil {
 		r.log = l.dir.Create(r.logID)
 	}
-	r.log.Write(at, runs.AppendFrame(nil, kind, data))
+	r.log.Write(r.written, frame)
+}
+
+// logID returns the id of the log with the frames that n counts. main is the id of the log without text.
+func (n numbering) logID(main identity.UUID) (id identity.UUID) {
+	if n == withoutText {
+		return main
+	}
+	sum := sha256.Sum256(main[:])
+	copy(id[:], sum[:])
+	copy(id[:6], main[:]) // The timestamp, by which old logs are removed.
+	id[6] |= 0x80         // A UUID version that no run has.
+	return id
 }
 
 // writeEnd writes the outcome, the result and the frame counts of r to its log, and closes the log. It does nothing if
@@ -66,6 +81,7 @@ func (l *logFiles) writeEnd(r *run, end runs.End, result []byte) {
 	// The number of current readers means nothing to those who read the file later.
 	end.Run.Attached = 0
 	logged := loggedEnd{Run: end.Run, Frames: r.written, Result: result, Details: runs.DetailsOf(&end)}
+	// A function that printed text has a second log, with its own frame numbers.
 	if r.printed > 0 {
 		logged.Printed = r.written + r.printed
 	}
@@ -76,36 +92,12 @@ func (l *logFiles) writeEnd(r *run, end runs.End, result []byte) {
 // has reports whether this node has the log of a run. The error is always nil; the signature is that of an endpoint.
 func (l *logFiles) has(_ context.Context, id identity.UUID) (bool, error) {
 	_, ok := l.dir.Segments(id)
-	// A killed node of release 0.5.0 may have left only the log with printed text.
+	// Printed text has a second log. That is the only one if the node was killed before the function sent or returned
+	// anything.
 	if !ok {
-		_, ok = l.dir.Segments(printedID(id))
+		_, ok = l.dir.Segments(withText.logID(id))
 	}
 	return ok, nil
-}
-
-// printedID returns the id of the second log that release 0.5.0 wrote for a function that printed. That log has all
-// frames, and the first one only the messages.
-func printedID(logID identity.UUID) (id identity.UUID) {
-	sum := sha256.Sum256(logID[:])
-	copy(id[:], sum[:])
-	copy(id[:6], logID[:]) // The timestamp.
-	id[6] |= 0x80          // A UUID version that no run has.
-	return id
-}
-
-// segments returns the files in which n may count frames of the log id, and the id under which they are stored.
-func (l *logFiles) segments(id identity.UUID, n numbering) (_ identity.UUID, found []runlog.Segment) {
-	all, _ := l.dir.Segments(id)
-	if n == withText && (len(all) == 0 || !all[len(all)-1].HasText) {
-		id = printedID(id)
-		all, _ = l.dir.Segments(id)
-	}
-	for i, at := range all {
-		if i+1 == len(all) || n.first(at) < n.first(all[i+1]) {
-			found = append(found, at)
-		}
-	}
-	return id, found
 }
 
 // readEnd returns the final record of a run, with its outcome and result, from its log. ok is false if that record is
@@ -115,7 +107,7 @@ func (l *logFiles) readEnd(id identity.UUID) (end loggedEnd, ok bool) {
 	l.loading.Lock()
 	defer l.loading.Unlock()
 	// File 0 of a log holds the final record. Segments serves only to check that the log exists.
-	if _, ok := l.dir.Segments(id); !ok || json.Unmarshal(l.dir.Read(id, runlog.Segment{}), &end) != nil || !end.Run.IsOver() {
+	if _, ok := l.dir.Segments(id); !ok || json.Unmarshal(l.dir.Read(id, 0), &end) != nil || !end.Run.IsOver() {
 		return loggedEnd{}, false
 	}
 	return end, true
@@ -141,7 +133,7 @@ func (l *logFiles) loadRun(id identity.UUID) *run {
 		}
 	} else {
 		// Without a final record, the frame counts come from the files themselves.
-		r.output.last, lastPrinted = l.lastFrame(id, withoutText), l.lastFrame(id, withText)
+		r.output.last, lastPrinted = l.lastFrame(id), l.lastFrame(withText.logID(id))
 	}
 	// The output gets only its counters, so readers get all frames from disk.
 	r.output.printed = lastPrinted - min(lastPrinted, r.output.last)
@@ -149,23 +141,28 @@ func (l *logFiles) loadRun(id identity.UUID) *run {
 }
 
 // lastFrame returns the number of the last frame in a log, or 0.
-func (l *logFiles) lastFrame(id identity.UUID, n numbering) (last uint64) {
-	l.walkBack(id, n, math.MaxUint64, func(newest runs.Block) bool {
-		// This is the result if a crash left no whole frame in the newest segment.
-		last = newest.First - 1
-		for f := range newest.Frames() {
-			last = f.Seq
-		}
-		return false
-	})
+func (l *logFiles) lastFrame(id identity.UUID) (last uint64) {
+	// Each segment is a file, and is known by the number of its first frame.
+	segments, _ := l.dir.Segments(id)
+	if len(segments) == 0 {
+		return 0
+	}
+	// Only one file is loaded at a time, to bound memory.
+	l.loading.Lock()
+	defer l.loading.Unlock()
+	first := segments[len(segments)-1]
+	// This is the result if a crash left no whole frame in the newest segment.
+	last = first - 1
+	for f := range (runs.Block{First: first, Data: l.dir.Read(id, first)}).Frames() {
+		last = f.Seq
+	}
 	return last
 }
 
 // A piece is a part of a file of a log that makes one message.
 type piece struct {
-	log          identity.UUID  // Of a segment.
-	file         runlog.Segment // Zero for the end.
-	numbering    numbering
+	log          identity.UUID // Of a segment.
+	file         uint64        // The number of the segment, or zero for the end.
 	offset, size int
 	first, last  uint64 // The numbers of its frames.
 }
@@ -179,7 +176,7 @@ type piece struct {
 func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) piece {
 	if next.End != nil && next.End.NoResult {
 		// File 0 of a log holds the end, with the result.
-		return piece{size: l.dir.Size(id, runlog.Segment{})}
+		return piece{size: l.dir.Size(id, 0)}
 	}
 	if next.Dropped == 0 {
 		return piece{}
@@ -191,7 +188,7 @@ func (l *logFiles) findMissing(id identity.UUID, next *runs.Update, c *cursor) p
 		c.pieces = c.pieces[1:]
 	}
 	if len(c.pieces) == 0 || c.pieces[0].first != after+1 {
-		c.pieces = l.splitSegment(id, c.numbering, after)
+		c.pieces = l.splitSegment(c.numbering.logID(id), after)
 	}
 	// The log has nothing older than the frames in memory.
 	if len(c.pieces) == 0 || c.pieces[0].first >= next.Frames.First {
@@ -221,8 +218,7 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 		}
 		return
 	}
-	part := block{p.file, l.dir.ReadPart(p.log, p.file, p.offset, p.size)}
-	if next.Frames.Data = part.view(p.numbering).Data; next.Frames.Data == nil {
+	if next.Frames.Data = l.dir.ReadPart(p.log, p.file, p.offset, p.size); next.Frames.Data == nil {
 		// The file is gone, so skip the frames of p and count them as dropped.
 		next.Frames.First, next.Dropped = p.last+1, next.Dropped+p.last+1-p.first
 	}
@@ -231,29 +227,28 @@ func (l *logFiles) readMissing(id identity.UUID, next *runs.Update, p piece) {
 // splitSegment finds the first file of a log that has frames beyond the number after, and divides these frames into
 // pieces of about blockSize. Frames are the numbered chunks of a run's output. Each piece makes one message, so
 // messages are no larger than when the output is still in memory. A missing log yields no pieces.
-func (l *logFiles) splitSegment(id identity.UUID, n numbering, after uint64) (pieces []piece) {
-	id, segments := l.segments(id, n)
-	// File i is the first to begin beyond frame after+1, so the file before it may have that frame.
-	i := sort.Search(len(segments), func(i int) bool { return n.first(segments[i]) > after+1 })
+func (l *logFiles) splitSegment(id identity.UUID, after uint64) (pieces []piece) {
+	segments, _ := l.dir.Segments(id)
+	// A file is known by the number of its first frame. File i is the first to begin beyond frame after+1, so the file
+	// before it may have that frame.
+	i, _ := slices.BinarySearch(segments, after+2)
 	for _, file := range segments[max(0, i-1):] {
 		// Only one file is loaded at a time, to bound memory.
 		l.loading.Lock()
 		data := l.dir.Read(id, file)
-		seq, end := n.first(file)-1, 0
-		for f, rest, ok := (runs.Block{Data: data}).Cut(); ok; f, rest, ok = rest.Cut() {
-			start := end
-			end = len(data) - len(rest.Data)
-			if !n.counts(file, f) {
-				continue
+		for b := (runs.Block{First: file, Data: data}).After(after); ; {
+			f, rest, ok := b.Cut()
+			if !ok {
+				break
 			}
-			if seq++; seq <= after {
-				continue
-			}
-			if len(pieces) == 0 || end-pieces[len(pieces)-1].offset > blockSize {
-				pieces = append(pieces, piece{log: id, file: file, numbering: n, offset: start, first: seq})
+			size := len(b.Data) - len(rest.Data)
+			if len(pieces) == 0 || pieces[len(pieces)-1].size+size > blockSize {
+				pieces = append(pieces, piece{log: id, file: file, offset: len(data) - len(b.Data), first: f.Seq})
 			}
 			p := &pieces[len(pieces)-1]
-			p.size, p.last = end-p.offset, seq
+			p.size += size
+			p.last = f.Seq
+			b = rest
 		}
 		l.loading.Unlock()
 		if len(pieces) > 0 {
@@ -264,14 +259,24 @@ func (l *logFiles) splitSegment(id identity.UUID, n numbering, after uint64) (pi
 }
 
 // walkBack yields the segments of a log that begin before the frame with that number, the newest first.
-func (l *logFiles) walkBack(id identity.UUID, n numbering, before uint64, yield func(runs.Block) bool) {
+func (l *logFiles) walkBack(id identity.UUID, before uint64, yield func(runs.Block) bool) {
 	// Only one file is loaded at a time, to bound memory.
 	l.loading.Lock()
 	defer l.loading.Unlock()
-	id, segments := l.segments(id, n)
-	for _, at := range slices.Backward(segments) {
-		if n.first(at) < before && !yield(block{at, l.dir.Read(id, at)}.view(n)) {
+	segments, _ := l.dir.Segments(id)
+	for _, first := range slices.Backward(segments) {
+		if first < before && !yield(runs.Block{First: first, Data: l.dir.Read(id, first)}) {
 			return
 		}
 	}
+}
+
+// create starts a log with the frames of blocks. It returns nil if the node keeps no logs.
+func (l *logFiles) create(id identity.UUID, blocks []block) *runlog.Writer {
+	// A nil directory returns a nil writer, which ignores writes.
+	log := l.dir.Create(id)
+	for _, b := range blocks {
+		log.Write(b.first(withText), b.data)
+	}
+	return log
 }

@@ -6,7 +6,6 @@ import (
 	"sort"
 
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 )
 
 // blockSize is how many bytes of small frames share a block.
@@ -22,35 +21,33 @@ const (
 	withText    numbering = true
 )
 
-// first returns the number of the first frame of a block or a file.
-func (n numbering) first(at runlog.Segment) uint64 {
+// count returns how many frames n counts, if there are so many messages and frames of printed text.
+func (n numbering) count(messages, printed uint64) uint64 {
 	if n == withText {
-		return at.First + at.Printed
+		return messages + printed
 	}
-	return at.First
-}
-
-// counts reports whether readers get f, which is in the block or file at. All messages of a function are values, so its
-// other frames are printed text.
-func (n numbering) counts(at runlog.Segment, f runs.Frame) bool {
-	return n == withText || !at.HasText || f.Kind == runs.Value
+	return messages
 }
 
 // A block holds frames in a row, in the encoding of a [runs.Block]. Its bytes never change, so readers share them.
 type block struct {
-	at   runlog.Segment
-	data []byte
+	last, printed uint64 // The counters of the output before its first frame.
+	hasText       bool
+	data          []byte
 }
+
+// first returns the number of the first frame of b that n counts.
+func (b block) first(n numbering) uint64 { return n.count(b.last, b.printed) + 1 }
 
 // view returns the frames of b that n counts.
 func (b block) view(n numbering) runs.Block {
-	view := runs.Block{First: n.first(b.at), Data: b.data}
-	if n == withText || !b.at.HasText {
+	view := runs.Block{First: b.first(n), Data: b.data}
+	if n == withText || !b.hasText {
 		return view
 	}
 	view.Data = nil
 	for f := range (runs.Block{Data: b.data}).Frames() {
-		if n.counts(b.at, f) {
+		if f.Kind == runs.Value { // All messages of a function are values, so its other frames are printed text.
 			view.Data = runs.AppendFrame(view.Data, f.Kind, f.Data)
 		}
 	}
@@ -77,9 +74,7 @@ type output struct {
 func (o *output) numberingFor(wantsLogs bool) numbering { return numbering(wantsLogs && o.printed > 0) }
 
 // newest returns the number of the newest frame that there was.
-func (o *output) newest(n numbering) uint64 {
-	return n.first(runlog.Segment{First: o.last, Printed: o.printed})
-}
+func (o *output) newest(n numbering) uint64 { return n.count(o.last, o.printed) }
 
 // kept returns the blocks that lack none of the frames that n counts.
 func (o *output) kept(n numbering) []block {
@@ -97,11 +92,11 @@ func (o *output) read(n numbering, after uint64) (b runs.Block, last uint64) {
 	if len(blocks) == 0 {
 		return runs.Block{First: last + 1}, last
 	}
-	wanted := max(after+1, n.first(blocks[0].at))
+	wanted := max(after+1, blocks[0].first(n))
 	// A block in which n counts no frame begins at the same number as its successor, so the search passes it.
-	next := sort.Search(len(blocks), func(i int) bool { return n.first(blocks[i].at) > wanted })
+	next := sort.Search(len(blocks), func(i int) bool { return blocks[i].first(n) > wanted })
 	if next < len(blocks) {
-		last = n.first(blocks[next].at) - 1
+		last = blocks[next].first(n) - 1
 	}
 	return blocks[next-1].view(n).After(after), last
 }
@@ -136,11 +131,11 @@ func (c *outputCache) add(o *output, kind runs.Kind, data []byte, isText bool) {
 	head := binary.AppendUvarint(append(room[:0], byte(kind)), uint64(len(data)))
 	size := len(head) + len(data)
 	if len(o.blocks) == o.stripped || len(o.blocks[len(o.blocks)-1].data)+size > blockSize {
-		o.blocks = append(o.blocks, block{at: runlog.Segment{First: o.last + 1, Printed: o.printed}})
+		o.blocks = append(o.blocks, block{last: o.last, printed: o.printed})
 	}
 	b := &o.blocks[len(o.blocks)-1]
 	if isText {
-		b.at.HasText = true
+		b.hasText = true
 		o.printed++
 		o.textLength += size
 	} else {
@@ -253,7 +248,7 @@ func (c *outputCache) strip(o *output) {
 		c.addMemory(o, cap(o.blocks[i-1].data)-cap(before))
 		o.blocks = slices.Delete(o.blocks, i, i+1)
 	default:
-		o.blocks[i] = block{runlog.Segment{First: old.at.First}, messages}
+		o.blocks[i] = block{last: old.last, data: messages}
 		c.addMemory(o, cap(messages))
 		o.stripped++
 	}

@@ -2,6 +2,7 @@ package manager
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -14,10 +15,7 @@ import (
 func (m *Manager) print(r *run, o job.Output) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	m.mu.Lock()
-	isOver := r.state == over
-	m.mu.Unlock()
-	if isOver || r.hasReturned {
+	if r.hasReturned || r.printed == 0 && !m.openTextLog(r) {
 		return
 	}
 	// o has the text of only one stream.
@@ -28,11 +26,26 @@ func (m *Manager) print(r *run, o job.Output) {
 	}
 }
 
-// closePrinted stops accepting printed text when the work returns, so that the log can be closed.
+// openTextLog starts the log with printed text, from the messages that are in memory. It reports false if r is over.
+// r.writing is held.
+func (m *Manager) openTextLog(r *run) (ok bool) {
+	m.mu.Lock()
+	ok = r.state != over
+	blocks := slices.Clone(r.output.blocks)
+	m.mu.Unlock()
+	if ok {
+		r.textLog = m.logs.create(withText.logID(r.logID), blocks)
+	}
+	return ok
+}
+
+// closePrinted stops accepting printed text when the work returns, and closes the log of that text. This log gets no
+// outcome, because the run's main log has it.
 func (r *run) closePrinted() {
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	r.hasReturned = true
+	r.textLog.Close(nil)
 }
 
 // recordedLog returns the tail of the output with printed text, for the history, or nil if r printed nothing. If the

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -42,14 +44,37 @@ func TestPrinted_reachesOnlyReadersOfLogs(t *testing.T) {
 	}, WithLogs(openLogs(t)))
 }
 
-func TestPrinted_isReadFromTheLogsOfKilledNodes(t *testing.T) {
+func TestPrinted_pushesNoMessagesOffTheDisk(t *testing.T) {
 	t.Parallel()
-	const id = "01a00000-0000-7000-8000-000000000003"
+	logs, err := runlog.Open(t.TempDir(), runlog.MinSize, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	inWorld(t, Limits{Runs: 1}, func(w *world) {
+		run := w.start("count", 2, runs.Forever)
+		time.Sleep(1500 * time.Millisecond)
+		for range 5 {
+			w.print(run, strings.Repeat("x", runlog.MinSize/4))
+		}
+		time.Sleep(2 * time.Second)
+		w.start("sleep", 0, runs.Forever) // Its end pushes the first run out of memory.
+		time.Sleep(time.Second)
+		if got, _ := w.transcript(w.Context(), run, runs.View{}); got != "1\n2\n" {
+			w.Errorf("got %.50q, want both messages", got)
+		}
+	}, WithLogs(logs))
+}
+
+// The names and the content of the files are those of release 0.5.0.
+func TestPrinted_isReadFromReleasedLogs(t *testing.T) {
+	t.Parallel()
+	const id, textID = "01a00000-0000-7000-8000-000000000003", "01a00000-0000-e3ef-ce74-7131beb5c051"
 	const one, two = "\x01\x011", "\x01\x012"
 	const text = "\x02\x02a\n"
-	for release, files := range map[string]map[string]string{
-		"0.5.0":   {id + ".1": one + two, "01a00000-0000-e3ef-ce74-7131beb5c051.1": one + text + text + two + text},
-		"current": {id + ".1": one, id + ".2+0": text, id + ".2+1": text + two, id + ".3+2": text},
+	const end = `{"run":{"id":"` + id + `","by":"alice","state":"ok"},"frames":2,"printed":5}`
+	for how, files := range map[string]map[string]string{
+		"killed": {id + ".1": one + two, textID + ".1": one + text, textID + ".3": text + two + text},
+		"ended":  {id + ".1": one + two, id + ".0": end, textID + ".1": one + text + text + two + text, textID + ".0": ""},
 	} {
 		dir := t.TempDir()
 		inEmptyWorld(t, func(w *world) {
@@ -63,7 +88,7 @@ func TestPrinted_isReadFromTheLogsOfKilledNodes(t *testing.T) {
 				{}: "12", {After: 1}: "2", {Tail: new(uint64(1))}: "2", {Logs: true}: "1aa2a", {Logs: true, After: 3}: "2a",
 			} {
 				if got, _ := w.transcript(w.Context(), run, v); strings.ReplaceAll(got, "\n", "") != want {
-					w.Errorf("release %s, %+v: got %q, want the lines %s", release, v, got, want)
+					w.Errorf("%s, %+v: got %q, want the lines %s", how, v, got, want)
 				}
 			}
 		})
@@ -83,7 +108,7 @@ func TestPrinted_isDroppedAfterTheEndOfTheRun(t *testing.T) {
 		w.manager.CancelAll(errors.New("maintenance"))
 		for _, when := range []string{"during the cleanup", "after the cleanup"} {
 			w.print(run, "too late\n")
-			if segments, _ := logs.Segments(run.ID); len(segments) > 0 {
+			if _, ok := logs.Segments(withText.logID(run.ID)); ok {
 				w.Errorf("the log has text that was printed %s", when)
 			}
 			time.Sleep(2 * time.Second)

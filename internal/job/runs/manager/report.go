@@ -167,7 +167,7 @@ func (o *output) lastFrames(n numbering) (frames []journal.RunFrame) {
 	blocks, next := o.kept(n), o.newest(n)+1
 	// Take blocks for twice the record's limit, since their size includes the headers of the frames.
 	for i, size := len(blocks)-1, 0; i >= 0 && size < 2*journal.MaxRecordOutput; i-- {
-		if n.first(blocks[i].at) < next { // Otherwise it has only text, which n does not count.
+		if blocks[i].first(n) < next { // Otherwise it has only text, which n does not count.
 			b := blocks[i].view(n)
 			views = append(views, b)
 			size, next = size+len(b.Data), b.First

@@ -55,9 +55,10 @@ type run struct {
 
 	writing     sync.Mutex // Keeps the frames in order, and guards what follows. It is locked before the manager's lock.
 	log         *runlog.Writer
-	written     uint64 // The number of the last frame, without printed text.
-	printed     uint64 // How many frames of printed text were written.
-	hasReturned bool   // The work has returned, so what it prints is dropped.
+	textLog     *runlog.Writer // It also has printed text. Nil until a function prints.
+	written     uint64         // The number of the last frame, without printed text.
+	printed     uint64         // How many frames of printed text were written.
+	hasReturned bool           // The work has returned, so what it prints is dropped.
 
 	argSize    int           // What the run adds to Manager.argBytes.
 	unattended time.Duration // How long it may go on without a reader.

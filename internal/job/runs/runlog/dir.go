@@ -8,9 +8,6 @@
 // line "tandem run log 1", in which 1 is the version. Package manager defines what follows. A crash or a full disk may
 // cut a file short, and the bound removes whole files, so readers must expect both.
 //
-// Once a function has printed text, its segments are named ID.FIRST+PRINTED.log. PRINTED counts the earlier frames of
-// text, which FIRST leaves out. Release 0.5.0 ignores these files, and so never takes the text for messages.
-//
 // Files with other names are left alone.
 package runlog
 
@@ -24,6 +21,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -72,20 +70,10 @@ type runLog struct {
 	used  int64
 }
 
-// A Segment names a file of a log by the position of its first frame. The zero Segment is the file with the run's end.
-type Segment struct {
-	First   uint64 // The number of its first frame that is not printed text.
-	Printed uint64 // How many frames of printed text precede it.
-	HasText bool   // It may have such frames.
-}
-
-// order sorts the files of a log in the order of writing. Subtracting 1 wraps zero around, so the end sorts last.
-func (s Segment) order() uint64 { return s.First + s.Printed - 1 }
-
-// A file is a segment or the end.
+// A file is a segment or, if first is 0, the end.
 type file struct {
-	at   Segment
-	size int64
+	first uint64
+	size  int64
 }
 
 // Open opens the directory at path, which it creates if need be. The directory holds the output of runs, as one log of
@@ -100,18 +88,20 @@ func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 	}
 	d := &Dir{path: path, size: size, log: log, logs: make(map[identity.UUID]*runLog)}
 	for _, entry := range entries {
-		id, at, ok := parseName(entry.Name())
+		id, first, ok := parseName(entry.Name())
 		if info, err := entry.Info(); ok && err == nil && info.Mode().IsRegular() {
 			if d.logs[id] == nil {
 				d.logs[id] = &runLog{id: id}
 			}
-			d.add(d.logs[id], at, info.Size())
+			d.add(d.logs[id], first, info.Size())
 		}
 	}
 	// No log has a writer yet, so all are closed. Ids begin with a timestamp, so this puts the oldest first.
 	d.closed = slices.SortedFunc(maps.Values(d.logs), func(a, b *runLog) int { return bytes.Compare(a.id[:], b.id[:]) })
 	for _, l := range d.closed {
-		slices.SortFunc(l.files, func(a, b file) int { return cmp.Compare(a.at.order(), b.at.order()) })
+		// Sort the files in the order of writing, which is also that of removal. first is the number of a file's first
+		// frame of output, or 0 for the file with the run's end. Subtracting 1 wraps 0 around, so that file sorts last.
+		slices.SortFunc(l.files, func(a, b file) int { return cmp.Compare(a.first-1, b.first-1) })
 	}
 	// An empty update removes the files that exceed the bounds.
 	d.update(func() {})
@@ -119,32 +109,27 @@ func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 }
 
 // name returns the path of a file.
-func (d *Dir) name(id identity.UUID, at Segment) string {
-	return filepath.Join(d.path, fileName(id, at))
+func (d *Dir) name(id identity.UUID, first uint64) string {
+	return filepath.Join(d.path, fileName(id, first))
 }
 
-func fileName(id identity.UUID, at Segment) string {
-	if at.HasText {
-		return fmt.Sprintf("%v.%d+%d%s", id, at.First, at.Printed, suffix)
-	}
-	return fmt.Sprintf("%v.%d%s", id, at.First, suffix)
+func fileName(id identity.UUID, first uint64) string {
+	return fmt.Sprintf("%v.%d%s", id, first, suffix)
 }
 
-// parseName extracts the run's id and the segment from the name of a log file. ok is false unless this package would
-// write exactly that name, so that other files are left alone.
-func parseName(name string) (id identity.UUID, at Segment, ok bool) {
-	run, numbers, _ := strings.Cut(strings.TrimSuffix(name, suffix), ".")
-	n, _ := fmt.Sscanf(numbers, "%d+%d", &at.First, &at.Printed) // The comparison below finds all errors.
-	at.HasText = n == 2
-	ok = id.UnmarshalText([]byte(run)) == nil && name == fileName(id, at)
-	return id, at, ok
+// parseName extracts the run's id and the number of the first frame from the name of a log file. ok is false unless
+// this package would write exactly that name, so that other files are left alone.
+func parseName(name string) (id identity.UUID, first uint64, ok bool) {
+	run, number, _ := strings.Cut(strings.TrimSuffix(name, suffix), ".")
+	first, err := strconv.ParseUint(number, 10, 64)
+	return id, first, err == nil && id.UnmarshalText([]byte(run)) == nil && name == fileName(id, first)
 }
 
-// add counts size more bytes for a file of l, which is its last one or a new one. d.mu is held. A new file costs an
-// extra diskBlock, which is about what it wastes on disk.
-func (d *Dir) add(l *runLog, at Segment, size int64) {
-	if len(l.files) == 0 || l.files[len(l.files)-1].at != at {
-		l.files, size = append(l.files, file{at: at}), size+diskBlock
+// add counts size more bytes for a file of l, which is its last one or a new one. d.mu is held. first, the number of
+// its first frame, identifies the file. A new file costs an extra diskBlock, which is about what it wastes on disk.
+func (d *Dir) add(l *runLog, first uint64, size int64) {
+	if len(l.files) == 0 || l.files[len(l.files)-1].first != first {
+		l.files, size = append(l.files, file{first: first}), size+diskBlock
 		d.files++
 	}
 	l.files[len(l.files)-1].size += size
@@ -162,7 +147,7 @@ func (d *Dir) update(change func()) {
 		if l == nil {
 			break
 		}
-		excess = append(excess, d.name(l.id, l.files[0].at))
+		excess = append(excess, d.name(l.id, l.files[0].first))
 		l.used, d.used = l.used-l.files[0].size, d.used-l.files[0].size
 		l.files, d.files = l.files[1:], d.files-1
 	}
@@ -210,9 +195,9 @@ func (d *Dir) warn(err error) {
 	}
 }
 
-// Segments lists the files that hold the output of a run, in order. ok is false if the run has no file. A nil Dir has
-// none.
-func (d *Dir) Segments(id identity.UUID) (segments []Segment, ok bool) {
+// Segments returns the number of the first frame in each of the files (segments) that hold a run's output, in order. ok
+// is false if the run has no file. A nil Dir has none.
+func (d *Dir) Segments(id identity.UUID) (firsts []uint64, ok bool) {
 	if d == nil {
 		return nil, false
 	}
@@ -224,20 +209,21 @@ func (d *Dir) Segments(id identity.UUID) (segments []Segment, ok bool) {
 	}
 	for _, f := range l.files {
 		// File 0 holds the run's end, and is no segment.
-		if f.at.First > 0 {
-			segments = append(segments, f.at)
+		if f.first > 0 {
+			firsts = append(firsts, f.first)
 		}
 	}
-	return segments, len(l.files) > 0
+	return firsts, len(l.files) > 0
 }
 
-// Read returns the content of a file of the run's log. It returns nil if the file is missing, or has another version.
-func (d *Dir) Read(id identity.UUID, at Segment) []byte {
-	data, err := os.ReadFile(d.name(id, at))
+// Read returns the content of the run's log file that begins with frame first. If first is 0, it returns the run's end,
+// as passed to [Writer.Close]. It returns nil if the file is missing, or has another version.
+func (d *Dir) Read(id identity.UUID, first uint64) []byte {
+	data, err := os.ReadFile(d.name(id, first))
 	rest, ok := bytes.CutPrefix(data, []byte(header))
 	// A file that a crash cut short within its header, or that was removed to make room, is expected and not logged.
 	if !ok && len(data) >= len(header) {
-		err = fmt.Errorf("%s does not begin with %q: it is damaged, or of a later release", fileName(id, at), header)
+		err = fmt.Errorf("%s does not begin with %q: it is damaged, or of a later release", fileName(id, first), header)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		d.warn(err)
@@ -248,23 +234,24 @@ func (d *Dir) Read(id identity.UUID, at Segment) []byte {
 	return rest
 }
 
-// Size returns the size of a file of the run's log, with its header. It is zero if the file is missing or d is nil.
-func (d *Dir) Size(id identity.UUID, at Segment) int {
+// Size returns the size of the log file of a run that begins with frame first, or of the file with the run's end if
+// first is 0. That includes the short header. It is zero if the file is missing or d is nil.
+func (d *Dir) Size(id identity.UUID, first uint64) int {
 	if d == nil {
 		return 0
 	}
-	info, err := os.Stat(d.name(id, at))
+	info, err := os.Stat(d.name(id, first))
 	if err != nil {
 		return 0
 	}
 	return int(info.Size())
 }
 
-// ReadPart returns size bytes of a file of the run's log. offset counts from the end of the
+// ReadPart returns size bytes of the log file of a run that begins with frame first. offset counts from the end of the
 // header. It returns nil after any error. A missing file is not logged, because files are removed to make room.
-func (d *Dir) ReadPart(id identity.UUID, at Segment, offset, size int) []byte {
+func (d *Dir) ReadPart(id identity.UUID, first uint64, offset, size int) []byte {
 	data := make([]byte, size)
-	f, err := os.Open(d.name(id, at))
+	f, err := os.Open(d.name(id, first))
 	if err == nil {
 		defer f.Close()
 		_, err = f.ReadAt(data, int64(len(header)+offset))

@@ -29,7 +29,7 @@ func fill(d *Dir, segments int) identity.UUID {
 	id := identity.New()
 	w := d.Create(id)
 	for seq := range uint64(segments) {
-		w.Write(Segment{First: seq + 1}, make([]byte, segmentSize))
+		w.Write(seq+1, make([]byte, segmentSize))
 	}
 	w.Close([]byte("end"))
 	return id
@@ -45,7 +45,7 @@ func TestDir_staysWithinItsSize(t *testing.T) {
 	quiet, loud := fill(d, 1), fill(d, 12)
 	for _, d := range []*Dir{d, func() *Dir { d, _ := open(t, path); return d }()} {
 		kept, _ := d.Segments(loud)
-		if _, ok := d.Segments(quiet); !ok || !slices.Equal(kept, []Segment{{First: 7}, {First: 8}, {First: 9}, {First: 10}, {First: 11}, {First: 12}}) || string(d.Read(loud, Segment{})) != "end" {
+		if _, ok := d.Segments(quiet); !ok || !slices.Equal(kept, []uint64{7, 8, 9, 10, 11, 12}) || string(d.Read(loud, 0)) != "end" {
 			t.Errorf("the quiet run has a log: %t; the loud one has the segments %v", ok, kept)
 		}
 	}
@@ -71,12 +71,12 @@ func TestWriter_goesOnAfterFailure(t *testing.T) {
 		id := identity.New()
 		w := d.Create(id)
 		_ = os.Remove(path)
-		w.Write(Segment{First: 1}, []byte("lost"))
+		w.Write(1, []byte("lost"))
 		_ = os.Mkdir(path, 0o700)
 		time.Sleep(retryPause)
-		w.Write(Segment{First: 2}, []byte("kept"))
+		w.Write(2, []byte("kept"))
 		w.Close(nil)
-		if kept, _ := d.Segments(id); !slices.Equal(kept, []Segment{{First: 2}}) || string(d.Read(id, Segment{First: 2})) != "kept" || strings.Count(warnings.String(), "\n") != 1 {
+		if kept, _ := d.Segments(id); !slices.Equal(kept, []uint64{2}) || string(d.Read(id, 2)) != "kept" || strings.Count(warnings.String(), "\n") != 1 {
 			t.Errorf("segments: %v; warnings: %s", kept, warnings)
 		}
 	})
@@ -84,27 +84,10 @@ func TestWriter_goesOnAfterFailure(t *testing.T) {
 
 func TestDir_doesNotReadLaterVersion(t *testing.T) {
 	path, id := t.TempDir(), identity.New()
-	if err := os.WriteFile(filepath.Join(path, fileName(id, Segment{First: 1})), []byte("tandem run log 2\nsomething new"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(path, fileName(id, 1)), []byte("tandem run log 2\nsomething new"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if d, warnings := open(t, path); d.Read(id, Segment{First: 1}) != nil || !strings.Contains(warnings.String(), "later release") {
+	if d, warnings := open(t, path); d.Read(id, 1) != nil || !strings.Contains(warnings.String(), "later release") {
 		t.Errorf("it has read the file, or warns with %q", warnings)
-	}
-}
-
-func TestWriter_startsAnewAfterDiscard(t *testing.T) {
-	t.Parallel()
-	d, warnings := open(t, t.TempDir())
-	id, at := identity.New(), Segment{First: 1, HasText: true}
-	for _, text := range []string{"refused", "refused again"} {
-		w := d.Create(id)
-		w.Write(at, []byte(text))
-		if got := d.Read(id, at); string(got) != text {
-			t.Errorf("got %q, want %q; warnings: %s", got, text, warnings)
-		}
-		w.Discard()
-	}
-	if d.used != 0 || d.files+len(d.open)+len(d.logs) != 0 {
-		t.Errorf("%d bytes in %d files of %d logs are left", d.used, d.files, len(d.logs))
 	}
 }

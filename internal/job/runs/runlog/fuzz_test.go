@@ -11,16 +11,15 @@ import (
 )
 
 func FuzzDir_readsOnlyItsOwnFormat(f *testing.F) {
-	f.Add(fileName(identity.UUID{15: 1}, Segment{First: 7}), []byte(header+"frames"))
-	f.Add(fileName(identity.UUID{15: 1}, Segment{}), []byte("tandem run log 2\n{}"))
-	f.Add(fileName(identity.UUID{15: 1}, Segment{First: 7, Printed: 2, HasText: true}), []byte(header+"text"))
+	f.Add(fileName(identity.UUID{15: 1}, 7), []byte(header+"frames"))
+	f.Add(fileName(identity.UUID{15: 1}, 0), []byte("tandem run log 2\n{}"))
 	f.Fuzz(func(t *testing.T, name string, data []byte) {
-		id, at, ok := parseName(name)
+		id, first, ok := parseName(name)
 		if !ok {
 			return
 		}
-		if name != fileName(id, at) {
-			t.Fatalf("%q is taken for %q", name, fileName(id, at))
+		if name != fileName(id, first) {
+			t.Fatalf("%q is taken for %q", name, fileName(id, first))
 		}
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
@@ -34,7 +33,7 @@ func FuzzDir_readsOnlyItsOwnFormat(f *testing.F) {
 		if !isOurs {
 			want = nil
 		}
-		if got := d.Read(id, at); !bytes.Equal(got, want) {
+		if got := d.Read(id, first); !bytes.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})

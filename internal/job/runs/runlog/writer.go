@@ -15,7 +15,7 @@ type Writer struct {
 	dir   *Dir
 	log   *runLog
 	file  *os.File  // The last segment, or nil if the next frame begins a new one.
-	at    Segment   // Of that segment.
+	first uint64    // Of that segment.
 	size  int       // Of that segment.
 	retry time.Time // Until then, no new file is tried.
 }
@@ -32,29 +32,26 @@ func (d *Dir) Create(id identity.UUID) *Writer {
 	return &Writer{dir: d, log: l}
 }
 
-// Write appends the frame of output at that position, and closes the current file of the log when it is full. It
+// Write appends the frame of output with the number seq, and closes the current file of the log when it is full. It
 // does not buffer, so the log keeps the last output of a run whose node is killed. For a moment after a failure, frames
 // are dropped, so that a full disk is not tried for each. A nil Writer keeps no log.
-func (w *Writer) Write(at Segment, frame []byte) {
+func (w *Writer) Write(seq uint64, frame []byte) {
 	if w == nil || w.file == nil && time.Now().Before(w.retry) {
 		return
 	}
-	if at.HasText != w.at.HasText { // The name of a file tells whether it has text.
-		w.endFile(nil)
-	}
-	if err := w.write(at, frame); err != nil || w.size >= segmentSize {
+	if err := w.write(seq, frame); err != nil || w.size >= segmentSize {
 		w.endFile(err)
 	}
 }
 
-// write appends data to the open file. If none is open, it creates one that is named after the position of its
+// write appends data to the open file. If none is open, it creates one that is named after first, the number of its
 // first frame, and begins with the header.
-func (w *Writer) write(at Segment, data []byte) (err error) {
+func (w *Writer) write(first uint64, data []byte) (err error) {
 	if w.file == nil {
-		if w.file, err = os.OpenFile(w.dir.name(w.log.id, at), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
+		if w.file, err = os.OpenFile(w.dir.name(w.log.id, first), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
 			return err
 		}
-		w.at = at
+		w.first = first
 		w.size = 0
 		data = append([]byte(header), data...)
 	}
@@ -64,7 +61,7 @@ func (w *Writer) write(at Segment, data []byte) (err error) {
 		return errors.Join(err, os.Remove(w.file.Name()))
 	}
 	// Count the bytes, which may remove old files to make room.
-	w.dir.update(func() { w.dir.add(w.log, w.at, int64(n)) })
+	w.dir.update(func() { w.dir.add(w.log, w.first, int64(n)) })
 	return err
 }
 
@@ -89,7 +86,7 @@ func (w *Writer) Close(end []byte) {
 	// Close the last segment, and then write and close file 0, which holds the end. endFile takes the error of the
 	// preceding write, if any, and logs it.
 	w.endFile(nil)
-	w.endFile(w.write(Segment{}, end))
+	w.endFile(w.write(0, end))
 	w.dir.update(func() {
 		w.dir.open = slices.DeleteFunc(w.dir.open, func(l *runLog) bool { return l == w.log })
 		// Nothing could be written, so there is no log to keep.
@@ -99,26 +96,4 @@ func (w *Writer) Close(end []byte) {
 			w.dir.closed = append(w.dir.closed, w.log)
 		}
 	})
-}
-
-// Discard closes and removes the log of a run that has not begun after all, so that the run can get another. A nil
-// Writer does nothing.
-func (w *Writer) Discard() {
-	if w == nil {
-		return
-	}
-	w.endFile(nil)
-	d, l := w.dir, w.log
-	d.update(func() {
-		d.open = slices.DeleteFunc(d.open, func(other *runLog) bool { return other == l })
-		d.used, d.files = d.used-l.used, d.files-len(l.files)
-		if d.logs[l.id] == l {
-			delete(d.logs, l.id)
-		}
-	})
-	for _, f := range l.files {
-		if err := os.Remove(d.name(l.id, f.at)); err != nil {
-			d.warn(err)
-		}
-	}
 }
