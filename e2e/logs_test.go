@@ -251,5 +251,5 @@ func TestLongLogs_outlastANodeThatNeverReturns(t *testing.T) {
 	}
 	check("unknown", 5)
 	o.declareDead("work")
-	check("lost", 0)
+	check("lost", 3)
 }

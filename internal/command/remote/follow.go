@@ -53,6 +53,8 @@ func AttachTo(ctx context.Context, c Cluster, run journal.Run, view runs.View, s
 		return err
 	case err != nil:
 		return err
+	case f.hasOnlySaved(&end.Run):
+		return missingEnd(&end.Run)
 	case f.dropped > 0 && (end.Run.State == journal.RunOK || !end.Run.IsOver()):
 		return f.missing()
 	case end.Exit != nil:
@@ -90,6 +92,7 @@ type follower struct {
 	isDisconnected atomic.Bool       // The run cannot be reached. Other goroutines may read it.
 	note           func(line string) // Gets the lines about an outage. If it is nil, errOut does.
 	dropped        uint64            // number of frames that were no longer kept
+	hasFrames      bool              // It has got output of the run.
 	told           toldAttempts
 	onRetry        func()       // Called when all output so far is that of failed attempts. It may be nil.
 	values         *valueReader // It may be nil.
@@ -108,6 +111,7 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 	f.away = outage{note: f.note, action: "trying to attach again", isFound: true}
 	shown := viewOf(ctx, f.cluster, f.run)
 	printShown := func(frame runs.Frame) error {
+		f.hasFrames = true
 		if f.values.takes(ctx, f, frame) {
 			return f.skip(frame.Seq)
 		}
@@ -208,14 +212,21 @@ func (f *follower) retried(run journal.Run) error {
 	if !f.view.NoFollow { // Only the output of the last attempt decides the exit code.
 		f.dropped = 0
 	}
-	if failed := run.Earlier(); f.view.Logs && len(failed) > 0 && failed[len(failed)-1].State == journal.RunLost {
+	if f.view.Logs && isAfterLoss(&run) {
 		lines = lineLost + lines
+		f.dropped = 0 // A node saves only the last output, so a gap is expected.
 	}
 	if f.onRetry != nil {
 		f.onRetry()
 	}
 	_, err := io.WriteString(f.errOut, lines)
 	return err
+}
+
+// isAfterLoss reports whether the previous attempt of run was lost.
+func isAfterLoss(run *journal.Run) bool {
+	failed := run.Earlier()
+	return len(failed) > 0 && failed[len(failed)-1].State == journal.RunLost
 }
 
 // hold returns from, but with its input held back during an outage. Input that is cut off on its way ends the run.
@@ -264,6 +275,17 @@ func (f *follower) gap(from, to uint64) error {
 // missing returns the error for the frames that were no longer kept.
 func (f *follower) missing() error {
 	return cli.Errorf(cli.Failed, "nodes and the history keep only the latest output of a run: give nodes --run-log-dir or a higher limits.run_output, or ask for less with --tail", "run %s: %d frames of its output are missing", journal.Short(f.run.ID), f.dropped)
+}
+
+// hasOnlySaved reports whether f has printed output of a lost run whose whole output is gone.
+func (f *follower) hasOnlySaved(run *journal.Run) bool {
+	return f.hasFrames && !run.Kept && runs.MayLackEnd(run)
+}
+
+// missingEnd returns the error for such a run. Its code is that of output that is no longer kept.
+func missingEnd(run *journal.Run) error {
+	const hint = "a node saves the last output every few seconds; with --run-log-dir, it has all output once it is back"
+	return cli.Errorf(cli.NotFound, hint, "run %s: %s; the end of the output may be missing", journal.Short(run.ID), run.Verdict())
 }
 
 // outcome returns an error if the run has not succeeded, or its output is no longer kept.

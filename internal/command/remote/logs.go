@@ -52,6 +52,8 @@ func logsOf(ctx context.Context, c Cluster, run journal.Run, view runs.View, std
 	switch {
 	case err != nil:
 		return err
+	case f.hasOnlySaved(&end.Run):
+		return missingEnd(&end.Run)
 	case f.dropped > 0:
 		return f.missing()
 	case !end.Run.Kept && end.Exit == nil && end.Run.Node != identity.NodeID{}:

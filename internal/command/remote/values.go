@@ -39,6 +39,11 @@ func (v *valueReader) takes(ctx context.Context, f *follower, frame runs.Frame) 
 // decide tracks the position of f in the plain output. At the first frame of the log, it decides whether v takes over
 // from that position.
 func (v *valueReader) decide(ctx context.Context, f *follower, frame runs.Frame) {
+	// A reader of the plain output skips a lost attempt, so f prints what that has saved.
+	if v.view.Attempt == 0 && frame.Seq <= runs.FramesBefore(&f.run) && isAfterLoss(&f.run) {
+		v.view.After, v.view.Tail = frame.Seq, nil
+		return
+	}
 	if !frame.InLog {
 		v.view.After, v.view.Tail = frame.Seq, nil
 		v.dropped = f.dropped

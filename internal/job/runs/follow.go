@@ -210,9 +210,8 @@ func (f *follower) catchUp(ctx context.Context) error {
 		}
 		// Frames of output are numbered across attempts. After is the last that the reader has, and a.Frames is the
 		// attempt's last. That number does not count what a function printed, so a reader of that text (Logs) always
-		// gets a replay. Nor does it count what a lost attempt has saved.
-		mayHaveMore := a.Frames > f.view.After || f.view.Logs || a.State == journal.RunLost
-		if !f.view.OnlyEnd && mayHaveMore {
+		// gets a replay.
+		if !f.view.OnlyEnd && (a.Frames > f.view.After || f.view.Logs) {
 			if _, err := f.replayAttempt(ctx, f.run, a.Number, f.view, f.reader); err != nil {
 				return err
 			}

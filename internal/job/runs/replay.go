@@ -102,7 +102,7 @@ func (v View) within(record *journal.RunRecord) (frames Block, at Cursor, isCut 
 
 // recordedRun returns the state of run for a reader of its record, and whether the record is the node's full report of
 // the end. Only such a record overrides run. Kept is set if that record lost neither the result nor all that the run
-// produced, or if a lost run has saved some output.
+// produced.
 func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasEnd bool) {
 	// A Partial record lacks the node's report. A run without an end time is merely presumed lost, as after a restore
 	// from a backup.
@@ -114,7 +114,6 @@ func recordedRun(run journal.Run, record journal.RunRecord) (_ journal.Run, hasE
 	run.Attached = 0
 	isAllDropped := record.Frames > 0 && len(record.Output) == 0 && record.Result == nil
 	run.Kept = hasEnd && !record.NoResult && !isAllDropped
-	run.Kept = run.Kept || MayLackEnd(&run) && len(record.Output) > 0
 	return run, hasEnd
 }
 

@@ -44,6 +44,9 @@ func TestTail_outlastsTheCrashOfTheNode(t *testing.T) {
 				if got := f.transcript(f.current(run), runs.View{}); got != "-1, lost" {
 					f.Errorf("after the loss: got %q", got)
 				}
+				if end, err := f.Attacher().Await(f.Context(), f.current(run), 0); err != nil || end.Run.Kept {
+					f.Errorf("got kept %t, %v; saved output must not count as the whole", end.Run.Kept, err)
+				}
 			})
 		})
 	}
@@ -57,7 +60,13 @@ func TestTail_isTheOutputOfALostAttempt(t *testing.T) {
 		f.cluster.Kill(m.node)
 		time.Sleep(time.Minute)
 		f.cluster.ReportGone(m.node)
-		for v, want := range map[runs.View]string{{Attempt: 1}: "-1, lost", {NoFollow: true}: "-1, attempt 2, queued"} {
+		for v, want := range map[runs.View]string{
+			{Attempt: 1}:                           "-1, lost",
+			{NoFollow: true}:                       "attempt 2, queued",
+			{NoFollow: true, Logs: true}:           "-1, attempt 2, queued",
+			{NoFollow: true, Logs: true, After: 1}: "attempt 2, queued",
+			{NoFollow: true, Logs: true, After: 2}: "attempt 2, queued", // The reader has more than was saved.
+		} {
 			if got := f.transcript(f.current(run), v); got != want {
 				f.Errorf("%+v gets %q, want %q", v, got, want)
 			}
