@@ -45,7 +45,7 @@ type Table struct {
 	began             time.Time
 	current, previous generation
 	// recent spares most calls the hashing of their names, which would show in the rate of calls within a node.
-	recent [16]cachedRow
+	recent [256]cachedRow
 }
 
 type cachedRow struct {
@@ -66,8 +66,10 @@ type generation struct {
 func (t *Table) Add(actor, caller *identity.ActorID, endpoint string, calls, failed uint64) {
 	c := &t.recent[(uint(actor.UUID[15]^caller.UUID[15])+uint(len(endpoint)))%uint(len(t.recent))]
 	if c.actor != actor.Name || c.caller != caller.Name || c.endpoint != endpoint {
-		c.key = key{actor.Name, caller.Name, endpoint}
-		c.row = t.current.row(key{actorname.Queue(actor.Name), actorname.Queue(spread.OwnerOf(caller.Name)), endpoint})
+		k := key{actorname.Queue(actor.Name), actorname.Queue(spread.OwnerOf(caller.Name)), endpoint}
+		if c.key != k { // The cache has no keys of entities, because they would displace each other.
+			c.key, c.row = k, t.current.row(k)
+		}
 	}
 	if c.row != nil {
 		c.row.Calls += calls
