@@ -151,7 +151,7 @@ func TestLongDriver_refusedOpeningsLeaveNothing(t *testing.T) {
 		}
 		heap := func() (s runtime.MemStats) { runtime.GC(); runtime.GC(); runtime.ReadMemStats(&s); return s }
 		calls := sim.Often(10_000)
-		refuse(max(calls/2, 8192)) // More than the journal keeps of events and of failed calls.
+		refuse(max(calls/2, 4096)) // More than the journal keeps.
 		before := heap()
 		refuse(calls)
 		after := heap()

@@ -210,6 +210,25 @@ func TestFailedCalls_includeLostAndMissingActorsButNoRunsOrServices(t *testing.T
 	})
 }
 
+func TestFailedCalls_aFloodIsLimitedAndHidesNoPanic(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
+		ctx, n := t.Context(), c.Node("shop")
+		bank := spawnBank(ctx, n, "bank")
+		for range 1000 {
+			_, _ = pay.Call(ctx, bank, "fail")
+		}
+		late := n.As(ctx, "late", identity.New())
+		_, _ = pay.Call(late, bank, "fail")
+		_, _ = pay.Call(late, bank, "panic")
+		time.Sleep(10 * time.Second)
+		got := must.Get(n.Journal().FindRuns(ctx, journal.RunQuery{Calls: true, By: "go:late", Limit: 9})).Runs
+		if len(got) != 1 || !strings.Contains(got[0].Reason, "broken") {
+			t.Errorf("after the flood, the history gets %+v, want only the panic", got)
+		}
+	})
+}
+
 func TestFailedCalls_haveNoArgumentsAndNoPrivateText(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {

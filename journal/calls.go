@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +20,10 @@ import (
 
 // Limits and intervals of the reports of failed calls.
 const (
-	// Limit (history): Failed calls that wait on a node for the history: {bytes}. The oldest calls of the owner and
-	// function that use most are dropped, and counted in `tandem_history_calls_dropped_total`.
+	// Limit (history): Failed calls that wait on a node for the history: {bytes}, and {maxLastCalls bytes} when it closes. The
+	// oldest calls of the owner and function that use most are dropped, and counted in `tandem_history_calls_dropped_total`.
 	maxCallBytes   = 4 << 20
+	maxLastCalls   = 1 << 20
 	maxCallReport  = 128 << 10            // Bytes of one report, without its last call.
 	callsPerReport = 32                   // The most calls in one.
 	pausePerCall   = 2 * time.Millisecond // After a report, for each of its calls.
@@ -59,28 +61,34 @@ func (n *Node) reportCall(r *RunRecord) {
 
 // deliverCalls sends the failed calls until ctx is done. Then it sends the rest without waiting for answers.
 func (n *Node) deliverCalls(ctx context.Context) {
-	var told uint64 // How many of the dropped calls the registrars have counted.
+	var told uint64  // How many of the dropped calls the registrars have counted.
+	var tried uint64 // How many need no report of their own, because they are counted or that has failed.
 	for {
 		isLast := ctx.Err() != nil
-		records := n.calls.Take(callsPerReport, min(maxCallReport, n.bus.MaxPayload()/4))
-		if len(records) == 0 && isLast {
-			return
+		if isLast {
+			n.calls.Shrink(maxLastCalls) // Closing must not take long on a slow link.
 		}
-		if len(records) == 0 {
+		records := n.calls.Take(callsPerReport, min(maxCallReport, n.bus.MaxPayload()/4))
+		dropped := n.calls.Dropped()
+		if len(records) == 0 && dropped == tried {
+			if isLast {
+				return
+			}
 			select {
 			case <-n.calls.Woken():
 			case <-ctx.Done():
 			}
 			continue
 		}
-		dropped := n.calls.Dropped()
 		if n.sendCalls(ctx, &callReport{records, dropped - told}) != nil {
 			n.calls.Done(len(records))
+			tried = n.calls.Dropped()
 			continue
 		}
 		n.calls.Done(0)
-		told = dropped
-		_ = sleep.For(ctx, time.Duration(len(records))*pausePerCall) // The next rounds do not pause if ctx is done.
+		told, tried = dropped, dropped
+		pause := time.Duration(cmp.Or(len(records), callsPerReport)) * pausePerCall
+		_ = sleep.For(ctx, pause) // The next rounds do not pause if ctx is done.
 	}
 }
 

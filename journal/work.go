@@ -45,6 +45,10 @@ func init() {
 		r, _ := record.(*RunRecord)
 		n.reportCall(r)
 	}
+	work.DropCall = func(node any) {
+		n, _ := node.(*Node)
+		n.calls.Drop()
+	}
 	work.SaveTails = func(ctx context.Context, node any, report []byte) error {
 		n, _ := node.(*Node)
 		_, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), n.encode(&batch{Tails: report}))

@@ -26,15 +26,16 @@ type Retrier interface {
 
 // recordContext records the context s, whose opener gets err, unless the opener itself has ended it.
 func (n *Node) recordContext(ctx context.Context, c *Call, s *driver.Parent, err error) {
-	if c.Retrier == nil || c.Retrier.MayRetry(err) {
+	if n.LacksHistory || c.Retrier == nil || c.Retrier.MayRetry(err) {
 		return
 	}
 	state := s.State()
 	isEndedByOpener := state.Returned || !hasExpired(ctx) && ctx.Err() != nil
+	_, isOverrun := errors.AsType[*fault.Overrun](state.Cause)
 	switch {
 	case state.Failure != nil && !state.CancelCalled:
 		err = state.Failure // err may also have the text of the opener's block.
-	case errors.As(state.Cause, new(*fault.Overrun)):
+	case isOverrun:
 		err = state.Cause
 	case isEndedByOpener, s.HasStarted() && !hasExpired(ctx):
 		return
@@ -45,7 +46,7 @@ func (n *Node) recordContext(ctx context.Context, c *Call, s *driver.Parent, err
 // RecordFailure records a call or message that has failed without a context of its own, unless ctx was canceled. actor
 // may have only a name, and since may be zero.
 func (n *Node) RecordFailure(ctx context.Context, actor identity.ActorID, endpoint string, since time.Time, err error) {
-	if ctx.Err() == nil || hasExpired(ctx) {
+	if !n.LacksHistory && (ctx.Err() == nil || hasExpired(ctx)) {
 		n.record(ctx, nil, journal.Run{ID: identity.New(), Actor: actor, Endpoint: endpoint, Since: since}, fault.Sane(err))
 	}
 }
@@ -59,8 +60,11 @@ func (n *Node) record(ctx context.Context, t *observe.Trail, call journal.Run, e
 	if call.State == "" || call.Actor.UUID == ServiceID(call.Actor.Node, call.Actor.Name).UUID {
 		return
 	}
-	call.Call, call.By = true, calls.By(n.Caller(ctx).Name)
 	call.Ended = time.Now()
+	if !n.Observer.AdmitCall(&call, err) {
+		return
+	}
+	call.Call, call.By = true, calls.By(n.Caller(ctx).Name)
 	if call.Since.IsZero() || call.Since.After(call.Ended) {
 		call.Since = call.Ended
 	}
@@ -79,12 +83,13 @@ func (n *Node) record(ctx context.Context, t *observe.Trail, call journal.Run, e
 // stateOf returns the state of a call in ctx that has ended with err, or "" for a cancel.
 func stateOf(ctx context.Context, err error) string {
 	_, isCancel := fault.Told(err)
+	_, isRemote := errors.AsType[*fault.RemoteError](err)
 	switch {
 	case hasExpired(ctx):
 		return journal.RunDeadline
 	case isCancel:
 		return ""
-	case errors.As(err, new(*fault.RemoteError)): // The endpoint may return a loss or a deadline of its own calls.
+	case isRemote: // The endpoint may return a loss or a deadline of its own calls.
 		return journal.RunFailed
 	case errors.As(err, new(*fault.LinkLost)), errors.Is(err, fault.ErrUnreachable):
 		return journal.RunLost

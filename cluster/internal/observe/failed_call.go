@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal"
@@ -29,6 +31,28 @@ const (
 	maxStack   = 10000
 	maxReason  = 1 << 10 // How many bytes of a reason the journal keeps.
 )
+
+// A callLimiter is a [calls.Limiter] with its lock.
+type callLimiter struct {
+	mu      sync.Mutex
+	limiter calls.Limiter
+}
+
+// AdmitCall reports whether a call that has failed with err may get a record. If not, it counts as dropped. That spares
+// a program whose errors are ordinary answers the cost of records that the history could not store.
+func (o *Observer) AdmitCall(call *journal.Run, err error) bool {
+	f := calls.Failure{Actor: call.Actor.Name, Endpoint: call.Endpoint, State: call.State}
+	if remote, ok := errors.AsType[*fault.RemoteError](err); ok {
+		f.ErrorType = remote.Type
+	}
+	o.failed.mu.Lock()
+	isAllowed := o.failed.limiter.Allow(f, call.Ended)
+	o.failed.mu.Unlock()
+	if !isAllowed {
+		work.DropCall(o.Journal)
+	}
+	return isAllowed
+}
 
 // ReportCall sends the history the record of a call in ctx that has failed with err. The record has no arguments. t is nil
 // if the call had no context. ReportCall does not wait.

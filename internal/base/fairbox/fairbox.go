@@ -51,11 +51,35 @@ func (b *Box[T]) Add(from string, v T, size int) {
 	s.items = append(s.items, item[T]{v, size})
 	s.size += size
 	b.size += size
-	for b.size > b.limit {
+	b.shrink(b.limit)
+	b.signal()
+}
+
+// Drop counts a value as dropped that was never added.
+func (b *Box[T]) Drop() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.dropped++
+	b.signal()
+}
+
+// Shrink drops values as a full box does, until at most size bytes are left.
+func (b *Box[T]) Shrink(size int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.shrink(size)
+}
+
+// shrink is Shrink while b.mu is held.
+func (b *Box[T]) shrink(size int) {
+	for b.size > size {
 		largest := slices.MaxFunc(b.turns, func(x, y *source[T]) int { return x.size - y.size })
 		b.remove(largest, 0)
 		b.dropped++
 	}
+}
+
+func (b *Box[T]) signal() {
 	select {
 	case b.wake <- struct{}{}:
 	default:
@@ -80,7 +104,7 @@ func (b *Box[T]) remove(s *source[T], i int) item[T] {
 	return gone
 }
 
-// Woken returns the channel that gets a signal after each Add.
+// Woken returns the channel that gets a signal after each Add and Drop.
 func (b *Box[T]) Woken() <-chan struct{} { return b.wake }
 
 // Take removes at most n values, and stops once they have size bytes. The sources take turns, each with its newest value.

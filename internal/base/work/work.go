@@ -52,6 +52,8 @@ var (
 	Transfers func(node any) *lag.Meter
 	// ReportCall gives the registrars the *journal.RunRecord of a failed call, and takes it over. It does not wait.
 	ReportCall func(node, record any)
+	// DropCall has the registrars count a failed call that gets no record. It does not wait.
+	DropCall func(node any)
 	// SaveTails sends the registrars an encoded runs.TailReport, and waits until one has stored it.
 	SaveTails func(ctx context.Context, node any, report []byte) error
 	// SetPrivate gives node the function that reports whether an actor of it keeps its jobs out of the history.

@@ -111,6 +111,17 @@ func TestCalls_C4_replaceNoOtherEntry(t *testing.T) {
 	})
 }
 
+func TestCalls_C2_aDropIsCountedWithoutALaterRecord(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work.DropCall(w.node("gate").Node)
+		w.pass(time.Second)
+		if got := w.named("r0").Status().DroppedCalls; got != 1 {
+			w.Errorf("it has counted %d calls as dropped, want 1", got)
+		}
+	})
+}
+
 func TestCalls_C2_aFloodIsBoundedAndCounted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
