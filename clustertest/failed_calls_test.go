@@ -14,7 +14,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/must"
-	basework "github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -233,26 +232,29 @@ func TestFailedCalls_haveNoArgumentsAndNoPrivateText(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := t.Context()
-		from, at := c.Node("shop"), c.Node("at")
-		basework.SetPrivate(at.Journal(), func(a identity.ActorID) bool { return a.Name == "vault" })
-		isPublic := map[string]bool{"bank": true, "vault": false}
-		for name := range isPublic {
-			spawnBank(ctx, at, name)
+		public, private := c.Node("public"), c.Start(cluster.Config{Name: "private", PrivateCalls: true})
+		tests := map[string]struct{ from, at *cluster.Node }{
+			"bank": {public, public}, "vault": {public, private}, "till": {private, public},
+		}
+		for name, test := range tests {
+			from := test.from
+			spawnBank(ctx, test.at, name)
 			_, _ = pay.Call(ctx, from.Named(name), "panic")
 			_ = pay.Send(ctx, from.Named(name), "panic") // Its record has only the name of the actor.
 		}
-		stored := storedCalls(ctx, from)
-		for name, want := range isPublic {
+		stored := storedCalls(ctx, public)
+		for name, test := range tests {
+			want := name == "bank"
 			if len(stored[name]) != 2 {
 				t.Errorf("%s has %+v, want two failed calls", name, stored[name])
 			}
 			for _, call := range stored[name] {
-				record := must.Get(from.Journal().FindRecord(ctx, queue.CallID(call.ID)))
+				record := must.Get(public.Journal().FindRecord(ctx, queue.CallID(call.ID)))
 				end := runs.RecordedEnd(call, &record)
 				if strings.Contains(call.Reason, "broken") != want || strings.Contains(end.Stack, "payAs") != want {
 					t.Errorf("%s has the reason %q and the stack %q, want details: %t", name, call.Reason, end.Stack, want)
 				}
-				if record.Args != nil || end.ErrorType == "" || end.Source != name+"@at" {
+				if record.Args != nil || end.ErrorType == "" || end.Source != name+"@"+test.at.ID().Name {
 					t.Errorf("%s has the arguments %q and the details %s", name, record.Args, record.Details)
 				}
 			}

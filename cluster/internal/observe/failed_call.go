@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -54,6 +55,13 @@ func (o *Observer) AdmitCall(call *journal.Run, err error) bool {
 	return isAllowed
 }
 
+// HideCalls keeps the details of failed calls from and to the node out of the history. It must be called before the node
+// connects.
+func (o *Observer) HideCalls() {
+	o.isPrivate = true
+	work.SetPrivate(o.Journal, func(identity.ActorID) bool { return true })
+}
+
 // ReportCall sends the history the record of a call in ctx that has failed with err. The record has no arguments. t is nil
 // if the call had no context. ReportCall does not wait.
 func (o *Observer) ReportCall(ctx context.Context, t *Trail, call *journal.Run, err error) {
@@ -65,6 +73,10 @@ func (o *Observer) ReportCall(ctx context.Context, t *Trail, call *journal.Run, 
 		}
 		if len(call.Reason) > maxReason {
 			d.Message = fmt.Sprintf("%.*s", maxMessage, call.Reason)
+		}
+		if o.isPrivate {
+			r.Run.Reason = calls.PrivateReason
+			d.Stack, d.Message = "", ""
 		}
 		r.Details = must.Get(json.Marshal(d))
 	}

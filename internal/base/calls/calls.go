@@ -44,6 +44,9 @@ func Unrecorded(ctx context.Context) context.Context {
 	return context.WithValue(ctx, UnrecordedKey{}, true)
 }
 
+// PrivateReason replaces the message of a failed call that must stay out of the history.
+const PrivateReason = "its pool or program keeps the details out of the history"
+
 // GoPrefix begins the owner of each failed call of Go code. Without it, a token with the name of an actor would own the
 // calls of that actor.
 const GoPrefix = "go:"

@@ -146,7 +146,7 @@ func (h *History) hidePrivate(records []*journal.RunRecord) {
 		case !hasAnswered:
 			runs.HideDetails(r, "its node has not said whether the history may keep the details")
 		case is == false:
-			runs.HideDetails(r, runs.PrivateReason)
+			runs.HideDetails(r, calls.PrivateReason)
 		}
 	}
 }
