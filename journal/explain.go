@@ -42,8 +42,8 @@ type Explanation struct {
 	process identity.UUID // The node of an actor that has a process of its own.
 }
 
-// A Step is one actor that a cancel reached, or should have reached. In the answers of registrars, an Actor or a By
-// without a node is not known to be an actor: it is a caller, such as a request or a run.
+// A Step is one actor that a cancel reached, or should have reached. Requests and runs also act under an
+// [identity.ActorID], so they have steps, too. Registrars do not count them in Explanation.Actors.
 type Step struct {
 	Depth    int              `json:"depth" doc:"How many steps are above it: it was told by the last one before that has one less."`
 	Actor    identity.ActorID `json:"actor"`

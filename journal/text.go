@@ -14,16 +14,12 @@ import (
 // maxSteps is how many steps of a path Lines shows, and maxOthers how many other cancels.
 const maxSteps, maxOthers = 100, 10
 
-// unreachable replaces the words of the transport, which stored errors and those of older nodes have.
-const unreachable = "it cannot be reached"
-
 // Lines returns the explanation as text. Names and reasons may contain control characters for
 // terminals.
 func (x *Explanation) Lines() []string {
 	lines := x.lines()
 	for i, line := range lines {
-		line = strings.ReplaceAll(line, "nobody listens there any more", unreachable)
-		lines[i] = actorname.InText(strings.ReplaceAll(line, "nobody listens there", unreachable))
+		lines[i] = actorname.InText(line)
 	}
 	return lines
 }
@@ -125,21 +121,55 @@ func (x *Explanation) title() string {
 
 // nameOf returns the name of a. Requests and runs have the names of their owners, and would look like actors with a node.
 func (x *Explanation) nameOf(a identity.ActorID) string {
-	isSubject := a.UUID == x.Job || x.Of != "actor" && a.UUID.String() == x.ID
-	caller := identity.ActorID{Name: a.Name, UUID: a.UUID}
-	if isSubject && a.UUID != (identity.UUID{}) || slices.ContainsFunc(x.Path, func(s Step) bool { return s.Actor == caller || s.By == caller }) {
+	if x.callers()[a.UUID] {
 		return a.Name
 	}
 	return a.String()
+}
+
+// callers returns the ids in x that stand for requests, runs or other callers. No step says what it has reached, so
+// they are those that x.Actors leaves over. The dashboard's explanation.js has the same rule.
+func (x *Explanation) callers() map[identity.UUID]bool {
+	ids := make(map[identity.UUID]bool)
+	for _, s := range x.Path {
+		if s.Told {
+			ids[s.Actor.UUID] = true
+		}
+	}
+	want := len(ids) - x.Actors
+	for _, s := range x.Path { // Only actors have jobs and tasks.
+		if s.Opener {
+			delete(ids, s.By.UUID)
+		} else if s.Context != (identity.UUID{}) || s.Tasks > 0 {
+			delete(ids, s.Actor.UUID)
+		}
+	}
+	isExact := len(ids) == want // Otherwise a step without a job may be that of an idle actor.
+	for _, s := range x.Path {
+		if want <= 0 || !isExact && !s.Opener {
+			delete(ids, s.Actor.UUID)
+		}
+	}
+	for _, s := range x.Path {
+		if s.ByRun {
+			ids[s.By.UUID] = true
+		}
+	}
+	if x.Of == "run" {
+		ids[x.Opener.UUID] = true
+	}
+	ids[x.Job] = true
+	delete(ids, identity.UUID{})
+	return ids
 }
 
 // plainEndpoint returns an endpoint without the suffix that marks a program.
 func plainEndpoint(name string) string { return strings.TrimSuffix(name, ":exec") }
 
 // label returns whom s reached.
-func (s *Step) label() string {
+func (s *Step) label(isCaller bool) string {
 	switch {
-	case s.Actor.Node != identity.NodeID{}:
+	case !isCaller:
 		return s.Actor.String()
 	case s.Opener:
 		return "caller " + s.Actor.Name
@@ -212,9 +242,9 @@ func (x *Explanation) tree() (lines []string) {
 	shown := min(len(x.Path), maxSteps)
 	path, isRelay := withRelays(x.Path[:shown])
 	names, below := branches(path)
-	width := 0
+	width, callers := 0, x.callers()
 	for i := range path {
-		label := path[i].label()
+		label := path[i].label(callers[path[i].Actor.UUID])
 		if isRelay[i] && path[i+1].ByRun { // Its name says what it is.
 			label = path[i].Actor.Name
 		}

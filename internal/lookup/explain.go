@@ -136,7 +136,7 @@ func (s search) explainStored(id string) (*journal.Explanation, error) {
 		if incomplete == nil { // Otherwise another read of the store would only delay the answer.
 			x = s.withRecord(x)
 		}
-		s.markCallers(x, events)
+		s.countActors(x, events)
 	}
 	if err == nil && s.owner != "" && viewer.ExplanationFor(s.owner, x) == nil { // A batch may have the id, too.
 		x, err = nil, &journal.UnknownError{ID: id, Oldest: s.oldestEvent()}

@@ -49,18 +49,11 @@ func (s search) actorTest(events []journal.Event) func(identity.ActorID) bool {
 	}
 }
 
-// markCallers removes the node from all in the path of x who are not known to be actors, and counts only the others.
-// The first canceller keeps the name by which errors and logs know it.
-func (s search) markCallers(x *journal.Explanation, events []journal.Event) {
+// countActors corrects the count of x, which includes every caller that its cancel has reached.
+func (s search) countActors(x *journal.Explanation, events []journal.Event) {
 	isActor, reached := s.actorTest(events), make(map[identity.UUID]bool)
-	for i := range x.Path {
-		step := &x.Path[i]
-		if (step.Depth > 0 || !step.For.IsZero()) && !isActor(step.By) {
-			step.By.Node = identity.NodeID{}
-		}
-		if !isActor(step.Actor) {
-			step.Actor.Node = identity.NodeID{}
-		} else if step.Told {
+	for _, step := range x.Path {
+		if step.Told && isActor(step.Actor) {
 			reached[step.Actor.UUID] = true
 		}
 	}

@@ -59,7 +59,10 @@ func TestExplain_saysOnlyWhatIsTrue(t *testing.T) {
 	told.Opener, told.Hop = true, 2
 	standIn.Context = identity.UUID{}
 	tools := journal.Event{Kind: journal.ActorCanceled, Actor: as("mcp:tools"), Canceller: omar, Reason: "typo", Wave: wave, Hop: 1}
-	lost := journal.Event{Kind: journal.ContextEnded, Actor: pool, Context: job, Outcome: "lost", Reason: "link to n lost: nobody listens there any more"}
+	quoted := ended
+	quoted.Peer, quoted.Reason = omar, "nobody listens there"
+	idle := tools
+	idle.Actor = dead
 	run := journal.Run{ID: alice.UUID, By: "alice", Node: node, Actor: pool, State: journal.RunCanceled, Canceller: omar, Reason: "typo"}
 	type events = []journal.Event
 	const lives = "\nnothing is known to have ended it"
@@ -77,7 +80,8 @@ func TestExplain_saysOnlyWhatIsTrue(t *testing.T) {
 		"the count of actors":            {events{reached, told, tools, event(journal.CancelReached, service, alice)}, wave, "", "reached 1 actor and 1 job"},
 		"the request of a canceller":     {events{asked, reached}, omar.UUID, "", "request " + omar.UUID.String()},
 		"a cancel after the end":         {events{asked, late}, job, "", "\nunknown: "},
-		"a lost job":                     {events{lost}, job, "", "\nlost: link to n lost: it cannot be reached"},
+		"the words of a user":            {events{quoted}, job, "", "omar@n: nobody listens there"},
+		"an idle actor and a caller":     {events{reached, told, idle}, wave, "", "─ dead@n "},
 		"a waiting run":                  {events{standIn}, run.ID, journal.RunCanceled, "run " + run.ID.String()},
 		"a run with a canceled attempt":  {events{reached, ended}, run.ID, journal.RunOK, "\nok"},
 		"a run canceled after a verdict": {events{run.Event()}, run.ID, journal.RunLost, "\nlost"},
@@ -90,6 +94,9 @@ func TestExplain_saysOnlyWhatIsTrue(t *testing.T) {
 			x, err := explainerOf(tt.events, pool, stored...).Explain(t.Context(), tt.id.String(), Rights{})
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
+			}
+			if slices.ContainsFunc(x.Path, func(s journal.Step) bool { return s.Actor.Node != node || s.By.Node != node }) {
+				t.Errorf("%s: programs get a step without its node: %+v", name, x.Path)
 			}
 			text := strings.Join(x.Lines(), "\n")
 			has := func(part string) bool { return strings.Contains(text, part) }

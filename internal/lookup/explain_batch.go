@@ -66,7 +66,7 @@ func (s search) explainBatch(all []journal.Run, incomplete error) *journal.Expla
 		if run, err := journal.Explain(events, x.ID); err == nil && run.Of == runs.KindRun && run.Canceller.Equal(x.Canceller) {
 			run.Opener = x.Opener
 			x = run
-			s.markCallers(x, events)
+			s.countActors(x, events)
 		}
 	}
 	if x.Outcome == journal.RunQueued {

@@ -12,7 +12,7 @@ export function explanation(x, what) {
   return [
     el('p', { className: 'verdict' }, verdict(x, what ? name(what) : subject(x))),
     reason && el('blockquote', { dir: 'auto', className: x.canceller ? 'canceled' : '' }, clean(reason)),
-    x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'job')}` : 'Path of the cancel'), path(steps(x))],
+    x.path?.length > 0 && [el('h3', {}, x.actors ? `Reached ${count(x.actors, 'actor')} and ${count(x.contexts ?? 0, 'job')}` : 'Path of the cancel'), path(steps(x), callers(x))],
     details(x, !what),
   ];
 }
@@ -22,17 +22,27 @@ function subject(x) {
   const step = !x.actor && x.path?.[0];
   const actor = step ? step.actor : x.actor;
   if (!actor) return 'the work';
-  if (isCaller(x, actor)) return ['work of ', name(actor.name)];
+  if (callers(x).has(actor.uuid)) return ['work of ', name(actor.name)];
   const isWhole = step ? !step.context : x.of === 'actor';
   return [!isWhole && 'work at ', name(who(actor))];
 }
 
-// isCaller reports whether actor is a request or a run, which has the name of its owner.
-function isCaller(x, { uuid }) {
-  return uuid === x.job || (x.of !== 'actor' && uuid === x.id) || x.path?.some((s) => [s.actor, s.by].some((a) => a.uuid === uuid && !a.node.name));
+// callers returns the ids in x that stand for requests, runs or other callers, by the rule of journal/text.go.
+function callers(x) {
+  const all = x.path ?? [];
+  const ids = new Set(all.filter((s) => s.told).map((s) => s.actor.uuid));
+  const want = ids.size - (x.actors ?? 0);
+  for (const s of all) {
+    if (s.opener) ids.delete(s.by.uuid);
+    else if (s.context || s.tasks) ids.delete(s.actor.uuid);
+  }
+  const isExact = ids.size === want;
+  for (const s of all) if (want <= 0 || (!isExact && !s.opener)) ids.delete(s.actor.uuid);
+  for (const s of all) if (s.by_run) ids.add(s.by.uuid);
+  return ids.add(x.of === 'run' ? x.id : x.job);
 }
 
-const nameIn = (x, actor) => name(isCaller(x, actor) ? actor.name : who(actor));
+const nameIn = (x, actor) => name(callers(x).has(actor.uuid) ? actor.name : who(actor));
 
 // The verdicts for the outcomes that no cancel has caused.
 const verdicts = {
@@ -75,12 +85,13 @@ function steps(x) {
 }
 
 // path lists the actors that a cancel reached, each below the one that passed it on.
-function path(steps) {
+function path(steps, callerIDs) {
   const list = el('ol', { className: 'path' });
   for (const s of steps.slice(0, maxSteps)) {
     if (s.depth === 0) list.append(el('li', { className: 'root' }, name(who(s.by))));
     const item = el('li', {},
-      el('span', { className: 'who' }, role(s), name(who(s.actor)), s.endpoint ? el('span', { className: 'note', textContent: ` ${clean(endpointName(s.endpoint))}` }) : ''),
+      el('span', { className: 'who' }, callerIDs.has(s.actor.uuid) ? [role(s), name(s.actor.name)] : name(who(s.actor)),
+        s.endpoint ? el('span', { className: 'note', textContent: ` ${clean(endpointName(s.endpoint))}` }) : ''),
       el('span', { className: 'number', textContent: s.told ? `+${precise(s.after_ms ?? 0)}` : '' }),
       el('span', { className: 'note', textContent: fate(s) }));
     item.style.setProperty('--depth', Math.min(s.depth + 1, 12));
@@ -91,7 +102,7 @@ function path(steps) {
 }
 
 // role returns the words before the name in a step that reached no actor.
-const role = (s) => !s.actor.node.name && !s.isRun && (s.opener ? 'caller ' : 'work of ');
+const role = (s) => !s.isRun && (s.opener ? 'caller ' : 'work of ');
 
 // fate says what happened to an actor or context after the cancel.
 function fate(s) {
