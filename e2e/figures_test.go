@@ -4,7 +4,6 @@ package e2e_test
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -69,7 +68,7 @@ func TestFigures_dashboard(t *testing.T) {
 	for i := range cancels {
 		victim, err := nodes[1].Find(t.Context(), fmt.Sprintf("actor-%d", i))
 		if err == nil {
-			err = victim.Cancel(t.Context(), errors.New("to be seen"))
+			err = victim.Cancel(t.Context(), fmt.Errorf("reason %d", i)) // With one reason, they would share a row.
 		}
 		if err != nil {
 			t.Fatal(err)
