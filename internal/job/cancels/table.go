@@ -3,13 +3,21 @@ package cancels
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/journal"
 )
 
+// MaxListed is the length of a list of cancels.
+//
+// Limit (history): Cancels that the dashboard lists: the newest {}. `tandem explain` also finds older ones.
+const MaxListed = 50
+
 const (
+	maxTaken  = 256  // Summaries in one write.
 	maxKeys   = 4096 // In each generation of a table. A forgotten cancel gets a new summary.
 	maxReason = 250  // Characters. Events and records cut a longer reason differently.
 	runHop    = 2    // A run passes its cancel on to its actor.
@@ -124,13 +132,34 @@ func (t *Table) merge(news Summary) {
 	if *s != before {
 		t.changed[s] = true
 	}
+	if len(t.changed) >= maxKeys {
+		t.trim()
+	}
 }
 
-// Changes returns how many summaries have changed since the last call of [Table.Take].
-func (t *Table) Changes() int { return len(t.changed) }
+// trim forgets the changes of summaries that are too old for their lists. One more stays, to show that a list is cut.
+// If more than maxTaken remain, the longest lists lose their oldest.
+func (t *Table) trim() {
+	all := slices.SortedFunc(maps.Keys(t.changed), func(a, b *Summary) int { return b.Time.Compare(a.Time) })
+	place, lengths := make(map[*Summary]int), make(map[string]int)
+	for _, s := range all {
+		place[s] = lengths[s.Owner]
+		lengths[s.Owner]++
+	}
+	slices.SortStableFunc(all, func(a, b *Summary) int { return place[a] - place[b] })
+	for i, s := range all {
+		if i >= maxTaken || place[s] > MaxListed {
+			delete(t.changed, s)
+		}
+	}
+}
 
-// Take returns the summaries that have changed since its last call.
+// HasChanges reports whether a summary has changed since the last call of [Table.Take].
+func (t *Table) HasChanges() bool { return len(t.changed) > 0 }
+
+// Take returns the summaries that have changed since its last call. Of very many, it returns the newest of each owner.
 func (t *Table) Take() (changed []Summary) {
+	t.trim()
 	for s := range t.changed {
 		changed = append(changed, *s)
 	}

@@ -111,3 +111,25 @@ func TestTable_staysSmallForALargeCancel(t *testing.T) {
 		t.Errorf("got %q in %d summaries, with %d keys", got, len(versions), len(table.recent))
 	}
 }
+
+func TestTable_keepsTheNewestOfAFlood(t *testing.T) {
+	t.Parallel()
+	for owners, want := range map[int]int{1: 2*(MaxListed+1) + 1, 20: maxTaken} {
+		var table Table
+		table.AddWaiting(&journal.Run{By: "alice", Actor: pool, Canceller: bob, Ended: begin})
+		last := begin
+		for i := range maxKeys {
+			last = last.Add(time.Millisecond)
+			table.AddWaiting(&journal.Run{By: fmt.Sprint("eve", i%owners), Canceller: actor("eve"), Ended: last})
+		}
+		held := len(table.changed)
+		versions := table.Take()
+		if held > maxKeys || len(versions) != want {
+			t.Fatalf("%d owners: the table holds %d changes and returns %d, want %d", owners, held, len(versions), want)
+		}
+		hasLast := slices.ContainsFunc(versions, func(s Summary) bool { return s.Time.Equal(last) })
+		if hers := listFor("alice", versions); hers != "bob work pool 1" || !hasLast {
+			t.Errorf("%d owners: the list of another owner is %q; has the last cancel: %t", owners, hers, hasLast)
+		}
+	}
+}

@@ -11,9 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Limit (history): Cancels that the dashboard lists: the newest {}. `tandem explain` also finds older ones.
-const maxListedCancels = 50
-
 // A cancelList has the latest cancels, the newest first.
 type cancelList struct {
 	Cancels []cancelRow `json:"cancels"`
@@ -38,7 +35,7 @@ type cancelRow struct {
 // listCancels returns the stored cancels of the work that u may see.
 func (d *Dashboard) listCancels(r *http.Request, u user) (cancelList, error) {
 	return loadCached(r.Context(), d.listCache, cacheKeyOf(r, u, ""), func(context.Context) (cancelList, error) {
-		found, more, incomplete := d.cfg.History.Cancels(u.Sees, maxListedCancels)
+		found, more, incomplete := d.cfg.History.Cancels(u.Sees, cancels.MaxListed)
 		list := cancelList{Cancels: []cancelRow{}, More: more, Doubt: uncertain.Reason(incomplete), owner: u.Sees}
 		for _, s := range found {
 			id := cmp.Or(s.Wave, s.Work)

@@ -22,7 +22,6 @@ import (
 const (
 	summaryKind  journal.Kind = "cancel_summary"
 	summaryDelay              = 500 * time.Millisecond // How long the events of a cancel are collected for one write.
-	maxUnsaved                = 1024                   // With this many changed summaries, they are written at once.
 	maxVersions               = 1000                   // How many stored summaries a list reads.
 )
 
@@ -44,12 +43,9 @@ func listID(owner string) journal.TraceID {
 // summarize calls add with the table of recent cancels, and has its changes stored. It does not block.
 func (l *cancelList) summarize(add func(*cancels.Table)) {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	add(&l.table)
-	changes := l.table.Changes()
-	l.mu.Unlock()
-	if changes >= maxUnsaved {
-		l.save()
-	} else if changes > 0 {
+	if l.table.HasChanges() {
 		chans.Signal(l.changed)
 	}
 }
@@ -71,6 +67,7 @@ func (l *cancelList) write(ctx context.Context) {
 func (l *cancelList) save() {
 	l.mu.Lock()
 	defer l.mu.Unlock() // A reader must find each summary either in the table or in the store.
+	var changed []*store.Entry
 	for _, s := range l.table.Take() {
 		data, err := json.Marshal(s)
 		if err != nil { // Its time is absurd, so no list could show it.
@@ -78,8 +75,14 @@ func (l *cancelList) save() {
 		}
 		// The id of an event follows from its node, so equal summaries of several registrars are stored once.
 		sum := sha256.Sum256(data)
-		e := &journal.Event{Kind: summaryKind, Time: s.Time, Trace: listID(s.Owner), Canceller: s.Canceller, Cause: string(data)}
-		l.entries.Put([]*store.Entry{{Event: e, Node: identity.NodeID{UUID: identity.UUID(sum[:])}}}, nil)
+		node := identity.NodeID{Name: "history", UUID: identity.UUID(sum[:])}
+		e := &journal.Event{Kind: summaryKind, Time: s.Time, Trace: listID(s.Owner), Cause: string(data)}
+		// That makes it a routine end, which a full store of any release evicts before anything of a run.
+		e.Canceller, e.Reason = identity.ActorID{Name: node.Name, UUID: node.UUID, Node: node}, "it was idle"
+		changed = append(changed, &store.Entry{Event: e, Node: node})
+	}
+	if len(changed) > 0 {
+		l.entries.Put(changed, func(error) {}) // Without a callback, the backlog of a large cancel would drop routine ends.
 	}
 }
 

@@ -40,6 +40,10 @@ func TestCancels_areListedOnceAndOutlastTheirRegistrars(t *testing.T) {
 		check(all[1])
 		restarted := w.registrar(all[0].cfg.Self.Name, all[0].cfg.Store.Dir)
 		check(restarted)
+		stored, err := restarted.entries.Events(w.Context(), listID("").String(), 1)
+		if err != nil || len(stored) != 1 || !stored[0].Event.IsRoutineEnd() {
+			w.Errorf("got %+v, %v; want an entry that a full store evicts before runs", stored, err)
+		}
 		if events, _ := restarted.Events(listID("").String()); len(events) > 0 {
 			w.Errorf("explanations get %+v", events)
 		}
