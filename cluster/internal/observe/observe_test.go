@@ -15,6 +15,7 @@ import (
 	nooptrace "go.opentelemetry.io/otel/trace/noop"
 
 	actorcontext "github.com/tandem-actors/tandem/context"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -112,5 +113,26 @@ func TestTrail_everySpanEnds(t *testing.T) {
 	trail.EndRun(nil, false)
 	if started, ended := len(spans.Started()), len(spans.Ended()); started != 2 || ended != 2 {
 		t.Errorf("spans started: %d, ended: %d, want 2 each", started, ended)
+	}
+}
+
+func TestTrail_aRefusalKeepsItsSpanOnlyForItsChildren(t *testing.T) {
+	t.Parallel()
+	for children, want := range []int{0, 2} {
+		spans := tracetest.NewSpanRecorder()
+		o := observer(t, sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)), noopmetric.NewMeterProvider())
+		trail := Trail{On: o, IsService: true, About: &actorcontext.About{Side: actorcontext.Child, Endpoint: "e"}}
+		trail.Ctx = trail.StartRun(t.Context(), [25]byte{}, "")
+		for range children {
+			_, child := o.tracer.Start(trail.Ctx, "child")
+			child.End()
+		}
+		trail.EndRun(fault.ErrBusy, true)
+		if got := len(spans.Ended()); got != want {
+			t.Errorf("with %d children, %d spans are exported, want %d", children, got, want)
+		}
+		if trail.span.(*runSpan).timer != nil {
+			t.Errorf("with %d children, a timer still holds the span", children)
+		}
 	}
 }
