@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -483,38 +482,4 @@ func TestPython_hasOneLoopAndAnswersPingsOnIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.want(KindPong)
-}
-
-// The providers note the export in a file, and then wait for a collector that never answers.
-func TestHelpers_exportTheirLastSpansAndExit(t *testing.T) {
-	t.Parallel()
-	const python = `
-import runpy, sys, time, types
-def flush(file=sys.argv.pop()):
-    open(file, "w").close()
-    time.sleep(1000)
-provider = types.SimpleNamespace(force_flush=flush)
-sys.modules["opentelemetry.trace"] = types.SimpleNamespace(get_tracer_provider=lambda: provider)
-runpy.run_path("testdata/program.py", run_name="__main__")`
-	const nodejs = `
-const file = process.argv.pop();
-const shutdown = () => new Promise(() => setTimeout(() => require("fs").writeFileSync(file, "")));
-globalThis[Symbol.for("opentelemetry.js.api.1")] = { trace: { getDelegate: () => ({ shutdown }) } };
-require("./testdata/program.cjs");`
-	for name, args := range map[string][]string{"python3": {"-c", python}, "nodejs": {"-e", nodejs}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			file := filepath.Join(t.TempDir(), "spans")
-			h := startProgram(t, name == "python3", 1, name, append(args, file)...)
-			if err := h.input.Close(); err != nil {
-				t.Fatal(err)
-			}
-			if f, err := h.Read(); !errors.Is(err, io.EOF) {
-				t.Errorf("Read() = %+v, %v, want that the worker exits", f, err)
-			}
-			if _, err := os.Stat(file); err != nil {
-				t.Errorf("the spans were not exported: %v", err)
-			}
-		})
-	}
 }

@@ -864,13 +864,14 @@ async function quietly(action) {
 let isExiting = false;
 
 /**
- * Ends the process when its last spans are exported. It also awaits the listeners of beforeExit, which process.exit
- * would skip, because programs shut down their other telemetry there.
+ * Ends the process. If it uses OpenTelemetry, it first exports its last spans, and awaits the listeners of beforeExit,
+ * which process.exit would skip, because programs shut down their other telemetry there.
  */
 async function exit() {
+  if (!Reflect.has(globalThis, telemetryKey)) process.exit(); // What a canceled job has left must not run any longer.
   if (isExiting) return;
   isExiting = true;
-  setTimeout(() => process.exit(), 800); // A pool gives its workers a second to exit by default.
+  setTimeout(() => process.exit(), 500); // A pool gives its workers a second to exit by default.
   await quietly(() => tracerProvider()?.shutdown());
   await Promise.all(process.listeners("beforeExit").map((listener) => quietly(() => listener.call(process, 0))));
   process.exit();

@@ -25,11 +25,11 @@ import (
 
 func init() { tracing.Join, tracing.Flush = join, flush }
 
-// flushTimeout is less than the time that a pool gives its workers to exit by default. The helpers for Python and Node.js
-// have the same.
+// flushTimeout is half of the time in which a worker must exit by default. The rest is for the program's own cleanup.
+// The helpers for Python and Node.js have the same.
 //
 // Limit (pools): Time in which a worker that stops exports its last spans: {}. The rest may be lost.
-const flushTimeout = 800 * time.Millisecond
+const flushTimeout = 500 * time.Millisecond
 
 // flush implements [tracing.Flush].
 func flush() {

@@ -45,7 +45,7 @@ def _flush_spans() -> None:
         flush = sys.modules["opentelemetry.trace"].get_tracer_provider().force_flush
         thread = threading.Thread(target=flush, name="spans", daemon=True)  # Some versions ignore their timeout.
         thread.start()
-        thread.join(0.8)  # A pool gives its workers a second to exit by default.
+        thread.join(0.5)  # A worker has a second to exit by default, also for the program's own cleanup.
 
 
 def _current_trace() -> Any:
