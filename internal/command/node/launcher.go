@@ -125,7 +125,7 @@ func (l *Launcher) Run(ctx context.Context, stderr io.Writer, run func(context.C
 	}
 	if !l.hasTelemetry {
 		// With --http there are metrics for /metrics, even if no exporter is configured.
-		page, shutdown, err := otelsetup.StartPaged(ctx, l.serviceName(), log, cfg.HTTP != "")
+		page, shutdown, err := otelsetup.StartPaged(ctx, cli.IfTandem(l.serviceName(), "node"), log, cfg.HTTP != "")
 		if err != nil {
 			return cli.Errorf(cli.Usage, "check the OTEL_ environment variables, which configure telemetry", "%w", err)
 		}

@@ -19,8 +19,8 @@ const (
 	Machine Role = "tandem-machine"
 )
 
-// serviceName returns the default name of the process in telemetry. One that runs apps is named for their pools, unless
-// it is a server.
+// serviceName returns the default name of a process of tandem in telemetry. One that runs apps is named for their pools,
+// unless it is a server.
 func (l *Launcher) serviceName() string {
 	if len(l.apps.pools) > 0 && l.Role != Server {
 		return strings.Join(slices.Sorted(maps.Keys(l.apps.pools)), "+")
