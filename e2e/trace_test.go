@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
@@ -113,5 +114,28 @@ func (c tracedCluster) testCancel() {
 		if origin, _ := s.Attributes["tandem.cancel.origin"].(string); !strings.Contains(origin, "bob") {
 			c.Errorf("a canceled job has the attributes %v, want bob as the origin", s.Attributes)
 		}
+	}
+}
+
+func TestLongTraces_tellAServerFromAMachine(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	sink, err := otlpsink.Start()
+	succeed(t, err)
+	t.Cleanup(func() { _ = sink.Close() })
+	a := newLoneTandem(t, "").withHome()
+	b := a.withHome()
+	a.env, b.env = append(a.env, sink.Env()...), append(b.env, sink.Env()...)
+	server := a.start(append([]string{"server"}, freePorts...)...)
+	join := strings.Fields(server.prints(1, `^  td (join \S+ --token \S+)$`)[1])
+	b.start(append(join, "--pool=echo=echo")...).prints(1, `"joined the cluster"`)
+	alice := a.withHome()
+	alice.expect(0, ``, strings.Fields(a.expect(0, `^td login `, "token", "login", "alice"))[1:]...)
+	alice.await(`^hello\n$`, "exec", "echo", "--", "hello")
+	for service, prefix := range map[string]string{"tandem-server": "echo/", "tandem-machine": "run echo/"} {
+		_, err := sink.WaitFor(soon(t), func(all []otlpsink.Span) bool {
+			return slices.ContainsFunc(all, func(s otlpsink.Span) bool { return s.Service == service && strings.HasPrefix(s.Name, prefix) })
+		})
+		succeed(t, err)
 	}
 }

@@ -28,6 +28,7 @@ class Missing extends Error {}
 serve({
   cut: (arg, job) => ({ half: arg.length / 2, trace: job.traceparent ?? null }),
   info: (arg, job) => ({ ID: job.jobId, Node: job.node, Caller: job.caller, CallerID: job.callerId }),
+  tracestate: (arg, job) => job.tracestate,
   nothing() {},
   long: () => "x".repeat(16 << 20),
   circle() { const a = {}; return (a.a = a); },

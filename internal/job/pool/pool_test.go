@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -214,9 +215,14 @@ func (c Config) as(what string) Config {
 // open starts a pool, serves it on a node and finds it from another one.
 func open(t *testing.T, cfg Config) *fixture {
 	t.Helper()
+	return openWithLog(t, cfg, nil)
+}
+
+func openWithLog(t *testing.T, cfg Config, log *slog.Logger) *fixture {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	p, err := Start(ctx, cfg, nil)
+	p, err := Start(ctx, cfg, log)
 	if err != nil {
 		t.Fatal(err)
 	}

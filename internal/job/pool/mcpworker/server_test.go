@@ -161,3 +161,14 @@ func TestServe_blamesTheCaller(t *testing.T) {
 		})
 	}
 }
+
+func TestServe_passesTheTraceOn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := serve(t, script{"tools/call": refusal})
+		_ = f.pool.Write(&worker.Frame{Kind: worker.KindCall, ID: 1, Endpoint: "a", Arg: []byte("{}"), Traceparent: "00-a-b-01", Tracestate: "a=1"})
+		if want := `"traceparent":"00-a-b-01","tracestate":"a=1"`; !f.hasRead(want) {
+			t.Errorf("the server has not got %s", want)
+		}
+	})
+}
