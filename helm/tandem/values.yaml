@@ -353,9 +353,6 @@ serviceMonitor:
   interval: ""
   # Labels by which the operator finds it, like `{release: prometheus}`.
   labels: {}
-  # Also install Tandem's alert rules as a PrometheusRule, with the same labels. They cover all releases that a
-  # Prometheus scrapes, so turn them on for one.
-  alerts: false
 
 serviceAccount:
   # Create an account for the pods that have none of their own. It has no permissions, and no token is mounted.
