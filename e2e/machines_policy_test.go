@@ -182,6 +182,9 @@ func (s *soleServer) footprint(token string) (f footprint) {
 	samples := make(map[string][]float64)
 	for range 10 {
 		for line := range strings.Lines(s.get(token, "/metrics")) {
+			if strings.Contains(line, `machine="spot-`) { // None of these may stay, so they must not raise the allowance.
+				continue
+			}
 			cut := strings.LastIndexByte(line, ' ')
 			if value, err := strconv.ParseFloat(strings.TrimSpace(line[cut:]), 64); err == nil {
 				samples[line[:cut]] = append(samples[line[:cut]], value)
@@ -284,10 +287,7 @@ func TestLongEphemeral_machinesComeAndGoInWaves(t *testing.T) {
 		return nil
 	})
 	t.Logf("after %d machines: %+v", waves*size, last)
-	awaitSlowly(t, func() error { // The counts of their runs stay for two minutes, so that Prometheus gets them.
-		if text := s.get(token, "/metrics") + s.get(token, "/gateway/metrics"); strings.Contains(text, "spot-") {
-			return fmt.Errorf("metrics still name machines:\n%s", text)
-		}
-		return nil
-	})
+	if text := s.get(token, "/metrics") + s.get(token, "/gateway/metrics"); strings.Contains(text, "spot-") {
+		t.Errorf("metrics still name machines:\n%s", text)
+	}
 }

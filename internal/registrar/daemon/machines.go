@@ -75,6 +75,7 @@ func (r *registrar) recordMachines() (err error) {
 	if r.cfg.Server != nil {
 		r.machines, err = machines.Start(machines.Config{
 			Service: r.cfg.Server, Broker: r.broker, Registry: r.discovery, Store: r.history, Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger,
+			OnExpired: r.outcomes.Expire,
 		})
 	}
 	return err

@@ -20,6 +20,7 @@ func (t *Tracker) expire(ctx context.Context, now time.Time) {
 	if !slices.ContainsFunc(roster.Machines, func(m enroll.Machine) bool { return m.RemoveAfter > 0 || m.Removal.IsExpiry() }) {
 		return
 	}
+	t.reportExpired(roster)
 	ctx, stop := context.WithTimeout(ctx, storeTimeout)
 	defer stop()
 	gone, err := t.releaseRecords(ctx, t.overdue(roster, now), now)
@@ -32,6 +33,19 @@ func (t *Tracker) expire(ctx context.Context, now time.Time) {
 	}
 	if err != nil {
 		t.cfg.Logger.Debug("ephemeral machines not removed", slog.String("error", err.Error()))
+	}
+}
+
+// reportExpired calls OnExpired. It reads the roster, because another server may have removed the machines.
+func (t *Tracker) reportExpired(roster *enroll.Roster) {
+	names := make(map[string]bool)
+	for _, m := range roster.Machines {
+		if m.Removal.IsExpiry() {
+			names[m.Name] = true
+		}
+	}
+	if len(names) > 0 && t.cfg.OnExpired != nil {
+		t.cfg.OnExpired(names)
 	}
 }
 

@@ -46,7 +46,7 @@ type Store interface {
 	ReleaseNode(ctx context.Context, node identity.UUID) (isReleased bool, err error)
 }
 
-// A Config configures a [Tracker]. It needs all fields.
+// A Config configures a [Tracker]. It needs all fields but OnExpired.
 type Config struct {
 	Service  *enroll.Service
 	Broker   Broker
@@ -55,6 +55,8 @@ type Config struct {
 	Bus      transport.Bus
 	Realm    string
 	Logger   *slog.Logger
+	// OnExpired gets the names of the ephemeral machines that have expired, in each round until they are forgotten.
+	OnExpired func(names map[string]bool)
 }
 
 // A Tracker records the machines that are connected to one server, and shuts out those that were removed.

@@ -27,7 +27,7 @@ const (
 	idleAge    = 26 * time.Hour
 	crowdedAge = 15 * time.Minute
 	// Limit (cluster): Time after its last run for which the metrics of a server name a removed machine or a past pod: {}.
-	// The next scrape is the last that has it.
+	// An ephemeral machine goes when it expires, but no counts go before they are scraped.
 	goneAge = 2 * time.Minute
 
 	maxLabel = 255 // Bytes.
@@ -53,9 +53,10 @@ type Key struct {
 }
 
 type row struct {
-	counts Counts
-	last   time.Time
-	isRead bool // A scrape has got these counts.
+	counts     Counts
+	last       time.Time
+	isRead     bool // A scrape has got these counts.
+	hasExpired bool // Its machine was ephemeral, and has expired since.
 }
 
 // A Meter counts the ends that one registrar stores. It is safe for concurrent use.
@@ -87,7 +88,7 @@ func (m *Meter) Count(r *journal.Run) {
 	m.prune(now)
 	counted := m.rowFor(Key{f, Label(cmp.Or(r.Actor.Node.Name, r.Node.Name))})
 	counted.counts[state]++
-	counted.last, counted.isRead = now, false
+	*counted = row{counts: counted.counts, last: now}
 
 	// A schedule reports its own failures, and stops when it is paused or removed.
 	isOK := r.State == journal.RunOK
@@ -149,6 +150,17 @@ func (m *Meter) Retain(names map[string]bool) {
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.rows, func(key Key, r *row) bool {
 		isGone := key.Machine != "" && key.Machine != other && !names[key.Machine]
-		return isGone && r.isRead && time.Since(r.last) > goneAge
+		isDue := r.hasExpired || time.Since(r.last) > goneAge
+		return isGone && r.isRead && isDue
 	})
+}
+
+// Expire lets [Meter.Retain] drop the rows of these ephemeral machines without a delay. They have already been gone for
+// as long as their operator wants them kept.
+func (m *Meter) Expire(names map[string]bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for key, r := range m.rows {
+		r.hasExpired = r.hasExpired || names[key.Machine]
+	}
 }

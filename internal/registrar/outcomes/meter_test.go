@@ -61,15 +61,16 @@ func TestMeter_dropsRemovedMachinesAfterAScrape(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMeter()
-		for _, machine := range []string{"", "kept", "removed"} {
+		for _, machine := range []string{"", "kept", "removed", "spot"} {
 			m.Count(ended("p", machine, journal.RunLost))
 		}
-		time.Sleep(2 * goneAge)
-		for _, want := range []int{3, 2} {
+		m.Expire(map[string]bool{"spot": true, "kept": true}) // A new machine has taken the second name.
+		for _, want := range []int{4, 3, 3, 2} {
 			m.Retain(map[string]bool{"kept": true})
 			if got := m.Counts(); len(got) != want {
 				t.Errorf("the counts are %v, want %d rows", got, want)
 			}
+			time.Sleep(goneAge / 2)
 		}
 	})
 }
