@@ -13,7 +13,7 @@ import (
 
 func TestFailureMetrics_keepTextAsText(t *testing.T) {
 	t.Parallel()
-	const text, label = "x\"} 1\n\\", `"x\"} 1\n\\?"`
+	const text, label = "x\"} 1\n\x1b\\", `"x\"} 1??\\?"`
 	meter, schedules := outcomes.NewMeter(), &queue.FailingSchedules{Count: 2}
 	var functions []outcomes.Function
 	for _, name := range []string{text + "\xfe", text + "\xff"} {

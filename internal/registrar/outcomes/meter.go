@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/journal"
@@ -72,8 +73,15 @@ type Meter struct {
 // NewMeter returns a meter that has counted nothing.
 func NewMeter() *Meter { return &Meter{rows: make(map[Key]*row), recent: make(streaks)} }
 
-// Label returns text as a valid and short value of a label. Different texts may give the same one.
-func Label(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxLabel)], "?") }
+// Label returns text as a short and printable value of a label. Different texts may give the same one.
+func Label(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r == unicode.ReplacementChar || !unicode.IsGraphic(r) {
+			return '?'
+		}
+		return r
+	}, text[:min(len(text), maxLabel)])
+}
 
 // Count counts the ended run r. It does no I/O.
 func (m *Meter) Count(r *journal.Run) {
