@@ -196,20 +196,26 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 		return nil, err
 	}
 	s.reportEnds(rows, ended)
-	isLeft := make(map[identity.UUID]bool, len(conflicts))
-	for _, id := range conflicts {
-		isLeft[id] = true
-	}
+	isLeft := idSet(conflicts)
 	return slices.DeleteFunc(slices.Clone(entries), func(e *store.Entry) bool { return len(conflicts) == 0 || !isLeft[e.ID()] }), nil
 }
 
-// reportEnds passes the runs of those rows to onEnd that end them, and whose ids are among written.
+// reportEnds calls onEnd for each row that ends a run, if its id is among written.
 func (s saver) reportEnds(rows []row, written [][16]byte) {
+	isWritten := idSet(written)
 	for _, r := range rows {
-		if s.onEnd != nil && r.isEnd && slices.Contains(written, [16]byte(r.ID())) {
+		if s.onEnd != nil && r.isEnd && isWritten[r.ID()] {
 			s.onEnd(&r.Record.Run)
 		}
 	}
+}
+
+func idSet(ids [][16]byte) map[identity.UUID]bool {
+	set := make(map[identity.UUID]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	return set
 }
 
 // A batch has at most one entry for each id.
