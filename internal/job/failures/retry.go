@@ -64,7 +64,7 @@ func (s *Source) openRuns(q Query, before identity.UUID) (a answer) {
 	if q.Group == "" {
 		x.reader = Reader{} // No cause is needed.
 	}
-	page, next := x.page(s.Store.Scan, runs.CallStates, before)
+	page, next, _ := x.page(s.Store.Scan, runs.CallStates, before)
 	failed := slices.DeleteFunc(failuresIn(page, x.retries(page)), func(f FailedRun) bool {
 		return f.isAttempt || !matches(q.Machine, f.Actor.Node.Name)
 	})

@@ -14,8 +14,8 @@ import (
 
 const (
 	pageSize = 500
-	// Limit (history): Failed runs, failed calls and successful runs that one report of failures reads: {} of each, and
-	// {maxGlanced} for the dashboard's overview. The report says what it lacks; an owner or `--until` reaches further.
+	// Limit (history): Failed calls, and failed, successful and other runs that one report of failures reads: {} of each,
+	// and {maxGlanced} for the dashboard's overview. The report says what it lacks; an owner or `--until` reaches further.
 	maxRead    = 20_000
 	maxGlanced = 4000
 
@@ -47,6 +47,7 @@ func (s *Source) Report(ctx context.Context, q Query) (Report, error) {
 	x := s.newSearch(q, maxRead)
 	x.groups = &grouping{reader: q.Reader, only: q.Group}
 	x.countRuns(ctx)
+	x.readAttempts(ctx) // After the ended runs, so that one that ends meanwhile does not count twice.
 	x.readFailures(ctx, s.Store.ScanCalls, "calls")
 
 	r := Report{Attention: x.attention(ctx), Total: x.groups.total}
@@ -77,33 +78,38 @@ func (s *Source) Attention(ctx context.Context, owner string) (found []Attention
 // page reads one page of work in the given states, and returns what the query selects of it on all machines. next is the
 // cursor of the following page, or zero after the last.
 //
-// The store is ordered by request, and work may end long after that. So the last page is the first in which nothing
-// ended recently enough.
-func (x *search) page(scan func(journal.RunQuery) journal.RunList, states string, before identity.UUID) (selected []journal.Run, next identity.UUID) {
+// isOld says that all work of the page ended too long ago. Later pages may still have recent ends, because the store is
+// ordered by request, and a run may wait for days.
+func (x *search) page(scan func(journal.RunQuery) journal.RunList, states string, before identity.UUID) (selected []journal.Run, next identity.UUID, isOld bool) {
 	list := scan(journal.RunQuery{By: x.q.By, States: states, Until: x.q.Until, Before: before, Limit: pageSize, Private: true})
 	x.doubt(list.Doubt)
 	if list.Trimmed && list.Oldest.After(x.q.Since) && x.groups != nil {
 		x.doubt("the history no longer has the oldest runs of this time")
 	}
+	if list.More && len(list.Runs) > 0 {
+		next = list.Runs[len(list.Runs)-1].ID
+	}
+	isOld = true
 	for _, run := range list.Runs {
-		if endOf(&run).Before(x.q.Since) {
+		if run.IsOver() && endOf(&run).Before(x.q.Since) {
 			continue
 		}
-		if list.More {
-			next = list.Runs[len(list.Runs)-1].ID
-		}
+		isOld = false
 		if x.q.selects(NameOf(run.Actor.Name, run.Endpoint), run.Schedule) {
 			selected = append(selected, run)
 		}
 	}
-	return selected, next
+	return selected, next, isOld
 }
 
 // readFailures reads failed runs or calls. If it stops early, it returns the id of the oldest that it has read.
 func (x *search) readFailures(ctx context.Context, scan func(journal.RunQuery) journal.RunList, what string) (oldest identity.UUID) {
 	for i := 0; i < x.maxPages && ctx.Err() == nil; i++ {
-		var page []journal.Run
-		page, oldest = x.page(scan, runs.CallStates, oldest)
+		page, next, isOld := x.page(scan, runs.CallStates, oldest)
+		if isOld && x.groups == nil { // The overview is read often, and lists no failures.
+			return identity.UUID{}
+		}
+		oldest = next
 		failed := failuresIn(page, x.retries(page))
 		for _, f := range failed {
 			if f.Call {
@@ -117,8 +123,24 @@ func (x *search) readFailures(ctx context.Context, scan func(journal.RunQuery) j
 			return oldest
 		}
 	}
-	x.doubt(fmt.Sprintf("failed %s from before %s were not read", what, identity.Born(oldest).UTC().Format(time.RFC3339)))
+	x.doubt(fmt.Sprintf("failed %s that were requested before %s were not read", what, identity.Born(oldest).UTC().Format(time.RFC3339)))
 	return oldest
+}
+
+// readAttempts groups the failed attempts of runs that are open or were canceled. A run with many retries can fail for
+// days before it ends.
+func (x *search) readAttempts(ctx context.Context) {
+	const states = journal.RunQueued + "," + journal.RunRunning + "," + journal.RunUnknown + "," + journal.RunCanceled
+	var cursor identity.UUID
+	for i := 0; i < x.maxPages && ctx.Err() == nil; i++ {
+		page, next, _ := x.page(x.Store.Scan, states, cursor)
+		x.group(slices.DeleteFunc(failuresIn(page, nil), func(f FailedRun) bool { return !f.isAttempt || f.Ended.Before(x.q.Since) }))
+		cursor = next
+		if cursor == (identity.UUID{}) {
+			return
+		}
+	}
+	x.doubt("there are too many open or canceled runs to read all of their earlier attempts")
 }
 
 // group adds those of failed to their groups that are on the machine of the query. It modifies failed.
@@ -148,8 +170,11 @@ func (x *search) countRuns(ctx context.Context) {
 				hasSkipped = true
 			}
 		}
-		var page []journal.Run
-		page, cursor = x.page(x.Store.Scan, journal.RunOK, cursor)
+		page, next, isOld := x.page(x.Store.Scan, journal.RunOK, cursor)
+		cursor = next
+		if isOld && len(x.uncounted) == 0 { // No failure is left that older successes would be compared with.
+			cursor = identity.UUID{}
+		}
 		x.countSuccesses(slices.DeleteFunc(page, func(r journal.Run) bool { return isOlder(r.ID, oldest) }))
 		for len(x.uncounted) > 0 && !isOlder(x.uncounted[0].id, cursor) {
 			x.totals.addFailure(x.uncounted[0])

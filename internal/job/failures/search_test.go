@@ -220,8 +220,19 @@ func TestReport_selectsByTheEndOfARun(t *testing.T) {
 	t.Parallel()
 	var m memory
 	m.add(1, "a", "late", func(r *journal.RunRecord) { r.Run.Ended = time.Now() })
-	m.add(3, "a", "early")
+	m.add(2*pageSize, "a", "early")
 	if r := report(t, NewSource(&m, nil), Query{Since: begin.Add(time.Minute)}); r.Total != 1 || r.Groups[0].Error != "late" {
+		t.Errorf("got %+v", r)
+	}
+}
+
+func TestReport_hasTheFailedAttemptsOfOpenAndCanceledRuns(t *testing.T) {
+	t.Parallel()
+	var m memory
+	for _, state := range []string{journal.RunQueued, journal.RunRunning, journal.RunCanceled} {
+		m.add(1, "good", "", afterAttemptOnBad, func(r *journal.RunRecord) { r.Run.State = state })
+	}
+	if r := report(t, NewSource(&m, nil), asAdmin); r.Total != 3 || r.Groups[0].Attempts != 3 {
 		t.Errorf("got %+v", r)
 	}
 }
