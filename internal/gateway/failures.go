@@ -84,8 +84,11 @@ func (g *Gateway) retryFailures(w http.ResponseWriter, r *http.Request, in *retr
 	if err != nil {
 		return err
 	}
-	if in.Filter == (failures.Filter{}) && !in.All { // A misspelled parameter must not retry everything.
+	if in.Filter == (failures.Filter{}) && !in.All {
 		return web.Problemf(http.StatusBadRequest, "invalid", "no failures are selected").WithHint("give a filter such as group, or all=true")
+	}
+	if err := failures.CheckParameters(r.URL.RawQuery, "all"); err != nil {
+		return web.Problemf(http.StatusBadRequest, "invalid", "%v", err)
 	}
 	retry, err := readRetry(w, r)
 	if err != nil {

@@ -35,6 +35,12 @@ func TestFailures_areListedAndRetriedOnceForEachOwner(t *testing.T) {
 	list := await("alice", 2, 0)
 	retry := fmt.Sprintf("POST %s?group=%s&until=%s", pathRetryFailures, list.Groups[0].ID, list.Until.Format(time.RFC3339Nano))
 	w.expect(400, "no failures are selected", "POST "+pathRetryFailures+"?grupe=1", "", as("alice"))
+	for _, wrong := range []string{"&dry_run=true", "&machine=", "&pool=a&pool=b"} {
+		w.expect(400, "the parameter", retry+wrong, "", as("alice"))
+	}
+	w.expect(403, "", retry, "", as("observe"))
+	w.expect(403, "", retry+"&by=alice", "", as("bob"))
+	w.expect(403, "", "GET "+pathFailures+"?by=alice", "", as("bob"))
 	w.expect(400, "another owner", retry, `{"env":{"KEY":"secret"}}`, as("admin"))
 	w.expect(200, `"queued":2,"repeated":0`, retry, "", as("alice"))
 	await("alice", 4, 2)

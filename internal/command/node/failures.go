@@ -71,17 +71,20 @@ func addFailureFlags(cmd *cobra.Command) (parse func(args []string) (failures.Qu
 	until := f.String("until", "", "only work that was started before this `TIME` (default: all)")
 	return func(args []string) (_ failures.Query, err error) {
 		// An unset shell variable must not widen a retry.
-		for _, name := range []string{"by", "pool", "function", "machine", "schedule"} {
+		for _, name := range []string{"by", "pool", "function", "machine", "schedule", "since", "until"} {
 			if f.Changed(name) && f.Lookup(name).Value.String() == "" {
-				return q, cli.Errorf(cli.Usage, "give a name, or leave the flag out", "--%s: empty", name)
+				return q, cli.Errorf(cli.Usage, "give a value, or leave the flag out", "--%s: empty", name)
 			}
 		}
 		if len(args) > 0 {
-			if q.Group = args[0]; !journal.IsID(q.Group) {
+			if q.Group = strings.ToLower(args[0]); !journal.IsID(q.Group) {
 				return q, cli.Errorf(cli.Usage, hintFailures, "%.40q is not the id of a group", q.Group)
 			}
 		}
-		if pool, function, ok := strings.Cut(q.Function, "/"); ok && q.Pool == "" {
+		if pool, function, ok := strings.Cut(q.Function, "/"); ok && cmp.Or(q.Pool, pool) == pool {
+			if pool == "" || function == "" {
+				return q, cli.Errorf(cli.Usage, "give NAME or POOL/NAME", "--function %.40q: a name is empty", q.Function)
+			}
 			q.Pool, q.Function = pool, function
 		}
 		if q.Since, err = parseTime("--since", *since, time.Now()); err == nil {

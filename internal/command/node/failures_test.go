@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/journal"
@@ -20,6 +22,20 @@ func TestFailures_tableComparesAMachineWithTheOthers(t *testing.T) {
 	}
 	if got, want := strings.Join(list.Table().Rows[0][:7], "|"), "9f2c41d07ab3|img/resize|bad|17|16|17 of 17|0 of 55"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestFailures_refusesEmptyValuesThatWouldWidenARetry(t *testing.T) {
+	t.Parallel()
+	for _, arg := range []string{"--machine=", "--until=", "--since=", "--function=img/", "--function=/resize", ""} {
+		cmd := new(cobra.Command)
+		parse := addFailureFlags(cmd)
+		if err := cmd.Flags().Parse([]string{arg}); err != nil {
+			t.Fatal(err)
+		}
+		if q, err := parse(cmd.Flags().Args()); err == nil {
+			t.Errorf("%q selects %+v", arg, q)
+		}
 	}
 }
 

@@ -3,8 +3,12 @@ package failures
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"math"
+	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/batches"
@@ -20,6 +24,25 @@ type Retried struct {
 	batches.Outcome
 	Matched int    `json:"matched" doc:"How many failed runs were selected. Calls and earlier attempts never are."`
 	Doubt   string `json:"doubt,omitempty" doc:"Why further runs may be left."`
+}
+
+// CheckParameters returns an error if the URL query of a retry has a part that would be ignored, because the retry would
+// then take more runs than were meant. extra is a further parameter that the route knows.
+func CheckParameters(rawQuery, extra string) error {
+	known := []string{"by", "pool", "function", "machine", "schedule", "group", "since", "until", extra}
+	given, err := url.ParseQuery(rawQuery)
+	if err != nil {
+		return fmt.Errorf("read the parameters: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("the parameter %.40q is not one of %s", name, strings.Join(known, ", "))
+		}
+		if len(given[name]) > 1 || given.Get(name) == "" {
+			return fmt.Errorf("the parameter %s needs exactly one value", name)
+		}
+	}
+	return nil
 }
 
 // Retry queues a new run for each failed run that q selects, unless another run repeats it already. It may be called

@@ -68,8 +68,11 @@ func (d *Dashboard) retryFailures(r *http.Request, u user) (result failures.Retr
 	if err != nil {
 		return result, err
 	}
-	if r.URL.RawQuery == "" {
+	if len(r.URL.Query()) == 0 {
 		return result, invalid("select the failures to retry")
+	}
+	if err := failures.CheckParameters(r.URL.RawQuery, "within"); err != nil {
+		return result, invalid("%v", err)
 	}
 	ctx, done := d.beginAction(longAction)
 	defer done()

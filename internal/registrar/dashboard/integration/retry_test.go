@@ -22,6 +22,7 @@ func TestRoutes_retryAGroupOfOwnFailuresOnce(t *testing.T) {
 	alice.expect("dashboard/failures?by=robert", "", 403)
 	alice.expect("dashboard/failures/retry?by=robert", "{}", 403)
 	alice.expect("dashboard/failures/retry", "{}", 422)
+	alice.expect("dashboard/failures/retry?node=a", "{}", 422)
 
 	list := read[failures.Report](alice, "dashboard/failures")
 	retry := "dashboard/failures/retry?group=" + list.Groups[0].ID + "&until=" + list.Until.Format(time.RFC3339Nano)
