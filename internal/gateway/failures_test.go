@@ -53,6 +53,9 @@ func TestFailures_areListedAndRetriedOnceForEachOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.expect(200, `"repeats":"`+old.ID.String(), "GET "+pathRuns+"/"+old.RetriedAs.String(), "", as("alice"))
+	testkit.Eventually(w, "a list without the retry names it", func() bool {
+		return strings.Contains(w.expect(200, "", "GET "+pathRuns+"?id="+old.ID.String(), "", as("alice")), `"retried_as":"`+old.RetriedAs.String())
+	})
 	testkit.Eventually(w, "the explanation names the retry", func() bool {
 		_, body := w.do("GET", pathExplain+old.ID.String(), "", as("alice"))
 		return strings.Contains(body, `"retried_as":"`+old.RetriedAs.String())

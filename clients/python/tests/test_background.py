@@ -75,6 +75,7 @@ def test_each_attempt_has_its_output_and_an_ended_run_can_be_repeated(client):
         assert next(job).data == b"1\n"
     repeat = client.retry(run)
     assert (repeat.repeats, client.retry(run).id) == (run.id, repeat.id)
+    assert client.get_run(run.id).retried_as == repeat.id
 
 
 def test_a_later_run_is_unique_and_has_the_chosen_id(local):

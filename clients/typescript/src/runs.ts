@@ -32,6 +32,8 @@ export interface Run<Result = unknown> {
   batch?: string;
   /** The earlier run whose job it does again. */
   repeats?: string;
+  /** Of a run that did not succeed: the run that repeats it, if the servers can tell. */
+  retried_as?: string;
   priority?: number;
   group?: string;
   /** The number of its current attempt, from 1. It may be missing in the first. */

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -43,7 +44,7 @@ func TestRuns_tableNamesBothRunsOfARetry(t *testing.T) {
 	t.Parallel()
 	old, again := identity.New(), identity.New()
 	var list runList
-	list.Runs = []journal.Run{{ID: again, Repeats: old}, {ID: old}}
+	list.Runs = []api.ListedRun{{Run: journal.Run{ID: again, Repeats: old}}, {Run: journal.Run{ID: old}, RetriedAs: again}}
 	rows := list.Table().Rows
 	for i, want := range []string{"retry of " + journal.Short(old), "retried as " + journal.Short(again)} {
 		if got := strings.Join(rows[i], " "); !strings.Contains(got, want) {

@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/remote"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -69,11 +69,11 @@ If runs are left out or may be missing, standard error says so, with every forma
 					return err
 				}
 			}
-			list, err := to.List(ctx, q)
+			list, retries, err := to.ListWithRetries(ctx, q)
 			if err != nil {
 				return err
 			}
-			if err := out.Print(cmd.OutOrStdout(), runList{API: "v1", RunList: list}); err != nil {
+			if err := out.Print(cmd.OutOrStdout(), runList(api.RunsOf(list, retries))); err != nil {
 				return err
 			}
 			fmt.Fprint(cmd.ErrOrStderr(), remote.Omissions(&list, q.Batch))
@@ -130,12 +130,11 @@ func parseMoment(text string, local *time.Location) (_ time.Time, ok bool) {
 }
 
 // A runList is a list of runs, with the methods that package cli needs to print it.
-type runList gateway.Runs
+type runList api.Runs
 
 // Table has a row for each run.
 func (l runList) Table() cli.Table {
 	t := cli.Table{Header: []string{"ID", "ACTOR", "BY", "NODE", "SINCE", "STATE", "LABEL", "ARGUMENTS", "ENDPOINT", "ATTACHED", "ENDED", "BATCH", "PRIORITY", "GROUP", "PARENT", "UNIQUE", "SCHEDULE"}, Wide: 9}
-	retries := make(map[identity.UUID]identity.UUID) // A retry is newer, so it comes before the run that it repeats.
 	for _, r := range l.Runs {
 		var batch, parent string
 		if r.Parent != (identity.UUID{}) {
@@ -144,11 +143,10 @@ func (l runList) Table() cli.Table {
 		if r.Batch != (identity.UUID{}) {
 			batch = r.Batch.String()
 		}
-		state := fmt.Sprintf("%.200s%s", shownText(r.Verdict()), remote.Details(&r, time.Now()))
-		if again, ok := retries[queue.RetryID(r.ID, r.By)]; ok {
-			state += " (retried as " + journal.Short(again) + ")"
+		state := fmt.Sprintf("%.200s%s", shownText(r.Verdict()), remote.Details(&r.Run, time.Now()))
+		if r.RetriedAs != (identity.UUID{}) {
+			state += " (retried as " + journal.Short(r.RetriedAs) + ")"
 		}
-		retries[queue.RetryID(r.Repeats, r.By)] = r.ID
 		t.Rows = append(t.Rows, []string{
 			journal.Short(r.ID), shownName(r.Actor.Name), shownText(r.By), squeeze(r.Node.Name), cli.Ago(time.Now(), r.Since), state,
 			squeeze(r.Label), squeeze(r.Summary), squeeze(r.Endpoint), strconv.Itoa(r.Attached), cli.Moment(r.Ended), batch,

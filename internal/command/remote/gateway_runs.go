@@ -24,6 +24,11 @@ func (c viaGateway) List(ctx context.Context, q journal.RunQuery) (journal.RunLi
 	return list, explainRead(err)
 }
 
+func (c viaGateway) ListWithRetries(ctx context.Context, q journal.RunQuery) (journal.RunList, map[identity.UUID]identity.UUID, error) {
+	list, retries, err := c.gw.RunsWithRetries(ctx, q)
+	return list, retries, explainRead(err)
+}
+
 func (c viaGateway) Find(ctx context.Context, id string) (journal.Run, error) {
 	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 	defer stop()

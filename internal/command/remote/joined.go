@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/node/runner"
@@ -46,6 +47,11 @@ func Joined(n *cluster.Node) Cluster {
 
 func (c *joined) List(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
 	return c.runs.List(ctx, q)
+}
+
+func (c *joined) ListWithRetries(ctx context.Context, q journal.RunQuery) (journal.RunList, map[identity.UUID]identity.UUID, error) {
+	list, err := c.List(ctx, q)
+	return list, failures.Client{Node: c.node}.Retries(ctx, list.Runs), err
 }
 
 func (c *joined) Find(ctx context.Context, id string) (journal.Run, error) {

@@ -29,6 +29,8 @@ type Cluster interface {
 	List(ctx context.Context, q journal.RunQuery) (journal.RunList, error)
 	Find(ctx context.Context, id string) (journal.Run, error)
 	Attach(ctx context.Context, run journal.Run, v runs.View, r runs.Reader) (runs.End, error)
+	// ListWithRetries is like List, and also maps the ids of retried runs to those of the new runs.
+	ListWithRetries(ctx context.Context, q journal.RunQuery) (journal.RunList, map[identity.UUID]identity.UUID, error)
 	// Jobs lists the jobs and runs that run or wait now.
 	Jobs(ctx context.Context, q listing.Query) (listing.List, error)
 	// Names returns the names of the actors that are up.

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
@@ -83,9 +84,26 @@ func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 
 // Runs lists runs of the whole cluster.
 type Runs struct {
-	API string `json:"api" enum:"v1"`
+	API  string      `json:"api" enum:"v1"`
+	Runs []ListedRun `json:"runs" doc:"The newest first."` // It hides the field of RunList.
 	journal.RunList
 	Next identity.UUID `json:"next,omitzero" doc:"If there are more runs, the parameter after for the next page."`
+}
+
+// A ListedRun is a run in a list.
+type ListedRun struct {
+	journal.Run
+	RetriedAs identity.UUID `json:"retried_as,omitzero" doc:"The queued run that repeats this one, which did not succeed, if the servers can tell."`
+}
+
+// RunsOf returns the document for list. retries maps the ids of retried runs to those of the new runs.
+func RunsOf(list journal.RunList, retries map[identity.UUID]identity.UUID) Runs {
+	listed := make([]ListedRun, len(list.Runs))
+	for i, run := range list.Runs {
+		listed[i] = ListedRun{run, retries[run.ID]}
+	}
+	list.Runs = nil
+	return Runs{API: apiVersion, Runs: listed, RunList: list}
 }
 
 // A Filter selects runs.
@@ -148,7 +166,7 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 		return Runs{}, err
 	}
 	list, err := ClientFor(ctx, n).List(ctx, q)
-	answer := Runs{API: apiVersion, RunList: list}
+	answer := RunsOf(list, failures.Client{Node: n}.Retries(ctx, list.Runs))
 	if list.More && len(list.Runs) > 0 {
 		answer.Next = list.Runs[len(list.Runs)-1].ID
 	}

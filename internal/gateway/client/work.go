@@ -242,12 +242,28 @@ const (
 
 // Runs returns the runs that q selects. Whether they have a summary depends on the token, not on q.Private.
 func (c *Client) Runs(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
-	return q.List(func(q journal.RunQuery) (page journal.RunList, err error) {
+	list, _, err := c.RunsWithRetries(ctx, q)
+	return list, err
+}
+
+// RunsWithRetries is like [Client.Runs], and also maps the ids of retried runs to those of the new runs.
+func (c *Client) RunsWithRetries(ctx context.Context, q journal.RunQuery) (journal.RunList, map[identity.UUID]identity.UUID, error) {
+	retries := make(map[identity.UUID]identity.UUID)
+	list, err := q.List(func(q journal.RunQuery) (journal.RunList, error) {
 		ctx, stop := lag.WithTimeout(ctx, pageTimeout)
 		defer stop()
-		err = c.call(ctx, request{method: http.MethodGet, path: "/v1/runs", query: queryOfRuns(&q)}, &page)
+		var answer api.Runs
+		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs", query: queryOfRuns(&q)}, &answer)
+		page := answer.RunList
+		for _, r := range answer.Runs {
+			page.Runs = append(page.Runs, r.Run)
+			if r.RetriedAs != (identity.UUID{}) {
+				retries[r.ID] = r.RetriedAs
+			}
+		}
 		return page, err
 	})
+	return list, retries, err
 }
 
 func queryOfRuns(q *journal.RunQuery) url.Values {

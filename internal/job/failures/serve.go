@@ -15,13 +15,15 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A question asks a registrar for a report, or for the runs to retry.
+// A question asks a registrar for a report, for the runs to retry, or for the retries of runs.
 type question struct {
 	// ID is the same in all copies of a question, which a node sends while it waits. They share one answer.
 	ID    identity.UUID `cbor:"1,keyasint"`
 	Query Query         `cbor:"2,keyasint"`
 	// OpenBefore asks for the page of runs at this cursor. The zero id stands for the first page.
 	OpenBefore *identity.UUID `cbor:"3,keyasint"`
+	// RetryIDs asks for the retries of runs, by [queue.RetryID].
+	RetryIDs []identity.UUID `cbor:"4,keyasint,omitempty"`
 }
 
 type answer struct {
@@ -30,6 +32,8 @@ type answer struct {
 	Open    []journal.Run `cbor:"3,keyasint,omitempty"`
 	Retried int           `cbor:"4,keyasint,omitempty"` // How many runs of the page were left out of Open.
 	Next    identity.UUID `cbor:"5,keyasint,omitzero"`
+
+	RetriedAs []identity.UUID `cbor:"6,keyasint,omitempty"` // The new run or zero, for each of RetryIDs.
 }
 
 // maxQuestions is how many questions a registrar works on at a time. Further ones wait in its connection.
@@ -47,6 +51,9 @@ func (s *Source) answer(ctx context.Context, data []byte) []byte {
 	var q question
 	if queue.Unmarshal(data, &q) != nil {
 		return nil
+	}
+	if len(q.RetryIDs) > 0 {
+		return queue.Marshal(s.retriedAs(q.RetryIDs))
 	}
 	// Decoding may add nanoseconds, which would select the runs of another millisecond.
 	q.Query.Until = q.Query.Until.Round(time.Microsecond)

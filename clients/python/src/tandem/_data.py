@@ -147,7 +147,7 @@ class Run:
     priority: int = 0
     group: str = ""
     repeats: str = ""
-    """The id of the earlier run of its batch whose job it does again."""
+    """The id of the earlier run whose job it does again."""
     instance: str = ""
     """Of a run of an entity: the id of the actor that has got it."""
     error: RunError | None = None
@@ -180,6 +180,8 @@ class Run:
     """Only `wait` with tree returns it."""
     waits: Wait | None = field(default=None, compare=False)
     """Why a queued run has not begun, if the servers can tell."""
+    retried_as: str = field(default="", compare=False)
+    """Of a run that did not succeed: the id of the run that repeats it, if the servers can tell."""
 
     @property
     def is_over(self) -> bool:
@@ -212,6 +214,7 @@ def parse_run(run: dict[str, Any]) -> Run:
         priority=get("priority", 0),
         group=get("group", ""),
         repeats=get("repeats", ""),
+        retried_as=get("retried_as", ""),
         link=get("link", ""),
         settles_at=_time(get("settles_at")),
         instance=actor.get("uuid", "") if actor.get("name", "").startswith("entity:") else "",
