@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -76,7 +77,7 @@ func TestOwnIDs_anotherOwnerHidesNoCall(t *testing.T) {
 	t.Parallel()
 	w := withLogins(t)
 	w.do("POST", "/v1/actors/math/double", "-1", as("alice"))
-	var calls []journal.Run
+	var calls []api.ListedRun
 	testkit.Eventually(t, "the failed call", func() bool {
 		calls = w.list("calls=true", as("alice")).Runs
 		return len(calls) > 0

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -47,7 +48,7 @@ func TestRuns_areQueuedFoundAndCanceledTogether(t *testing.T) {
 		t.Errorf("the pages are %+v and %+v", first, rest)
 	}
 	for query, want := range map[string]int{"label=" + url.QueryEscape(label): 4, "since=1h": 5, "until=1h": 0, "until=2100-01-01T00:00:00+01:00&by=bob": 1} {
-		if list := w.list(query, as("observe")); len(list.Runs) != want || slices.ContainsFunc(list.Runs, func(r journal.Run) bool { return r.Summary != "" }) {
+		if list := w.list(query, as("observe")); len(list.Runs) != want || slices.ContainsFunc(list.Runs, func(r api.ListedRun) bool { return r.Summary != "" }) {
 			t.Errorf("%s: an observer gets %+v, want %d runs", query, list, want)
 		}
 	}
