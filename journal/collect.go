@@ -176,6 +176,7 @@ func (c *Collector) receive(subject, reply string, data []byte) {
 		return // Only a faulty node sends an invalid batch.
 	}
 	if b.Report != nil {
+		b.CancelSpans.putInto(b.Report.Cancels)
 		c.receiveReport(b.Node, b.Report, reply)
 		return
 	}

@@ -77,7 +77,9 @@ func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string)
 	giver, givesReceipts := h.(ReceiptGiver)
 	switch {
 	case r.Receipt && givesReceipts && reply != "":
-		giver.GiveReceipt(node, r, func(receipt Receipt) { _ = c.cfg.Bus.Publish(reply, "", must.Get(encoder.Marshal(receipt))) })
+		giver.GiveReceipt(node, r, func(receipt Receipt) {
+			_ = c.cfg.Bus.Publish(reply, "", must.Get(encoder.Marshal(wireReceipt{receipt, spansOf(receipt.Cancels)})))
+		})
 	case r.Claim != nil:
 		h.Vote(*r.Claim, func(v Vote) { _ = c.cfg.Bus.Publish(c.subjects.votes(node.UUID), "", must.Get(encoder.Marshal(v))) })
 	default:

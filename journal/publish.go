@@ -210,6 +210,7 @@ func (n *Node) answer(_, reply string, data []byte) {
 	b := &batch{After: q.After}
 	switch {
 	case q.Cancels != nil:
+		q.CancelSpans.putInto(q.Cancels)
 		b.TakesCancels = n.takeCancels(q.Cancels)
 	case q.Public != nil:
 		b.Public = n.publicAmong(q.Public)

@@ -32,6 +32,25 @@ type KeptCancel struct {
 	Wave   identity.UUID    `cbor:"9,keyasint,omitzero"`
 	// Replaces says that By is a newer run of the same group.
 	Replaces bool `cbor:"10,keyasint,omitempty"`
+
+	span [25]byte // The parent of the spans that it causes. Messages and stores have it beside the cancel.
+}
+
+// cancelSpans has the span of each cancel in a message. Earlier releases ignore it, and send none.
+type cancelSpans [][25]byte
+
+func spansOf(cancels []KeptCancel) cancelSpans {
+	spans := make(cancelSpans, len(cancels))
+	for i := range cancels {
+		spans[i] = cancels[i].span
+	}
+	return spans
+}
+
+func (s cancelSpans) putInto(cancels []KeptCancel) {
+	for i := range min(len(s), len(cancels)) {
+		cancels[i].span = s[i]
+	}
 }
 
 // MaxCancels is the most kept cancels in one message.
@@ -78,6 +97,13 @@ type Receipt struct {
 	Cancels   []KeptCancel  `cbor:"3,keyasint,omitempty"` // All that the registrar keeps for the reporting node.
 }
 
+// A wireReceipt is the message that carries a Receipt.
+type wireReceipt struct {
+	Receipt
+
+	CancelSpans cancelSpans `cbor:"40,keyasint,omitempty"`
+}
+
 // A ReceiptGiver is a [History] that keeps cancels, and gives receipts.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
@@ -121,7 +147,7 @@ func (n *Node) KeepCancels(ctx context.Context, cancels []KeptCancel) error {
 	}
 	for len(cancels) > 0 {
 		some := cancels[:min(len(cancels), MaxCancels)]
-		data := n.encode(&batch{Report: &Report{Cancels: some, Receipt: true}})
+		data := n.encode(&batch{Report: &Report{Cancels: some, Receipt: true}, CancelSpans: spansOf(some)})
 		if err := n.collectReceipts(ctx, data, &receiptCount{needsMajority: true}); err != nil {
 			return err
 		}
@@ -205,7 +231,7 @@ func (n *Node) takeCancels(cancels []KeptCancel) bool {
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) (isTaken bool, err error) {
-	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Cancels: cancels})))
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Cancels: cancels, CancelSpans: spansOf(cancels)})))
 	if err != nil {
 		return false, fmt.Errorf("give node %v its cancels: %w", node, err)
 	}
@@ -242,8 +268,13 @@ func (t *receiptTable) close(id string) {
 
 func (t *receiptTable) receive(subject, _ string, data []byte) {
 	var r *Receipt
-	if isPlain := len(data) == 1 && data[0] == wireVersion; !isPlain && (decoder.Unmarshal(data, &r) != nil || r == nil) {
-		return
+	if isPlain := len(data) == 1 && data[0] == wireVersion; !isPlain {
+		var w *wireReceipt
+		if decoder.Unmarshal(data, &w) != nil || w == nil {
+			return
+		}
+		w.CancelSpans.putInto(w.Cancels)
+		r = &w.Receipt
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -95,8 +95,10 @@ type batch struct {
 	Output []byte `cbor:"8,keyasint,omitempty"`
 	// Reports is set in answers about runs. Nodes of earlier releases send no reports, and must be asked.
 	Reports bool `cbor:"10,keyasint,omitempty"`
-	// A batch with a Report has nothing else. Registrars of earlier releases take it for an empty one.
-	Report *Report `cbor:"11,keyasint,omitempty"`
+	// A batch with a Report has nothing else but the spans of its cancels. Registrars of earlier releases take it for an
+	// empty one.
+	Report      *Report     `cbor:"11,keyasint,omitempty"`
+	CancelSpans cancelSpans `cbor:"40,keyasint,omitempty"`
 	// IsOpener answers a question for a whole ID: the node has started that work, and all of its contexts are on
 	// Callees. Nodes of earlier releases set neither.
 	IsOpener bool            `cbor:"12,keyasint,omitempty"`
@@ -147,7 +149,8 @@ type question struct {
 	IDs    []identity.UUID `cbor:"8,keyasint,omitempty"`
 	Queued bool            `cbor:"9,keyasint,omitempty"`
 
-	Cancels []KeptCancel `cbor:"10,keyasint,omitempty"`
+	Cancels     []KeptCancel `cbor:"10,keyasint,omitempty"`
+	CancelSpans cancelSpans  `cbor:"40,keyasint,omitempty"`
 
 	// Work, with Running, asks for the contexts and the waiting jobs of Owner, or of everyone.
 	Work bool `cbor:"11,keyasint,omitempty"`

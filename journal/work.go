@@ -15,6 +15,10 @@ import (
 // This file has the search for all work that runs or waits; see package work.
 
 func init() {
+	work.CancelSpan = func(cancel any) *[25]byte {
+		c, _ := cancel.(*KeptCancel)
+		return &c.span
+	}
 	work.Trim = func(record any) {
 		r, _ := record.(*RunRecord)
 		r.trim()

@@ -17,8 +17,8 @@ const canceledBy = "; it was canceled by "
 
 // NameCancel gives the lost run r the canceller and the reason of the oldest of cancels. It skips those that are nil or
 // in nobody's name. A run that is not lost, or has a canceller, stays as it is.
-func NameCancel(r *journal.Run, cancels ...*journal.KeptCancel) {
-	var first *journal.KeptCancel
+func NameCancel(r *journal.Run, cancels ...*Cancel) {
+	var first *Cancel
 	for _, c := range cancels {
 		if c == nil || c.By.Name == "" {
 			continue
@@ -59,10 +59,10 @@ func addCancel(r *journal.Run, by identity.ActorID, text string) {
 }
 
 // CancelsOf returns those of cancels that select r.
-func CancelsOf(r *journal.Run, cancels []journal.KeptCancel) (found []*journal.KeptCancel) {
+func CancelsOf(r *journal.Run, cancels []journal.KeptCancel) (found []*Cancel) {
 	for i := range cancels {
 		if cancels[i].Selects(r) {
-			found = append(found, &cancels[i])
+			found = append(found, FromKept(&cancels[i]))
 		}
 	}
 	return found

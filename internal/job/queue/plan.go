@@ -33,4 +33,9 @@ type Outcome struct {
 	State     string           `cbor:"1,keyasint"`
 	Canceller identity.ActorID `cbor:"2,keyasint,omitzero"`
 	Reason    string           `cbor:"3,keyasint,omitempty"`
+
+	// Only the dispatcher uses the following fields.
+
+	Run    identity.UUID `cbor:"-" json:"-"` // The run whose end has decided the outcome, if one has.
+	Cancel CancelDetails `cbor:"-" json:"-"` // Zero unless a known cancel has caused it.
 }

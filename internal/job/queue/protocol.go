@@ -133,10 +133,10 @@ type Waiting struct {
 
 	// The dispatcher sets the following fields.
 
-	Order    int64               `cbor:"8,keyasint,omitempty"`  // The position of the run in its group.
-	Private  bool                `cbor:"9,keyasint,omitempty"`  // Its pool keeps arguments out of the history.
-	Cancel   *journal.KeptCancel `cbor:"10,keyasint,omitempty"` // It was canceled on its way to a node.
-	Released bool                `cbor:"11,keyasint,omitempty"` // It has been on hold, so MaxWait does not apply.
+	Order    int64   `cbor:"8,keyasint,omitempty"`  // The position of the run in its group.
+	Private  bool    `cbor:"9,keyasint,omitempty"`  // Its pool keeps arguments out of the history.
+	Cancel   *Cancel `cbor:"10,keyasint,omitempty"` // It was canceled on its way to a node.
+	Released bool    `cbor:"11,keyasint,omitempty"` // It has been on hold, so MaxWait does not apply.
 
 	IsDelayed    bool          `cbor:"14,keyasint,omitempty"` // It waits for its NotBefore.
 	Pause        time.Duration `cbor:"19,keyasint,omitempty"` // How long that takes at most. Zero if the client has named a time.
@@ -182,8 +182,8 @@ type Subqueue struct {
 type Notice struct {
 	Offers []Offer `cbor:"1,keyasint,omitempty"`
 	// Unbegun are runs that the node has been given a while ago, and has not begun. It returns those that it lacks.
-	Unbegun []Return             `cbor:"2,keyasint,omitempty"`
-	Cancels []journal.KeptCancel `cbor:"3,keyasint,omitempty"`
+	Unbegun []Return `cbor:"2,keyasint,omitempty"`
+	Cancels []Cancel `cbor:"3,keyasint,omitempty"`
 	// StandIn asks the node for a request that stands for queued runs, so that a cancel by id or by owner finds them.
 	StandIn *Selection `cbor:"4,keyasint,omitempty"`
 	// AsksPosition asks for an [Exchange] with Seen, even if the node has nothing else to send.
@@ -268,9 +268,6 @@ type Selection struct {
 	Owner string        `cbor:"3,keyasint,omitempty"` // See [journal.IsOwnedBy].
 	Actor string        `cbor:"4,keyasint,omitempty"`
 }
-
-// A Cancel cancels the runs that have not begun. It may be repeated with the same id. Its Node is not used.
-type Cancel = journal.KeptCancel
 
 // An Await is answered when a run no longer waits. After a few seconds, it gets an answer without a run.
 type Await struct {

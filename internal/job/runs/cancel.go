@@ -32,11 +32,10 @@ func (c Client) beginAs(ctx context.Context, request Cancellation, scope string)
 
 // stamp completes a cancel for the registrars. It gets an id of its own, and the wave and the span of the cancel that
 // ctx has begun, which may take several such requests.
-func (c Client) stamp(ctx context.Context, cancel journal.KeptCancel, scope string) journal.KeptCancel {
-	wave, span := canceltrace.From(ctx).Step(scope)
-	cancel.ID, cancel.Wave = identity.New(), wave
+func (c Client) stamp(ctx context.Context, cancel queue.Cancel, scope string) queue.Cancel {
+	cancel.ID = identity.New()
+	cancel.Wave, cancel.Span = canceltrace.From(ctx).Step(scope)
 	cancel.By = cmp.Or(cancel.By, c.self(ctx))
-	queue.SetSpan(&cancel, span)
 	return cancel
 }
 

@@ -16,7 +16,7 @@ import (
 
 // sendQueueCancel asks the dispatcher to cancel the selected runs that have not begun. It fills in the ids and the
 // canceller. After an error, these runs may still begin.
-func (c Client) sendQueueCancel(ctx context.Context, cancel journal.KeptCancel) (queue.Answer, error) {
+func (c Client) sendQueueCancel(ctx context.Context, cancel queue.Cancel) (queue.Answer, error) {
 	a, err := c.queueClient().Cancel(ctx, c.stamp(ctx, cancel, telemetry.ScopeRun))
 	switch {
 	case err == nil:
@@ -55,7 +55,7 @@ const headStart = time.Second
 // beginQueueCancel starts to cancel the selected runs in the queue, and returns when that is done or after headStart,
 // so that the caller can go on to cancel running work. The caller must call wait for the result, and may do so several
 // times.
-func (c Client) beginQueueCancel(ctx context.Context, cancel journal.KeptCancel) (wait func() (queue.Answer, error)) {
+func (c Client) beginQueueCancel(ctx context.Context, cancel queue.Cancel) (wait func() (queue.Answer, error)) {
 	var a queue.Answer
 	var err error
 	var canceling sync.WaitGroup

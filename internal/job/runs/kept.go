@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -45,11 +46,12 @@ func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
 // cancelLater leaves a cancel with the registrars, which deliver it to each of nodes when that is back. It does so even
 // if ctx is done. The result is the error for the user, and what names the runs in it. Its Err is nil if the registrars
 // stored the cancel. nodes must not be empty.
-func (c Client) cancelLater(ctx context.Context, what string, cancel journal.KeptCancel, nodes ...identity.NodeID) *SilentError {
+func (c Client) cancelLater(ctx context.Context, what string, cancel queue.Cancel, nodes ...identity.NodeID) *SilentError {
 	// oldestFirst removes duplicates, so each node gets one copy.
 	var cancels []journal.KeptCancel
-	for _, cancel.Node = range oldestFirst(slices.Clone(nodes)) {
-		cancels = append(cancels, c.stamp(ctx, cancel, telemetry.ScopeRun))
+	for _, node := range oldestFirst(slices.Clone(nodes)) {
+		stamped := c.stamp(ctx, cancel, telemetry.ScopeRun)
+		cancels = append(cancels, stamped.KeptFor(node))
 	}
 	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
 }
@@ -65,7 +67,7 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	ctx, end := c.BeginCancel(ctx, reason, telemetry.ScopeOwner)
 	defer end()
 	asked := time.Now()
-	awaitQueue := c.beginQueueCancel(ctx, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill})
+	awaitQueue := c.beginQueueCancel(ctx, queue.Cancel{Owner: owner, Reason: reason, Kill: c.Kill})
 	// beginQueueCancel waits for at most headStart. If that was not enough, the jobs that end now may still queue runs,
 	// and these may begin.
 	isLate := time.Since(asked) >= headStart
@@ -124,7 +126,7 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	if len(nodes) == 0 {
 		return err
 	}
-	silent := c.cancelLater(ctx, "runs of "+owner, journal.KeptCancel{Owner: owner, Reason: reason, Kill: c.Kill}, nodes...)
+	silent := c.cancelLater(ctx, "runs of "+owner, queue.Cancel{Owner: owner, Reason: reason, Kill: c.Kill}, nodes...)
 	// Doubt says why the list may be incomplete. That is harmless if the cause is a silent node (list.Silent) for which
 	// the cancel was just left.
 	if list.Doubt != "" && !slices.Contains(nodes, list.Silent) {
@@ -133,7 +135,7 @@ func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
 	return silent
 }
 
-// forRegistrars returns c in the form that registrars keep, without its ids and its node.
-func (c *Cancellation) forRegistrars() journal.KeptCancel {
-	return journal.KeptCancel{Run: c.ID, By: c.By, Reason: c.Reason, Kill: c.Kill}
+// forRegistrars returns c in the form that registrars keep, without its ids.
+func (c *Cancellation) forRegistrars() queue.Cancel {
+	return queue.Cancel{Run: c.ID, By: c.By, Reason: c.Reason, Kill: c.Kill}
 }

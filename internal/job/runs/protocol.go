@@ -236,8 +236,8 @@ type BatchCancellation struct {
 }
 
 // forRegistrars returns b in the form that registrars take.
-func (b *BatchCancellation) forRegistrars() journal.KeptCancel {
-	return journal.KeptCancel{Batch: b.Batch, Owner: b.Owner, Reason: b.Reason, Kill: b.Kill}
+func (b *BatchCancellation) forRegistrars() queue.Cancel {
+	return queue.Cancel{Batch: b.Batch, Owner: b.Owner, Reason: b.Reason, Kill: b.Kill}
 }
 
 // A BatchCanceled is the answer to a BatchCancellation. It comes when the canceled runs have ended.

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -26,6 +27,8 @@ const MaxReason = 1 << 10
 
 // Details has what an [End] says beyond the run and its result, as records and logs store it.
 type Details struct {
+	queue.CancelDetails // Only records have it.
+
 	Exit      *storedExit  `json:"exit,omitempty"`
 	Source    string       `json:"source,omitempty"`
 	ErrorType string       `json:"error_type,omitempty"`

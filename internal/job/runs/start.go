@@ -132,7 +132,7 @@ func (s Starter) cancelUnanswered(ctx context.Context, node identity.NodeID, id 
 	if isCanceled && (errors.As(err, new(*cluster.LinkLost)) || errors.As(err, new(*cluster.TooSlow))) {
 		ctx, end := canceltrace.Of(s.Node).Begin(ctx, *why, telemetry.ScopeRun)
 		defer end()
-		cancel := journal.KeptCancel{Run: id, By: why.Canceller, Reason: why.Reason(), Kill: why.Kill}
+		cancel := queue.Cancel{Run: id, By: why.Canceller, Reason: why.Reason(), Kill: why.Kill}
 		_ = s.client().cancelLater(ctx, "run "+journal.Short(id), cancel, node) // The client learns from err that the run may exist.
 	}
 }

@@ -16,11 +16,11 @@ import (
 type assignment struct {
 	run          journal.Run // Only what selects it, and its node.
 	since        time.Time
-	version      int                 // Of the run when it was assigned.
-	parts        []identity.UUID     // Of its request, until it has begun.
-	cancel       *journal.KeptCancel // The node gets it until the run is over.
-	sendCancelAt time.Time           // Until then, the canceller may reach the node itself, and count the run.
-	freeGroupAt  time.Time           // When the group of a lost run goes on.
+	version      int             // Of the run when it was assigned.
+	parts        []identity.UUID // Of its request, until it has begun.
+	cancel       *queue.Cancel   // The node gets it until the run is over.
+	sendCancelAt time.Time       // Until then, the canceller may reach the node itself, and count the run.
+	freeGroupAt  time.Time       // When the group of a lost run goes on.
 }
 
 // isUnbegun reports whether the run came from the queue, and its node is not known to have begun it.
@@ -43,7 +43,7 @@ func newAssignmentTable(rd *round) *assignmentTable {
 
 // cancelNow sends c to the node of a after the next commit. The cancel is repeated periodically until the run is over.
 // An earlier cancel stays in force, unless c kills. cancelNow reports whether c is the first cancel of the run.
-func (at *assignmentTable) cancelNow(a *assignment, c *journal.KeptCancel) (isFirst bool) {
+func (at *assignmentTable) cancelNow(a *assignment, c *queue.Cancel) (isFirst bool) {
 	isFirst = a.cancel == nil
 	if isFirst || c.Kill {
 		a.cancel = cancelFor(a.run.ID, c)
@@ -85,7 +85,7 @@ func (at *assignmentTable) unbegunOn(node identity.NodeID) (runs []queue.Return)
 // cancelLater records the first cancel of an assigned run, to be sent only after AnswerTimeout. The canceling client
 // also contacts the node directly, and reports how many runs it stopped there. It would miss this run if the
 // dispatcher's cancel arrived first.
-func (at *assignmentTable) cancelLater(run identity.UUID, c *journal.KeptCancel) {
+func (at *assignmentTable) cancelLater(run identity.UUID, c *queue.Cancel) {
 	if a := at.byRun[run]; a != nil && a.cancel == nil {
 		a.cancel, a.sendCancelAt = c, at.round.now.Add(queue.AnswerTimeout)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 const (
@@ -27,11 +26,11 @@ type bulkChange struct {
 	isInOrder bool // The order still has its runs, and they are not due.
 
 	// Only the bulk change of a request has the following fields.
-	key        any                 // The same for a repeat of the request.
-	cancel     *journal.KeptCancel // It also takes the runs that are added and that this selects. It may be nil.
-	count      int                 // How many runs it has changed since the last answer.
-	changed    []identity.UUID     // Some of them.
-	answeredAt time.Time           // When it was last answered.
+	key        any             // The same for a repeat of the request.
+	cancel     *queue.Cancel   // It also takes the runs that are added and that this selects. It may be nil.
+	count      int             // How many runs it has changed since the last answer.
+	changed    []identity.UUID // Some of them.
+	answeredAt time.Time       // When it was last answered.
 }
 
 // A bulkTable has the bulk changes that are under way, and gives them a share of each round.

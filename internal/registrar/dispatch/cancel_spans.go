@@ -2,39 +2,28 @@ package dispatch
 
 import (
 	"context"
-	"time"
+	"encoding/json"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// The dispatcher remembers the latest cancel of up to maxCancellers cancellers, for keepCanceller.
-const (
-	maxCancellers = 1024
-	keepCanceller = time.Minute
-)
-
 // cancelSpans adds the runs that are canceled in the queue to the traces of their cancels.
 type cancelSpans struct {
 	tracer  *canceltrace.Tracer
-	pending []canceledRun                  // Those of the current round.
-	latest  map[identity.UUID]latestCancel // By canceller.
+	pending []canceledRun // Those of the current round.
 }
 
 type canceledRun struct {
 	run    *journal.Run
-	cancel *journal.KeptCancel
-}
-
-type latestCancel struct {
-	cancel *journal.KeptCancel
-	at     time.Time
+	cancel queue.Cancel
 }
 
 func newCancelSpans(cfg *Config) *cancelSpans {
@@ -42,47 +31,45 @@ func newCancelSpans(cfg *Config) *cancelSpans {
 	if provider == nil {
 		provider = otel.GetTracerProvider()
 	}
-	return &cancelSpans{tracer: canceltrace.New(provider, cfg.Name, canceltrace.MaxInQueue), latest: make(map[identity.UUID]latestCancel)}
+	return &cancelSpans{tracer: canceltrace.New(provider, cfg.Name, canceltrace.MaxInQueue)}
 }
 
 // begin gives c, which the dispatcher itself asks for, its id and its first span. parent may be zero.
-func (cs *cancelSpans) begin(c *journal.KeptCancel, parent telemetry.Carrier, scope string) {
-	why := queue.CauseOf(c)
+func (cs *cancelSpans) begin(c *queue.Cancel, parent telemetry.Carrier, scope string) {
+	why := c.Cause()
 	cs.tracer.Open(telemetry.Extract(context.Background(), parent), why, scope)()
-	c.Wave = why.Wave
-	queue.SetSpan(c, why.Span)
-	cs.remember(c)
+	c.Wave, c.Span = why.Wave, why.Span
 }
 
-// remember notes c as the latest cancel of its canceller. The record of a canceled run names only the canceller, so this
-// is how the runs that wait for it find the trace.
-func (cs *cancelSpans) remember(c *journal.KeptCancel) {
-	if _, isKnown := cs.latest[c.By.UUID]; !isKnown && len(cs.latest) == maxCancellers {
-		clear(cs.latest)
-	}
-	cs.latest[c.By.UUID] = latestCancel{c, time.Now()}
-}
-
-// add notes that c ends run in the current round. A cancel without an id is a consequence that no client has sent. It
-// continues the latest cancel of its canceller, or else begins a trace.
-func (cs *cancelSpans) add(run *journal.Run, c *journal.KeptCancel) {
+// add notes that c ends a run in the current round, and names c in its record. A cancel without ids is the dispatcher's
+// own, and begins its trace with its first run.
+func (cs *cancelSpans) add(record *journal.RunRecord, c *queue.Cancel) {
 	if c.Wave == (identity.UUID{}) && c.ID == (identity.UUID{}) {
-		if cause := cs.latest[c.By.UUID]; time.Since(cause.at) < keepCanceller {
-			c.Wave = cause.cancel.Wave
-			queue.SetSpan(c, queue.SpanOf(cause.cancel))
-		} else {
-			cs.begin(c, telemetry.Carrier{}, telemetry.ScopeRun)
-		}
+		cs.begin(c, telemetry.Carrier{}, telemetry.ScopeRun)
 	}
-	cs.remember(c)
-	cs.pending = append(cs.pending, canceledRun{run, c})
+	// A run that has not begun has no other details.
+	record.Details = must.Get(json.Marshal(queue.CancelDetails{Wave: c.Wave, Span: c.Span}))
+	cs.pending = append(cs.pending, canceledRun{&record.Run, *c})
 }
 
 // export makes the spans of a round. It follows the commit, because the runs go on if that fails.
 func (cs *cancelSpans) export() {
 	for _, p := range cs.pending {
-		cs.tracer.Apply(queue.CauseOf(p.cancel), trace.SpanContext{},
+		cs.tracer.Apply(p.cancel.Cause(), trace.SpanContext{},
 			telemetry.KeyRunID.String(p.run.ID.String()), telemetry.KeyRPCMethod.String(p.run.Actor.Name+"/"+p.run.Endpoint))
 	}
 	cs.pending = nil
+}
+
+// findCancel sets end.Cancel from the record of the canceled run that has decided end. If that names no cancel, the runs
+// that have waited get a trace of their own.
+func (wt *waitTable) findCancel(ctx context.Context, end *queue.Outcome) error {
+	if end.State != journal.RunCanceled {
+		return nil
+	}
+	err := wt.round.read(ctx, []identity.UUID{end.Run})
+	if e := wt.round.runAt(end.Run); e != nil {
+		_ = json.Unmarshal(e.Record.Details, &end.Cancel) // Records of the previous release may have no details.
+	}
+	return err
 }

@@ -39,7 +39,7 @@ func (w *world) recordSpans() (wantSpans func(n int, canceller identity.ActorID)
 func tracedCancel(c queue.Cancel) queue.CancelRuns {
 	c.ID, c.Wave = identity.New(), identity.New()
 	c.By = identity.ActorID{Name: "vera", UUID: identity.New()}
-	queue.SetSpan(&c, clientSpan)
+	c.Span = clientSpan
 	return queue.CancelRuns{Cancel: &c}
 }
 
@@ -60,6 +60,23 @@ func TestCancelSpans_followTheCommitAndReachDependentRuns(t *testing.T) {
 	})
 }
 
+func TestCancelSpans_ofDependentRunsIgnoreOtherCancels(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first := w.add()
+		request := tracedCancel(queue.Cancel{Run: first})
+		w.ask(request)
+		wantSpans := w.recordSpans() // A new leader knows only what is stored.
+		w.ask(queue.CancelRuns{Cancel: &queue.Cancel{
+			ID: identity.New(), Wave: identity.New(), Batch: identity.New(), By: request.Cancel.By, Span: telemetry.Carrier{0: 9, 16: 9, 24: 1},
+		}})
+		second := w.add(after(first, queue.Plan{}))
+		w.pass(maintainEvery)
+		w.pass(maintainEvery)
+		w.is(journal.RunCanceled, second)
+		wantSpans(1, request.Cancel.By)
+	})
+}
+
 func TestCancelSpans_ofReplacedRunsAreBelowTheNewerStart(t *testing.T) {
 	inWorld(t, func(w *world) {
 		wantSpans := w.recordSpans()
@@ -69,7 +86,7 @@ func TestCancelSpans_ofReplacedRunsAreBelowTheNewerStart(t *testing.T) {
 		newer := w.add(inGroup, func(add *queue.Add) { add.Waiting.Replace, add.Waiting.Span = true, clientSpan })
 		wantSpans(2, identity.ActorID{Name: "alice", UUID: newer})
 		sent := w.notice(a).Cancels
-		if len(sent) != 1 || queue.SpanOf(&sent[0]).SpanContext().TraceID() != clientSpan.SpanContext().TraceID() {
+		if len(sent) != 1 || sent[0].Span.SpanContext().TraceID() != clientSpan.SpanContext().TraceID() {
 			w.Errorf("the node gets %+v, want one cancel in the client's trace", sent)
 		}
 	})

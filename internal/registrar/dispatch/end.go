@@ -15,10 +15,10 @@ import (
 type ending struct {
 	state  string
 	reason string
-	cancel *journal.KeptCancel // Nil unless the run is canceled.
+	cancel *queue.Cancel // Nil unless the run is canceled.
 }
 
-func canceledBy(c *journal.KeptCancel) ending {
+func canceledBy(c *queue.Cancel) ending {
 	return ending{journal.RunCanceled, c.Reason, c}
 }
 
@@ -35,7 +35,7 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	r.Reason = how.reason
 	if c := how.cancel; c != nil {
 		r.Canceller, r.Replaced = c.By, c.Replaces
-		s.spans.add(r, c)
+		s.spans.add(e.Record, c)
 	}
 	r.Ended = s.round.now.UTC()
 	e.Waiting = nil
@@ -63,8 +63,7 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 
 // cancel cancels the runs that c selects, as far as they have not begun. One run is canceled in the next commit. The
 // cancel of a batch or an owner may take several commits.
-func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
-	s.spans.remember(c)
+func (s *queueState) cancel(c *queue.Cancel) queue.Answer {
 	switch e := s.round.runAt(c.Run); {
 	case c.Run == identity.UUID{} && c.Batch == identity.UUID{} && c.Owner == "":
 		return refusal(queue.Invalid, "a cancel needs a run, a batch or an owner")
@@ -84,7 +83,7 @@ func (s *queueState) cancel(c *journal.KeptCancel) queue.Answer {
 // cancelMany starts the cancel of a batch or an owner, or just accepts c with the zero Answer if it is a repeat. It
 // stores the cancel, so that jobs which have not heard of it yet cannot start further runs. The runs that have not
 // begun may be too many for one commit, so s.bulk cancels them in portions.
-func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
+func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 	if s.bulk.find(c.ID) != nil {
 		return queue.Answer{}
 	}
@@ -112,7 +111,7 @@ func (s *queueState) cancelMany(c *journal.KeptCancel) queue.Answer {
 // cancelOne cancels the run e as far as the queue can, and reports whether that ended the run. A waiting run ends at
 // once. For a run that is assigned but not started, the first cancel is stored, so that it also applies if the node
 // returns the run. For a started run, cancelOne only prevents retries.
-func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
+func (s *queueState) cancelOne(e *store.Entry, c *queue.Cancel) bool {
 	s.retries.forbid(e.ID(), c)
 	switch {
 	case !e.IsOpen() || e.Waiting == nil:
@@ -133,15 +132,13 @@ func (s *queueState) cancelOne(e *store.Entry, c *journal.KeptCancel) bool {
 }
 
 // cancelFor returns c as the cancel of one run.
-func cancelFor(run identity.UUID, c *journal.KeptCancel) *journal.KeptCancel {
-	one := &journal.KeptCancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave}
-	queue.SetSpan(one, queue.SpanOf(c))
-	return one
+func cancelFor(run identity.UUID, c *queue.Cancel) *queue.Cancel {
+	return &queue.Cancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Span: c.Span}
 }
 
 // stopRun cancels the run e in any state: a waiting run ends, and the node of an assigned run gets the cancel after the
 // next commit. A run that started without the queue is tracked first, so that its node can be reached.
-func (s *queueState) stopRun(e *store.Entry, c *journal.KeptCancel) {
+func (s *queueState) stopRun(e *store.Entry, c *queue.Cancel) {
 	s.discover(e)
 	s.cancelOne(e, c)
 	if a := s.assigned.of(e.ID()); a != nil && e.IsOpen() {
@@ -161,7 +158,7 @@ func (s *queueState) replace() {
 			continue
 		}
 		// The canceller is the newer run, under its owner's name.
-		c := journal.KeptCancel{By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run), Replaces: true}
+		c := queue.Cancel{By: identity.ActorID{Name: r.By, UUID: r.Run}, Reason: "replaced by run " + journal.Short(r.Run), Replaces: true}
 		var client telemetry.Carrier // A new leader that resumes a replacement has not read the newer run.
 		if e := s.round.runAt(r.Run); e != nil && e.Waiting != nil {
 			client = e.Waiting.Span

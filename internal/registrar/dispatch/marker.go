@@ -23,8 +23,8 @@ const (
 // A cancelMarker is the stored cancel of a tree, a batch or an owner. It keeps the canceled jobs from starting new
 // runs.
 type cancelMarker struct {
-	Cancel journal.KeptCancel `cbor:"1,keyasint"`
-	IsTree bool               `cbor:"2,keyasint,omitempty"`
+	Cancel queue.Cancel `cbor:"1,keyasint"`
+	IsTree bool         `cbor:"2,keyasint,omitempty"`
 	// IDs has the roots of the tree. Otherwise it has the selected runs that nodes had, one after the other.
 	IDs []byte    `cbor:"3,keyasint,omitempty"`
 	At  time.Time `cbor:"4,keyasint"`
@@ -104,7 +104,7 @@ func (mt *markerTable) findTree(by string, roots ...identity.UUID) *cancelMarker
 // add stores the cancel c as a marker, so that the canceled jobs cannot start further runs. With isTree, ids are the
 // roots of the canceled tree, and otherwise the selected runs that are on nodes. A repeated cancel replaces its marker.
 // If the table is full, the marker that has been idle longest is evicted.
-func (mt *markerTable) add(c *journal.KeptCancel, isTree bool, ids []identity.UUID) {
+func (mt *markerTable) add(c *queue.Cancel, isTree bool, ids []identity.UUID) {
 	if old := mt.byCancel[c.ID]; old != nil {
 		// ids may differ from the first time, because a new leader may have assigned further runs since.
 		mt.remove(old)
@@ -190,7 +190,7 @@ func (mt *markerTable) ofTreeWith(r *journal.Run) *cancelMarker {
 }
 
 // cancelOf returns the stored cancel of a batch, an owner or a tree that covers the open run r, or nil.
-func (mt *markerTable) cancelOf(r *journal.Run) *journal.KeptCancel {
+func (mt *markerTable) cancelOf(r *journal.Run) *queue.Cancel {
 	// The cancel of a batch or an owner is indexed under each selected run that was on a node. Runs that were still
 	// waiting are canceled directly, and need no such entry.
 	m := mt.find(markerKey{ofRun, r.ID}, r.By)
@@ -262,5 +262,6 @@ func (mt *markerTable) outcomeOfTree(root *journal.Run) *queue.Outcome {
 	if m == nil {
 		return nil
 	}
-	return &queue.Outcome{State: journal.RunCanceled, Canceller: m.Cancel.By, Reason: m.Cancel.Reason}
+	c := &m.Cancel
+	return &queue.Outcome{State: journal.RunCanceled, Canceller: c.By, Reason: c.Reason, Cancel: queue.CancelDetails{Wave: c.Wave, Span: c.Span}}
 }

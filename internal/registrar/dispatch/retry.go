@@ -26,11 +26,11 @@ const (
 // A retryTemplate is a run as it was assigned, from which its next attempt is made. It is stored as a note of its own,
 // because the reports of the node replace the entry of the run, and with it the request.
 type retryTemplate struct {
-	Run     journal.Run         `cbor:"1,keyasint"`
-	Waiting *queue.Waiting      `cbor:"2,keyasint,omitempty"` // Nil if release 0.5.0 has stored only the ancestors of the run.
-	Policy  queue.Policy        `cbor:"3,keyasint"`
-	Cancel  *journal.KeptCancel `cbor:"4,keyasint,omitempty"`
-	IsHeld  bool                `cbor:"16,keyasint,omitempty"` // The next attempt goes on hold.
+	Run     journal.Run    `cbor:"1,keyasint"`
+	Waiting *queue.Waiting `cbor:"2,keyasint,omitempty"` // Nil if release 0.5.0 has stored only the ancestors of the run.
+	Policy  queue.Policy   `cbor:"3,keyasint"`
+	Cancel  *queue.Cancel  `cbor:"4,keyasint,omitempty"`
+	IsHeld  bool           `cbor:"16,keyasint,omitempty"` // The next attempt goes on hold.
 
 	note *store.Note
 }
@@ -154,7 +154,7 @@ func setRetries(r *journal.Run, retries int) {
 // forbid stores the cancel of a run that a node has in the run's template, the stored copy from which its next attempt
 // would be made. So no retry follows, even if the attempt fails before the cancel reaches it, or the leader changes. It
 // does nothing if the run is not assigned, has no retry left, or is already canceled.
-func (rt *retryTable) forbid(run identity.UUID, c *journal.KeptCancel) {
+func (rt *retryTable) forbid(run identity.UUID, c *queue.Cancel) {
 	t, a := rt.templates[run], rt.assigned.of(run)
 	if a == nil || !t.mayRetry() || t.Cancel != nil {
 		return

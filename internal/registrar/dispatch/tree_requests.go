@@ -49,7 +49,6 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	}
 	// With the zero id, the cancel names no single run.
 	c := cancelFor(identity.UUID{}, t.Cancel)
-	s.spans.remember(c)
 	marked := *c
 	marked.Owner = owner
 	// The marker is for a tree (true), and affects only this owner's runs.

@@ -9,7 +9,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/unattended"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A readerTimeout is what the dispatcher knows about the client of a waiting run that needs a reader.
@@ -143,10 +142,11 @@ func (s *queueState) cancelUnattended() {
 		return
 	}
 	// This registrar is named as the canceller.
-	by := identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}
+	c := &queue.Cancel{By: identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}}
 	s.bulk.start(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		if isQueued(e) && !s.readers.hasTimeLeft(e.ID()) {
-			s.end(e, canceledBy(&journal.KeptCancel{By: by, Reason: fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)}))
+			c.Reason = fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)
+			s.end(e, canceledBy(c))
 		}
 		// The result only feeds a count, which nobody reads here.
 		return true

@@ -261,13 +261,16 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 		return err
 	}
 	// The outcome of several runs needs a search of the history, which must not hold up requests for long either.
-	ctx, stop := context.WithTimeout(ctx, pastTimeout)
+	limited, stop := context.WithTimeout(ctx, pastTimeout)
 	defer stop()
 	began = time.Now()
 	for i, t := range targets {
 		delete(wt.due, t)
 		// The outcome is nil if the target turns out to be unfinished.
-		if end := wt.endOf(ctx, t, entries[i]); end != nil {
+		if end := wt.endOf(limited, t, entries[i]); end != nil {
+			if err := wt.findCancel(ctx, end); err != nil {
+				return err
+			}
 			wt.resolve(t, slices.Collect(maps.Keys(wt.waiting[t])), end)
 		}
 		if time.Since(began) > reviewFor {

@@ -65,9 +65,11 @@ func (s *queueState) wake(e *store.Entry) {
 // succeeded or the run accepts any outcome. Otherwise it is canceled in the name of whoever canceled t, or else of t
 // itself. Runs that stop waiting before their turn are skipped.
 func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome) {
-	how := canceledBy(&journal.KeptCancel{
+	how := canceledBy(&queue.Cancel{
 		By:     cmp.Or(end.Canceller, identity.ActorID{Name: t.owner, UUID: t.id}),
 		Reason: fmt.Sprintf("it has waited for %s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State),
+		Wave:   end.Cancel.Wave,
+		Span:   end.Cancel.Span,
 	})
 	// The runs may not fit into one commit, so they are changed in portions. Meanwhile they can keep their places in
 	// the queue (isInOrder), because they cannot start while they still wait. The result of apply only feeds a count,

@@ -128,7 +128,7 @@ func (p past) TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, e
 	case err != nil || len(open) > 0:
 		return nil, err
 	case root.State != journal.RunOK:
-		return &queue.Outcome{State: root.State, Canceller: root.Canceller, Reason: root.Reason}, nil
+		return &queue.Outcome{State: root.State, Canceller: root.Canceller, Reason: root.Reason, Run: root.ID}, nil
 	}
 	failed, _, err := p.runs(ctx, journal.RunQuery{Tree: root.ID, By: owner, States: failedStates, Limit: 1}, nodeSnapshot{})
 	if err != nil {

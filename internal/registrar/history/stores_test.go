@@ -92,7 +92,7 @@ func (s subject) whole(id identity.UUID) *store.Entry {
 
 func (s subject) want(what string, got, want any) {
 	s.Helper()
-	if diff := cmp.Diff(want, got); diff != "" {
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(journal.KeptCancel{})); diff != "" {
 		s.Errorf("%s (-want +got):\n%s", what, diff)
 	}
 }
@@ -229,8 +229,9 @@ func TestStore_findsWhatNodesHave(t *testing.T) {
 		s.write(running, offered, waiting, reportOf(journal.Run{ID: identity.New(), Node: nodeB, State: journal.RunOK}))
 		var cancels []journal.KeptCancel
 		for i := range 3 {
-			cancels = append(cancels, journal.KeptCancel{ID: identity.UUID{1, byte(i)}, Node: nodeB, Run: running.ID()})
-			s.write(&store.Entry{Cancel: &cancels[i]})
+			c := queue.Cancel{ID: identity.UUID{1, byte(i)}, Run: running.ID(), Span: [25]byte{1, byte(i)}}
+			cancels = append(cancels, c.KeptFor(nodeB))
+			s.write(store.CancelEntry(&cancels[i]))
 		}
 		nodes := sure[map[identity.UUID]bool](s.T)
 		s.want("busy nodes", nodes(s.BusyNodes(s.Context())), map[identity.UUID]bool{nodeA.UUID: true})

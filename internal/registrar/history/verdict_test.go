@@ -192,7 +192,7 @@ func TestStore_S24_onlyATrueEndReplacesAVerdict(t *testing.T) {
 			}
 			if isNoted {
 				run.Moves += queue.CancelVersionStep
-				given.Waiting = &queue.Waiting{Cancel: new(journal.KeptCancel)}
+				given.Waiting = &queue.Waiting{Cancel: new(queue.Cancel)}
 			}
 			all["verdict"], all["listed"] = given.Lose(time.Now(), "is silent"), partialEntry(all["ok"].Record.Run, store.FromList)
 			s.write(given)
@@ -247,7 +247,7 @@ func TestLoss_namesTheCancel(t *testing.T) {
 			omar := identity.ActorID{Name: "omar", UUID: identity.New()}
 			cancel := journal.KeptCancel{ID: identity.New(), Node: k.id, Run: run.ID, By: omar, Reason: "wrong file" + strings.Repeat("é", 500)}
 			if c.isTree {
-				_, err := w.client().Ask(w.Context(), &queue.Tree{Root: run.ID, Cancel: &cancel})
+				_, err := w.client().Ask(w.Context(), &queue.Tree{Root: run.ID, Cancel: queue.FromKept(&cancel)})
 				w.check(err)
 			} else {
 				w.check(client.KeepCancels(w.Context(), []journal.KeptCancel{cancel}))
@@ -275,7 +275,7 @@ func TestLoss_keepsItsCancelWhileTheRunStaysLost(t *testing.T) {
 	run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunRunning}
 	verdict := reportOf(run).LoseByTime(time.Now(), "is silent")
 	omar := identity.ActorID{Name: "omar", UUID: identity.New()}
-	queue.NameCancel(&verdict.Record.Run, &journal.KeptCancel{By: omar, Reason: "wrong file"})
+	queue.NameCancel(&verdict.Record.Run, &queue.Cancel{By: omar, Reason: "wrong file"})
 	for state, reason := range map[string]string{journal.RunCanceled: store.VerdictCancel, journal.RunLost: "its lease is over", journal.RunOK: ""} {
 		run.State, run.Reason = state, reason
 		got, isLost := store.Merge(verdict, reportOf(run)).Record.Run, state != journal.RunOK

@@ -99,7 +99,7 @@ func (r *run) forbidsRetry(err error) bool {
 func (m *Manager) cancelForGood(r *run, why error) {
 	r.isCanceled = true
 	if c, ok := errors.AsType[*cluster.Canceled](why); ok && r.canceledBy == nil && !c.Canceller.Equal(m.node.ID()) {
-		r.canceledBy = &journal.KeptCancel{By: c.Origin().Canceller, Reason: c.Origin().Reason()}
+		r.canceledBy = &queue.Cancel{By: c.Origin().Canceller, Reason: c.Origin().Reason()}
 	}
 	r.stop(why)
 	if r.undecidedEnd != nil {

@@ -80,7 +80,7 @@ func TestAttempt_thatIsAbandonedNamesItsCancel(t *testing.T) {
 		}))
 		d := w.offerAttempt(job.Spec{Endpoint: "tidy", Arg: []byte("0")})
 		omar := identity.ActorID{Name: "omar", UUID: identity.New()}
-		w.notify(queue.Notice{Cancels: []journal.KeptCancel{{Run: d.run.ID, By: omar, Reason: "wrong file"}}})
+		w.notify(queue.Notice{Cancels: []queue.Cancel{{Run: d.run.ID, By: omar, Reason: "wrong file"}}})
 		w.manager.Stop(errors.New("maintenance"))
 		if _, ended := d.heard(); len(ended) != 1 || ended[0].Run.Canceller != omar || !strings.HasSuffix(ended[0].Run.Reason, "(wrong file)") {
 			w.Errorf("the ends are %+v, want a lost one that names the cancel", ended)
@@ -95,7 +95,7 @@ func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {
 	send := func(in job.Input) func(*world, journal.Run) {
 		return func(w *world, run journal.Run) { _ = w.Attacher().Send(w.Context(), run, in) }
 	}
-	cancel := func(w *world, run journal.Run) { w.notify(queue.Notice{Cancels: []journal.KeptCancel{{Run: run.ID}}}) }
+	cancel := func(w *world, run journal.Run) { w.notify(queue.Notice{Cancels: []queue.Cancel{{Run: run.ID}}}) }
 	data := job.Input{Value: []byte("1")}
 	for name, tt := range map[string]struct {
 		arg                string

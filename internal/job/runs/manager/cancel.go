@@ -9,11 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -28,22 +25,14 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	if err != nil {
 		return journal.Run{}, err
 	}
+	traced := m.traceCancel(c.Cause(ctx), telemetry.ScopeRun)
 	m.mu.Lock()
-	why := m.reach(r, *c.Cause(ctx))
+	why := traced.reach(r)
 	m.cancelForGood(r, why)
 	m.mu.Unlock()
+	traced.end()
 	err = m.awaitCanceled(ctx, r, why)
 	return m.stateForClient(r), err
-}
-
-// reach adds r to the trace of the cancel why, and returns the cause with which to cancel r. Only the first cancel of an
-// open run gets a span, because both the client and the dispatcher may send it, and repeatedly. m.mu is held.
-func (m *Manager) reach(r *run, why cluster.Canceled) *cluster.Canceled {
-	if !r.isCanceled && !r.Run.IsOver() {
-		canceltrace.Of(m.node).Apply(&why, trace.SpanContextFromContext(r.ctx),
-			telemetry.KeyRunID.String(r.id.String()), telemetry.KeyRPCMethod.String(r.Run.Actor.Name+"/"+r.Run.Endpoint))
-	}
-	return &why
 }
 
 // awaitCanceled waits until r, which was canceled with why, ends or returns to the queue. If r has a retry left, it
@@ -79,14 +68,15 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	}
 	// The wave is an id that marks the cancels of all these runs as one operation.
 	c := runs.Cancellation{Reason: b.Reason, Kill: b.Kill, Wave: cmp.Or(b.Wave, identity.New())}
-	filter := journal.KeptCancel{Batch: b.Batch, Owner: b.Owner}
+	traced := m.traceCancel(c.Cause(ctx), telemetry.ScopeBatch)
+	filter := queue.Cancel{Batch: b.Batch, Owner: b.Owner}
 	causes := make(map[*run]*cluster.Canceled)
 	stop := func(r *run) {
 		// Count only the runs for which this changes something: it is their first cancel, or cuts their cleanup short.
 		if r.ctx.Err() == nil || b.Kill && r.isCleaningUp() {
 			answer.Runs++
 		}
-		causes[r] = m.reach(r, *c.Cause(ctx))
+		causes[r] = traced.reach(r)
 		// This also forbids a retry.
 		m.cancelForGood(r, causes[r])
 	}
@@ -101,6 +91,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 		}
 	}
 	m.mu.Unlock()
+	traced.end()
 	for r, why := range causes {
 		if err := m.awaitCanceled(ctx, r, why); err != nil {
 			return answer, err
@@ -127,12 +118,18 @@ const (
 // [journal.CancelTaker]. Registrars keep a cancel for a node that the canceller could not reach. A stopped manager
 // ignores them, since it canceled all runs already.
 func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
+	all := make([]queue.Cancel, len(cancels))
+	for i := range cancels {
+		all[i] = *queue.FromKept(&cancels[i])
+	}
+	traced, end := m.traceCancels(all)
+	defer end()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, c := range cancels {
+	for i, c := range all {
 		// Each registrar sends it, and a repeat must not reach runs that were added since.
 		if m.applied[c.ID].IsZero() && m.stopped.Err() == nil {
-			m.applyCancel(&c)
+			m.applyCancel(&c, traced[i])
 		}
 		m.applied[c.ID] = time.Now()
 	}
@@ -142,15 +139,12 @@ func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 // applyCancel cancels the open runs that c, a cancel from the registrars, selects. It forbids their retries, and does
 // not wait. A run is reported as replaced by a newer one only if that was the reason for its first cancel. A ctx can be
 // canceled only once, so a later kill is sent to the work separately. m.mu is held.
-func (m *Manager) applyCancel(c *journal.KeptCancel) {
-	// The canceller defaults to this node. The wave, an id that all effects of one cancel share, defaults to that of c.
-	cause := queue.CauseOf(c)
-	cause.Canceller, cause.Wave = cmp.Or(c.By, m.node.ID()), cmp.Or(c.Wave, c.ID)
+func (m *Manager) applyCancel(c *queue.Cancel, traced *tracedCancel) {
 	for _, r := range m.all {
 		if !c.Selects(&r.Run) || r.Run.IsOver() {
 			continue
 		}
-		why := m.reach(r, *cause)
+		why := traced.reach(r)
 		if r.ctx.Err() == nil {
 			// Replaces says that the cancel comes from a newer run of the same group.
 			r.isReplaced = c.Replaces

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -32,12 +33,31 @@ func TestCancel_marksARunAsReplacedOnlyByItsFirstCancel(t *testing.T) {
 		inWorld(t, Limits{}, func(w *world) {
 			d := w.offer("count", 0)
 			d.heard()
-			w.notify(queue.Notice{Cancels: []journal.KeptCancel{{Run: d.run.ID, Replaces: want}, {Run: d.run.ID, Replaces: !want}}})
+			w.notify(queue.Notice{Cancels: []queue.Cancel{{Run: d.run.ID, Replaces: want}, {Run: d.run.ID, Replaces: !want}}})
 			if _, ends := d.heard(); len(ends) != 1 || ends[0].Run.Replaced != want {
 				w.Errorf("the node reports %+v, want Replaced %t", ends, want)
 			}
 		})
 	}
+}
+
+func TestCancel_isNamedInTheRecordOfItsRun(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offer("count", 0)
+		d.heard()
+		want := queue.CancelDetails{Wave: identity.New(), Span: [25]byte{0: 1, 16: 2, 24: 1}}
+		w.notify(queue.Notice{Cancels: []queue.Cancel{{Run: d.run.ID, Wave: want.Wave, Span: want.Span}}})
+		_, ends := d.heard()
+		if len(ends) != 1 {
+			w.Fatalf("the node reports %+v, want one end", ends)
+		}
+		var got queue.CancelDetails
+		w.must(json.Unmarshal(ends[0].Details, &got))
+		if got.Wave != want.Wave || got.Span.SpanContext().TraceID() != want.Span.SpanContext().TraceID() {
+			w.Errorf("the record has %+v, want the id and the trace of %+v", got, want)
+		}
+	})
 }
 
 func TestTakeCancels_sparesTheRunsThatItDoesNotSelect(t *testing.T) {

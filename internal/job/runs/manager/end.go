@@ -113,6 +113,9 @@ func (m *Manager) conclude(r *run, end runs.End, err error) {
 	end.Run.Ended = time.Now().UTC()
 	// The wave is the id of the cancel that ended the run, if one did.
 	r.wave = setOutcome(&end, err)
+	if c, ok := errors.AsType[*cluster.Canceled](err); ok && c.Wave == r.wave {
+		r.cancelSpan = c.Span
+	}
 	queue.NameCancel(&end.Run, r.canceledBy)
 	// A run counts as replaced by a newer run of its group only if that cancel really ended it.
 	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled

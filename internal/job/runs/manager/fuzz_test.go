@@ -25,7 +25,7 @@ func FuzzNotice_leavesTheManagerWorking(f *testing.F) {
 	id := identity.UUID{15: 1}
 	for _, n := range []queue.Notice{
 		{Offers: []queue.Offer{{Subqueue: queue.Subqueue{Actor: "math", Owner: "alice"}, Runs: 2, Endpoints: []string{"sleep"}}}},
-		{Unbegun: []queue.Return{{Run: id, Version: 1}}, Cancels: []journal.KeptCancel{{ID: id, Owner: "alice", Reason: "why"}}},
+		{Unbegun: []queue.Return{{Run: id, Version: 1}}, Cancels: []queue.Cancel{{ID: id, Owner: "alice", Reason: "why"}}},
 		{StandIn: &queue.Selection{Run: id, Owner: "alice"}},
 	} {
 		f.Add(queue.Marshal(n))

@@ -19,6 +19,8 @@ func (m *Manager) receiveNotice(_, reply string, data []byte) {
 	if queue.Unmarshal(data, &n) != nil {
 		return
 	}
+	traced, end := m.traceCancels(n.Cancels)
+	defer end()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped.Err() != nil {
@@ -27,7 +29,7 @@ func (m *Manager) receiveNotice(_, reply string, data []byte) {
 	// The consumer, which takes runs from the queue, handles the offers and the questions.
 	m.consumer.notify(m.stopped, &n)
 	for i := range n.Cancels {
-		m.applyCancel(&n.Cancels[i])
+		m.applyCancel(&n.Cancels[i], traced[i])
 	}
 	if n.StandIn != nil {
 		m.standIns.open(m.stopped, *n.StandIn, reply)

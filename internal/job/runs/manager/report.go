@@ -56,6 +56,7 @@ func (m *Manager) report(r *run) {
 		return
 	}
 	d := runs.DetailsOf(&r.End)
+	d.Wave, d.Span = r.wave, r.cancelSpan
 	d.Log = r.recordedLog()
 	record.NoRetry, record.RetryIn = r.noRetry, r.retryIn
 	// Output comes in numbered pieces, called frames. Each attempt has its own range of numbers, and frames counts only

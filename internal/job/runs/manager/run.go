@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/journal"
@@ -28,18 +29,19 @@ type run struct {
 	inputClosed chan struct{}           // Closed when the work takes no more input.
 	isFunction  bool                    // The endpoint was called. Only the goroutine of the work uses this.
 
-	state      state               // Only transition changes it.
-	assignment *assignment         // Nil unless the run is from the queue.
-	pool       enforcer            // Nil unless its actor is a pool of this node.
-	tracker    *pool.Tracker       // Nil unless its actor is a pool of this node.
-	taken      time.Time           // When any other actor took the work, or zero.
-	inGo       *goworker.Endpoint  // Nil unless its actor is a Go actor that has slots.
-	guard      guard               // Nil unless a shim enforces its deadlines, or it has a lease in a Go actor.
-	timeout    process.Instant     // That of guard.
-	isReplaced bool                // Its first cancel was that of a newer run of its group.
-	isCanceled bool                // A person or a program has canceled it.
-	canceledBy *journal.KeptCancel // The first such cancel that is not in the name of this node, or nil.
-	wave       identity.UUID       // Of the cancel that has ended it.
+	state      state              // Only transition changes it.
+	assignment *assignment        // Nil unless the run is from the queue.
+	pool       enforcer           // Nil unless its actor is a pool of this node.
+	tracker    *pool.Tracker      // Nil unless its actor is a pool of this node.
+	taken      time.Time          // When any other actor took the work, or zero.
+	inGo       *goworker.Endpoint // Nil unless its actor is a Go actor that has slots.
+	guard      guard              // Nil unless a shim enforces its deadlines, or it has a lease in a Go actor.
+	timeout    process.Instant    // That of guard.
+	isReplaced bool               // Its first cancel was that of a newer run of its group.
+	isCanceled bool               // A person or a program has canceled it.
+	canceledBy *queue.Cancel      // The first such cancel that is not in the name of this node, or nil.
+	wave       identity.UUID      // Of the cancel that has ended it.
+	cancelSpan [25]byte           // The latest span of that cancel.
 
 	decided      chan struct{} // Closed when the dispatcher has the end, or the run is returned; nil without a retry left.
 	undecidedEnd *runs.End     // The end of the attempt until then.

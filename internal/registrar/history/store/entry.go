@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -32,7 +33,8 @@ type Entry struct {
 	Claim    *journal.Claim `cbor:"6,keyasint,omitempty"`
 	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key, or Cancel or Note is no longer needed.
 
-	Cancel *journal.KeptCancel `cbor:"16,keyasint,omitempty"`
+	Cancel     *journal.KeptCancel `cbor:"16,keyasint,omitempty"`
+	CancelSpan [25]byte            `cbor:"40,keyasint,omitzero"` // Of Cancel, whose encoding leaves it out.
 
 	Note *Note `cbor:"25,keyasint,omitempty"`
 
@@ -41,6 +43,18 @@ type Entry struct {
 	Age time.Duration `cbor:"8,keyasint,omitempty"`
 
 	hasDamagedBody bool // The body of Record is damaged, and left out.
+}
+
+// CancelEntry returns the entry that keeps c for its node.
+func CancelEntry(c *journal.KeptCancel) *Entry {
+	return &Entry{Cancel: c, CancelSpan: *work.CancelSpan(c)}
+}
+
+// KeptCancel is the reverse of [CancelEntry].
+func (e *Entry) KeptCancel() journal.KeptCancel {
+	c := *e.Cancel
+	*work.CancelSpan(&c) = e.CancelSpan
+	return c
 }
 
 // A Source says from where a registrar knows the state of a run. Later sources tell more.
@@ -180,7 +194,7 @@ func (e *Entry) State() string {
 
 // Outcome returns how the run of e has ended.
 func (e *Entry) Outcome() *queue.Outcome {
-	return &queue.Outcome{State: e.State(), Canceller: e.Record.Run.Canceller, Reason: e.Record.Run.Reason}
+	return &queue.Outcome{State: e.State(), Canceller: e.Record.Run.Canceller, Reason: e.Record.Run.Reason, Run: e.ID()}
 }
 
 // touched returns the Unix milliseconds, by the clock of a node, from which release 0.3 has counted the age of e. That
