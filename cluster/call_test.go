@@ -94,6 +94,10 @@ func TestCall_B14_B15_B17_B19_H22_mistakesHaveTypedErrors(t *testing.T) {
 				_, err := echo.Call(ctx, p, big)
 				return err
 			}, &cluster.TooLarge{}, `call "echo" on math@a: message of`},
+			{"oversize argument of a program", func(ctx context.Context) error {
+				_, err := cluster.Func[[]byte, int]("run:exec").Call(ctx, p, big)
+				return err
+			}, &cluster.TooLarge{}, `call "run" on math@a`},
 			{"oversize result", func(ctx context.Context) error {
 				_, err := cluster.Func[int, []byte]("make").Call(ctx, p, len(big))
 				return err
