@@ -42,7 +42,7 @@ export function groupCard(title, tools, { groups, others, doubt, until }, filter
   }
   return card('failures', title, el('div', { className: 'tools' }, tools, groups.length > 1 && retryFailures('Retry all…', groups, others, { ...filter, until }, done)),
     warning(doubt, 'Some may be missing. '),
-    groups.length > 0 ? groups.map(group) : note('No failure was found.'),
+    groups.length > 0 ? groups.map(group) : note('No failure was found in this period.'),
     others > 0 && note(`These groups leave out ${count(others, 'failure')}. Choose a function, a machine or a shorter time to see more.`));
 }
 
