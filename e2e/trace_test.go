@@ -34,6 +34,7 @@ func TestTraces_holdAttemptsChildrenAndCancels(t *testing.T) {
 	c.testAttempts()
 	c.testClientsTrace()
 	c.testCancel()
+	c.testCancelInTheQueue()
 	for _, s := range sink.Spans() {
 		if s.Attributes["tandem.task.outcome"] == "refused" {
 			t.Errorf("ordinary work has the refused span %q", s.Name)
@@ -115,6 +116,14 @@ func (c tracedCluster) testCancel() {
 			c.Errorf("a canceled job has the attributes %v, want bob as the origin", s.Attributes)
 		}
 	}
+}
+
+func (c tracedCluster) testCancelInTheQueue() {
+	id := c.queue("true", "--delay=1h")
+	c.expect(0, ``, "cancel", id, "--as", "vera")
+	c.span("the waiting run", func(s otlpsink.Span) bool {
+		return s.Name == "cancel apply" && s.Attributes["tandem.run.id"] == id && s.Attributes["tandem.cancel.origin"] == "vera"
+	})
 }
 
 func TestLongTraces_tellAServerFromAMachine(t *testing.T) {

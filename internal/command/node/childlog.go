@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
@@ -154,6 +156,9 @@ func registrarCommand() *cobra.Command {
 			}
 			cfg.Ready = answerWith[daemon.Ready](answer)
 			cfg.Logger = logging.New(cmd.ErrOrStderr(), 0)
+			// The queue and the dashboard add spans to the traces of cancels. The nodes report bad settings.
+			flush, _ := otelsetup.Start(cmd.Context(), "registrar", slog.New(slog.DiscardHandler))
+			defer flush(cmd.Context())
 			return explainRegistrar(daemon.Registrar(cmd.Context(), localRegistrar(cfg)))
 		},
 	}
