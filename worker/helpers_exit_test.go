@@ -72,7 +72,8 @@ func TestServe_exportsItsLastSpans(t *testing.T) {
 	if os.Getenv(Env) == t.Name() {
 		isFlushed := false
 		tracing.Flush = func() { isFlushed = true }
-		if err := Serve(); !isFlushed {
+		err := Serve()
+		if !isFlushed {
 			t.Errorf("Serve returned %v without an export", err)
 		}
 		return

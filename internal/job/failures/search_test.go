@@ -133,7 +133,8 @@ func TestAttention_namesAMachineOnlyWhileAFunctionFailsThereAndWorksElsewhere(t 
 		for step := range strings.SplitSeq(steps, ", ") {
 			words := strings.Fields(step)
 			n, _ := strconv.Atoi(words[0])
-			switch machine := words[1]; words[2] {
+			machine := words[1]
+			switch words[2] {
 			case "ok":
 				m.add(n, machine, "")
 			case "error":
