@@ -34,8 +34,9 @@ func TestFailures_areListedAndRetriedOnceForEachOwner(t *testing.T) {
 	})
 	list := await("alice", 2, 0)
 	retry := fmt.Sprintf("POST %s?group=%s&until=%s", pathRetryFailures, list.Groups[0].ID, list.Until.Format(time.RFC3339Nano))
-	w.expect(400, "no failures are selected", "POST "+pathRetryFailures+"?grupe=1", "", as("alice"))
-	for _, wrong := range []string{"&dry_run=true", "&machine=", "&pool=a&pool=b"} {
+	w.expect(400, "no failures are selected", "POST "+pathRetryFailures, "", as("alice"))
+	w.expect(422, "unknown query parameter", retry+"&dry_run=true", "", as("alice"))
+	for _, wrong := range []string{"&machine=", "&pool=a&pool=b"} {
 		w.expect(400, "the parameter", retry+wrong, "", as("alice"))
 	}
 	w.expect(403, "", retry, "", as("observe"))
