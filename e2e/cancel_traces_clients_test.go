@@ -91,7 +91,8 @@ func (c *tracedCancel) askRegistrar(method, path, body string) {
 	resp, err := bearer(c.tokens["bob"]).RoundTrip(r)
 	c.check(err)
 	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode >= 300 {
+	if resp.StatusCode >= 300 {
+		text, _ := io.ReadAll(resp.Body)
 		c.Fatalf("%s %s: %s", method, path, text)
 	}
 }
@@ -167,7 +168,7 @@ func cancelByGoNode(o *runCluster, sink *otlpsink.Sink) func(*tracedCancel) {
 	exporter, err := otlptracehttp.New(o.Context(), otlptracehttp.WithEndpointURL(sink.URL()+"/v1/traces"))
 	o.check(err)
 	traces := sdktrace.NewTracerProvider(sdktrace.WithSyncer(exporter))
-	n, err := cluster.Start(soon(o.T), cluster.Config{Name: "alice", Join: o.registrar.NATS, Keys: o.path("keys"), TracerProvider: traces})
+	n, err := cluster.Start(soon(o.T), cluster.Config{Name: "alice", Owner: "alice", Join: o.registrar.NATS, Keys: o.path("keys"), TracerProvider: traces})
 	o.check(err)
 	o.Cleanup(func() { _ = errors.Join(n.Close(), traces.Shutdown(context.Background())) })
 	return func(c *tracedCancel) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -17,9 +18,12 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// With one worker on each node, two running runs are on two nodes.
+// With one worker on each node, two running runs are on two nodes. Each job writes its name to a file with its run's id.
 const cancelPools = `pools:
-  countdown: {command: [sh, -c, 'echo 1; exec sleep 1000'], protocol: lines, workers: 1}
+  countdown:
+    command: [sh, -c, 'echo "$TANDEM_JOB_ID@$TANDEM_JOB_NODE" >"$0$TANDEM_JOB_CALLER_ID"; echo 1; exec sleep 1000', %q]
+    protocol: lines
+    workers: 1
   failing: {command: [sh, -c, 'exit 1'], protocol: lines}
 `
 
@@ -49,7 +53,7 @@ func TestLongCancelTraces_everyKindAndEntrance(t *testing.T) {
 	succeed(t, err)
 	t.Cleanup(func() { _ = sink.Close() })
 	o := newRunCluster(t, sink.Env()...)
-	o.write("pools.yaml", cancelPools)
+	o.write("pools.yaml", fmt.Sprintf(cancelPools, o.path("job-")))
 	o.write("tools.yaml", cancelTools)
 	o.openGate("tools")
 	o.worker("a")
@@ -135,9 +139,8 @@ func (c *tracedCancel) startWork() {
 	case ofBatch:
 		threeRuns("X-Tandem-Batch: " + c.id)
 	case ofTree:
-		root := c.running()
-		c.id = root.ID.String()
-		parent := "X-Tandem-Parent: " + c.id + "@" + root.Node.Name
+		c.id = c.running().ID.String()
+		parent := "X-Tandem-Parent: " + c.jobOf(c.id)
 		c.running(parent)
 		c.queue(parent, later)
 	case ofReplaced:
@@ -156,6 +159,16 @@ func (c *tracedCancel) queue(headers ...string) string {
 
 func (c *tracedCancel) running(headers ...string) journal.Run {
 	return c.awaitRun(c.queue(headers...), func(r journal.Run) bool { return r.State == journal.RunRunning })
+}
+
+// jobOf returns the job of a running run, as JOB_ID@NODE. Its id is not that of the run.
+func (c *tracedCancel) jobOf(runID string) (job string) {
+	askUntil(c.T, "the job of run "+runID, func() (isWhole bool) {
+		line, _ := os.ReadFile(c.path("job-" + runID)) // It may not exist yet.
+		job, isWhole = strings.CutSuffix(string(line), "\n")
+		return isWhole
+	})
+	return job
 }
 
 func (c *tracedCancel) awaitRun(id string, is func(journal.Run) bool) (r journal.Run) {
