@@ -4,14 +4,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // reportsOfARun returns all that registrars hear of one run that fails after it was declared lost.
@@ -46,6 +49,31 @@ func TestEnds_countOnceInThreeFiles(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestEnds_justBeforeAStopCountAsFailuresInARow(t *testing.T) {
+	t.Parallel()
+	for name, add := range map[string]func(*world, Store, []*store.Entry){
+		"buffered":  func(_ *world, s Store, end []*store.Entry) { s.Put(end, nil) },
+		"committed": func(w *world, s Store, end []*store.Entry) { w.check(s.Write(w.Context(), end)) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &world{T: t, memory: transport.NewMemory(), registrars: make(map[string]*registrar), size: 1, hasQueue: true}
+			w.configure = func(c *Config) {
+				c.Outcomes = outcomes.NewMeter()
+				c.Store.OnEnd = c.Outcomes.Count
+			}
+			dir := t.TempDir()
+			for failures := range 4 {
+				r := w.registrar("r0", dir)
+				w.pass(5 * time.Second)
+				if got, err := r.FailingFunctions(t.Context()); err != nil || len(got) != failures/3 {
+					t.Errorf("after %d %s failures, these functions keep failing: %v, %v", failures, name, got, err)
+				}
+				add(w, r.entries, []*store.Entry{reportOf(journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunFailed, Ended: time.Now()})})
+			}
+		})
+	}
 }
 
 func TestEnds_countOnceInADatabase(t *testing.T) {

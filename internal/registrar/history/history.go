@@ -186,9 +186,6 @@ func (h *History) work(tasks <-chan func()) {
 func (h *History) Close() error {
 	// Buffered records of failed calls get a moment to reach the store.
 	h.awaitCalls()
-	if m := h.cfg.Outcomes; m != nil {
-		m.Flush(h.lifetime, h.entries)
-	}
 	h.stop()
 	for _, stop := range h.unsubscribes {
 		stop()
@@ -200,6 +197,7 @@ func (h *History) Close() error {
 	}
 	h.running.Wait()
 	h.cancelList.save()
+	h.flushOutcomes()
 	return h.entries.Close()
 }
 

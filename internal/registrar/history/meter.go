@@ -5,9 +5,13 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
+	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
 )
+
+// flushTimeout is how long a stop waits for the store to take the last outcomes.
+const flushTimeout = time.Second
 
 // A Meter measures the leader terms of this registrar, with either store.
 type Meter interface {
@@ -21,6 +25,23 @@ func (h *History) Replication() store.Replication { return h.entries.Replication
 // FailingFunctions returns the functions whose runs keep failing.
 func (h *History) FailingFunctions(ctx context.Context) ([]outcomes.Function, error) {
 	return outcomes.Failing(ctx, h.entries)
+}
+
+// flushOutcomes stores the last failures and successes of functions. The store reports an end only when it writes it, and
+// never again after a restart, so it must first write all that it has buffered.
+func (h *History) flushOutcomes() {
+	if h.cfg.Outcomes == nil {
+		return
+	}
+	ctx, stop := context.WithTimeout(context.Background(), flushTimeout)
+	defer stop()
+	// After an error, the ends that are already counted may still be stored.
+	if files, ok := h.entries.(*replica.Store); ok {
+		_ = files.Flush(ctx)
+	} else {
+		_ = h.entries.Write(ctx, nil)
+	}
+	h.cfg.Outcomes.Flush(ctx, h.entries)
 }
 
 // leadMetered waits for a leader term of the store, and reports it and its commits to the meter.

@@ -104,7 +104,7 @@ func TestFailing_needsThreeFailuresInARow(t *testing.T) {
 			s, meters := new(oneNote), [2]*Meter{NewMeter(), NewMeter()}
 			share := func() {
 				for i := range 4 {
-					meters[i%2].share(t.Context(), s, time.Second)
+					meters[i%2].share(t.Context(), s)
 				}
 			}
 			for i, step := range script {

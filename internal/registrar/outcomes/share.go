@@ -16,7 +16,6 @@ import (
 const (
 	shareEvery   = 2 * time.Second
 	shareTimeout = 8 * time.Second
-	flushTimeout = time.Second
 	// recentAge is how long a registrar goes on merging an end into the note. Another one may store an earlier failure late.
 	recentAge = time.Minute
 )
@@ -33,23 +32,23 @@ type Store interface {
 // Share keeps merging what m has seen into s, until ctx is done. While no runs end, it leaves s alone.
 func (m *Meter) Share(ctx context.Context, s Store) {
 	for sleep.For(ctx, shareEvery) == nil {
-		m.share(ctx, s, shareTimeout)
+		m.share(ctx, s)
 	}
 }
 
-// Flush stores the ends that s may still lack. It gives up after a second.
+// Flush stores the ends that s may still lack.
 func (m *Meter) Flush(ctx context.Context, s Store) {
 	m.mu.Lock()
 	isShared := m.shared == m.lastTime
 	m.mu.Unlock()
 	if !isShared {
-		m.share(ctx, s, flushTimeout)
+		m.share(ctx, s)
 	}
 }
 
 // share merges once. Of two writes with one revision only the first counts, so m forgets an end only when a read shows
 // that the note needs no change. After an error, the next call tries again, and the status of the store says what is wrong.
-func (m *Meter) share(ctx context.Context, s Store, timeout time.Duration) {
+func (m *Meter) share(ctx context.Context, s Store) {
 	now := time.Now()
 	m.mu.Lock()
 	seen, until := maps.Clone(m.recent), m.lastTime
@@ -57,7 +56,7 @@ func (m *Meter) share(ctx context.Context, s Store, timeout time.Duration) {
 	if len(seen) == 0 {
 		return
 	}
-	ctx, stop := context.WithTimeout(ctx, timeout)
+	ctx, stop := context.WithTimeout(ctx, shareTimeout)
 	defer stop()
 	stored, revision, err := read(ctx, s)
 	if err != nil {

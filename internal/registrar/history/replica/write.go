@@ -217,6 +217,18 @@ func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store
 	s.records.Put(entries, s.leads(), done)
 }
 
+// Flush commits the buffered records, and waits until the file has written them and reported their ends. A commit alone
+// puts them only in the log. Without a leader, Flush fails at once.
+func (s *Store) Flush(ctx context.Context) error {
+	if n := s.runningNode(); n == nil || n.state().leader == 0 {
+		return errNoLeader
+	}
+	if err := s.sync(ctx); err != nil {
+		return err
+	}
+	return s.file.Write(ctx, nil)
+}
+
 // Write adds entries, and waits until they are committed. After an error, they may still be written.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	err := s.senderFor(entries).Await(ctx, entries)
