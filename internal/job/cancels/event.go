@@ -1,9 +1,8 @@
 package cancels
 
 import (
-	"crypto/sha256"
-
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -40,6 +39,5 @@ const tools = "mcp:tools"
 func IsInternal(e *journal.Event) bool {
 	target := TargetOf(e)
 	isAnnouncer := target.Name == tools && (e.Endpoint == "" || e.Endpoint == "announcement")
-	service := sha256.Sum256(append(target.Node.UUID[:], target.Name...)) // Nodes derive the ids of services so.
-	return isAnnouncer || e.Endpoint == tools || target.UUID == identity.UUID(service[:])
+	return isAnnouncer || e.Endpoint == tools || target.UUID == work.ServiceUUID(target.Node.UUID, target.Name)
 }
