@@ -57,7 +57,8 @@ The values of variables and the input of a run are never kept. Give the variable
 			if b, err := to.Describe(ctx, ref); err == nil && b.Missing > 0 && !b.Adding {
 				printLack(cmd, &b)
 			}
-			return reportSkipped(cmd, &result.Outcome, "the tandem exec --each that has made the batch repeats the others")
+			const hint = "the tandem exec --each that has made the batch repeats the others"
+			return reportSkipped(cmd, &result.Outcome, hint)
 		})
 	}
 	return cmd

@@ -222,7 +222,8 @@ call. A run that cannot be repeated as it was is skipped and named, and the exit
 			if result.Doubt != "" {
 				fmt.Fprint(cmd.ErrOrStderr(), cli.Text(result.Doubt))
 			}
-			return reportSkipped(cmd, &result.Outcome, "otherwise start the work again with tandem exec")
+			const hint = "otherwise start the work again with tandem exec"
+			return reportSkipped(cmd, &result.Outcome, hint)
 		})
 	}
 	return cmd
