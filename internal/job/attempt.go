@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/job/large"
 )
@@ -114,6 +115,7 @@ func (r atActor) attempt(spec Spec, kind Kind) (err error) {
 			return err
 		}
 		defer done()
+		ctx = calls.Unrecorded(ctx) // It need not derive from r.ctx.
 	}
 	// What functions and tasks print needs a separate stream, which opens now and is drained on return.
 	if r.work.Logs != nil && (kind == Function || kind == Task) {
