@@ -150,7 +150,7 @@ func TestLongHostileText_staysText(t *testing.T) {
 // New routes are read by themselves, and a test of internal/command/registrar tries each of its commands.
 func TestHostileText_commandsOfNodeAreKnown(t *testing.T) {
 	t.Parallel()
-	const known = "attach batch cancel completion config exec explain help local logs ps queue retry run runs schedule top version wait worker"
+	const known = "attach batch cancel completion config exec explain failures help local logs ps queue retry run runs schedule top version wait worker"
 	help, _, _ := run(t, nil, "node", "--help")
 	_, list, _ := strings.Cut(help, "Available Commands:\n")
 	list, _, _ = strings.Cut(list, "\n\n")
@@ -212,6 +212,14 @@ func checkBackground(t *testing.T, join []string, check func(where, output strin
 		id := node("exec", "-d", "--delay=1h", "--unique="+name.Text, as, label, "talker")
 		node("cancel", "--tree", id, "--reason="+name.Text)
 		node("cancel", node("retry", id))
+		node("wait", node("exec", "-d", "--queue", "--timeout=200ms", as, label, "--", name.Text, name.Text))
+	}
+	groups := strings.Fields(node("failures", "-o", "name"))
+	if len(groups) == 0 {
+		t.Error("no run with a hostile text has failed")
+	}
+	for _, group := range groups {
+		node("failures", group)
 	}
 	if !hasWorked["schedule"] || !hasWorked["retry"] {
 		t.Errorf("these commands have worked with a hostile text: %v", hasWorked)
@@ -219,6 +227,7 @@ func checkBackground(t *testing.T, join []string, check func(where, output strin
 	for _, format := range cli.Formats() {
 		node("schedule", "list", "-o", format)
 		node("runs", "-o", format)
+		node("failures", "-o", format)
 	}
 }
 

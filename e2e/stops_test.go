@@ -77,7 +77,7 @@ func TestStops_coverEveryEntrance(t *testing.T) {
 		// These only change queued runs, or queue runs again that outlast their request.
 		"node batch", "node queue", "POST /v1/queue/release", "POST /v1/batches/{id}/retry",
 		"POST /v1/batches/{id}/pause", "POST /v1/batches/{id}/resume", "POST /v1/batches/{id}/limit", "POST /v1/batches/{id}/size",
-		"node retry", "node schedule", "POST /v1/runs/{id}/retry",
+		"node retry", "node schedule", "POST /v1/runs/{id}/retry", "node failures", "POST /v1/failures/retry",
 		"POST /v1/schedules/{name}/pause", "POST /v1/schedules/{name}/resume", "POST /v1/schedules/{name}/run",
 	}
 	for _, d := range entryPoints {

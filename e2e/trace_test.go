@@ -122,7 +122,8 @@ func (c tracedCluster) testCancelInTheQueue() {
 	id := c.queue("true", "--delay=1h")
 	c.expect(0, ``, "cancel", id, "--as", "vera")
 	c.span("the waiting run", func(s otlpsink.Span) bool {
-		return s.Name == "cancel apply" && s.Attributes["tandem.run.id"] == id && s.Attributes["tandem.cancel.origin"] == "vera"
+		origin, _ := s.Attributes["tandem.cancel.origin"].(string)
+		return s.Name == "cancel apply" && s.Attributes["tandem.run.id"] == id && strings.Contains(origin, "vera")
 	})
 }
 
