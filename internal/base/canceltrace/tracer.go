@@ -19,9 +19,9 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
+// MaxOnNode and MaxInQueue are the limits for [New].
+// Cancels bypass sampling, so nothing else protects a collector.
 const (
-	// MaxOnNode and MaxInQueue are the limits for [New]. Cancels bypass sampling, so nothing else protects a collector.
-	//
 	// Limit (cluster): Spans of one cancel: {} on each node, and {MaxInQueue} for waiting runs. The last one has the
 	// attribute `tandem.cancel.truncated`.
 	MaxOnNode  = 256

@@ -202,7 +202,10 @@ call. A run that cannot be repeated as it was is skipped and named, and the exit
 	all := cmd.Flags().Bool("all", false, "retry all failed runs of that time")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		q, err := parse(args)
-		if err = cmp.Or(err, parseRetry()); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := parseRetry(); err != nil {
 			return err
 		}
 		if q.Filter == (failures.Filter{}) && !*all {

@@ -203,16 +203,16 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 	if _, maySelect := store.SearchCalls(&q); maySelect {
 		h.awaitCalls()
 	}
-	calls, more, err := h.entries.Calls(h.lifetime, q)
+	failed, more, err := h.entries.Calls(h.lifetime, q)
 	// An id means a call if it matches one, or if q asks for exactly the states of failed calls. Scan reads
 	// only the store, which saves asking all nodes for a run with that id.
-	if q.ID != "" && (len(calls) > 0 || q.States == runs.CallStates) {
+	if q.ID != "" && (len(failed) > 0 || q.States == runs.CallStates) {
 		find = h.Scan
 	}
 	// Otherwise find would call withCalls again.
 	q.Calls = false
 	list := find(q)
-	for _, call := range calls {
+	for _, call := range failed {
 		// Stored times are decoded in the local zone, and answers use UTC.
 		call.InUTC()
 		if !q.Private {
