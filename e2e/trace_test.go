@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,7 +85,12 @@ func (c tracedCluster) testAttempts() {
 	if len(first.Links) > 0 || len(second.Links) != 1 || second.Links[0].SpanID != first.SpanID {
 		c.Errorf("the attempts have the links %v and %v, want only one to %s", first.Links, second.Links, first.SpanID)
 	}
-	if job, wait := c.job(first), c.child(second, "wait sh/"); wait.Start.Before(job.Start) || wait.End.Before(second.Start) {
+	// Until the pool has declared itself, a node queues the run. Its span is then the parent of attempts and waits.
+	parent := cmp.Or(second.ParentID, second.SpanID)
+	wait := c.span("the second wait", func(s otlpsink.Span) bool {
+		return s.Name == "wait sh/run" && s.ParentID == parent && !s.End.Before(second.Start)
+	})
+	if wait.Start.Before(c.job(first).Start) {
 		c.Errorf("the second attempt waits from %v to %v, want from the end of the first to its own begin", wait.Start, wait.End)
 	}
 	c.job(c.child(c.job(second), "attempt sh/"))
