@@ -3,6 +3,7 @@
 package server_test
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -25,23 +27,55 @@ func TestStart_theDashboardHasActionsAfterALogin(t *testing.T) {
 	s := start(t, server.Config{Dir: dir, Listen: anyPort})
 	login, err := s.LoginToken(t.Context(), "shop")
 	noError(t, err)
+	for token, want := range map[string]string{"": `"status":401`, login: `"actions":true,"may_stop":"own"`} {
+		if body := get(t, dir, s.URL()+"/dashboard/me", token); !strings.Contains(body, want) {
+			t.Errorf("got %s, want %s", body, want)
+		}
+	}
+}
+
+func TestStart_privateCallsOfClientsStayOutOfTheHistory(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := start(t, server.Config{Dir: dir, Listen: anyPort, Node: cluster.Config{PrivateCalls: true}})
+	_, err := s.Node().Spawn(t.Context(), "vault", Greet.Serve(func(_ context.Context, name string) (string, error) {
+		return "", errors.New(name)
+	}))
+	noError(t, err)
+	login, err := s.LoginToken(t.Context(), "shop")
+	noError(t, err)
+	c, err := client.New(client.Config{URL: s.URL(), Token: login})
+	noError(t, err)
+	defer c.Close()
+	if _, err := Greet.Call(testkit.Soon(t), c.Named("vault"), "secret"); err == nil {
+		t.Fatal("the call has succeeded")
+	}
+	var body string
+	testkit.Eventually(t, "the failed call", func() bool {
+		body = get(t, dir, s.URL()+"/dashboard/failures", login)
+		return strings.Contains(body, "vault")
+	})
+	if strings.Contains(body, "secret") {
+		t.Errorf("the history has %s", body)
+	}
+}
+
+// get returns an answer of the server whose directory is dir.
+func get(t *testing.T, dir, url, token string) string {
+	t.Helper()
 	authority, err := os.ReadFile(filepath.Join(dir, "keys", "ca.crt"))
 	noError(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(authority)
 	browser := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}}
-	for token, want := range map[string]string{"": `"status":401`, login: `"actions":true,"may_stop":"own"`} {
-		req, err := http.NewRequestWithContext(testkit.Soon(t), http.MethodGet, s.URL()+"/dashboard/me", http.NoBody)
-		noError(t, err)
-		req.Header.Set("Authorization", "Bearer "+token)
-		res, err := browser.Do(req)
-		noError(t, err)
-		body, err := io.ReadAll(res.Body)
-		noError(t, errors.Join(err, res.Body.Close()))
-		if !strings.Contains(string(body), want) {
-			t.Errorf("got %s, want %s", body, want)
-		}
-	}
+	req, err := http.NewRequestWithContext(testkit.Soon(t), http.MethodGet, url, http.NoBody)
+	noError(t, err)
+	req.Header.Set("Authorization", "Bearer "+token)
+	res, err := browser.Do(req)
+	noError(t, err)
+	body, err := io.ReadAll(res.Body)
+	noError(t, errors.Join(err, res.Body.Close()))
+	return string(body)
 }
 
 func TestFromEnv_hasTheVariablesOfTheCommand(t *testing.T) {
