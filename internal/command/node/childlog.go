@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -156,8 +155,8 @@ func registrarCommand() *cobra.Command {
 			}
 			cfg.Ready = answerWith[daemon.Ready](answer)
 			cfg.Logger = logging.New(cmd.ErrOrStderr(), 0)
-			// The queue and the dashboard add spans to the traces of cancels. The nodes report bad settings.
-			flush, _ := otelsetup.Start(cmd.Context(), "registrar", slog.New(slog.DiscardHandler))
+			// The queue and the dashboard add spans to the traces of cancels.
+			flush := otelsetup.StartTraces(cmd.Context(), "registrar")
 			defer flush(cmd.Context())
 			return explainRegistrar(daemon.Registrar(cmd.Context(), localRegistrar(cfg)))
 		},

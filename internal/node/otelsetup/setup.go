@@ -61,6 +61,15 @@ func StartPaged(ctx context.Context, service string, log *slog.Logger, paged boo
 	return start(ctx, log, Program{Name: service, IsPaged: paged}, attrs)
 }
 
+// StartTraces is [Start] for a process that runs beside a node with the same environment. It exports only spans, because
+// the node needs the port for metrics, and it leaves all warnings to the node.
+func StartTraces(ctx context.Context, service string) (shutdown func(context.Context)) {
+	log := slog.New(slog.DiscardHandler)
+	otel.SetErrorHandler(&losses{log: log})
+	_, shutdown, _ = start(ctx, log, Program{Name: service, HasMetrics: true, HasLogs: true}, nil)
+	return shutdown
+}
+
 // A Program describes a user's program.
 type Program struct {
 	Name, Version string
