@@ -92,6 +92,7 @@ type follower struct {
 	isDisconnected atomic.Bool       // The run cannot be reached. Other goroutines may read it.
 	note           func(line string) // Gets the lines about an outage. If it is nil, errOut does.
 	dropped        uint64            // number of frames that were no longer kept
+	droppedBefore  uint64            // those of earlier attempts
 	hasFrames      bool              // It has got output of the run.
 	told           toldAttempts
 	onRetry        func()       // Called when all output so far is that of failed attempts. It may be nil.
@@ -210,12 +211,13 @@ func (f *follower) retried(run journal.Run) error {
 		return err
 	}
 	if !f.view.NoFollow { // Only the output of the last attempt decides the exit code.
-		f.dropped = 0
+		f.dropped, f.droppedBefore = 0, 0
 	}
 	if f.view.Logs && isAfterLoss(&run) {
 		lines = lineLost + lines
-		f.dropped = 0 // A node saves only the last output, so a gap is expected.
+		f.dropped = f.droppedBefore // A node saves only the last output, so a gap is expected.
 	}
+	f.droppedBefore = f.dropped
 	if f.onRetry != nil {
 		f.onRetry()
 	}
