@@ -197,7 +197,7 @@ func (h *History) Close() error {
 	}
 	h.running.Wait()
 	h.cancelList.save()
-	h.flushOutcomes()
+	flushOutcomes(h.cfg.Outcomes, h.entries)
 	return h.entries.Close()
 }
 

@@ -29,19 +29,19 @@ func (h *History) FailingFunctions(ctx context.Context) ([]outcomes.Function, er
 
 // flushOutcomes stores the last failures and successes of functions. The store reports an end only when it writes it, and
 // never again after a restart, so it must first write all that it has buffered.
-func (h *History) flushOutcomes() {
-	if h.cfg.Outcomes == nil {
+func flushOutcomes(m *outcomes.Meter, entries Store) {
+	if m == nil {
 		return
 	}
 	ctx, stop := context.WithTimeout(context.Background(), flushTimeout)
 	defer stop()
 	// After an error, the ends that are already counted may still be stored.
-	if files, ok := h.entries.(*replica.Store); ok {
+	if files, ok := entries.(*replica.Store); ok {
 		_ = files.Flush(ctx)
 	} else {
-		_ = h.entries.Write(ctx, nil)
+		_ = entries.Write(ctx, nil)
 	}
-	h.cfg.Outcomes.Flush(ctx, h.entries)
+	m.Flush(ctx, entries)
 }
 
 // leadMetered waits for a leader term of the store, and reports it and its commits to the meter.
