@@ -30,7 +30,7 @@ def test_even_if_the_middle_is_killed(alice, cluster, tmp_path):
     leaf, pid = written(tmp_path / "leaf.begun"), written(tmp_path / "leaf.pid")
     alice.cancel(run, "wrong input", kill=True)
     assert are_gone(pid)
-    cluster.explains(leaf, "alice", "wrong input", "middle@", "service@", "test@")
+    cluster.explains(leaf, "alice", "wrong input", "middle@", "work of service", "test@")
 
 
 def test_a_failure_cancels_the_calls_of_a_job_but_not_its_runs(alice, cluster, tmp_path):
