@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
@@ -37,6 +36,9 @@ func cancelEntrances(o *runCluster, sink *otlpsink.Sink) []cancelEntrance {
 	_, noPython := exec.LookPath("python3")
 	_, noNode := exec.LookPath("nodejs")
 	_, noCompiler := os.Stat(typescriptCompiler)
+	if noNode == nil && noCompiler == nil {
+		compileCancelScript(o)
+	}
 	return []cancelEntrance{
 		{"HTTP", "alice", cancelAtGateway, []string{ofSelection}, nil},
 		{"HTTP of a registrar", "bob", cancelAtRegistrar, []string{ofSelection, ofReplaced}, nil},
@@ -47,7 +49,7 @@ func cancelEntrances(o *runCluster, sink *otlpsink.Sink) []cancelEntrance {
 		{"Go node", "alice", cancelByGoNode(o, sink), []string{ofSelection, ofBatch}, nil},
 		{"Go client", "alice", cancelByGoClient, []string{ofCall, ofSelection, ofBatch, ofOwner}, nil},
 		{"Python", "alice", cancelInPython, []string{ofSelection, ofOwner}, noPython},
-		{"TypeScript", "alice", cancelInTypeScript(), []string{ofSelection, ofOwner}, errors.Join(noNode, noCompiler)},
+		{"TypeScript", "alice", cancelInTypeScript, []string{ofSelection, ofOwner}, errors.Join(noNode, noCompiler)},
 	}
 }
 
@@ -219,23 +221,20 @@ with tandem.Client(url, token) as client:
 
 const typescriptCompiler = "../node_modules/typescript/bin/tsc"
 
-func cancelInTypeScript() func(*tracedCancel) {
-	var compile sync.Once
-	return func(c *tracedCancel) {
-		compile.Do(func() {
-			runIn(c.T, ".", nil, "nodejs", typescriptCompiler, "-p", "../clients/typescript", "--noCheck", "--outDir", c.path("dist"))
-			c.write("package.json", `{"type": "module"}`)
-			c.write("cancel.js", `
+// compileCancelScript runs before any work starts, because it may take longer than a call lasts.
+func compileCancelScript(o *runCluster) {
+	runIn(o.T, ".", nil, "nodejs", typescriptCompiler, "-p", "../clients/typescript", "--noCheck", "--outDir", o.path("dist"))
+	o.write("package.json", `{"type": "module"}`)
+	o.write("cancel.js", `
 import { Client } from "./dist/index.js";
 const [url, token, kind, id, reason] = process.argv.slice(2);
 const client = new Client({ url, token });
 if (kind === "replaced runs") await client.startExec("failing", [], { group: id, replace: true });
 else await client.cancel(id, { reason, tree: kind === "tree" });
 `)
-		})
-		c.runScript("nodejs", c.path("cancel.js"))
-	}
 }
+
+func cancelInTypeScript(c *tracedCancel) { c.runScript("nodejs", c.path("cancel.js")) }
 
 func (c *tracedCancel) runScript(name string, args ...string) {
 	env := []string{"TRACEPARENT=" + c.traceparent(), "PYTHONPATH=../clients/python/src"}

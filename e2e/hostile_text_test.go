@@ -212,7 +212,7 @@ func checkBackground(t *testing.T, join []string, check func(where, output strin
 		id := node("exec", "-d", "--delay=1h", "--unique="+name.Text, as, label, "talker")
 		node("cancel", "--tree", id, "--reason="+name.Text)
 		node("cancel", node("retry", id))
-		node("wait", node("exec", "-d", "--queue", "--timeout=200ms", as, label, "--", name.Text, name.Text))
+		node("wait", node("exec", "-d", "--queue", "--timeout=200ms", as, label, name.Text, "--", name.Text))
 	}
 	groups := strings.Fields(node("failures", "-o", "name"))
 	if len(groups) == 0 {
