@@ -36,7 +36,7 @@ func TestMeter_boundsItsRowsAndFreesThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, total := NewMeter(), uint64(0)
 		for i := range 2 * maxRows {
-			m.Count(ended(strconv.Itoa(i), "pod", journal.RunOK))
+			m.Count(ended(strconv.Itoa(i), "pod-"+strconv.Itoa(i), journal.RunOK))
 		}
 		for _, counts := range m.Counts() {
 			total += counts[0]
