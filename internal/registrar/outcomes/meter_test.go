@@ -160,3 +160,24 @@ func FuzzNote(f *testing.F) {
 		}
 	})
 }
+
+func TestMeter_ignoresOpenRuns(t *testing.T) {
+	t.Parallel()
+	m := NewMeter()
+	m.Count(ended("p", "a", journal.RunRunning))
+	if got := m.Counts(); len(got) > 0 {
+		t.Errorf("the counts are %v, want none", got)
+	}
+}
+
+func TestMeter_keepsCountingKnownMachinesWhenFull(t *testing.T) {
+	t.Parallel()
+	m := NewMeter()
+	for i := range maxNamedRows {
+		m.Count(ended("p", strconv.Itoa(i), journal.RunOK))
+	}
+	m.Count(ended("p", "0", journal.RunOK))
+	if got := m.Counts()[Key{Function{"p", "f"}, "0"}]; got != (Counts{0: 2}) {
+		t.Errorf("the first machine has %v, want two successes", got)
+	}
+}
