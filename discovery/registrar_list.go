@@ -40,8 +40,11 @@ func (r *Registrar) Nodes() []NodeRecord {
 	return records
 }
 
-// HasLeft reports whether the instance with that uuid has lately announced its shutdown. One that was evicted has not.
-func (r *Registrar) HasLeft(node identity.UUID) (hasLeft bool) {
+func init() { directory.HasLeft = nodeHasLeft }
+
+// nodeHasLeft implements [directory.HasLeft].
+func nodeHasLeft(registrar any, node identity.UUID) (hasLeft bool) {
+	r := registrar.(*Registrar)
 	r.onLoop(func() { hasLeft = r.core.nodeItem(identity.NodeID{UUID: node}).State == directory.Left })
 	return hasLeft
 }

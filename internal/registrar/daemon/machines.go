@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/directory"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -75,6 +76,7 @@ func (r *registrar) recordMachines() (err error) {
 	if r.cfg.Server != nil {
 		r.machines, err = machines.Start(machines.Config{
 			Service: r.cfg.Server, Broker: r.broker, Registry: r.discovery, Store: r.history, Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger,
+			HasLeft:   func(node identity.UUID) bool { return directory.HasLeft(r.discovery, node) },
 			OnExpired: r.outcomes.Expire,
 		})
 	}

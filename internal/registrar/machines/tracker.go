@@ -32,7 +32,6 @@ const (
 // A Registry knows the nodes that are alive. [*discovery.Registrar] implements it.
 type Registry interface {
 	Nodes() []discovery.NodeRecord
-	HasLeft(node identity.UUID) bool
 	List(query discovery.Query) []discovery.Record
 	Evict(ctx context.Context, target discovery.EvictTarget) (discovery.EvictResult, error)
 }
@@ -55,6 +54,8 @@ type Config struct {
 	Bus      transport.Bus
 	Realm    string
 	Logger   *slog.Logger
+	// HasLeft reports whether a node has lately announced its shutdown.
+	HasLeft func(node identity.UUID) bool
 	// OnExpired gets the names of the ephemeral machines that have expired, in each round until they are forgotten.
 	OnExpired func(names map[string]bool)
 }

@@ -104,7 +104,7 @@ type server struct {
 
 func (w *world) server() *server {
 	s := &server{w: w}
-	s.Tracker = newTracker(Config{Service: w.service, Broker: s, Registry: w, Store: w, Bus: w.bus, Realm: "default", Logger: slog.New(slog.DiscardHandler)})
+	s.Tracker = newTracker(Config{Service: w.service, Broker: s, Registry: w, HasLeft: w.HasLeft, Store: w, Bus: w.bus, Realm: "default", Logger: slog.New(slog.DiscardHandler)})
 	w.service.OnRemoval(s.disconnectRemoved)
 	return s
 }

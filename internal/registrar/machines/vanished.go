@@ -22,7 +22,7 @@ const stopWait = 30 * time.Second
 // holds t.mu.
 func (t *Tracker) noteStops(now time.Time) {
 	for l, s := range t.departed {
-		if t.cfg.Registry.HasLeft(l.Node) {
+		if t.cfg.HasLeft(l.Node) {
 			s.Stage = stageStopped
 			t.addUnsaved(l.Machine, s)
 		}
