@@ -72,7 +72,7 @@ type Node struct {
 	listing   listing
 
 	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
-	isPrivate atomic.Pointer[func(identity.ActorID) bool] // See [work.SetPrivate].
+	isPrivate atomic.Pointer[func(identity.ActorID) bool] // See [work.AddPrivate].
 	callers   func(actor string) *calls.Counts            // See [calls.Serve]. It may be nil.
 
 	mu    sync.Mutex // Guards what follows.

@@ -58,9 +58,11 @@ func init() {
 		_, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), n.encode(&batch{Tails: report}))
 		return err
 	}
-	work.SetPrivate = func(node any, isPrivate func(identity.ActorID) bool) {
+	work.AddPrivate = func(node any, isPrivate func(identity.ActorID) bool) {
 		n, _ := node.(*Node)
-		n.isPrivate.Store(&isPrivate)
+		earlier := n.isPrivate.Load()
+		either := func(a identity.ActorID) bool { return isPrivate(a) || earlier != nil && (*earlier)(a) }
+		n.isPrivate.Store(&either)
 	}
 }
 

@@ -59,7 +59,7 @@ func (o *Observer) AdmitCall(call *journal.Run, err error) bool {
 // connects.
 func (o *Observer) HideCalls() {
 	o.isPrivate = true
-	work.SetPrivate(o.Journal, func(identity.ActorID) bool { return true })
+	work.AddPrivate(o.Journal, func(identity.ActorID) bool { return true })
 }
 
 // ReportCall sends the history the record of a call in ctx that has failed with err. The record has no arguments. t is nil

@@ -56,8 +56,9 @@ var (
 	DropCall func(node any)
 	// SaveTails sends the registrars an encoded runs.TailReport, and waits until one has stored it.
 	SaveTails func(ctx context.Context, node any, report []byte) error
-	// SetPrivate gives node the function that reports whether an actor of it keeps its jobs out of the history.
-	SetPrivate func(node any, isPrivate func(identity.ActorID) bool)
+	// AddPrivate gives node a function that reports whether an actor of it keeps its jobs out of the history. Earlier
+	// functions still count. Calls for one node must not overlap.
+	AddPrivate func(node any, isPrivate func(identity.ActorID) bool)
 	// Trim applies the limits of the history to a *journal.RunRecord.
 	Trim func(record any)
 )

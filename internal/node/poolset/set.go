@@ -65,7 +65,7 @@ type Set struct {
 // New returns a Set without pools.
 func New(n *cluster.Node, log *slog.Logger) *Set {
 	s := &Set{node: n, log: log}
-	work.SetPrivate(n.Journal(), s.isPrivate)
+	work.AddPrivate(n.Journal(), s.isPrivate)
 	return s
 }
 

@@ -11,9 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -138,9 +136,6 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 	ctx, release := n.adoptMachine(ctx)
 	defer func() { err = cmp.Or(release(), err) }()
 	n.pools = poolset.New(n.cluster, n.log)
-	if own := n.cfg.Program; own != nil && own.PrivateCalls { // The set has replaced this rule by that of its pools.
-		work.SetPrivate(n.cluster.Journal(), func(identity.ActorID) bool { return true })
-	}
 	unfollow, err := n.followPolicy(ctx)
 	if err != nil {
 		return errors.Join(err, n.cluster.Close())

@@ -158,7 +158,7 @@ func TestCalls_C3_haveDetailsOnlyIfTheirNodeAllowsThat(t *testing.T) {
 	inWorld(t, func(w *world) {
 		gate, pool := w.node("gate"), w.node("pool")
 		frozen, dead := w.node("frozen"), w.node("dead")
-		work.SetPrivate(pool.Node, func(a identity.ActorID) bool { return a.Name == "vault" })
+		work.AddPrivate(pool.Node, func(a identity.ActorID) bool { return a.Name == "vault" })
 		frozen.bus.Stall()
 		dead.kill()
 		calls := map[identity.UUID]bool{
