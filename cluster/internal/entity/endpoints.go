@@ -187,7 +187,7 @@ func (s *search) ignoresWants(ctx context.Context, host identity.ActorID) (bool,
 	}
 	ctx, end := attempts.Probing(ctx)
 	defer end()
-	_, _, err := s.node.Call(ctx, engine.Call{Actor: host, Endpoint: wantsEndpoint})
+	_, _, err := s.node.Call(ctx, &engine.Call{Actor: host, Endpoint: wantsEndpoint})
 	if isOld = ctx.Err() == nil && errors.Is(err, fault.ErrNoEndpoint); err != nil && !isOld {
 		return false, err
 	}

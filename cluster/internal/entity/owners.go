@@ -82,7 +82,7 @@ func (r *Router) learnRule(ctx context.Context, kind string, hosts []identity.Ac
 	defer end()
 	for _, host := range hosts {
 		ctx, stop := context.WithTimeout(ctx, ruleTimeout)
-		_, _, err := r.Host.node.Call(ctx, engine.Call{Actor: host, Endpoint: perOwnerEndpoint})
+		_, _, err := r.Host.node.Call(ctx, &engine.Call{Actor: host, Endpoint: perOwnerEndpoint})
 		stop()
 		if err == nil || errors.Is(err, fault.ErrNoEndpoint) {
 			r.setRule(kind, ruleFor(err == nil))

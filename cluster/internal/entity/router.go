@@ -372,7 +372,7 @@ func (s *search) askOnce(ctx context.Context, host identity.ActorID) (a answer, 
 	if err != nil {
 		return a, finalError{err}
 	}
-	result, _, err := s.node.Call(ctx, engine.Call{Actor: host, Endpoint: ruleFor(s.route.Owner != "").endpoint(), Arg: arg})
+	result, _, err := s.node.Call(ctx, &engine.Call{Actor: host, Endpoint: ruleFor(s.route.Owner != "").endpoint(), Arg: arg})
 	if err == nil {
 		err = value.Unmarshal(result, &a)
 	}

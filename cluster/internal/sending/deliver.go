@@ -172,7 +172,7 @@ func (d *delivery) call(ctx context.Context, c engine.Call) (failed int, err err
 // callOne sends the next message as a plain call.
 func (d *delivery) callOne(ctx context.Context, c engine.Call) error {
 	c.Arg, _, _ = engine.CutItem(d.list)
-	result, _, err := d.outbox.Node.Call(ctx, c)
+	result, _, err := d.outbox.Node.Call(ctx, &c)
 	if err != nil || !value.IsAskForJSON(result) {
 		return err
 	}
@@ -184,7 +184,7 @@ func (d *delivery) callOne(ctx context.Context, c engine.Call) error {
 		return form.Err
 	}
 	c.Arg = form.Arg
-	_, _, err = d.outbox.Node.Call(ctx, c)
+	_, _, err = d.outbox.Node.Call(ctx, &c)
 	return err
 }
 

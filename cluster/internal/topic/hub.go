@@ -217,7 +217,7 @@ func (m *member) awaitStart(ctx context.Context) error {
 
 // open runs a task of that kind at the node of another member.
 func (m *member) open(ctx context.Context, other identity.ActorID, kind byte, id identity.UUID, body func(context.Context, *driver.Parent) error) error {
-	_, _, err := m.hub.node.Open(ctx, engine.Call{
+	_, _, err := m.hub.node.Open(ctx, &engine.Call{
 		Actor: other, Endpoint: observe.TopicEndpoint, Arg: slices.Concat([]byte{kind}, other.UUID[:], id[:], []byte(m.topic)),
 		Buffer: actorcontext.Buffer{Overrun: actorcontext.OverrunAdapts},
 	}, body)
