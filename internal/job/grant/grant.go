@@ -54,6 +54,9 @@ type Grant struct {
 	Origin  string           // The text of its [Origin], or "".
 	Calls   []string         // The actors that it may call.
 	Waiter  lend.Waiter      // It records what the job waits for.
+	// IsOwner says that the job works for the owner which its pool names. It may then do to Calls all that a token of
+	// that owner with the scope call may, and it has no Origin.
+	IsOwner bool
 
 	table *Table
 	token string
