@@ -252,6 +252,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 			query := r.URL.Query()
 			query.Del(api.ParamOrdered)
 			query.Del(api.ParamBackground)
+			query.Del(api.ParamExtras)
 			query.Del(api.ParamCall)
 			query.Del(api.ParamRun)
 			query.Del(api.ParamFresh)

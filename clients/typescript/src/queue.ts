@@ -84,11 +84,15 @@ function backgroundHeaders(options: QueuedRunOptions): Record<string, string> {
   };
 }
 
+/** The headers that gateways of release 0.5 know. */
+const OLD_HEADER = /^X-Tandem-(Retries|Retry-On|Retry-Delay|Delay|At|Expires|Unique|Run|After|After-Tree|After-Any)$/;
+
 /** Returns request with these options. An earlier gateway would ignore the headers, but refuses the query. */
 export function withQueueOptions(request: Request, options: QueuedRunOptions): Request {
   const [order, background] = [orderHeaders(options), backgroundHeaders(options)];
   const hasAny = (headers: object): true | undefined => Object.keys(headers).length > 0 || undefined;
-  const query = { ...request.query, ordered: hasAny(order), background: hasAny(background) };
+  const extras = Object.keys(background).some((name) => !OLD_HEADER.test(name)) || undefined;
+  const query = { ...request.query, ordered: hasAny(order), background: hasAny(background), extras };
   return { ...request, query, headers: { ...request.headers, ...order, ...background } };
 }
 

@@ -11,12 +11,14 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// The names of the query parameters [PlanHeaders.Background] and [Headers.Call].
+// The names of the query parameters [PlanHeaders.Background], [PlanHeaders.Extras] and [Headers.Call].
 const (
 	ParamBackground = "background"
+	ParamExtras     = "extras"
 	ParamCall       = "call"
 )
 
@@ -39,6 +41,7 @@ type PlanHeaders struct {
 	AfterAny   string `header:"X-Tandem-After-Any" doc:"With true, the run begins after any end of the work for which it waits."`
 	ID         string `header:"X-Tandem-Run" doc:"The id that the run is to have: a UUID of version 7, of any age. While the history has that run, the same request starts nothing more and gets it. It implies X-Tandem-Queue."`
 	Background bool   `query:"background" doc:"It changes nothing here. Gateways up to release 0.4 ignore the headers for retries, times, unique runs, after and the id, but refuse a request with this parameter."`
+	Extras     bool   `query:"extras" doc:"It changes nothing here. Gateways of release 0.5 ignore the headers that are newer, but refuse a request with this parameter."`
 }
 
 // planNames are the names of [PlanHeaders].
@@ -62,7 +65,7 @@ func (h *PlanHeaders) parsePlan(all http.Header) (*job.Spec, error) {
 		return nil, err
 	}
 	isAny, err := parseBool("X-Tandem-After-Any", h.AfterAny)
-	if err != nil || !isAny && *h == (PlanHeaders{AfterAny: h.AfterAny, Background: h.Background}) {
+	if err != nil || !isAny && *h == (PlanHeaders{AfterAny: h.AfterAny, Background: h.Background, Extras: h.Extras}) {
 		return nil, err
 	}
 	if h.After != "" && h.AfterTree != "" {
@@ -141,4 +144,7 @@ func addPlanTo(hash io.Writer, s *job.Spec) {
 	_, _ = fmt.Fprintf(hash, "retries %d %d %d ", *cmp.Or(s.Retries, new(-1)), s.RetryOn, s.RetryDelay)
 	_, _ = fmt.Fprintf(hash, "times %d %d %d %d ", s.Delay, s.At.UnixMicro(), s.ExpiresIn, s.ExpiresAt.UnixMicro())
 	_, _ = fmt.Fprintf(hash, "unique %q after %v %t %t ", s.Unique, s.After, s.AfterTree, s.AfterAny)
+	if p := s.Plan(); p.HasExtras() {
+		_, _ = fmt.Fprintf(hash, "extras %x ", queue.Marshal(p.Extras))
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -29,6 +30,9 @@ func (r *request) addPlan(spec *job.Spec) {
 		if isSet {
 			r.header.Set(name, text)
 		}
+	}
+	if spec.Plan().HasExtras() {
+		r.query.Set(api.ParamExtras, "true")
 	}
 	if spec.Retries != nil {
 		r.header.Set("X-Tandem-Retries", strconv.Itoa(*spec.Retries))

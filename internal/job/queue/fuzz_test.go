@@ -99,7 +99,7 @@ func FuzzAnswer_isNoSuccessIfRefusedOrUnreadable(f *testing.F) {
 		c := queue.Client{Bus: cannedBus{answer: data}}
 		got, err := c.Try(t.Context(), queue.StatusQuery{})
 		switch {
-		case !isRead || sent.Level < queue.Level:
+		case !isRead || sent.Level < 3: // That of release 0.5.0.
 			if !errors.Is(err, queue.ErrUnanswered) {
 				t.Errorf("got %v, want ErrUnanswered", err)
 			}

@@ -25,6 +25,8 @@ type Plan struct {
 
 	AfterTree bool `cbor:"8,keyasint,omitempty"` // It also waits for the descendants of After.
 	AfterAny  bool `cbor:"9,keyasint,omitempty"` // It begins however After has ended.
+
+	Extras Extras `cbor:"20,keyasint,omitzero"`
 }
 
 // An Outcome says how a run, a batch or a tree has ended. Unless all runs have succeeded, it describes one that has

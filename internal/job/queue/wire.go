@@ -37,6 +37,9 @@ type wireRequest struct {
 	Declared *Declared        `cbor:"41,keyasint,omitempty"`
 
 	Actors *goworker.Declaration `cbor:"42,keyasint,omitempty"`
+
+	// Newer wraps a request that release 0.5.0 would carry out only in part. That release sees a ping.
+	Newer *wireRequest `cbor:"50,keyasint,omitempty"`
 }
 
 func (Ping) putInto(*wireRequest)                 {}
@@ -128,6 +131,9 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	if w.Schedule != nil {
 		all = append(all, w.Schedule)
 	}
+	if w.Newer != nil {
+		all = w.Newer.appendRequests(all)
+	}
 	return all
 }
 
@@ -136,6 +142,9 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 func EncodeRequest(r Request, sent time.Time) []byte {
 	w := &wireRequest{Sent: sent, IsSample: IsSample(r)}
 	r.putInto(w)
+	if levelOf(r) > minLevel {
+		w = &wireRequest{Sent: sent, Newer: w}
+	}
 	return Marshal(w)
 }
 

@@ -98,7 +98,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	// A plan has options such as delays and retries. The suffix hides the run from old dispatchers, which would ignore
 	// them.
 	if p := a.Waiting.Plan; p != nil {
-		a.Waiting.Endpoint += planSuffix
+		markPlan(&a.Waiting)
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}

@@ -45,9 +45,6 @@ func newAlarmTable(rd *round) *alarmTable {
 	return &alarmTable{round: rd, monotonicDue: make(map[identity.UUID]time.Time), lastRead: rd.now}
 }
 
-// endpointOf returns the endpoint that the actor must declare.
-func endpointOf(w *queue.Waiting) string { return strings.TrimSuffix(w.Endpoint, planSuffix) }
-
 // isLater reports whether the waiting run e must not start yet: it is delayed, depends on unfinished work, or is about
 // to fail because its stored options were lost.
 func isLater(e *store.Entry) bool {

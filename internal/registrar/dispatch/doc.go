@@ -75,7 +75,7 @@
 //	Q19 A run that waits for a run, a batch or a tree begins after its success, and is
 //	    otherwise canceled, unless any end will do. A cycle is refused.
 //	Q20 A dispatcher of release 0.4 starts no run with a plan. If it drops the plan, the
-//	    run fails.
+//	    run fails. One of release 0.5.0 starts no run with extras, and cannot drop them.
 //	Q21 The cause of a wait is known, or left out. It names no work of another owner, and
 //	    takes no read of the store and no commit.
 //	Q22 A tree shares the existing runs that its starts have got. Its end and outcome

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -38,7 +37,7 @@ func (rd *round) delayReturned(e *store.Entry) {
 	if !lease.IsEntity(r.Actor.Name) || rd.hasCome(r.Expires) {
 		return
 	}
-	w.Plan, w.Endpoint = cmp.Or(w.Plan, new(queue.Plan)), endpointOf(w)+planSuffix
+	markPlan(w)
 	w.Pause = returnPause + rand.N(3*returnPause)
 	w.IsDelayed, r.NotBefore = true, rd.timeAfter(w.Pause)
 	if r.Expires.IsZero() {

@@ -205,10 +205,9 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 // processes to die. Its version (Moves) exceeds that of any report about the old attempt.
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
 	r, w := t.Run, *t.Waiting
-	w.Plan = cmp.Or(w.Plan, new(queue.Plan))
 	// A retry needs a plan (the scheduling options) for its delay. Dispatchers of release 0.4 ignore plans, and the
 	// suffix keeps them from finding an actor for the run.
-	w.Endpoint = endpointOf(&w) + planSuffix
+	markPlan(&w)
 	w.Pause, w.Avoid = t.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
 	switch {
 	case end.Run.State == journal.RunLost:

@@ -82,6 +82,12 @@ def _unique(text: str) -> str:
 
 ID_HEADER = "X-Tandem-Run"
 
+# The headers that gateways of release 0.5 know. They would ignore any other.
+OLD_HEADERS = {
+    f"X-Tandem-{name}"
+    for name in "Retries Retry-On Retry-Delay Delay At Expires Unique Run After After-Tree After-Any".split()
+}
+
 _HEADERS: dict[str, tuple[str, Callable[[Any], object]]] = {
     "retries": ("X-Tandem-Retries", operator.index),
     "retry_on": ("X-Tandem-Retry-On", list_text),

@@ -214,7 +214,7 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
 
 def _is_new_parameter(error: dict[str, Any]) -> bool:
     """Reports whether a gateway of an earlier release has refused a parameter for background work."""
-    is_new = error.get("location") in ("query.background", "query.call", "query.tree", "query.attempt")
+    is_new = error.get("location") in ("query.background", "query.extras", "query.call", "query.tree", "query.attempt")
     return is_new and error.get("message") == "unknown query parameter"
 
 

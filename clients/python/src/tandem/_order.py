@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote
 
-from ._background import headers_of
+from ._background import OLD_HEADERS, headers_of
 from ._errors import Error
 from ._wire import Request
 
@@ -45,6 +45,8 @@ class Order(NamedTuple):
         if given := headers_of(self.background):
             request.headers.update(given)
             request.add_query("background=true")  # Likewise.
+            if given.keys() - OLD_HEADERS:
+                request.add_query("extras=true")
 
     def error_for(self, run: Run) -> Error | None:
         """Returns the error for a run that lacks its priority or its group. The caller must then cancel it."""

@@ -1,0 +1,28 @@
+package queue
+
+// Extras are the options of a [Plan] that release 0.5.0 does not know. Its servers can neither accept nor begin a run
+// that has any, and do not lose them. Keep the values few and small: such a server keeps a list of runs for each.
+type Extras struct {
+	IsAfterList bool `cbor:"1,keyasint,omitempty"` // The After of the run is a list.
+}
+
+// HasExtras reports whether p has options that release 0.5.0 does not know. p may be nil.
+func (p *Plan) HasExtras() bool { return p != nil && p.Extras != Extras{} }
+
+// errOldDispatcher refuses a request that the present dispatcher would misunderstand.
+var errOldDispatcher = &RefusedError{Invalid, "a server of release 0.5.0 serves the queue, and does not know an option of this request; update all servers"}
+
+// levelOf returns the lowest [Level] of a dispatcher that understands all of r.
+func levelOf(r Request) int {
+	isNew := false
+	switch r := r.(type) {
+	case *Add:
+		isNew = r.Waiting.Plan.HasExtras()
+	case *ScheduleRequest:
+		isNew = r.Put != nil && r.Put.Template.Waiting.Plan.HasExtras()
+	}
+	if isNew {
+		return Level
+	}
+	return minLevel
+}
