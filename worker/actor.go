@@ -23,10 +23,11 @@ func actorJob(ctx context.Context) *Job {
 	}
 	j := &Job{
 		Traceparent: call.Traceparent, Tracestate: call.Tracestate, Baggage: call.Baggage, MaxBytes: call.MaxBytes, Attempt: 1, ended: true,
-		info: Info{ID: call.ID, Node: call.Node, Caller: call.Caller, CallerID: call.CallerID},
+		info: Info{ID: call.ID, Node: call.Node, Caller: call.Caller, CallerID: call.CallerID}, Function: call.Endpoint,
 	}
 	if a := attempt.Of(ctx); a != nil {
 		j.info.ID = call.CallerID // A run calls under its own id.
+		j.Tick = a.Tick.UTC()
 		j.Attempt, j.Retries = a.Number, a.Retries
 		j.After = (*After)(a.After)
 	}

@@ -212,7 +212,7 @@
 //
 //	hello    defaults: {ENDPOINT: {retries, retry_on, retry_delay, timeout}},
 //	         schedules: [{endpoint, cron, timezone, overlap}]
-//	call     attempt, retries, after: {id, state, canceller, reason}
+//	call     attempt, retries, tick_ms, after: {id, state, canceller, reason}
 //	error    no_retry: true; or retry_ms
 //	progress id, value: {done, total, text}            from the worker, during a job
 //

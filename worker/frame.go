@@ -116,6 +116,7 @@ type Frame struct {
 	Attempt int    `json:"attempt,omitempty"` // from 1; 0 stands for 1
 	Retries int    `json:"retries,omitempty"`
 	After   *After `json:"after,omitempty"`
+	TickMS  int64  `json:"tick_ms,omitempty"` // the Unix time of Job.Tick, in milliseconds
 
 	Value json.RawMessage `json:"value,omitempty"`
 	End   bool            `json:"end,omitempty"` // no more messages come

@@ -22,6 +22,11 @@ const maxUnread = 1024
 
 // A Job is one run of an endpoint.
 type Job struct {
+	// Function is the name of the endpoint.
+	Function string
+	// Tick is the time for which a schedule has queued the job's run, in UTC. It is the same
+	// in each attempt. It is zero for other jobs, and if somebody has run the schedule by hand.
+	Tick time.Time
 	// Traceparent is the trace of the job in the format of W3C Trace Context.
 	// It may be empty. Package otelworker puts it into the ctx of the endpoint.
 	Traceparent string
@@ -73,7 +78,10 @@ func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
 		Traceparent: call.Traceparent, Tracestate: call.Tracestate, Baggage: call.Baggage, MaxBytes: call.MaxBytes,
 		Attempt: max(1, call.Attempt), Retries: call.Retries, After: call.After,
 		id: call.ID, info: Info{call.JobID, call.Node, call.Caller, call.CallerID, call.Token}, conn: conn, streams: streams,
-		window: call.Window, credit: call.Window,
+		window: call.Window, credit: call.Window, Function: call.Endpoint,
+	}
+	if call.TickMS != 0 {
+		j.Tick = time.UnixMilli(call.TickMS).UTC()
 	}
 	j.changed.L = &j.mu
 	if tracing.Join != nil {

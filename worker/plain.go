@@ -94,6 +94,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addInt("arg_size", int64(f.ArgSize))
 	o.addInt("attempt", int64(f.Attempt))
 	o.addInt("retries", int64(f.Retries))
+	o.addInt("tick_ms", f.TickMS)
 	o.addJSON("value", f.Value)
 	o.addBool("end", f.End)
 	o.addInt("credit", int64(f.Credit))

@@ -45,6 +45,8 @@ const { Worker } = require("node:worker_threads");
  * @property {(reason: string) => void} retire Asks the node to replace this worker when its jobs have ended.
  * @property {(done: number, total?: number, text?: string) => void} progress Says how far the job is, in whole numbers.
  *   Its run shows the latest report.
+ * @property {string} function The name of the endpoint.
+ * @property {Date} [tick] The time for which a schedule has queued the run. A run by hand has none.
  * @property {number} attempt Counts the attempts of a run, from 1.
  * @property {number} retries How often the run may be repeated. The last attempt is retries + 1.
  * @property {{id: string, state: string, canceller?: string, reason?: string}} [after] How the run, batch or tree has
@@ -677,6 +679,7 @@ class Run {
       progress: (done, total, text) => this.report(done, total ?? 0, text ?? ""),
       attempt: call.attempt ?? 1, retries: call.retries ?? 0, after: call.after,
       slot, traceparent: call.traceparent, tracestate: call.tracestate, baggage: call.baggage, deadlineMs: call.deadline_ms,
+      function: call.endpoint, tick: call.tick_ms ? new Date(call.tick_ms) : undefined,
       jobId: call.job_id, node: call.node, caller: call.caller, callerId: call.caller_id,
       [Symbol.asyncIterator]: () => this.messages(),
     };

@@ -1160,6 +1160,8 @@ class Job:
     def __init__(self, call: dict[str, Any] | None = None) -> None:
         get = (call or {}).get
         self.job_id: str | None = get("job_id")  # The id that `tandem cancel` takes.
+        self.function: str = get("endpoint", "")  # The name of the function, or the path of a Django task.
+        self._tick_ms: int = get("tick_ms", 0)
         self.node: str | None = get("node")  # The name of the node that runs the job.
         self.caller: str | None = get("caller")  # The name of the caller.
         self.caller_id: str | None = get("caller_id")  # The id of the request, run or calling actor.
@@ -1186,6 +1188,13 @@ class Job:
         self._outbox: collections.deque[_Frame] = collections.deque()  # Messages that wait for credit.
         self._credit = self._window  # Bytes that the job may send.
         self._waiters: list[Callable[[], Any]] = []  # Each wakes a thread or coroutine at the next change.
+
+    @property
+    def tick(self) -> datetime.datetime | None:
+        """The time for which a schedule has queued the run, in UTC. Other jobs, and a run by hand, have None."""
+        import datetime
+
+        return datetime.datetime.fromtimestamp(self._tick_ms / 1000, datetime.timezone.utc) if self._tick_ms else None
 
     def send(self, value: Any) -> Any:
         """Sends a message to the caller, and waits while the caller does not keep up. In async code, await it."""

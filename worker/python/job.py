@@ -24,6 +24,7 @@ from .stop import _Stop
 
 if TYPE_CHECKING:
     import asyncio  # Other imports of it are inside functions, because it is slow to load.
+    import datetime
 
 slot = int(os.environ.get("TANDEM_WORKER_SLOT", 0))
 """The number of this worker in its pool, from 0. In a pool with `slots`, no two live workers have the same slot.
@@ -71,6 +72,8 @@ class Job:
     def __init__(self, call: dict[str, Any] | None = None) -> None:
         get = (call or {}).get
         self.job_id: str | None = get("job_id")  # The id that `tandem cancel` takes.
+        self.function: str = get("endpoint", "")  # The name of the function, or the path of a Django task.
+        self._tick_ms: int = get("tick_ms", 0)
         self.node: str | None = get("node")  # The name of the node that runs the job.
         self.caller: str | None = get("caller")  # The name of the caller.
         self.caller_id: str | None = get("caller_id")  # The id of the request, run or calling actor.
@@ -97,6 +100,13 @@ class Job:
         self._outbox: collections.deque[_Frame] = collections.deque()  # Messages that wait for credit.
         self._credit = self._window  # Bytes that the job may send.
         self._waiters: list[Callable[[], Any]] = []  # Each wakes a thread or coroutine at the next change.
+
+    @property
+    def tick(self) -> datetime.datetime | None:
+        """The time for which a schedule has queued the run, in UTC. Other jobs, and a run by hand, have None."""
+        import datetime
+
+        return datetime.datetime.fromtimestamp(self._tick_ms / 1000, datetime.timezone.utc) if self._tick_ms else None
 
     def send(self, value: Any) -> Any:
         """Sends a message to the caller, and waits while the caller does not keep up. In async code, await it."""

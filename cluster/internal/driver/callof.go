@@ -20,7 +20,7 @@ func callOf(ctx context.Context) *attempt.Call {
 	}
 	c := &attempt.Call{
 		ID: s.ID().String(), Node: s.Me().Node.Name, Caller: s.Peer().Name, CallerID: s.Peer().UUID.String(),
-		Baggage: telemetry.InjectBaggage(ctx), MaxBytes: s.host.Cfg.MaxMessage,
+		Baggage: telemetry.InjectBaggage(ctx), MaxBytes: s.host.Cfg.MaxMessage, Endpoint: s.Endpoint(),
 	}
 	if span := trace.SpanContextFromContext(ctx); span.IsValid() {
 		c.Traceparent = fmt.Sprintf("00-%v-%v-%v", span.TraceID(), span.SpanID(), span.TraceFlags())

@@ -13,6 +13,7 @@ type Attempt struct {
 	By      string   // Who has started it: OWNER or OWNER/user.
 	Number  int      // From 1.
 	Retries int
+	Tick    time.Time      // Zero unless a tick of a schedule has queued the run.
 	After   *After         // Nil unless the run has waited for other work.
 	Report  func(Progress) // It does not block.
 }
@@ -40,6 +41,7 @@ type Call struct {
 	ID, Node, Caller, CallerID string
 	Traceparent, Tracestate    string
 	Baggage                    string
+	Endpoint                   string
 	MaxBytes                   int
 }
 

@@ -61,6 +61,7 @@ type Order struct {
 type Attempt struct {
 	Run             identity.UUID
 	Number, Retries int
+	Tick            time.Time `cbor:",omitzero"`
 	After           *attempt.After
 	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.
 	Timeout time.Duration

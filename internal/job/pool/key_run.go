@@ -20,7 +20,7 @@ func trackerIn(ctx context.Context, watcher *Tracker) *Tracker {
 		return watcher
 	}
 	report := func(p journal.Progress) { a.Report(attempt.Progress{Done: p.Done, Total: p.Total, Text: p.Text}) }
-	t := &Tracker{attempt: Attempt{Number: a.Number, Retries: a.Retries, OnProgress: report}}
+	t := &Tracker{attempt: Attempt{Number: a.Number, Retries: a.Retries, Tick: a.Tick, OnProgress: report}}
 	if a.After != nil {
 		t.attempt.After = worker.After(*a.After)
 	}

@@ -22,6 +22,7 @@ import (
 type Attempt struct {
 	Number  int          // From 1.
 	Retries int          // How often the run may be repeated.
+	Tick    time.Time    // Zero unless a tick of a schedule has queued the run.
 	Due     time.Time    // Since when the attempt has waited.
 	After   worker.After // Zero unless the run has waited for other work.
 	// OnProgress gets each report of the job. It must not block, and may be nil.
@@ -131,6 +132,9 @@ func (t *Tracker) Close() {
 func (t *Tracker) addAttempt(call *worker.Frame) {
 	if t == nil {
 		return
+	}
+	if !t.attempt.Tick.IsZero() {
+		call.TickMS = t.attempt.Tick.UnixMilli()
 	}
 	call.Attempt, call.Retries = t.attempt.Number, t.attempt.Retries
 	if t.attempt.After != (worker.After{}) {

@@ -35,6 +35,9 @@ func (j *job) attemptEnv() []string {
 		a = j.tracker.attempt
 	}
 	env := []string{"TANDEM_JOB_REPORT=" + j.reportMark(), "TANDEM_ATTEMPT=" + strconv.Itoa(max(1, a.Number)), "TANDEM_RETRIES=" + strconv.Itoa(a.Retries)}
+	if !a.Tick.IsZero() {
+		env = append(env, "TANDEM_TICK="+a.Tick.UTC().Format(time.RFC3339))
+	}
 	if a.After == (worker.After{}) {
 		return env
 	}

@@ -141,7 +141,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end run
 func (m *Manager) goAttempt(r *run, spec *job.Spec) *goworker.Attempt {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries}
+	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries, Tick: r.Run.Tick}
 	if after := r.after(); after != (worker.After{}) {
 		a.After = new(attempt.After(after))
 	}
