@@ -19,8 +19,8 @@ type Listed struct {
 
 // NewSecret returns the text of a new token for owner. No file has it yet.
 func NewSecret(owner string) (string, error) {
-	if !isOwner(owner) {
-		return "", fmt.Errorf("name %.64q: want 1 to %d letters of English, digits, dots, underscores and hyphens, and not token- at the start", owner, maxOwner)
+	if err := CheckOwner(owner); err != nil {
+		return "", err
 	}
 	return owner + nameMark + labeledPrefix + rand.Text(), nil
 }

@@ -137,6 +137,14 @@ func nameOf(token string) string {
 	return name
 }
 
+// CheckOwner returns an error unless a token can have that name.
+func CheckOwner(name string) error {
+	if !isOwner(name) {
+		return fmt.Errorf("name %.64q: want 1 to %d letters of English, digits, dots, underscores and hyphens, and not token- at the start", name, maxOwner)
+	}
+	return nil
+}
+
 // isOwner reports whether name is valid for a token's owner. The prefix "token-" is reserved for unnamed tokens.
 func isOwner(name string) bool {
 	if name == "" || len(name) > maxOwner || strings.HasPrefix(name, "token-") {

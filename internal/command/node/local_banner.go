@@ -47,10 +47,18 @@ func (l *local) announce(ready daemon.Ready) (withdraw func()) {
 }
 
 // ownerToken returns the token for the clients of a local cluster with apps and without keys, and otherwise "". It is no
-// secret. It gives all their users one owner, as the token of a server would.
+// secret. It gives all their users one owner, as the token of a server would: the one that the pools name, if they agree.
 func (l *local) ownerToken() string {
 	if len(l.apps) == 0 || l.keys != "" {
 		return ""
+	}
+	named := make(map[string]bool)
+	for _, p := range l.pools {
+		named[p.Owner] = true
+	}
+	delete(named, "")
+	if len(named) == 1 {
+		return slices.Collect(maps.Keys(named))[0] + "~local"
 	}
 	return "anyone~local"
 }

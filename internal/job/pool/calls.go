@@ -3,6 +3,7 @@ package pool
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -28,24 +29,39 @@ func (c Config) checkCalls(wrong func(format string, args ...any)) {
 	}
 }
 
+// givesTokens reports whether some jobs of the pool may call actors.
+func (c *Config) givesTokens() bool { return len(c.Calls) > 0 || c.Owner != "" }
+
+// callsOfOwner returns the actors that the jobs of Owner may use: Calls, and the pool itself.
+func (c *Config) callsOfOwner() []string {
+	self := c.Name
+	if c.PerKey {
+		self = "entity:" + c.Name
+	}
+	if slices.Contains(c.Calls, self) {
+		return c.Calls
+	}
+	return append(slices.Clip(c.Calls), self)
+}
+
 // withheld returns the variables of the node that the pool's processes do not inherit. Those that select a saved login
 // are always withheld, so that jobs do not act as the node's operator. If jobs may call other actors (Calls), so are
 // the node's gateway and token: clients would prefer them to the job's own token.
 func (c Config) withheld() []string {
 	logins := []string{envUse, grant.EnvNoLogin, grant.EnvNoUse}
-	if len(c.Calls) == 0 {
+	if !c.givesTokens() {
 		return logins
 	}
 	return append(logins, "TANDEM_GATEWAY", "GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE")
 }
 
 // holdGateway takes a reference to the local HTTP gateway through which jobs call other actors, and returns its URL.
-// The gateway runs at least until release is called. If jobs may call nobody (no Calls), url is empty.
+// The gateway runs at least until release is called. If jobs may call nobody, url is empty.
 //
 // The pool holds one reference for its settings, and one for each process, which may outlast a reload.
 func (c *Config) holdGateway() (url string, release func(), err error) {
 	switch {
-	case len(c.Calls) == 0:
+	case !c.givesTokens():
 		return "", func() {}, nil
 	case c.Grants == nil:
 		return "", nil, errors.New("pool: calls: this process has no gateway for jobs")
@@ -56,16 +72,20 @@ func (c *Config) holdGateway() (url string, release func(), err error) {
 	return url, release, nil
 }
 
-// issueToken returns a token with which j may call the actors in Calls until it ends, or "" if there are none. These
+// issueToken returns a token with which j may call the actors in Calls until it ends, or "" if no job may call. These
 // calls carry the ancestors (lineage) of j, so that their work is attributed to j. The token is valid only as long as
-// that of the client that started the work (the origin).
+// that of the client that started the work (the origin), unless j works for the pool's Owner.
 func (s *settings) issueToken(j *job) string {
-	if len(s.Calls) == 0 {
+	if !s.givesTokens() {
 		return ""
 	}
-	j.grant.Calls = s.Calls
 	j.grant.Lineage = parent.LineageOf(j.ctx)
-	j.grant.Origin = work.OriginOf(j.ctx)
+	j.grant.IsOwner = s.Owner != "" && j.owner == s.Owner
+	if j.grant.IsOwner {
+		j.grant.Calls, j.grant.Origin = s.callsOfOwner(), ""
+	} else {
+		j.grant.Calls, j.grant.Origin = s.Calls, work.OriginOf(j.ctx)
+	}
 	return s.Grants.Issue(&j.grant)
 }
 

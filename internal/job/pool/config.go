@@ -134,6 +134,10 @@ type Config struct {
 	// Accept says what callers may pass to a program with the protocol `lines`. Default: nothing.
 	Accept Accept `yaml:"accept"`
 
+	// Owner is the name in the token of the application that the pool is part of. The schedules that its workers declare
+	// belong to that owner. Its jobs for that owner may do to the pool and to [Config.Calls] all that this token may,
+	// also after the token is revoked. Default: none, and a job reaches only the work that it has started.
+	Owner string `yaml:"owner"`
 	// Allow lists the owners that may use the pool. The owner of a job is the name of its caller up to the first
 	// slash. Default: all.
 	Allow []string `yaml:"allow" sep:","`
@@ -160,7 +164,7 @@ type Config struct {
 	MaxMessage int `yaml:"-"`
 	// Jobs lets gateways watch the jobs of the pool. It may be nil.
 	Jobs *parent.Jobs `yaml:"-"`
-	// Grants gets the tokens of jobs. Only Calls needs it.
+	// Grants gets the tokens of jobs. Only Calls and Owner need it.
 	Grants *grant.Table `yaml:"-"`
 	// Waits lets jobs lend their seats. It may be nil.
 	Waits *lend.Table `yaml:"-"`
@@ -282,15 +286,7 @@ func (c Config) Check() error {
 			wrong("endpoints: %q is listed twice", name)
 		}
 	}
-	for _, owner := range c.Allow {
-		if err := identity.CheckName(owner); err != nil {
-			wrong("allow: %w", err)
-		} else if name, _, isToken := strings.Cut(owner, "~"); isToken {
-			wrong("allow: an entry looks like a whole token; give only the name before the ~, %q", name)
-		} else if strings.Contains(owner, "/") {
-			wrong("allow: %q has a slash, and no token proves what follows it; give only the name before the slash", owner)
-		}
-	}
+	c.checkOwners(wrong)
 	isRecycleNegative := c.Recycle.Jobs < 0 || c.Recycle.Memory < 0
 	if c.Workers < 0 || isRecycleNegative || c.StartTimeout < 0 {
 		wrong("workers, recycle, start_timeout: negative; leave a setting out to use its default")

@@ -29,7 +29,7 @@ func (c Config) loginEnv(slot int, args []string, isSaved bool) (env []string) {
 	// Clients of earlier releases ignore EnvNoLogin, and skip the saved login only with TANDEM_USE=local. That also
 	// keeps them from the default ports, so it is set only where needed: not if the job has a token, which replaces the
 	// login. A job has one if a variable supplies it, or if the job may call other actors (Calls).
-	if isSaved && len(c.Calls) == 0 && cmp.Or(c.variable(slot, "TANDEM_TOKEN"), c.variable(slot, "TANDEM_TOKEN_FILE")) == "" {
+	if isSaved && !c.givesTokens() && cmp.Or(c.variable(slot, "TANDEM_TOKEN"), c.variable(slot, "TANDEM_TOKEN_FILE")) == "" {
 		env = append(env, envUse+"=local")
 	}
 	return append(env, grant.EnvNoLogin+"=1")

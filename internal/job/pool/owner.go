@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -16,8 +17,34 @@ import (
 // ownerOf returns the owner of a caller's jobs.
 func ownerOf(caller identity.ActorID) string { return spread.OwnerOf(caller.Name) }
 
-// isApp reports whether owner is that of the schedules which a pool declares.
+// isApp reports whether owner is that of the schedules which a pool without [Config].Owner declares.
 func isApp(owner string) bool { return strings.HasPrefix(owner, queue.AppOwner("")) }
+
+// checkOwners calls wrong for each mistake in Allow and Owner.
+func (c Config) checkOwners(wrong func(format string, args ...any)) {
+	for _, owner := range c.Allow {
+		if err := identity.CheckName(owner); err != nil {
+			wrong("allow: %w", err)
+		} else if name, _, isToken := strings.Cut(owner, "~"); isToken {
+			wrong("allow: an entry looks like a whole token; give only the name before the ~, %q", name)
+		} else if strings.Contains(owner, "/") {
+			wrong("allow: %q has a slash, and no token proves what follows it; give only the name before the slash", owner)
+		}
+	}
+	if c.Owner == "" {
+		return
+	}
+	if name, _, isToken := strings.Cut(c.Owner, "~"); isToken {
+		wrong("owner: it looks like a whole token; give only the name before the ~, %q", name)
+	} else if err := keys.CheckOwner(c.Owner); err != nil {
+		wrong("owner: no token can have the %w", err)
+	} else if len(c.Allow) > 0 && !slices.Contains(c.Allow, c.Owner) {
+		wrong("allow: it lacks the pool's owner; add %s", c.Owner)
+	}
+	if c.Protocol == HTTP || c.Protocol == MCP {
+		wrong("owner: the jobs of protocol: %s get no token; leave owner out, and give the server a token in env", c.Protocol)
+	}
+}
 
 // A notAllowedError refuses an owner that [Config].Allow does not list, or a job that [Config].Accept does not allow.
 type notAllowedError struct{ text string }
@@ -41,7 +68,8 @@ func (p *Pool) Allows(owner string) error { return p.config().allows(owner) }
 func (p *Pool) Owners() []string { return p.config().owners() }
 
 // owners returns the owners that may use the pool; an empty list allows all. If Allow restricts a pool whose workers
-// declare schedules, the owner of these schedules is added, so that their runs are not refused.
+// declare schedules, app:POOL is added, so that their runs are not refused. Such runs may also be left from before the
+// pool had an Owner.
 func (s *settings) owners() []string {
 	if len(s.Allow) == 0 || len(s.schedules) == 0 {
 		return s.Allow

@@ -167,6 +167,7 @@ type Pool struct {
 	Node       string   `cbor:"8,keyasint,omitempty"` // The name of its node. It is empty if release 0.4 has stored it.
 
 	Schedules map[string]Timing `cbor:"-"` // By endpoint. They travel in a [Declared].
+	Owner     string            `cbor:"-"` // That of Schedules. If empty, it is the [AppOwner].
 }
 
 // Allows reports whether owner may use p.

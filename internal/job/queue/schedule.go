@@ -11,7 +11,8 @@ import (
 // RedeclareEvery is how often a node repeats a [Declared] that has schedules.
 const RedeclareEvery = goworker.RedeclareEvery
 
-// AppOwner returns the owner of the schedules that a pool declares, and of their runs. No token can have that name.
+// AppOwner returns the owner of the schedules that a pool declares, and of their runs, unless the pool names its owner.
+// No token can have that name.
 func AppOwner(pool string) string { return "app:" + pool }
 
 // A Timing says when a schedule queues runs. Package cron checks it.
@@ -23,7 +24,7 @@ type Timing struct {
 
 // A ScheduleKey identifies a schedule.
 type ScheduleKey struct {
-	Owner string `json:"owner" cbor:"4,keyasint" doc:"The owner of the schedule and of its runs. It is app:POOL for one that a function declares."`
+	Owner string `json:"owner" cbor:"4,keyasint" doc:"The owner of the schedule and of its runs. For one that a function declares, it is the pool's setting owner, or else app:POOL."`
 	Name  string `json:"name" cbor:"5,keyasint" doc:"It is POOL/FUNCTION for one that a function declares."`
 }
 

@@ -122,7 +122,7 @@ func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 		}
 		d.Pools[p.Name] = nil
 		// Declared schedules belong to the pool's app. c is a copy.
-		c.By = queue.AppOwner(p.Name)
+		c.By = cmp.Or(p.Owner, queue.AppOwner(p.Name))
 		for endpoint, timing := range p.Schedules {
 			spec := job.Spec{Endpoint: endpoint, Arg: []byte(value.Null)}
 			// No client's token is behind such a schedule, so its origin is empty. An error is not expected, because

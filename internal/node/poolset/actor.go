@@ -192,6 +192,7 @@ func (s *Set) declare(name string, cfg pool.Config, ready *pool.Pool) {
 	p := queue.Pool{Name: name, Node: s.node.ID().Node.Name, NoPrograms: cfg.Protocol != pool.Lines, Allow: cfg.Allow, Private: !cfg.KeepsHistory()}
 	if ready != nil {
 		p.Endpoints, p.Allow = ready.EndpointNames(), ready.Owners()
+		p.Owner = cfg.Owner
 		p.Schedules = make(map[string]queue.Timing)
 		for _, d := range ready.Schedules() {
 			p.Schedules[d.Endpoint] = queue.Timing{Cron: d.Cron, Timezone: d.Timezone, Overlap: d.Overlap}

@@ -48,6 +48,9 @@ if TYPE_CHECKING:
 class App(_AppState):
     """Functions that run on the workers of one pool, which has the name of the app.
 
+    owner is the name in the token of your application, like "shop". The runs of cron= then belong to that owner.
+    Its jobs may do to this app, and to its calls, all that this token may, also after the token is replaced.
+    Without it, and for other owners, a job reaches only the work that it has started.
     workers is how many processes each machine starts; the default is one for each core.
     concurrency is how many calls each of them runs at once.
     With more than one, plain functions run in threads.
@@ -64,6 +67,7 @@ class App(_AppState):
         self,
         name: str,
         *,
+        owner: str | None = None,
         workers: int | None = None,
         concurrency: int | None = None,
         slots: Sequence[Mapping[str, str | int]] | None = None,
@@ -75,8 +79,9 @@ class App(_AppState):
             raise ValueError(f"the name of an app has letters, digits, dots, dashes and underscores, unlike {name!r}")
         if own := pool.keys() & {"command", "protocol", "endpoints"}:
             raise TypeError(f"an app sets {min(own)} of its pool itself")
+        _check_owner(owner)
         self._calls = [self, *_listed(calls)]
-        given: dict[str, Any] = {"workers": workers, "concurrency": concurrency, "slots": slots}
+        given: dict[str, Any] = {"owner": owner, "workers": workers, "concurrency": concurrency, "slots": slots}
         given["fork"] = fork or None  # Nodes of earlier releases do not know the setting.
         given["lost_after"] = time_text(pool.pop("lost_after", None))
         pool.update((key, value) for key, value in given.items() if value is not None)
@@ -312,6 +317,20 @@ class App(_AppState):
         connection = Connection(max_calls, **given)
         if not self._is_loaded:  # A worker calls its own app as the owner of its job.
             self._connection = connection
+
+
+def _check_owner(owner: object) -> None:
+    if owner is None:
+        return
+    if not isinstance(owner, str):
+        raise TypeError(f"owner is the name in a token, not a {type(owner).__name__}")
+    if "~" in owner:
+        raise ValueError(f"owner looks like a whole token: give only the name before ~, {owner.partition('~')[0]!r}")
+    if not re.fullmatch(r"(?!token-)[\w.-]{1,64}", owner, re.ASCII):
+        raise ValueError(
+            f"no token can have the owner {owner!r}: "
+            "give 1 to 64 letters of English, digits, dots, dashes and underscores, without token- at the start"
+        )
 
 
 def _check_needs_no_argument(f: Callable[..., Any]) -> None:

@@ -73,12 +73,13 @@ class Cluster:
             command = stop.enter_context(contextlib.closing(_Command(env)))
             addresses = command.start(settings)
             self.url, self.dashboard, self.address = (addresses[key] for key in ("gateway", "dashboard", "cluster"))
-            self._default_owner = addresses.get("owner", "")
-            token = self._token(self._owner)
+            named = _only_owner(settings["pools"])
+            self._default_owner = named or addresses.get("owner", "")
             stop.callback(_override("TANDEM_GATEWAY", self.url))
-            if self._owner or "TANDEM_TOKEN" in _replaced:  # Another local cluster may have set its owner.
-                stop.callback(_override("TANDEM_TOKEN", token))
+            if self._owner or named or "TANDEM_TOKEN" in _replaced:  # Another local cluster may have set its owner.
+                stop.callback(_override("TANDEM_TOKEN", self._token(self._owner)))
             for app in self._apps:
+                token = self._token(self._owner or app._pool.get("owner"))
                 stop.callback(_override(app, Connection(app._connection.max_calls, url=self.url, token=token)))
             self._stop = stop.pop_all()
         return self
@@ -120,10 +121,18 @@ def local(*apps: App, pools: Mapping[str, Any] | None = None, owner: str | None 
     $TANDEM_GATEWAY is set there, too. What the workers print goes to standard error.
     In a notebook, call `cluster = tandem.local(app).start()` in one cell, and `cluster.close()` in another.
 
-    All calls have one owner, as with one token on a server: "anyone", unless owner names another.
+    Calls have an owner, as with a token on a server. If owner is given, all calls have that one.
+    Otherwise an app that names its owner is called as that. Clients and other apps use it, too,
+    unless the apps name several owners or none: they then call as "anyone".
     So on_behalf_of neither separates the keys of entities nor counts for the setting allow.
     """
     return Cluster(apps, pools or {}, owner)
+
+
+def _only_owner(pools: Mapping[str, Any]) -> str:
+    """Returns the owner that pools name, or "" if they name none or several."""
+    named = {str(pool["owner"]) for pool in pools.values() if isinstance(pool, Mapping) and pool.get("owner")}
+    return named.pop() if len(named) == 1 else ""
 
 
 def _share_django_settings(stop: contextlib.ExitStack) -> dict[str, str]:

@@ -5,7 +5,7 @@
 In mysite/work.py, which `tandem start mysite.work:app` runs:
 
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "mysite.settings")
-    app = tandem.App("mysite")
+    app = tandem.App("mysite", owner="mysite")  # The owner is the name in the site's token.
     tandem.django.setup(app)
 
 The id of a TaskResult is that of its run, so `tandem.Client().cancel(result.id, tree=True)` stops a task.
