@@ -22,6 +22,9 @@ type RunOptions struct {
 	RetryOn string
 	// RetryDelay is the pause before the first retry. Later pauses are longer.
 	RetryDelay time.Duration
+	// DeployWait is how long the run waits for a deploy, if no live actor has its endpoint or can decode its argument.
+	// It is at most 6 days. If negative, the run does not wait, whatever the endpoint declares. Entities do not have it.
+	DeployWait time.Duration
 
 	// Timeout limits each attempt. Time in the queue does not count.
 	Timeout time.Duration
@@ -66,7 +69,7 @@ type Schedule struct {
 	Timezone string
 	// Overlap is what a tick does while the last run has not ended: "skip", "wait" or "replace". If empty, it skips.
 	Overlap string
-	// Options may have Retries, RetryOn, RetryDelay, Timeout, LostAfter, Priority and Label. Others are [ErrMisuse].
+	// Options may have Retries, RetryOn, RetryDelay, DeployWait, Timeout, LostAfter, Priority and Label. Others are [ErrMisuse].
 	Options RunOptions
 
 	_ [0]func()
@@ -85,7 +88,7 @@ func (o *RunOptions) checkOnly(what string, fields ...string) error {
 // plain returns o for a request. The backend checks the ranges that plain does not.
 func (o *RunOptions) plain() (runapi.Options, error) {
 	plain := runapi.Options{
-		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter,
+		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
 		Delay: max(0, o.Delay), At: o.At.UTC(), ExpiresIn: o.ExpiresIn,
 		Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
 		Unique: o.Unique, IdempotencyKey: o.IdempotencyKey, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
@@ -110,7 +113,7 @@ func (o *RunOptions) plain() (runapi.Options, error) {
 	case len(o.After) == 1 && plain.After == identity.UUID{}:
 		return plain, fmt.Errorf("%w: After: %.40q is not the whole id of a run", ErrMisuse, o.After[0])
 	}
-	ranged := goworker.Options{Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, LostAfter: o.LostAfter}
+	ranged := goworker.Options{Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, LostAfter: o.LostAfter}
 	if err := ranged.Check(); err != nil {
 		return plain, fmt.Errorf("%w: RunOptions: %w", ErrMisuse, err)
 	}

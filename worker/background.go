@@ -16,6 +16,7 @@ type Defaults struct {
 	Retries    int    `json:"retries,omitempty"`     // how often a failed run is repeated
 	RetryOn    string `json:"retry_on,omitempty"`    // like "error,timeout,drained,lost"
 	RetryDelay string `json:"retry_delay,omitempty"` // the first pause, like "5s"
+	DeployWait string `json:"deploy_wait,omitempty"` // the wait for a worker that can take the run, like "10m"
 	Timeout    string `json:"timeout,omitempty"`     // of each attempt, like "10m"
 }
 

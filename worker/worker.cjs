@@ -955,17 +955,17 @@ const scheduleMark = Symbol.for("tandem.schedule");
  * Sets options for the queued runs of an endpoint: `serve({ ocr: defaults({ retries: 3, timeout: "10m" }, ocr) })`.
  * Times are milliseconds, or texts like "5s". A run can override each option.
  * @param {{retries?: number, retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[],
- *   retryDelay?: number | string, timeout?: number | string}} options
+ *   retryDelay?: number | string, deployWait?: number | string, timeout?: number | string}} options
  * @param {Endpoint} endpoint
  * @returns {Endpoint}
  */
-function defaults({ retries, retryOn, retryDelay, timeout, ...rest }, endpoint) {
+function defaults({ retries, retryOn, retryDelay, deployWait, timeout, ...rest }, endpoint) {
   if (Object.keys(rest).length > 0 || !Number.isSafeInteger(retries ?? 0) || retryOn?.length === 0 || typeof endpoint !== "function") {
     throw new TypeError('defaults takes options like { retries: 3, retryOn: ["error"], retryDelay: "5s", timeout: "10m" }, '
       + "and then the function of an endpoint");
   }
   const time = (/** @type {number | string | undefined} */ t) => (typeof t === "number" ? `${t}ms` : t);
-  return marked(endpoint, defaultsMark, { retries, retry_on: retryOn?.toString(), retry_delay: time(retryDelay), timeout: time(timeout) });
+  return marked(endpoint, defaultsMark, { retries, retry_on: retryOn?.toString(), retry_delay: time(retryDelay), deploy_wait: time(deployWait), timeout: time(timeout) });
 }
 
 /**

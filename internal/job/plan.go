@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -66,6 +67,27 @@ func ParseRetryDelay(text string) (time.Duration, error) {
 		return 0, errPause
 	}
 	return d, nil
+}
+
+// ParseDeployWait parses [Spec.DeployWait]. The text 0s overrides the default of a function, so its result is negative.
+func ParseDeployWait(text string) (time.Duration, error) {
+	d, err := duration.Parse(text)
+	if err != nil || d < 0 {
+		return 0, errDeployWait
+	}
+	if d <= time.Millisecond { // The clients round every duration up to this.
+		return -1, nil
+	}
+	return d, checkDeployWait(d)
+}
+
+var errDeployWait = errors.New("want a duration from 0s to 6d, such as 10m")
+
+func checkDeployWait(d time.Duration) error {
+	if d > goworker.MaxDeployWait {
+		return errDeployWait
+	}
+	return nil
 }
 
 // ParseDelay parses how long the start of a run is postponed, from zero to [queue.MaxDelay].
@@ -141,6 +163,7 @@ func (s *Spec) CheckPlan() error {
 	return cmp.Or(
 		inOption("retries", CheckRetries(*cmp.Or(s.Retries, new(0)))),
 		inOption("retry-delay", checkDelay(s.RetryDelay)),
+		inOption("deploy-wait", checkDeployWait(s.DeployWait)),
 		inOption("delay", checkDelay(s.Delay)),
 		inOption("at", checkTime(s.At)),
 		inOption("expires", cmp.Or(checkDelay(s.ExpiresIn), checkTime(s.ExpiresAt))),
@@ -163,6 +186,7 @@ func (s *Spec) Plan() *queue.Plan {
 		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, Delay: s.Delay, At: s.At.UTC(),
 		ExpiresIn: s.ExpiresIn, ExpiresAt: s.ExpiresAt.UTC(), AfterTree: s.AfterTree, AfterAny: s.AfterAny,
 	}
+	p.Extras.DeployWait = max(-1, s.DeployWait)
 	// Unique and After are stored with the run instead, but count as options, so they yield an empty plan.
 	if p == (queue.Plan{}) && s.Unique == "" && s.After == (identity.UUID{}) {
 		return nil

@@ -56,6 +56,7 @@ type Spec struct {
 	Retries    *int          `cbor:",omitempty"` // How many attempts may follow the first. If nil, its function decides.
 	RetryOn    RetryOn       `cbor:",omitempty"`
 	RetryDelay time.Duration `cbor:",omitempty"` // The first pause.
+	DeployWait time.Duration `cbor:",omitempty"` // The wait for code that can take the run. Negative is none, and zero is unset.
 	Delay      time.Duration `cbor:",omitempty"` // The run is due after this time, or at At.
 	At         time.Time     `cbor:",omitzero"`
 	ExpiresIn  time.Duration `cbor:",omitempty"` // It ends unless it has begun this long after it was queued, or at ExpiresAt.

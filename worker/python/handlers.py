@@ -32,6 +32,7 @@ def defaults(
     retries: int | None = None,
     retry_on: str | None = None,
     retry_delay: str | None = None,
+    deploy_wait: str | None = None,
     timeout: str | None = None,
 ) -> Callable[[Handler], Handler]:
     """Sets options for the queued runs of a handler: `@worker.defaults(retries=3, timeout="10m")`.
@@ -40,7 +41,7 @@ def defaults(
     """
     if retries is not None and type(retries) is not int:
         raise TypeError(f"retries is a whole number, unlike {retries!r}")
-    texts = _given_texts(retry_on=retry_on, retry_delay=retry_delay, timeout=timeout)
+    texts = _given_texts(retry_on=retry_on, retry_delay=retry_delay, deploy_wait=deploy_wait, timeout=timeout)
     return _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
 
 

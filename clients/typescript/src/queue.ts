@@ -13,6 +13,8 @@ export interface AttemptOptions {
   retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[];
   /** The first pause before a retry in milliseconds, by default 1000. It doubles each time. */
   retryDelay?: number;
+  /** How many milliseconds the run waits for a deploy, if no machine has its function or takes its argument. */
+  deployWait?: number;
 }
 
 /** Each of these options has the work wait in the queue. */
@@ -73,6 +75,7 @@ function backgroundHeaders(options: QueuedRunOptions): Record<string, string> {
     ...(retries !== undefined && { "X-Tandem-Retries": String(retries) }),
     ...(retryOn !== undefined && { "X-Tandem-Retry-On": retryOnText(retryOn) }),
     ...(retryDelay !== undefined && { "X-Tandem-Retry-Delay": finiteDuration(retryDelay, "retryDelay") }),
+    ...(options.deployWait !== undefined && { "X-Tandem-Deploy-Wait": finiteDuration(options.deployWait, "deployWait") }),
     ...(delay !== undefined && { "X-Tandem-Delay": finiteDuration(delay, "delay") }),
     ...(at !== undefined && { "X-Tandem-At": moment(at, "at") }),
     ...(expires !== Infinity && { "X-Tandem-Expires": expiry() }),

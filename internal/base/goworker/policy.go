@@ -20,9 +20,14 @@ type Options struct {
 	Retries                        int
 	RetryOn                        string
 	RetryDelay, Timeout, LostAfter time.Duration
+	DeployWait                     time.Duration `cbor:",omitempty"`
 	Priority                       int
 	Label                          string
 }
+
+// MaxDeployWait is the longest wait for code that can take a run.
+// Limit (runs): Longest `--deploy-wait`: {}. A longer one is refused.
+const MaxDeployWait = 6 * 24 * time.Hour
 
 // These are the ranges that the queue takes. A test in package manager compares them.
 const (
@@ -44,6 +49,8 @@ func (o *Options) Check() error {
 		return fmt.Errorf(`want some of "error,timeout,drained,lost" for RetryOn, not %.60q`, o.RetryOn)
 	case o.RetryDelay < 0 || o.RetryDelay > maxRetryDelay:
 		return fmt.Errorf("want 0 to 3660 days for RetryDelay, not %v", o.RetryDelay)
+	case o.DeployWait > MaxDeployWait:
+		return fmt.Errorf("want at most 6 days for DeployWait, not %v", o.DeployWait)
 	case o.Timeout < 0:
 		return fmt.Errorf("want a positive Timeout, not %v", o.Timeout)
 	case o.LostAfter > 0 && (o.LostAfter < minLostAfter || o.LostAfter > maxLostAfter):

@@ -111,6 +111,7 @@ type Options struct {
 	Retries                        int
 	RetryOn                        string
 	RetryDelay, Timeout, LostAfter time.Duration
+	DeployWait                     time.Duration
 	Delay, ExpiresIn               time.Duration
 	At                             time.Time
 	Priority                       int

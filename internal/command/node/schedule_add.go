@@ -51,6 +51,7 @@ After an outage of the servers, one missed tick is made up.`,
 	f.IntVar(&s.retries, "retries", 0, "repeat a failed run up to `N` times (default: as its function says, or 0)")
 	f.StringVar(&s.RetryOn, "retry-on", "", "the `REASONS` for a retry: error, timeout, drained, lost (default: error,drained)")
 	f.StringVar(&s.RetryDelay, "retry-delay", "", "the `TIME` before the first retry (default: 1s)")
+	f.StringVar(&s.DeployWait, "deploy-wait", "", "wait this `TIME` for a machine whose code can take the run (default: as its function says, or 0s)")
 	f.StringVar(&s.LostAfter, "lost-after", "", "call a run lost if its machine is silent for this `TIME` (default: as its pool or machine says, or 15m)")
 	f.IntVar(&s.Priority, "priority", 0, "runs with a higher `N` begin before your others (default: 0)")
 	f.StringVar(&s.Label, "label", "", "a `TEXT` by which tandem runs finds the runs (default: none)")

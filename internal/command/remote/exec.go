@@ -127,7 +127,7 @@ func (e *execution) work() job.Work {
 		Endpoint: e.Endpoint, Avoid: e.placement.avoid(),
 		Unattended: e.Unattended, Timeout: e.Timeout, Kill: e.Kill, Label: e.Label, Batch: e.Batch, Repeats: e.Repeats,
 		Priority: e.Priority, Group: e.Group, Replace: e.Replace, AtOnce: e.AtOnce, LostAfter: e.LostAfter,
-		Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Unique: p.Unique,
+		Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.DeployWait, Unique: p.Unique,
 		Delay: p.Delay, At: p.At, ExpiresIn: p.ExpiresIn, ExpiresAt: p.ExpiresAt, After: p.After, AfterTree: p.AfterTree, AfterAny: p.AfterAny,
 	}}
 	if e.Logs {

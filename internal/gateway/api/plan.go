@@ -27,6 +27,7 @@ type RetryHeaders struct {
 	Retries    string `header:"X-Tandem-Retries" doc:"How many attempts may follow the first. The default is that of the function, or else 0. It implies X-Tandem-Queue."`
 	RetryOn    string `header:"X-Tandem-Retry-On" doc:"After which ends the run is tried again: error, timeout, drained or lost, with commas between them. The default is error,drained."`
 	RetryDelay string `header:"X-Tandem-Retry-Delay" doc:"The pause before the first retry, like 5s. Later pauses are longer. The default is 1s."`
+	DeployWait string `header:"X-Tandem-Deploy-Wait" doc:"How long the run waits for a deploy, like 10m, if no machine has its function or takes its arguments. It implies X-Tandem-Queue."`
 }
 
 // PlanHeaders are the headers for retries, for a later begin and for unique runs. Each implies the queue.
@@ -47,7 +48,7 @@ type PlanHeaders struct {
 // planNames are the names of [PlanHeaders].
 var planNames = []string{
 	"X-Tandem-Retries", "X-Tandem-Retry-On", "X-Tandem-Retry-Delay", "X-Tandem-Delay", "X-Tandem-At", "X-Tandem-Expires",
-	"X-Tandem-Unique", "X-Tandem-After", "X-Tandem-After-Tree", "X-Tandem-After-Any", "X-Tandem-Run",
+	"X-Tandem-Unique", "X-Tandem-After", "X-Tandem-After-Tree", "X-Tandem-After-Any", "X-Tandem-Run", "X-Tandem-Deploy-Wait",
 }
 
 // Parse sets the fields of spec that h has. The error is a problem.
@@ -56,6 +57,7 @@ func (h RetryHeaders) Parse(spec *job.Spec) error {
 		parseOption("X-Tandem-Retries", h.Retries, &spec.Retries, job.ParseRetries),
 		parseOption("X-Tandem-Retry-On", h.RetryOn, &spec.RetryOn, job.ParseRetryOn),
 		parseOption("X-Tandem-Retry-Delay", withUnit(h.RetryDelay), &spec.RetryDelay, job.ParseRetryDelay),
+		parseOption("X-Tandem-Deploy-Wait", withUnit(h.DeployWait), &spec.DeployWait, job.ParseDeployWait),
 	)
 }
 

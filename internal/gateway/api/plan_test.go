@@ -21,6 +21,8 @@ func TestPlan_eachHeaderQueuesAndChangesTheSpecAndTheHash(t *testing.T) {
 		{RetryHeaders: RetryHeaders{Retries: "0"}}:      {Retries: new(0)},
 		{RetryHeaders: RetryHeaders{RetryOn: "error"}}:  {RetryOn: queue.OnError},
 		{RetryHeaders: RetryHeaders{RetryDelay: "0.5"}}: {RetryDelay: time.Second / 2},
+		{RetryHeaders: RetryHeaders{DeployWait: "10m"}}: {DeployWait: 10 * time.Minute},
+		{RetryHeaders: RetryHeaders{DeployWait: "0"}}:   {DeployWait: -1},
 		{Delay: "60"}:                          {Delay: time.Minute},
 		{At: "2100-01-01T13:00:00+01:00"}:      {At: noon},
 		{Expires: "1m"}:                        {ExpiresIn: time.Minute},

@@ -44,7 +44,7 @@ func (t *try) runSpec() (spec job.Spec, err error) {
 	work, o := t.spec(), &t.Options
 	spec = job.Spec{
 		Endpoint: work.Endpoint, Arg: work.Arg, Program: work.Program, NoInput: true, Unattended: runs.Forever,
-		Retries: retriesOf(o), RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter,
+		Retries: retriesOf(o), RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
 		Delay: o.Delay, At: o.At, ExpiresIn: o.ExpiresIn, Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
 		Unique: o.Unique, After: o.After, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
 	}

@@ -63,6 +63,9 @@ func (t *try) putSchedule(ctx context.Context) (a runapi.Answer, err error) {
 		Retries: retriesOf(o), RetryOn: o.RetryOn, RetryDelay: durationText(o.RetryDelay), Timeout: durationText(o.Timeout),
 		LostAfter: job.LostAfter(o.LostAfter).String(), Priority: o.Priority, Label: o.Label,
 	}
+	if o.DeployWait != 0 {
+		d.DeployWait = max(0, o.DeployWait).String()
+	}
 	if spec.Program != nil && !setProgram(d, spec.Program) {
 		return runapi.Fail(runapi.BadArgument, "the Command of a schedule must be UTF-8: encode other bytes as hex"), nil
 	}
@@ -105,6 +108,7 @@ func plainSchedule(s *queue.ScheduleState) (runapi.Schedule, error) {
 	}
 	err := cmp.Or(
 		readDuration(&o.RetryDelay, "RetryDelay", from.RetryDelay, time.ParseDuration),
+		readDuration(&o.DeployWait, "DeployWait", from.DeployWait, job.ParseDeployWait),
 		readDuration(&o.Timeout, "Timeout", from.Timeout, time.ParseDuration),
 		readDuration(&o.LostAfter, "LostAfter", from.LostAfter, job.ParseLostAfter),
 	)

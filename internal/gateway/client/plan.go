@@ -39,6 +39,7 @@ func (r *request) addPlan(spec *job.Spec) {
 	}
 	set("X-Tandem-Retry-On", spec.RetryOn.String(), spec.RetryOn != 0)
 	set("X-Tandem-Retry-Delay", seconds(spec.RetryDelay.Seconds()), spec.RetryDelay != 0)
+	set("X-Tandem-Deploy-Wait", max(0, spec.DeployWait).String(), spec.DeployWait != 0)
 	set("X-Tandem-Delay", seconds(spec.Delay.Seconds()), spec.Delay != 0)
 	set("X-Tandem-At", spec.At.Format(time.RFC3339Nano), !spec.At.IsZero())
 	set("X-Tandem-Expires", seconds(spec.ExpiresIn.Seconds()), spec.ExpiresIn != 0)

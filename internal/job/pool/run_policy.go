@@ -23,6 +23,7 @@ type RunPolicy struct {
 	Retries             int
 	RetryOn             jobs.RetryOn
 	RetryDelay, Timeout time.Duration
+	DeployWait          time.Duration
 }
 
 // RunPolicy returns what the function behind endpoint declares for its runs, completed by what the pool knows: whether
@@ -91,6 +92,11 @@ func parseDefaults(d worker.Defaults) (policy RunPolicy, err error) {
 	if d.RetryDelay != "" {
 		if policy.RetryDelay, err = jobs.ParseRetryDelay(d.RetryDelay); err != nil {
 			return policy, fmt.Errorf("retry_delay %.100q: %w", d.RetryDelay, err)
+		}
+	}
+	if d.DeployWait != "" {
+		if policy.DeployWait, err = jobs.ParseDeployWait(d.DeployWait); err != nil {
+			return policy, fmt.Errorf("deploy_wait %.100q: %w", d.DeployWait, err)
 		}
 	}
 	if d.Timeout != "" {

@@ -1,9 +1,13 @@
 package queue
 
+import "time"
+
 // Extras are the options of a [Plan] that release 0.5.0 does not know. Its servers can neither accept nor begin a run
 // that has any, and do not lose them. Keep the values few and small: such a server keeps a list of runs for each.
 type Extras struct {
 	IsAfterList bool `cbor:"1,keyasint,omitempty"` // The After of the run is a list.
+	// DeployWait is how long the run waits for code that can take it. If it is negative, the run does not wait.
+	DeployWait time.Duration `cbor:"2,keyasint,omitempty"`
 }
 
 // HasExtras reports whether p has options that release 0.5.0 does not know. p may be nil.

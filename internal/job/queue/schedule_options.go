@@ -6,6 +6,7 @@ type ScheduleOptions struct {
 	Retries    *int   `json:"retries,omitempty" cbor:"2,keyasint,omitempty"`
 	RetryOn    string `json:"retry_on,omitempty" cbor:"3,keyasint,omitempty"`
 	RetryDelay string `json:"retry_delay,omitempty" cbor:"4,keyasint,omitempty"`
+	DeployWait string `json:"deploy_wait,omitempty" cbor:"60,keyasint,omitempty"`
 	LostAfter  string `json:"lost_after,omitempty" cbor:"5,keyasint,omitempty"`
 	Priority   int    `json:"priority,omitempty" cbor:"6,keyasint,omitempty"`
 	Label      string `json:"label,omitempty" cbor:"7,keyasint,omitempty"`
@@ -17,6 +18,9 @@ func (s *Schedule) Options() ScheduleOptions {
 	o := ScheduleOptions{Priority: run.Priority, Label: run.Label}
 	if plan := waiting.Plan; plan != nil {
 		o.Retries = plan.Retries
+		if wait := plan.Extras.DeployWait; wait != 0 {
+			o.DeployWait = max(0, wait).String()
+		}
 		if plan.RetryOn != 0 {
 			o.RetryOn = plan.RetryOn.String()
 		}

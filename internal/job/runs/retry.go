@@ -35,6 +35,7 @@ type options struct {
 	Retries    *int          `json:"retries,omitempty"`
 	RetryOn    job.RetryOn   `json:"retry_on,omitempty"`
 	RetryDelay time.Duration `json:"retry_delay,omitempty"`
+	DeployWait time.Duration `json:"deploy_wait,omitempty"`
 	AfterTree  bool          `json:"after_tree,omitempty"`
 	AfterAny   bool          `json:"after_any,omitempty"`
 
@@ -55,7 +56,7 @@ const maxOptions = 4 << 10
 func optionsOf(s *job.Spec) []byte {
 	o := options{
 		Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, LostAfter: s.LostAfter, NoInput: s.NoInput,
-		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, AfterTree: s.AfterTree, AfterAny: s.AfterAny,
+		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, DeployWait: s.DeployWait, AfterTree: s.AfterTree, AfterAny: s.AfterAny,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -118,7 +119,7 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 	spec := job.Spec{
 		Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Timeout: o.Timeout, Kill: o.Kill, LostAfter: o.LostAfter,
 		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
-		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
+		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
 	}
 	// After is the work that the original waited for. The new run normally starts without it. But a job with AfterAny
 	// starts whether that work succeeded or failed, and expects to be told which, so it keeps the dependency.

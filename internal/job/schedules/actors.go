@@ -45,7 +45,7 @@ func specOf(s *goworker.Schedule) (job.Spec, error) {
 	o := &s.Options
 	spec := job.Spec{
 		Endpoint: s.Endpoint, Arg: []byte(value.Null),
-		RetryDelay: o.RetryDelay, Timeout: o.Timeout, LostAfter: o.LostAfter, Priority: o.Priority, Label: o.Label,
+		RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter, Priority: o.Priority, Label: o.Label,
 	}
 	if o.Retries != 0 {
 		spec.Retries = new(max(0, o.Retries))

@@ -41,6 +41,7 @@ type Definition struct {
 	Retries    *int              `json:"retries,omitempty" doc:"As the header X-Tandem-Retries."`
 	RetryOn    string            `json:"retry_on,omitempty" doc:"As the header X-Tandem-Retry-On."`
 	RetryDelay string            `json:"retry_delay,omitempty" doc:"As the header X-Tandem-Retry-Delay."`
+	DeployWait string            `json:"deploy_wait,omitempty" doc:"As the header X-Tandem-Deploy-Wait."`
 	LostAfter  string            `json:"lost_after,omitempty" doc:"The lease of each run. The default is that of its function or machine, or else 15m."`
 	Priority   int               `json:"priority,omitempty" doc:"As the header X-Tandem-Priority."`
 	Label      string            `json:"label,omitempty" doc:"A text by which to find the runs."`
@@ -84,6 +85,7 @@ func (d *Definition) work(name string) (*job.Work, error) {
 		parse(&w.Timeout, "timeout", withUnit(d.Timeout), parsePositive),
 		parse(&w.RetryOn, "retry on", d.RetryOn, job.ParseRetryOn),
 		parse(&w.RetryDelay, "retry delay", withUnit(d.RetryDelay), job.ParseRetryDelay),
+		parse(&w.DeployWait, "deploy wait", withUnit(d.DeployWait), job.ParseDeployWait),
 		parse(&w.LostAfter, "lost after", withUnit(d.LostAfter), job.ParseLostAfter),
 		runs.CheckSpec(&w.Spec),
 	)

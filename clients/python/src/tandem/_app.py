@@ -59,6 +59,7 @@ class App(_AppState):
     and the entities of the app.
     With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
     The import must then leave no thread, process, connection or open GPU; start those in setup.
+    deploy_wait is the default of that option for all functions of the app.
     Further arguments are settings of the pool, like start_timeout="5m".
     The default of queue is 1024.
     """
@@ -73,6 +74,7 @@ class App(_AppState):
         slots: Sequence[Mapping[str, str | int]] | None = None,
         calls: Iterable[App | str] = (),
         fork: bool = False,
+        deploy_wait: Seconds | None = None,
         **pool: Any,
     ) -> None:
         if not isinstance(name, str) or not re.fullmatch(r"[\w.-]+", name):
@@ -81,6 +83,7 @@ class App(_AppState):
             raise TypeError(f"an app sets {min(own)} of its pool itself")
         _check_owner(owner)
         self._calls = [self, *_listed(calls)]
+        self._deploy_wait = deploy_wait
         given: dict[str, Any] = {"owner": owner, "workers": workers, "concurrency": concurrency, "slots": slots}
         given["fork"] = fork or None  # Nodes of earlier releases do not know the setting.
         given["lost_after"] = time_text(pool.pop("lost_after", None))
@@ -116,6 +119,7 @@ class App(_AppState):
         retries: int | None = None,
         retry_on: str | Collection[str] | None = None,
         retry_delay: Seconds | None = None,
+        deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
         cron: str | None = None,
         timezone: str | None = None,
@@ -132,6 +136,7 @@ class App(_AppState):
         retries: int | None = None,
         retry_on: str | Collection[str] | None = None,
         retry_delay: Seconds | None = None,
+        deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
         cron: str | None = None,
         timezone: str | None = None,
@@ -147,6 +152,7 @@ class App(_AppState):
 
         retries, retry_on, retry_delay and timeout are defaults, which `options` overrides and explains.
         So with retries, remote, stream, map and start use the queue. They also hold for runs that others queue.
+        deploy_wait is a default for queued runs, too. It overrides that of the app.
 
         cron has the cluster queue a run without arguments at these times, like "0 3 * * *" or "@every 5m".
         timezone is like "Europe/Berlin"; the default is UTC.
@@ -155,8 +161,9 @@ class App(_AppState):
         marks = []  # The node checks their values when the pool starts.
         if lease := time_text(lost_after):
             marks.append(helper().lost_after(lease))
-        if (retries, retry_on, retry_delay, timeout) != (None, None, None, None):
-            times = {"retry_delay": time_text(retry_delay), "timeout": time_text(timeout)}
+        wait = time_text(self._deploy_wait if deploy_wait is None else deploy_wait)
+        if any(option is not None for option in (retries, retry_on, retry_delay, timeout, wait)):
+            times = {"retry_delay": time_text(retry_delay), "timeout": time_text(timeout), "deploy_wait": wait}
             marks.append(helper().defaults(retries=retries, retry_on=list_text(retry_on), **times))
         if cron is not None:
             marks.append(helper().schedule(cron, getattr(timezone, "key", timezone), overlap))

@@ -27,6 +27,8 @@ class RunOptions(TypedDict, total=False):
     """Which ends are tried again: "error", "timeout", "drained" or "lost". The default is "error,drained"."""
     retry_delay: Seconds | None
     """The pause before the first retry; by default a second. It doubles with each retry."""
+    deploy_wait: Seconds | None
+    """How long the run waits for a deploy, if no machine has its function or takes its arguments."""
     delay: Seconds | None
     """How long the run waits before it may begin."""
     at: datetime | str | None
@@ -92,6 +94,7 @@ _HEADERS: dict[str, tuple[str, Callable[[Any], object]]] = {
     "retries": ("X-Tandem-Retries", operator.index),
     "retry_on": ("X-Tandem-Retry-On", list_text),
     "retry_delay": ("X-Tandem-Retry-Delay", time_text),
+    "deploy_wait": ("X-Tandem-Deploy-Wait", time_text),
     "delay": ("X-Tandem-Delay", time_text),
     "at": ("X-Tandem-At", _at),
     "expires": ("X-Tandem-Expires", lambda time: _at(time) if isinstance(time, datetime) else time_text(time)),

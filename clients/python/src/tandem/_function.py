@@ -338,7 +338,10 @@ class _Remote(Generic[P, R]):
 
     async def _start(self, is_blocking: bool, queue: bool, args: Any, kwargs: Any) -> FunctionRun[R]:
         message = self._endpoint.signature.write_arguments(args, kwargs)
-        return self.attach(await self._endpoint.caller(self._options, is_blocking).start(message, queue))
+        options = self._options
+        if queue and (wait := self._endpoint.defaults.get("deploy_wait")):  # Old workers may not declare it.
+            options = options._replace(background={"deploy_wait": wait, **options.background})
+        return self.attach(await self._endpoint.caller(options, is_blocking).start(message, queue))
 
 
 class Function(_Remote[P, R], Generic[P, R, L]):
