@@ -63,7 +63,7 @@ type RunOptions struct {
 
 // A Schedule says when the cluster queues runs of an endpoint.
 type Schedule struct {
-	// Cron has five fields as in a crontab, a word like "@daily", or an interval like "@every 30s".
+	// Cron has five fields as in a crontab, six with the seconds first, a word like "@daily", or an interval like "@every 30s".
 	Cron string
 	// Timezone is a name like "Europe/Berlin". If empty, it is UTC.
 	Timezone string

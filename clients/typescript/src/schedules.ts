@@ -34,7 +34,7 @@ export interface Schedule {
 
 export interface AddScheduleOptions
   extends AttemptOptions, Pick<StartOptions, "timeout" | "lostAfter" | "priority" | "label" | "onBehalfOf" | "signal"> {
-  /** Five fields like "0 3 * * *", or a text like "@daily" or "@every 10m". */
+  /** Five fields like "0 3 * * *", six with the seconds first, or a text like "@daily" or "@every 10m". */
   cron: string;
   /** Like "Europe/Berlin". By default UTC. */
   timezone?: string;

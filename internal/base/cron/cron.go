@@ -1,5 +1,14 @@
 // Package cron computes the ticks of schedules. It reads no clock. Package queue links the time zones, so that programs
 // which only check an expression do not grow by them.
+//
+// It has its own parser, because each of these libraries fails on some expressions that applications have:
+//
+//   - robfig/cron 3.0.1 refuses "L", "#", "Monday" and "22-2".
+//   - netresearch/go-cron 0.19.0 refuses "5L" and "Monday". It adds Sunday to "1/2", which would change stored schedules.
+//   - hashicorp/cronexpr 1.1.3 takes the first of six fields for minutes. It accepts "22-2", and then never ticks.
+//   - adhocore/gronx 1.20.4 finds no tick for "22-2", "fri-mon" or "January Monday".
+//
+// Release 0.5.0 used the first one, so a test compares the two.
 package cron
 
 import (
@@ -8,8 +17,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/robfig/cron/v3"
 
 	"github.com/tandem-actors/tandem/internal/base/duration"
 )
@@ -24,18 +31,12 @@ const (
 const (
 	maxText  = 255 // Bytes of an expression, or of the name of a time zone.
 	allHours = 1<<24 - 1
-
-	// The rarest date is February 29 on one day of the week. Around 2100, it takes 40 years to return.
-	maxYears     = 40
-	libraryYears = 5 // How far the library looks for a match.
 )
-
-var errNoDate = errors.New("no date matches it")
 
 // An Expr is a cron expression in a time zone.
 type Expr struct {
-	every  time.Duration      // If it is not zero, the other fields are not used.
-	fields *cron.SpecSchedule // It works on local times that are written as UTC.
+	every  time.Duration // If it is not zero, the other fields are not used.
+	fields fields        // It works on local times that are written as UTC.
 	zone   *time.Location
 }
 
@@ -48,71 +49,81 @@ func Check(text, timezone, overlap string) error {
 	return err
 }
 
-// Parse reads five fields as in a crontab, a word like "@daily", or an interval like "@every 90s". An empty timezone is
-// UTC.
-func Parse(text, timezone string) (*Expr, error) { return parse(text, timezone, (*Expr).read) }
-
-func parse(text, timezone string, read func(*Expr, string) error) (*Expr, error) {
-	zone, err := time.LoadLocation(timezone)
-	if err != nil || len(timezone) > maxText || strings.Contains(strings.ToLower(timezone), "local") { // Servers may differ in that.
-		return nil, fmt.Errorf("unknown time zone %.60q; give a name like Europe/Berlin or UTC", timezone)
+// Parse reads five fields as in a crontab, six with the seconds first, a word like "@daily", or an interval like
+// "@every 90s". An empty timezone is UTC.
+func Parse(text, timezone string) (*Expr, error) {
+	e, err := parse(text, timezone)
+	if err != nil {
+		return nil, err
 	}
-	e := &Expr{zone: zone}
-	if err := read(e, text); err != nil {
-		return nil, fmt.Errorf(`cron expression %.60q: %w; give one like "30 3 * * mon-fri", "@daily" or "@every 10m"`, text, err)
+	if err := e.checkNew(text); err != nil {
+		return nil, err
 	}
 	return e, nil
 }
 
-// read parses text, and corrects the library where it differs from cron. It refuses an expression that would never tick.
-func (e *Expr) read(text string) error {
-	if err := e.readByLibrary(text); err != nil {
-		return err
+// parse is like [Parse], but also accepts the mistakes that stored expressions may have.
+func parse(text, timezone string) (*Expr, error) {
+	zone, err := loadZone(timezone)
+	if err != nil {
+		return nil, err
 	}
-	fields := strings.Fields(text)
-	if strings.HasPrefix(fields[0], "@") {
-		return nil
+	e := &Expr{zone: zone}
+	if err := e.read(text); err != nil {
+		return nil, invalid(text, err)
 	}
-	if strings.Contains(text, "*-") || strings.Contains(text, "?-") { // The library ignores the rest of such a range.
-		return errors.New(`a range cannot begin with a wildcard, and a step is written like "*/5"`)
+	return e, nil
+}
+
+func invalid(text string, why error) error {
+	return fmt.Errorf(`cron expression %.60q: %w; give one like "30 3 * * mon-fri", "@daily" or "@every 10m"`, text, why)
+}
+
+// checkNew refuses text, from which e was parsed, if it has a likely typo or would never tick.
+func (e *Expr) checkNew(text string) error {
+	if strings.Contains(text, "*-") || strings.Contains(text, "?-") {
+		return invalid(text, errors.New(`a range cannot begin with a wildcard, and a step is written like "*/5"`))
 	}
-	e.fields.Dom = markStar(e.fields.Dom, fields[2])
-	e.fields.Dow = markStar(e.fields.Dow, fields[4])
-	if e.nextLocal(time.Unix(0, 0).UTC()).IsZero() {
-		return errNoDate
+	if e.every == 0 && e.fields.next(time.Unix(0, 0).UTC()).IsZero() {
+		return invalid(text, errors.New("no date matches it"))
 	}
 	return nil
 }
 
-// readByLibrary parses text as the library understands it, and sets either e.every or e.fields.
-func (e *Expr) readByLibrary(text string) (err error) {
-	if len(text) > maxText {
+// read sets either e.every or e.fields.
+func (e *Expr) read(text string) (err error) {
+	parts := strings.Fields(text)
+	switch {
+	case len(parts) == 0:
+		return errors.New("it is empty")
+	case len(text) > maxText:
 		return fmt.Errorf("it has more than %d bytes", maxText)
-	}
-	if strings.Contains(text, "=") { // The library would take it for a time zone, or panic.
+	case strings.Contains(text, "="):
 		return errors.New("the time zone is a setting of its own")
+	case !strings.EqualFold(parts[0], "@every"):
+		return e.fields.read(strings.Fields(expand(strings.ToLower(strings.TrimSpace(text)))))
 	}
-	fields := strings.Fields(text)
-	if len(fields) == 5 {
-		fields[4] = withSundayAsZero(fields[4])
-	}
-	text = strings.Join(fields, " ")
-	if interval, ok := strings.CutPrefix(text, "@every "); ok {
-		if e.every, err = duration.Parse(interval); err != nil || e.every <= 0 || e.every%time.Second != 0 {
-			return errors.New("an interval needs a unit, and must be one or more whole seconds")
-		}
-		return nil
-	}
-	parsed, err := cron.ParseStandard(text)
-	if err != nil {
-		return err
-	}
-	e.fields, _ = parsed.(*cron.SpecSchedule) // Only intervals have another type.
-	e.fields.Location = time.UTC
-	if e.fields.Minute == 0 || e.fields.Hour == 0 {
-		return errNoDate
+	if e.every, err = duration.Parse(strings.Join(parts[1:], " ")); err != nil || e.every <= 0 || e.every%time.Second != 0 {
+		return errors.New("an interval needs a unit, and must be one or more whole seconds")
 	}
 	return nil
+}
+
+// expand returns the fields for a word like "@daily", and any other text as it is.
+func expand(text string) string {
+	switch text {
+	case "@yearly", "@annually":
+		return "0 0 1 1 *"
+	case "@monthly":
+		return "0 0 1 * *"
+	case "@weekly":
+		return "0 0 * * 0"
+	case "@daily", "@midnight":
+		return "0 0 * * *"
+	case "@hourly":
+		return "0 * * * *"
+	}
+	return text
 }
 
 // Next returns the first tick after a time, in UTC, or zero if there is none.
@@ -124,14 +135,14 @@ func (e *Expr) Next(after time.Time) time.Time {
 	if e.every != 0 {
 		return after.Truncate(e.every).Add(e.every)
 	}
-	isHourly := e.fields.Hour&allHours == allHours
+	isHourly := e.fields.hours == allHours
 	from := after.Add(e.offset(after))
 	if change, _ := after.In(e.zone).ZoneBounds(); !isHourly && !change.IsZero() {
 		before := change.UTC().Add(-time.Second)
 		from = latest(from, before.Add(e.offset(before)))
 	}
 	for start := after; ; {
-		local := e.nextLocal(from)
+		local := e.fields.next(from)
 		if local.IsZero() {
 			return local
 		}
@@ -151,16 +162,6 @@ func (e *Expr) Next(after time.Time) time.Time {
 			from = start.Add(e.offset(start) - time.Second)
 		}
 	}
-}
-
-// nextLocal returns the first local time after from that matches the fields, or zero if none ever does.
-func (e *Expr) nextLocal(from time.Time) time.Time {
-	for years := 0; years < maxYears; years += libraryYears {
-		if next := e.fields.Next(from.AddDate(years, 0, 0)); !next.IsZero() {
-			return next
-		}
-	}
-	return time.Time{}
 }
 
 // offset returns how far the zone is ahead of UTC at t.

@@ -20,6 +20,9 @@ func TestNext_followsTheZone(t *testing.T) {
 		{"hourly in spring", "30 * * * *", "Europe/Berlin", "2027-03-28T00:00 2027-03-28T00:30 2027-03-28T01:30"},
 		{"hourly in autumn", "@hourly", "Europe/Berlin", "2027-10-31T00:00 2027-10-31T01:00 2027-10-31T02:00"},
 		{"a skipped midnight", "@daily", "America/Sao_Paulo", "2018-11-03T12:00 2018-11-04T03:00 2018-11-05T02:00"},
+		{"over midnight", "0 23-1 * * *", "", "2027-01-01T12:00 2027-01-01T23:00 2027-01-02T00:00 2027-01-02T01:00 2027-01-02T23:00"},
+		{"a step over midnight", "0 21-4/2 * * *", "utc", "2027-01-01T22:00 2027-01-01T23:00 2027-01-02T01:00 2027-01-02T03:00 2027-01-02T21:00"},
+		{"seconds in a skipped hour", "*/20 30 2 * * *", "europe/BERLIN", "2027-03-27T12:00 2027-03-28T01:00 2027-03-29T00:30"},
 		{"leap days", "0 12 29 2 *", "Europe/Berlin", "2040-01-01T00:00 2040-02-29T11:00 2044-02-29T11:00"},
 		{"the end of a leap year", "0 12 * * *", "Europe/Berlin", "2040-12-30T12:00 2040-12-31T11:00 2041-01-01T11:00"},
 	} {
@@ -39,15 +42,16 @@ func TestNext_followsTheZone(t *testing.T) {
 
 func TestParse_sundayAlsoEndsTheWeek(t *testing.T) {
 	t.Parallel()
-	for days, want := range map[string]uint64{ // The lowest bit is Sunday.
+	for days, want := range map[string]set{ // The lowest bit is Sunday.
 		"7": 1, "7-7": 1, "sun-sun": 1, "*/7": 1, "1,7": 0b11, "5-7": 0b1100001, "Fri-Sun": 0b1100001,
 		"0-7": 0b1111111, "1-7/2": 0b101011, "2-7/2": 0b1010100,
+		"7/2": 1, "7-0": 1, "1/2": 0b101010, "7-2": 0b111, "FRI-MON": 0b1100011, "Friday-tues/2": 0b100101,
 	} {
 		e, err := Parse("7 7 7 7 "+days, "")
 		if err != nil {
 			t.Errorf("%s: %v", days, err)
-		} else if e.fields.Dow&^starBit != want {
-			t.Errorf("%s has the days %07b, want %07b", days, e.fields.Dow, want)
+		} else if e.fields.weekdays != want {
+			t.Errorf("%s has the days %07b, want %07b", days, e.fields.weekdays, want)
 		}
 	}
 }
@@ -56,7 +60,14 @@ func TestCheck_saysWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ text, zone, overlap, want string }{
 		{"", "", "", "empty"},
-		{"* * * * * *", "", "", "5 fields"},
+		{"* * * * * * *", "", "", "5 fields"},
+		{"60 * * * * *", "", "", "second"},
+		{"0 0 * * L", "", "", "last Friday"},
+		{"0 0 * * 1-5#2", "", "", "one day"},
+		{"0 0 * * 5#6", "", "", "1 to 5"},
+		{"0 L * * *", "", "", "no hour"},
+		{"0 0 * * mond4y", "", "", "no day of the week"},
+		{"@reboot", "", "", "@hourly"},
 		{"61 * * * *", "", "", "maximum"},
 		{"0 0 * * 5-8", "", "", "maximum"},
 		{"0 0 * * 8-7", "", "", "8-7"},
@@ -82,6 +93,7 @@ func TestCheck_saysWhatIsWrong(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add("*/5 1-3 * jan,oct sun", uint32(1824944400))
+	f.Add("*/7 0 22-2/3 L nov-February 5L,mon#2", uint32(0))
 	f.Add("@every 1d", uint32(0))
 	f.Fuzz(func(t *testing.T, text string, seconds uint32) {
 		e, err := Parse(text, "Australia/Lord_Howe")

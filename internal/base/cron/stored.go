@@ -1,6 +1,11 @@
 package cron
 
-import "fmt"
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
 
 // A Stored is the expression of a stored schedule, which release 0.5.0 may have accepted and read in another way.
 type Stored struct {
@@ -13,17 +18,18 @@ type Stored struct {
 
 // ParseStored reads the expression of a stored schedule. It accepts all that any release has accepted.
 func ParseStored(text, timezone string) (Stored, error) {
-	current, refusal := Parse(text, timezone)
-	earlier, err := parse(text, timezone, (*Expr).readByLibrary)
+	current, err := parse(text, timezone)
 	if err != nil {
 		return Stored{}, err
 	}
-	if refusal != nil {
-		return Stored{Expr: earlier, Refusal: refusal}, nil //nolint:nilerr // The refusal is only a warning here.
+	earlier := *current
+	if parts := strings.Fields(text); len(parts) == 5 {
+		earlier.fields.needsBothDays = hasPlainWildcard(parts[2] + "," + parts[4])
 	}
-	stored := Stored{Expr: current}
-	hasNewRule := current.fields != nil && needsBothDays(current.fields) != needsBothDays(earlier.fields)
-	if hasNewRule && dayFieldsDisagree(current.fields) {
+	stored := Stored{Expr: current, Refusal: current.checkNew(text)}
+	if stored.Refusal != nil {
+		stored.Expr = &earlier
+	} else if earlier != *current && differInDays(&current.fields, &earlier.fields) {
 		stored.Change = fmt.Sprintf("%q now ticks on days that match %s, as in a crontab; in release 0.5.0, they had to match %s",
 			text, current.dayRule(), earlier.dayRule())
 	}
@@ -31,8 +37,31 @@ func ParseStored(text, timezone string) (Stored, error) {
 }
 
 func (e *Expr) dayRule() string {
-	if needsBothDays(e.fields) {
+	if e.fields.needsBothDays {
 		return "both day fields"
 	}
 	return "either day field"
+}
+
+// hasPlainWildcard reports whether any item of a list is a wildcard without a step above 1. In release 0.5.0, that made a
+// day match only if both day fields did.
+func hasPlainWildcard(list string) bool {
+	for item := range strings.SplitSeq(list, ",") {
+		span, stepText, _ := strings.Cut(item, "/")
+		if step, _ := strconv.Atoi(stepText); step <= 1 && span != "" && isWildcard(span[:1]) {
+			return true
+		}
+	}
+	return false
+}
+
+// differInDays reports whether some day in the months of a matches only one of a and b.
+func differInDays(a, b *fields) bool {
+	// In 28 years, each date falls on each day of the week.
+	for day := time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC); day.Year() < 2028; day = day.AddDate(0, 0, 1) {
+		if a.months.has(int(day.Month())) && a.hasDay(day) != b.hasDay(day) {
+			return true
+		}
+	}
+	return false
 }

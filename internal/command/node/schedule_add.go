@@ -42,7 +42,7 @@ After an outage of the servers, one missed tick is made up.`,
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
 	f := cmd.Flags()
-	f.StringVar(&s.Cron, "cron", "", "an `EXPRESSION` of five fields as in a crontab, or like @daily or '@every 10m' (required)")
+	f.StringVar(&s.Cron, "cron", "", "an `EXPRESSION` of five fields as in a crontab, six with the seconds first, or like @daily or '@every 10m' (required)")
 	f.StringVar(&s.Timezone, "timezone", "UTC", "the time `ZONE` of --cron, like Europe/Berlin")
 	f.StringVar(&s.Overlap, "overlap", cron.Skip, "the `RULE` for a tick while the last run is open: skip, wait or replace")
 	f.StringVar(&s.json, "json", "", "argument of the endpoint, as JSON (default: null)")

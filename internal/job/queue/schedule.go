@@ -17,7 +17,7 @@ func AppOwner(pool string) string { return "app:" + pool }
 
 // A Timing says when a schedule queues runs. Package cron checks it.
 type Timing struct {
-	Cron     string `json:"cron" cbor:"1,keyasint" doc:"Five fields as in a crontab, a word like @daily, or an interval like @every 30s."`
+	Cron     string `json:"cron" cbor:"1,keyasint" doc:"Five fields as in a crontab, six with the seconds first, a word like @daily, or an interval like @every 30s."`
 	Timezone string `json:"timezone,omitempty" cbor:"2,keyasint,omitempty" doc:"A name like Europe/Berlin. The default is UTC."`
 	Overlap  string `json:"overlap,omitempty" cbor:"3,keyasint,omitempty" doc:"What a tick does while the last run has not ended: skip, which is the default, wait or replace."`
 }

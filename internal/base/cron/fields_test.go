@@ -6,21 +6,32 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/robfig/cron/v3"
 )
 
 func TestNext_ticksOnTheDaysOfACrontab(t *testing.T) {
 	t.Parallel()
 	for text, days := range map[string]string{
-		"0 3 1-7 * */7":    "2027-01-03 2027-02-07 2027-03-07",
-		"0 3 */2 * mon":    "2027-01-11 2027-01-25 2027-02-01",
-		"0 3 1-31/2 * 1":   "2027-01-01 2027-01-03 2027-01-04",
-		"0 3 *,10 * mon":   "2027-01-04 2027-01-11",
-		"0 3 10,* * mon":   "2027-01-01 2027-01-02",
-		"0 3 ? * mon":      "2027-01-04 2027-01-11",
-		"0 3 5/15 * *":     "2027-01-05 2027-01-20 2027-02-05",
-		"0 3 29 feb */7":   "2032-02-29 2060-02-29 2088-02-29 2128-02-29",
-		"0 3 30 feb 1,*":   "2027-02-01 2027-02-02",
-		"0 3 13 * */7,5-7": "2027-02-13 2027-03-13 2027-06-13",
+		"0 3 1-7 * */7":      "2027-01-03 2027-02-07 2027-03-07",
+		"0 3 */2 * mon":      "2027-01-11 2027-01-25 2027-02-01",
+		"0 3 1-31/2 * 1":     "2027-01-01 2027-01-03 2027-01-04",
+		"0 3 *,10 * mon":     "2027-01-04 2027-01-11",
+		"0 3 10,* * mon":     "2027-01-01 2027-01-02",
+		"0 3 15,L * *":       "2027-01-15 2027-01-31 2027-02-15 2027-02-28",
+		"0 0 3 L feb ?":      "2027-02-28 2028-02-29",
+		"0 3 * * 5L":         "2027-01-29 2027-02-26 2027-03-26 2027-04-30",
+		"0 3 * * 7L":         "2027-01-31 2027-02-28 2027-03-28 2027-04-25",
+		"0 3 * * 5#3":        "2027-01-15 2027-02-19 2027-03-19 2027-04-16",
+		"0 3 * * thu#1,friL": "2027-01-07 2027-01-29 2027-02-04",
+		"0 3 * feb sun#5":    "2032-02-29 2060-02-29",
+		"0 3 * April Monday": "2027-04-05 2027-04-12",
+		"0 3 31-1 dec-jan *": "2027-01-01 2027-01-31 2027-12-01",
+		"0 3 ? * mon":        "2027-01-04 2027-01-11",
+		"0 3 5/15 * *":       "2027-01-05 2027-01-20 2027-02-05",
+		"0 3 29 feb */7":     "2032-02-29 2060-02-29 2088-02-29 2128-02-29",
+		"0 3 30 feb 1,*":     "2027-02-01 2027-02-02",
+		"0 3 13 * */7,5-7":   "2027-02-13 2027-03-13 2027-06-13",
 	} {
 		e, err := Parse(text, "Europe/Berlin")
 		if err != nil {
@@ -92,6 +103,41 @@ func TestParseStored_reportsOnlyChangedDays(t *testing.T) {
 		stored, err := ParseStored(text, "")
 		if err != nil || stored.Refusal != nil || (stored.Change != "") != want {
 			t.Errorf("ParseStored(%q) = %+v, %v; want a change: %v", text, stored, err, want)
+		}
+	}
+}
+
+func TestParseStored_agreesWithTheLibraryOfRelease050(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(7, 8))
+	texts := []string{
+		"@yearly", "@annually", "@monthly", "@weekly", "@daily", "@midnight", "@hourly",
+		"+5,,07, 3/5 ? JAN-mar/2 1/2", "*-5 ?-x/2 */2 * mon", "*/90 0 , * sat", "0 0 */1 * fri",
+	}
+	for i := range 600 {
+		var parts []string
+		for _, u := range []unit{secondUnit, minuteUnit, hourUnit, dateUnit, monthUnit, weekdayUnit} {
+			field, _ := drawField(random, u.low, u.high)
+			parts = append(parts, field)
+		}
+		if i%2 == 0 {
+			parts[5] = "*" // Six fields have never had the library's rule for days.
+		}
+		texts = append(texts, strings.Join(parts[i%2:], " "))
+	}
+	parser := cron.NewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
+	for _, text := range texts {
+		theirs, theirErr := parser.Parse("TZ=UTC " + text)
+		ours, err := ParseStored(text, "")
+		if err != nil || theirErr != nil {
+			t.Fatalf("%q: %v; the library says %v", text, err, theirErr)
+		}
+		for range 10 {
+			at := time.Unix(random.Int64N(2e9), random.Int64N(1e9)).UTC()
+			// The library gives up after five years.
+			if got, want := ours.Next(at), theirs.Next(at); !got.Equal(want) && ours.Change == "" && !want.IsZero() {
+				t.Fatalf("after %v, %q ticks at %v, want %v", at, text, got, want)
+			}
 		}
 	}
 }
