@@ -23,6 +23,7 @@ type runRequest struct {
 	runapi.Request
 	portal  *Portal
 	argType reflect.Type // nil if the request has no argument.
+	options *RunOptions  // nil if it has none.
 	err     error        // The first mistake in building it, which send returns.
 }
 
@@ -84,6 +85,7 @@ func (n *Node) sender(ctx context.Context, op runapi.Op) runapi.Sender {
 
 func (r *runRequest) withOptions(o *RunOptions) *runRequest {
 	if r.err == nil {
+		r.options = o
 		r.Options, r.err = o.plain()
 	}
 	return r
@@ -119,7 +121,11 @@ func (r *runRequest) send(ctx context.Context) (runapi.Answer, error) {
 	if r.err != nil {
 		return runapi.Answer{}, r.err
 	}
-	a, err := runapi.Do(ctx, r.portal.backend(), r.Request)
+	b := r.portal.backend()
+	if recorder := runapi.RecorderOf(ctx, b); recorder != nil {
+		b = recorder.For(r.options)
+	}
+	a, err := runapi.Do(ctx, b, r.Request)
 	if bad, ok := errors.AsType[*BadMessage](err); ok && bad.Want == "" && r.argType != nil {
 		bad.Want = r.argType.String()
 	}

@@ -171,6 +171,7 @@ export class Gateway {
    * about the one that was named.
    */
   async #send(request: Request, connection: RequestConnection): Promise<Response> {
+    this.#route.checkOnline(request.method, request.path);
     const isFollowUp = request.path[0] === "contexts";
     const { silence } = connection;
     const search = new Search(this.#route, isFollowUp ? this.#holder : this.#keyHolder);

@@ -2,6 +2,7 @@
 
 import type { Peer } from "./connection.js";
 import { fetchTrusting, type Init } from "./https.js";
+import { offline } from "./offline.js";
 import { pageLeft } from "./page.js";
 import { hasBuiltins, isBrowser } from "./platform.js";
 import { type Choice, choose, type Saved, successor } from "./saved.js";
@@ -82,6 +83,7 @@ export class Route implements Server {
   stayUntil = 0;
   signs = 0;
   #choice: Choice;
+  readonly #noCluster: Error | undefined;
   /** All gateways of the cluster, in the order in which a request tries them. */
   #servers: readonly Server[];
   /** Those with an unfinished probe. */
@@ -91,7 +93,13 @@ export class Route implements Server {
   constructor(readonly options: ClientOptions) {
     const { connections = isBrowser ? 5 : Infinity, headers = {} } = options;
     if (!(connections >= 1)) throw new RangeError(`connections is ${connections}, but must be at least 1`);
-    this.#choice = choose(options.url ?? undefined, options.use, options.token !== undefined);
+    try {
+      this.#choice = choose(options.url ?? undefined, options.use, options.token !== undefined);
+    } catch (error) {
+      if (!offline.recorder) throw error;
+      this.#noCluster = error as Error; // The module that a unit test imports may make a client.
+      this.#choice = { url: new URL("http://tandem-testing.invalid") };
+    }
     this.isForJobs = this.#choice.isForJobs ?? false;
     this.#servers = [this, ...(this.saved?.further ?? []).map((url) => this.#serverAt(url))];
     this.tokens = new Tokens(options.token, this.saved);
@@ -116,6 +124,15 @@ export class Route implements Server {
 
   get servers(): readonly Server[] {
     return this.#servers;
+  }
+
+  /** Throws if a unit test forbids the request. That is no TandemError, which the tested code may take for an outage. */
+  checkOnline(method: string, path: readonly string[]): void {
+    if (offline.recorder?.()) {
+      throw new Error(`${method} /v1/${path.join("/")} needs a cluster, but tandem-actors/testing records only new runs ` +
+        "and schedules: mock this call, or test with `tandem local`");
+    }
+    if (this.#noCluster) throw this.#noCluster;
   }
 
   /** Notes that server has given no connection, so that later requests begin with the next one. */

@@ -5,6 +5,7 @@ import type { Frame, Progress } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job } from "./job.js";
 import { pageLeft, pageShown } from "./page.js";
+import { offline } from "./offline.js";
 import { type Parent, parentHeader } from "./parent.js";
 import { type QueuedRunOptions, withQueueOptions } from "./queue.js";
 import { sendStart } from "./start.js";
@@ -245,6 +246,11 @@ export async function start(gateway: Gateway, plain: Request, parent: Parent, op
     "baggage": parent.baggage,
   };
   const query = { ...request.query, lost_after: leaseOf(options) };
+  const recorder = offline.recorder?.();
+  if (recorder) {
+    signal?.throwIfAborted();
+    return await recorder(request, options) as Run;
+  }
   if (queue) return enqueue(gateway, { ...request, query, headers, signal }, options);
   const countsFrom = performance.now(); // Each attempt has the whole timeout, because the run needs that.
   const limits = { signal, silence: Infinity, countsFrom, deadline: countsFrom + (timeout ?? Infinity) };

@@ -3,6 +3,7 @@
 import { BadRequest, NotFound } from "./errors.js";
 import type { Gateway, Request } from "./gateway.js";
 import { stringify } from "./json.js";
+import { offline } from "./offline.js";
 import { type AttemptOptions, retryOnText } from "./queue.js";
 import { leaseOf, type RunState, type StartOptions } from "./runs.js";
 import { duration } from "./waiting.js";
@@ -84,6 +85,8 @@ export function add(gateway: Gateway, name: string, target: Target, options: Add
     timeout: duration(options.timeout, "timeout"),
     lost_after: leaseOf(options),
   }, "options");
+  const recorder = offline.recorder?.();
+  if (recorder) return recorder({ path: pathOf(name), body }, options) as Promise<Schedule>;
   return send(gateway, { method: "PUT", path: pathOf(name), headers: { "Content-Type": "application/json" }, body, signal });
 }
 

@@ -16,6 +16,9 @@ func init() { attempt.CallOf = callOf }
 func callOf(ctx context.Context) *attempt.Call {
 	s := Running(ctx)
 	if s == nil {
+		if a := attempt.Of(ctx); a != nil {
+			return a.TestCall
+		}
 		return nil
 	}
 	c := &attempt.Call{

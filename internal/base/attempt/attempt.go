@@ -16,6 +16,8 @@ type Attempt struct {
 	Tick    time.Time      // Zero unless a tick of a schedule has queued the run.
 	After   *After         // Nil unless the run has waited for other work.
 	Report  func(Progress) // It does not block.
+
+	TestCall *Call // In a unit test, it stands in for the call, because no endpoint runs.
 }
 
 // After is the type of that name in package worker.

@@ -58,6 +58,19 @@ func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	return a
 }
 
+// Check returns why a Backend would refuse a new run or schedule without asking a gateway, or nil.
+func Check(r runapi.Request) *runapi.Failure {
+	t := &try{Request: r}
+	if r.Op == runapi.PutSchedule {
+		_, a := t.definition()
+		return a.Failure
+	}
+	if _, wrong := t.runSpec(); wrong != nil {
+		return runapi.Fail(runapi.Misuse, "RunOptions: %v", wrong).Failure
+	}
+	return nil
+}
+
 // do carries out the request. Its error is that of the gateway's client; other failures are in the answer.
 func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 	if t.Op.IsAboutSchedules() {

@@ -52,11 +52,21 @@ func (t *try) onSchedules(ctx context.Context) (a runapi.Answer, err error) {
 }
 
 func (t *try) putSchedule(ctx context.Context) (a runapi.Answer, err error) {
+	d, a := t.definition()
+	if a.Failure != nil {
+		return a, nil
+	}
+	_, err = client.Schedules{Client: t.gw}.Put(ctx, t.Schedule, d)
+	return a, err
+}
+
+// definition returns the schedule of the request, or an answer that refuses it.
+func (t *try) definition() (_ *schedules.Definition, a runapi.Answer) {
 	spec, o := t.spec(), &t.Options
 	if size := len(queue.Marshal(spec)); size > schedules.MaxRequest {
 		a = runapi.Fail(runapi.TooLarge, "the argument of a schedule may have %d bytes, and this has %d: let the run load its data", schedules.MaxRequest, size)
 		a.Failure.Size, a.Failure.Limit = size, schedules.MaxRequest
-		return a, nil
+		return nil, a
 	}
 	d := &schedules.Definition{
 		Timing: queue.Timing(t.Timing), Actor: t.Actor, Endpoint: t.Endpoint, Arg: tagged.Escape(t.Arg),
@@ -67,13 +77,12 @@ func (t *try) putSchedule(ctx context.Context) (a runapi.Answer, err error) {
 		d.DeployWait = max(0, o.DeployWait).String()
 	}
 	if spec.Program != nil && !setProgram(d, spec.Program) {
-		return runapi.Fail(runapi.BadArgument, "the Command of a schedule must be UTF-8: encode other bytes as hex"), nil
+		return nil, runapi.Fail(runapi.BadArgument, "the Command of a schedule must be UTF-8: encode other bytes as hex")
 	}
 	if wrong := d.Check(t.Schedule); wrong != nil {
-		return runapi.Fail(runapi.Misuse, "%v", wrong), nil
+		return nil, runapi.Fail(runapi.Misuse, "%v", wrong)
 	}
-	_, err = client.Schedules{Client: t.gw}.Put(ctx, t.Schedule, d)
-	return a, err
+	return d, a
 }
 
 // setProgram makes d run p, and reports whether JSON can hold all texts of p.

@@ -89,8 +89,8 @@ else:
 
     def __getattr__(name):
         """Imports a name when it is first used, so that a worker starts without the client."""
-        if name == "worker":
-            return _import(".worker", __name__)
+        if name in ("worker", "testing"):
+            return _import("." + name, __name__)
         if name in _MODULES or name in __all__:
             for module in [_MODULES[name]] if name in _MODULES else _OF_CLIENT:
                 if value := getattr(_import(module, __name__), name, None):
@@ -99,7 +99,7 @@ else:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     def __dir__():
-        return [*__all__, *_MODULES, "worker"]
+        return [*__all__, *_MODULES, "testing", "worker"]
 
 
 # The names in _MODULES are left out. `from tandem import *` would load pydantic, and hide names such as local or Retry.

@@ -12,7 +12,7 @@ import types
 from collections.abc import Awaitable, Callable, Generator
 from typing import TYPE_CHECKING, Any, cast
 
-from . import _raised, _scope, _wire
+from . import _offline, _raised, _scope, _wire
 from ._connection import Connection, Room
 from ._data import Run
 from ._definition import Definition
@@ -52,6 +52,8 @@ class Caller:
         if options.on_behalf_of is not None:
             self.client = self.client.with_options(on_behalf_of=options.on_behalf_of)
         self._is_nested = app._is_served and current_job() is not None
+        if recorder := _offline.recorder():
+            recorder._functions[endpoint.target] = endpoint
         self._last_answer = 0.0  # When a call of this caller last got a worker or a result, by time.monotonic.
         if app._is_loaded and is_blocking and _is_on_event_loop() and current_job():
             raise RuntimeError(f"a blocking call of {endpoint.name} would stop the worker's event loop: await its .aio")

@@ -8,9 +8,9 @@ import time
 import uuid
 from collections.abc import AsyncIterable, Callable, Iterable, Mapping
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
-from . import _job, _outage, _parent, _saved, _trace, _wire
+from . import _job, _offline, _outage, _parent, _saved, _trace, _wire
 from ._address import Verify
 from ._attach import Attachment
 from ._background import HasId, RunOptions, id_of
@@ -85,8 +85,11 @@ class AsyncClient(_Schedules):
     ) -> None:
         headers = _wire.client_headers(on_behalf_of, headers)
         io, seconds = self._new_io(), _wire.seconds(retry)
-        if for_jobs := job_gateway_url(url, token, use):
-            self._gateway: Gateway = JobGateway(io, for_jobs, seconds, headers)
+        if _offline.recorder():
+            self._gateway: Gateway = Gateway(io, _offline.URL, "", True, seconds, headers)
+            self._gateway.is_offline = True
+        elif for_jobs := job_gateway_url(url, token, use):
+            self._gateway = JobGateway(io, for_jobs, seconds, headers)
         else:
             self._gateway = Gateway(io, _saved.choose(url, use, token is not None), token, verify, seconds, headers)
         self._program_job = _parent.of_program() if parent else None
@@ -399,6 +402,10 @@ class AsyncClient(_Schedules):
         seconds = _wire.seconds(timeout)
         deadline = math.inf if queue else time.monotonic() + seconds
         retry = StartRetry(gateway, request, run_id, deadline)
+        if recorder := _offline.recorder():
+            given = dict(order._asdict(), label=label, batch=batch, key=key, unattended=unattended, timeout=timeout)
+            given.update(given.pop("background"))
+            return cast(Run, recorder._add_run(request, gateway.headers, retry.id, given))
         if queue:  # Its time begins with its work, and may be too short for a request.
             run = parse_run(await gateway.ask(request, probes=True, attempt=seconds + _job.LATE, retry=retry))
             if error := order.error_for(run):

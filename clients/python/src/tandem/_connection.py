@@ -8,6 +8,7 @@ import weakref
 from collections.abc import AsyncGenerator
 from typing import TYPE_CHECKING, Any
 
+from . import _offline
 from ._errors import Timeout
 from ._io_blocking import complete
 
@@ -47,7 +48,7 @@ class Connection:
 
     def blocking(self) -> AsyncClient:
         """Returns a client whose coroutines are for `complete`."""
-        if not self._blocking:
+        if not self._blocking or _is_left_from_test(self._blocking):
             from ._blocking import Client  # Most workers call nothing, and do without the client.
 
             client = Client(**self._arguments())
@@ -59,13 +60,17 @@ class Connection:
         import asyncio
 
         loop = asyncio.get_running_loop()
-        if not (found := self._loops.get(loop)):
+        if not (found := self._loops.get(loop)) or _is_left_from_test(found.client):
             from ._client import AsyncClient
 
             for closed in [other for other in list(self._loops) if other.is_closed()]:
                 self._loops.pop(closed, None)
             found = self._loops[loop] = OnLoop(self._adopt(AsyncClient(**self._arguments())), self.max_calls)
         return found
+
+
+def _is_left_from_test(client: AsyncClient) -> bool:
+    return client._gateway.is_offline and not _offline.recorder()
 
 
 class OnLoop:

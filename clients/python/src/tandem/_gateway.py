@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from . import _errors, _wire
+from . import _errors, _offline, _wire
 from ._address import Verify, parse_gateway
 from ._errors import ConnectionLost, Denied, Error, NotSentInTime, Timeout, Unavailable
 from ._http import Response, header_lines
@@ -108,6 +108,7 @@ class Gateway:
     """A view from with_headers is a shallow copy, so all that changes must be in objects that the copies share."""
 
     _held: Route | None = None  # In a view from `at`, the only route.
+    is_offline = False  # Whether its client was made in a block of tandem.testing.
 
     def __init__(
         self, io: IO, where: str | Saved, token: str | None, verify: Verify, retry: float, headers: Mapping[str, str]
@@ -361,6 +362,8 @@ class Exchange:
     async def send(self, request: _wire.Request, connection: _Connection | None = None) -> None:
         """Returns when the headers of a successful answer have arrived. It takes a connection unless it gets one."""
         gateway, may_renew = self._gateway, not connection
+        if gateway.is_offline or _offline.recorder():
+            raise _offline.refusal(request.method, request.path)
         is_tied = bool(connection or gateway._held)
         self._may_leave = not is_tied and time.monotonic() >= gateway.shared.stay_until
         search = None

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
-from . import _wire
+from . import _offline, _wire
 from ._background import list_text, time_text
 from ._data import Schedule, parse_schedule
 from ._gateway import Gateway
@@ -48,6 +48,8 @@ class _Schedules:
         body.update(timeout=time_text(timeout), lost_after=time_text(lost_after), priority=priority, label=label)
         data = _wire.to_json({key: value for key, value in body.items() if value is not None})
         request = Request("PUT", _wire.path("schedules", name), {"Content-Type": _wire.JSON}, data)
+        if recorder := _offline.recorder():
+            return cast(Schedule, recorder._add_schedule(name, data))
         return parse_schedule(await self._gateway.for_caller().ask(request))
 
     async def schedules(self, *, by: str | None = None) -> list[Schedule]:
