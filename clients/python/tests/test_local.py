@@ -150,3 +150,45 @@ def test_settings_for_tandem_serve():
     assert json.loads(python("-m", "tandem", "settings", "one").stdout)["pools"]["one"]["calls"] == ["one"]
     assert "name one of one.py:app" in python("-m", "tandem", "settings", "one.py:api").stderr
     assert "finds no module two" in python("-m", "tandem", "settings", "two:app").stderr
+
+
+@pytest.mark.parametrize("owner", ["", "app:shop", "shop/ann", "token-1", "shop\n", "é", "x" * 65, "shop~SECRET", 7])
+def test_an_owner_is_the_name_of_a_token(owner):
+    with pytest.raises((TypeError, ValueError), match="owner") as caught:
+        tandem.App("shop", owner=owner)
+    assert "SECRET" not in str(caught.value)
+
+
+OWNERS = """
+import tandem
+shop, mail = (tandem.App(name, owner=name, workers=1) for name in ("shop", "mail"))
+
+@shop.function
+def download() -> None: ...
+
+@shop.function(cron="0 0 29 2 *")
+def request() -> str:
+    return download.options(unique="download", delay="1h").queue().id
+
+@mail.function
+def caller() -> str:
+    return tandem.current_job().caller
+
+if __name__ == "__main__":
+    with tandem.local(shop, mail) as cluster:
+        print(caller.remote(), cluster.client().call("mail/caller", {}))
+        client = cluster.client(owner="shop")
+        while not client.schedules():
+            pass
+        scheduled = request.attach(client.run_schedule("shop/request").last_run).result()
+        assert request() == scheduled
+        download.attach(scheduled).cancel("Stop pressed")
+    with tandem.local(mail):
+        print(tandem.Client().call("mail/caller", {}))
+"""
+
+
+def test_calls_and_ticks_belong_to_the_owner_of_their_app():
+    Path("owned.py").write_text(OWNERS)
+    done = subprocess.run([sys.executable, "owned.py"], capture_output=True, text=True, timeout=120)
+    assert [name.partition("/")[0] for name in done.stdout.split()] == ["mail", "anyone", "mail"], done.stderr
