@@ -73,9 +73,12 @@ func TestClient_rightsAndFailover(t *testing.T) {
 	machine := w.machine(t, "web")
 	shared := machine.Named("jobs")
 	must(double.FindRun(ctx, shared, run.ID()))(t)
-	wantIs(t, errOf(double.Schedules(ctx, shared)), cluster.ErrDenied)
-	wantIs(t, backend.Attach(machine), nil)
-	wantIs(t, errOf(double.Schedules(ctx, shared)), cluster.ErrDenied)
+	stranger := w.machine(t, "token-1") // Machines may not work for that owner.
+	for n, want := range map[*cluster.Node]error{machine: nil, stranger: cluster.ErrDenied} {
+		wantIs(t, errOf(double.Schedules(ctx, n.Named("jobs"))), want)
+		wantIs(t, backend.Attach(n), nil)
+		wantIs(t, errOf(double.Schedules(ctx, n.Named("jobs"))), want)
+	}
 }
 
 func TestClient_withoutAServer(t *testing.T) {

@@ -61,20 +61,17 @@ type nodeBackend struct {
 
 // attachBackends implements [runapi.Attach]. During a drain, the node's own work may still wait for workers. Other nodes
 // must do that elsewhere.
-func attachBackends(node any, newBackend func(mayWait context.Context) runapi.Backend) error {
+func attachBackends(node any, newBackend func(mayWait context.Context, isForMachines bool) runapi.Backend) error {
 	n := node.(*Node)
-	n.backends.own.Store(new(newBackend(context.Background())))
+	n.backends.own.Store(new(newBackend(context.Background(), false)))
 	mayWait, refuseWaiting := context.WithCancel(context.Background())
 	n.engine.OnDrain(refuseWaiting)
-	forOthers := nodeBackend{n, new(newBackend(mayWait))}
+	forOthers := nodeBackend{n, new(newBackend(mayWait, n.fabric.Keys != ""))}
 	return n.Offer(backendService, askBackend.Serve(forOthers.serve).WithCancelGrace(runapi.CancelGrace))
 }
 
-// serve carries out the request of another node. That may be a machine, which must gain no right by asking a server.
+// serve carries out the request of another node.
 func (n nodeBackend) serve(ctx context.Context, r runapi.Request) (runapi.Answer, error) {
-	if r.Op.IsAboutSchedules() && r.Owner != runapi.DefaultOwner && n.fabric.Keys != "" {
-		return runapi.DenySchedules(r.Owner), nil
-	}
 	a := n.Try(ctx, r)
 	a.IsDraining = n.engine.IsDraining()
 	if a.Failure != nil && n.engine.IsClosed() { // The caller is not closed, and can ask another node.

@@ -23,6 +23,7 @@ const (
 	rosterFile  = "machines.json"
 	selfFile    = "self.json"
 	namesFile   = "names"
+	ownersFile  = "owners"
 	nextKeyFile = "node.next"
 	clusterFile = "cluster.json"
 )

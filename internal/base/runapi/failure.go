@@ -66,8 +66,8 @@ func Outage(mayHaveActed bool, format string, args ...any) Answer {
 
 // DenySchedules returns the answer for a node that may not use the schedules of owner.
 func DenySchedules(owner string) Answer {
-	return Fail(Denied, "this node may use only the schedules of the owner %q, not those of %q: leave Config.Owner empty, declare the schedule with WithSchedule, "+
-		"or use package client with a token from: tandem token login", DefaultOwner, owner)
+	return Fail(Denied, "the servers let no joined machine use the schedules of %q: give Config.Owner a name that a token can have, "+
+		"add it to the servers' file keys/owners if they have one, or use package client with a token from: tandem token login", owner)
 }
 
 // Errorf returns an error that matches the error value of kind.

@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// DefaultOwner owns the work of nodes that name no owner. Machines may use its schedules, and no others.
+// DefaultOwner owns the work of nodes that name no owner. Every machine may use its schedules.
 const DefaultOwner = "go"
 
 // CancelGrace is how long a [Call] waits for the end of its work after a cancel.
@@ -28,8 +28,8 @@ type Backend interface {
 // Package cluster sets these functions. node is a *cluster.Node, and a portal is a *cluster.Portal.
 var (
 	// Attach lets node carry out its requests, and those of nodes without a backend. When its mayWait is done, a backend
-	// refuses the calls that wait for a worker.
-	Attach func(node any, newBackend func(mayWait context.Context) Backend) error
+	// refuses the calls that wait for a worker. isForMachines says that the senders may have fewer rights than node.
+	Attach func(node any, newBackend func(mayWait context.Context, isForMachines bool) Backend) error
 	// ReasonOf returns the text of the cause of a cancel, and whether it is a kill.
 	ReasonOf func(cause error) (reason string, isKill bool)
 	// Named and Entity return portals that have no node, and send all their requests to b.

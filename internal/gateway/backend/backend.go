@@ -15,11 +15,13 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -29,7 +31,43 @@ const answerTimeout = 20 * time.Second
 
 // Attach lets n, which has a manager of runs, carry out its own requests and those of other nodes.
 func Attach(n *cluster.Node) error {
-	return runapi.Attach(n, func(mayWait context.Context) runapi.Backend { return Backend{client.ForPrograms(mayWait, n)} })
+	return runapi.Attach(n, func(mayWait context.Context, isForMachines bool) runapi.Backend {
+		return nodeBackend{Backend{client.ForPrograms(mayWait, n)}, n, isForMachines}
+	})
+}
+
+// A nodeBackend carries out requests with the key of its node.
+type nodeBackend struct {
+	Backend
+	node          *cluster.Node
+	isForMachines bool // The sender may be a machine, which must gain no right by asking a server.
+}
+
+// Try implements [runapi.Backend]. The owner of a request about schedules is the one that its sender names in
+// Config.Owner, so the rule for pools that name their owner applies; see package owners.
+func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
+	if !r.Op.IsAboutSchedules() || r.Owner == runapi.DefaultOwner {
+		return b.Backend.Try(ctx, r)
+	}
+	if identity.CheckName(r.Owner) != nil { // It becomes part of a subject, whose length is limited.
+		return runapi.Fail(runapi.Misuse, "%.40q is no name of an owner", r.Owner)
+	}
+	q, self := queue.ClientOf(b.node.Journal()), b.node.ID().Node.UUID
+	if b.isForMachines {
+		isOpen, err := owners.IsOpen(ctx, q.Bus, q.Realm, self, r.Owner)
+		if err != nil {
+			return runapi.Outage(false, "no server says whether this node may use the schedules of %q; they are down, or need an update: %v", r.Owner, err)
+		}
+		if !isOpen {
+			return runapi.DenySchedules(r.Owner)
+		}
+	}
+	release, err := owners.Claim(q.Bus, q.Realm, self, r.Owner)
+	if err != nil {
+		return runapi.Outage(false, "%v", err)
+	}
+	defer release()
+	return b.Backend.Try(ctx, r)
 }
 
 // A Backend implements [runapi.Backend]. If a request has an Owner, it sees only that owner's runs and schedules, whatever

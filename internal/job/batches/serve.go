@@ -77,3 +77,17 @@ func (s *Source) answer(ctx context.Context, q question) (a answer, err error) {
 	}
 	return a, err
 }
+
+// OwnerAsked returns the owner to whose batches an encoded question is limited, or "".
+func OwnerAsked(data []byte) string {
+	var q question
+	switch {
+	case queue.Unmarshal(data, &q) != nil:
+		return ""
+	case q.Search != nil:
+		return q.Search.By
+	case q.Count != nil:
+		return q.Count.Selection.OnlyBy
+	}
+	return q.By
+}

@@ -70,6 +70,21 @@ func (s *Source) answer(ctx context.Context, data []byte) []byte {
 // Refusal returns the encoded answer to a question that the sender may not ask.
 func Refusal(why string) []byte { return queue.Marshal(answer{Refusal: why}) }
 
+// OwnerAsked returns the owner to whose failures an encoded question is limited, or "".
+func OwnerAsked(data []byte) string {
+	var q question
+	if queue.Unmarshal(data, &q) != nil || len(q.RetryIDs) > 0 {
+		return ""
+	}
+	return q.Query.By
+}
+
+// NamesOnlyIDs reports whether an encoded question is about runs that it names by their whole ids.
+func NamesOnlyIDs(data []byte) bool {
+	var q question
+	return queue.Unmarshal(data, &q) == nil && len(q.RetryIDs) > 0
+}
+
 // A Client asks the registrars through a node. It checks no rights.
 type Client struct{ Node *cluster.Node }
 

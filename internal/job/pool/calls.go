@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -36,7 +38,7 @@ func (c *Config) givesTokens() bool { return len(c.Calls) > 0 || c.Owner != "" }
 func (c *Config) callsOfOwner() []string {
 	self := c.Name
 	if c.PerKey {
-		self = "entity:" + c.Name
+		self = strings.TrimSuffix(actorname.Address(c.Name, ""), ":") // It stands for all keys.
 	}
 	if slices.Contains(c.Calls, self) {
 		return c.Calls

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -152,6 +153,9 @@ const (
 // long, and adds a hint to an error.
 func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog.Logger) error) error {
 	log := s.log.With(slog.String("pool", name))
+	if err := s.claim(cfg.Owner); err != nil {
+		return err
+	}
 	s.notePrivate(name, cfg)
 	cfg.Name = name
 	cfg.NodeMemory = memlimit.Get()
@@ -182,6 +186,20 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 		return usererr.Errorf(usererr.Failed, `the server must speak MCP on its standard input and output; see "MCP servers" in docs/agents.md`, "%w", err)
 	}
 	return usererr.Errorf(usererr.Failed, "find out why with: tandem worker check "+usererr.Verbatim(usererr.Quote(cfg.Command...)), "%w", err)
+}
+
+// claim tells the servers that the node works for owner, unless that is empty. It lasts until the node closes, because
+// jobs outlast a reload that changes the owner of their pool.
+func (s *Set) claim(owner string) error {
+	if _, isClaimed := s.claimed.Load(owner); isClaimed || owner == "" {
+		return nil
+	}
+	q := queue.ClientOf(s.node.Journal())
+	_, err := owners.Claim(q.Bus, q.Realm, s.node.ID().Node.UUID, owner)
+	if err == nil {
+		s.claimed.Store(owner, nil)
+	}
+	return err
 }
 
 // declare tells the queue which runs a pool takes. ready is nil while it loads.

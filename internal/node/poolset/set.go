@@ -59,6 +59,7 @@ type Set struct {
 	byActor  sync.Map     // from the uuid of each running actor to its *pool.Pool
 	spawning sync.Map     // has the names whose newest actor byActor may lack
 	offered  sync.Map     // has the name of each pool that has ever been offered as a kind
+	claimed  sync.Map     // has the owner of each pool that has ever been started
 	private  sync.Map     // has the name of each pool that has ever kept its jobs out of the history
 }
 

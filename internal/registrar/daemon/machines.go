@@ -65,9 +65,16 @@ func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	r.data = &guardedBus{standbyBus: bus}
 	if s := r.cfg.Server; s != nil {
 		isNeeded := func() bool { return len(s.State.Roster().Machines) > 0 }
-		r.data.guard, err = machines.StartGuard(bus, r.cfg.Realm, r.broker, isNeeded)
+		r.data.guard, err = machines.StartGuard(bus, machines.GuardConfig{
+			Realm: r.cfg.Realm, Broker: r.broker, IsNeeded: isNeeded, IsOpen: r.isOpenToMachines, Logger: r.cfg.Logger,
+		})
 	}
 	return err
+}
+
+// isOpenToMachines reports whether any node may work for owner. The nodes of a plain registrar all have the shared key.
+func (r *registrar) isOpenToMachines(owner string) bool {
+	return r.cfg.Server == nil || r.cfg.Server.State.IsOpenToMachines(owner)
 }
 
 // recordMachines starts tracking the machines that joined this server. A plain registrar, without Config.Server, has no

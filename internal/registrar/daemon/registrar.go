@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/base/serverlist"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -216,7 +217,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
 		return err
 	}
-	if err := grant.Serve(r.data, r.cfg.Realm, r.keys.apiTokens()); err != nil {
+	if err := errors.Join(grant.Serve(r.data, r.cfg.Realm, r.keys.apiTokens()), owners.Serve(r.data, r.cfg.Realm, r.isOpenToMachines)); err != nil {
 		return err
 	}
 	// Explain what became of the work with a given id. The first service is for clients that may see only their own

@@ -6,7 +6,7 @@
 // The name of each rule's test has its number.
 //
 //	M1  A machine asks about work only by a whole id, and manages neither the queue
-//	    nor schedules. A question whose sender is unknown gets no answer.
+//	    nor schedules, except by M8. A question whose sender is unknown gets no answer.
 //	M2  A machine has a record in the store, which outlasts its absence and restarts of
 //	    servers. Servers may write it at the same time.
 //	M3  A removed machine loses its connections, also direct ones, before its removal is
@@ -19,10 +19,12 @@
 //	    were up, and has no open run. That ends no run, and disturbs no other node.
 //	M7  An absent machine has vanished unless its last nodes have announced their stop,
 //	    it is ephemeral, or another has since joined under its name.
+//	M8  A node that names an owner may list and manage that owner's work, unless operators
+//	    exclude the owner. Other nodes, and questions about other owners, gain nothing.
 //
 // # Inside
 //
-// login.go labels the clients of the broker. rights.go says what a machine may ask, and guard.go enforces that.
+// login.go labels the clients of the broker. rights.go and owners.go say what a machine may ask, and guard.go enforces that.
 // record.go merges what is known about a machine, without I/O, and tracker.go stores it. list.go and remove.go answer
 // operators. cordon.go closes machines to new work. absences.go measures how long they are gone, and expire.go
 // removes ephemeral ones. vanished.go tells a crash from a stop.

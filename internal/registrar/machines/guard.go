@@ -2,6 +2,7 @@ package machines
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -31,30 +32,39 @@ const (
 // A Handler gets the messages of a subscription.
 type Handler = func(subject, reply string, data []byte)
 
+// A GuardConfig configures a [Guard]. All fields are required.
+type GuardConfig struct {
+	Realm    string
+	Broker   Broker
+	IsNeeded func() bool             // While it returns false, all requests pass.
+	IsOpen   func(owner string) bool // Whether machines may work for owner.
+	Logger   *slog.Logger
+}
+
 // A Guard keeps machines from asking what they may not (M1).
 //
 // NATS does not say who has sent a message. But an answer goes to an inbox, and the broker lets only the node whose
 // uuid is in that inbox read it. So the guard asks whose inbox that is. A machine that names the inbox of another node
 // learns nothing, but its request is carried out.
 type Guard struct {
-	bus      journal.Bus
-	broker   Broker
-	prefix   string
-	isNeeded func() bool
-	slots    chan struct{}
-	life     context.Context
-	stop     func()
-	lookups  sync.WaitGroup
+	bus     journal.Bus
+	cfg     GuardConfig
+	prefix  string
+	slots   chan struct{}
+	life    context.Context
+	stop    func()
+	lookups sync.WaitGroup
 
-	mu      sync.Mutex               // Guards senders, and the start of lookups.
+	mu      sync.Mutex               // Guards the maps, and the start of lookups.
 	senders map[identity.UUID]string // What each one is. That never changes.
+	claims  map[claim]bool           // Those that nodes have confirmed.
 }
 
 // StartGuard returns a guard, which restricts what enrolled machines may ask registrars. Only the broker to which a
 // node is connected knows whether it runs on such a machine, so the guard also answers that question for other
-// registrars. All requests pass while isNeeded returns false. The caller must close the guard.
-func StartGuard(bus journal.Bus, realm string, broker Broker, isNeeded func() bool) (*Guard, error) {
-	g := &Guard{bus: bus, broker: broker, prefix: namespace.Of(realm), isNeeded: isNeeded, slots: make(chan struct{}, maxLookups)}
+// registrars. The caller must close the guard.
+func StartGuard(bus journal.Bus, cfg GuardConfig) (*Guard, error) {
+	g := &Guard{bus: bus, cfg: cfg, prefix: namespace.Of(cfg.Realm), claims: make(map[claim]bool), slots: make(chan struct{}, maxLookups)}
 	g.senders = make(map[identity.UUID]string)
 	unsubscribe, err := bus.Subscribe(g.lookupSubject(), "", g.answerLookup)
 	if err != nil {
@@ -81,7 +91,7 @@ func (g *Guard) lookupSubject() string { return g.prefix + "reg.login" }
 // machine, whose requests are restricted. It answers only if the node is a client of this broker, whose label is the
 // uuid, a space, and the hash of its machine if it has one.
 func (g *Guard) answerLookup(_, reply string, node []byte) {
-	labels := g.broker.Labels()
+	labels := g.cfg.Broker.Labels()
 	// The labels are sorted, so this finds the first that may begin with the uuid.
 	i, _ := slices.BinarySearch(labels, string(node))
 	if i == len(labels) || !strings.HasPrefix(labels[i], string(node)+" ") {
@@ -97,10 +107,11 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 
 // Protect wraps handle, the handler for subject, with the rules that restrict the nodes of enrolled machines. All other
 // nodes are trusted. Subjects without a rule are not wrapped. A request passes at once if its sender is known to be
-// trusted, if any machine may make it, or if no machine is enrolled (isNeeded is false).
+// trusted, if any machine may make it, or if no machine is enrolled (IsNeeded is false).
 //
-// Otherwise the sender is looked up in the background, so handle may be called concurrently. A machine's request is
-// then reduced to an allowed one, or refused. An unidentified sender gets no answer.
+// Otherwise the sender is looked up in the background, so handle may be called concurrently. A machine's request then
+// passes if it is about an owner for which its node works. Any other is reduced to an allowed one, or refused.
+// An unidentified sender gets no answer.
 func (g *Guard) Protect(subject string, handle Handler) Handler {
 	// A request to all registrars has the suffix ToAll, and follows the same rule.
 	topic, isAPI := strings.CutPrefix(strings.TrimSuffix(subject, hedge.ToAll), g.prefix+"api.")
@@ -112,17 +123,22 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 		// NATS does not name the sender, but the reply subject has the uuid of the only node that can read the answer.
 		node := inboxOwner(reply)
 		sender := g.cachedRole(node)
-		if sender == roleTrusted || rule.allows(data) || !g.isNeeded() {
+		if sender == roleTrusted || rule.allows(data) || !g.cfg.IsNeeded() {
 			handle(subject, reply, data)
 			return
 		}
 		g.withSender(node, func(sender string) {
+			if sender == roleTrusted {
+				handle(subject, reply, data)
+				return
+			}
+			isOwn, err := g.worksFor(node, ownerAsked(topic, data))
 			switch instead := narrowed(topic, data); {
-			case sender == roleTrusted:
+			case isOwn:
 				handle(subject, reply, data)
 			case instead != nil:
 				handle(subject, reply, instead)
-			default:
+			case err == nil: // Otherwise the node repeats its request.
 				// If the refusal is lost, the sender times out.
 				_ = g.bus.Publish(reply, "", rule.refusal)
 			}

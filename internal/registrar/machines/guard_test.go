@@ -3,6 +3,7 @@ package machines
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,7 +14,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -35,6 +38,7 @@ type gate struct {
 	t        *testing.T
 	guard    *Guard
 	isNeeded bool
+	excluded string // The owner for which no machine may work.
 	lookups  atomic.Int64
 	answers  chan []byte
 }
@@ -50,7 +54,10 @@ func atGate(t *testing.T, test func(*gate)) {
 		g := &gate{MemoryBus: transport.NewMemory().Attach(), t: t, isNeeded: true, answers: make(chan []byte, 1)}
 		t.Cleanup(func() { g.Close() })
 		start := func(labels ...string) *Guard {
-			guard, err := StartGuard(g, "default", &server{labels: labels}, func() bool { return g.isNeeded })
+			guard, err := StartGuard(g, GuardConfig{
+				Realm: "default", Broker: &server{labels: labels}, Logger: slog.New(slog.DiscardHandler),
+				IsNeeded: func() bool { return g.isNeeded }, IsOpen: func(owner string) bool { return owner != g.excluded },
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -187,5 +194,46 @@ func TestGuard_answersNothingAfterClose(t *testing.T) {
 		g.want("refused", "queue", machineInbox, statusRequest)
 		g.guard.Close()
 		g.want("dropped", "queue", machineInbox, statusRequest)
+	})
+}
+
+func TestGuard_M8_opensOnlyTheOwnersThatANodeNames(t *testing.T) {
+	atGate(t, func(g *gate) {
+		type fields = map[int]any
+		wantAll := func(want, by string) {
+			g.want(want, "owned", machineInbox, []byte(by))
+			for topic, questions := range map[string][]any{
+				"work":        {by},
+				"explain-for": {fields{1: "abcdef12", 2: by}},
+				"batches":     {fields{2: fields{2: by}, 5: "shop"}, fields{3: fields{1: fields{3: by}}}, fields{4: "abcdef12", 5: by}},
+				"failures":    {fields{2: map[string]string{"By": by}}},
+				"runs":        {journal.RunQuery{By: by}},
+				"history":     {historyQuestion{Runs: &journal.RunQuery{By: by, Waits: true}}},
+				"ids":         {runs.IDQuestion{ID: "abcdef12", RunOwner: "shop", BatchOwner: by}},
+				"queue": {
+					request050{Cancel: &queue.Cancel{Owner: by}},
+					request050{Batch: &queue.BatchChange{Owner: by}},
+					request050{Size: &queue.Size{Owner: by}},
+					request050{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: by}}},
+				},
+			} {
+				for _, q := range questions {
+					g.want(want, topic, machineInbox, queue.Marshal(q))
+				}
+			}
+		}
+		wantAll("refused", "shop")
+		for owner, node := range map[string]identity.UUID{"shop": machineNode, "ann": {5}} {
+			if _, err := owners.Claim(g, "default", node, owner); err != nil {
+				g.t.Fatal(err)
+			}
+		}
+		for by, want := range map[string]string{"shop": "handled", "shop/ann": "handled", "ann": "refused", "shops": "refused", "": "refused"} {
+			wantAll(want, by)
+		}
+		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Release: &queue.Selection{Owner: "shop"}}))
+		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Cancel: &queue.Cancel{Owner: "shop"}, Status: true}))
+		g.excluded = "shop"
+		wantAll("refused", "shop")
 	})
 }

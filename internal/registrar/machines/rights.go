@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file says what a machine may ask registrars (M1). It gets the ids of its own work with that work, and cannot
+// This file says what every machine may ask registrars (M1). It gets the ids of its own work with that work, and cannot
 // guess others.
 //
 // Each rule copies the fields that a machine may set, and refuses a question that differs from the copy. So a new field
@@ -23,7 +23,8 @@ import (
 // them, too.
 
 // whyRefused is what a program hears that uses the key of its machine for more.
-const whyRefused = "the key of a machine does not allow this, but only questions about work by its whole id; use a token from: tandem token login"
+const whyRefused = "the key of a machine does not allow this, but only questions about work by its whole id, " +
+	"or about an owner that its app names and that the servers' file keys/owners does not exclude; use a token from: tandem token login"
 
 // A rule decides on the questions about one topic.
 type rule struct {
@@ -37,11 +38,11 @@ var rules = sync.OnceValue(func() map[string]rule {
 		"find": {}, "list": {}, "diff": {}, "directory": {}, "lease": {}, "holder": {}, // Where actors are.
 		"dashboard": {}, "token": {},
 
-		// These are here so that a program learns why it gets nothing.
+		// A program learns why it gets nothing, unless it asks about an owner for which it works; see owners.go.
 		"owned":       {never, queue.Marshal(journal.Located{Doubt: whyRefused})},
 		"work":        {never, queue.Marshal(work.List{Doubt: whyRefused})},
 		"batches":     {never, batches.Refusal(whyRefused)},
-		"failures":    {never, failures.Refusal(whyRefused)},
+		"failures":    {failures.NamesOnlyIDs, failures.Refusal(whyRefused)},
 		"explain":     {never, work.ExplainRefusal(whyRefused)},
 		"explain-for": {never, work.ExplainRefusal(whyRefused)},
 
@@ -155,19 +156,7 @@ func allowsRequest(r queue.Request) bool {
 	case queue.CancelRuns:
 		return r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{}
 	case *queue.ScheduleRequest:
-		return allowsSchedule(r)
+		return ownerOfSchedule(r) == runapi.DefaultOwner // Go programs share that owner by default.
 	}
 	return false
-}
-
-// allowsSchedule allows the schedules of the owner that Go programs share by default. Those of other owners stay closed,
-// because a schedule names its last run.
-func allowsSchedule(r *queue.ScheduleRequest) bool {
-	if r.Action != queue.PutSchedule {
-		return r.Key.Owner == runapi.DefaultOwner
-	}
-	if r.Put == nil || strings.Contains(r.Put.Name, "/") { // That is the name of a declared schedule.
-		return false
-	}
-	return r.Put.Owner == runapi.DefaultOwner && journal.IsOwnedBy(r.Put.Template.Record.Run.By, runapi.DefaultOwner)
 }
