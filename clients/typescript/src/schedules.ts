@@ -49,7 +49,7 @@ export interface AddScheduleOptions
 }
 
 export interface ScheduleOptions {
-  /** The owner, if it is not you. That of a declared schedule is `app:POOL`. */
+  /** The owner, if it is not you. That of a declared schedule is its pool's `owner`, or else `app:POOL`. */
   by?: string;
   /** For whom the client asks, in place of the client's own option. */
   onBehalfOf?: string | number | bigint;
