@@ -86,7 +86,7 @@ var owners = map[string][]string{
 	"github.com/google/jsonschema-go":   {"internal/testkit/apidoc", "internal/gateway/mcptool"},
 	"github.com/jackc/pgx":              {"internal/registrar/history/postgres", "internal/testkit/pgtest"},
 	"github.com/coder/websocket":        {"internal/base/tunnel"},
-	"github.com/robfig/cron":            {"internal/base/cron"},
+	"github.com/google/btree":           {"internal/registrar/dispatch"},
 	"go.etcd.io/bbolt":                  {"internal/registrar/history/store"},
 	"go.etcd.io/raft":                   {"internal/registrar/history/replica"},
 	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/node/otelsetup"},

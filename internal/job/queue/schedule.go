@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"strings"
 	"time"
 	_ "time/tzdata" // Small images and Windows have no time zones.
 
@@ -63,6 +64,37 @@ type ScheduleRequest struct {
 	ID     identity.UUID  `cbor:"4,keyasint,omitzero"`  // It is the same in a repeat. The run of RunSchedule gets it.
 	By     string         `cbor:"5,keyasint,omitempty"` // Who asks.
 	After  ScheduleKey    `cbor:"6,keyasint,omitzero"`  // The last one of the previous page.
+	// A dispatcher of release 0.5.0 ignores these two, so the client applies them again.
+	Only  ScheduleFilter `cbor:"7,keyasint,omitzero"`
+	Limit int            `cbor:"8,keyasint,omitempty"` // The most that a page may have. Zero leaves that to the dispatcher.
+}
+
+// A ScheduleFilter selects the schedules that match all of its fields which are set.
+type ScheduleFilter struct {
+	Name     string `cbor:"1,keyasint,omitempty"`
+	Actor    string `cbor:"2,keyasint,omitempty"`
+	Words    string `cbor:"3,keyasint,omitempty"` // The name has each of them, in any case.
+	Failing  bool   `cbor:"4,keyasint,omitempty"` // See [ScheduleState.KeepsFailing].
+	Troubled bool   `cbor:"5,keyasint,omitempty"` // It has a Reason, and is not paused.
+}
+
+// Selects reports whether s matches f.
+func (f *ScheduleFilter) Selects(s *ScheduleState) bool {
+	if f.Troubled && (s.Paused || s.Reason == "") {
+		return false
+	}
+	return (!f.Failing || s.KeepsFailing()) && f.SelectsNames(s.Name, s.Actor)
+}
+
+// SelectsNames reports whether a schedule with that name and actor matches f, whatever its state.
+func (f *ScheduleFilter) SelectsNames(name, actor string) bool {
+	for word := range strings.FieldsSeq(f.Words) {
+		if !strings.Contains(strings.ToLower(name), strings.ToLower(word)) {
+			return false
+		}
+	}
+	hasName := f.Name == "" || f.Name == name
+	return hasName && (f.Actor == "" || f.Actor == actor)
 }
 
 // A ScheduleState describes a schedule, without the arguments of its runs.

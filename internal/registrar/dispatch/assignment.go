@@ -96,7 +96,7 @@ func (at *assignmentTable) cancelLater(run identity.UUID, c *queue.Cancel) {
 // stored since then raised the version, so add subtracts that step.
 func (at *assignmentTable) add(e *store.Entry) {
 	r := &e.Record.Run
-	run := journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Node: r.Node, State: r.State, Stored: r.Stored}
+	run := journal.Run{ID: r.ID, Actor: r.Actor, By: r.By, Batch: r.Batch, Group: r.Group, Schedule: r.Schedule, Node: r.Node, State: r.State, Stored: r.Stored}
 	a := &assignment{run: run, since: at.round.now}
 	if e.Waiting != nil {
 		// Parts has the ids of the stored pieces of a large request, which must be deleted later.

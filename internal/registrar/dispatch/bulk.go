@@ -147,8 +147,8 @@ func (bt *bulkTable) reportProgress(calls []*call) {
 		}
 		c.answer.Count = change.count
 		// change.ids has the runs left to do. A cancel also waits for other changes that may have set aside runs that
-		// it selects, because these runs could still start after a failover.
-		c.answer.More = len(change.ids) > 0 || bt.awaitsOthers(change)
+		// it selects, because these runs could still start after a failover. It may wait for pauses of schedules, too.
+		c.answer.More = c.answer.More || len(change.ids) > 0 || bt.awaitsOthers(change)
 		change.count = 0
 		// The answer also names some of the changed runs.
 		c.answer.Ended, change.changed = change.changed, nil

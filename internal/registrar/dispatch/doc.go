@@ -103,6 +103,8 @@
 //	    be skipped.
 //	S7  A schedule counts its failed runs since the last success, each once, also if
 //	    they end between two leader terms. A canceled run changes nothing.
+//	S9  Between its ticks, a schedule causes no read, no write and no periodic check.
+//	S10 The cancel of an owner's work is confirmed only when all its pauses are stored.
 //
 // # Inside
 //

@@ -21,6 +21,8 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 	defer maintenanceTimer.Stop()
 	alarm := time.NewTimer(maintainEvery)
 	defer alarm.Stop()
+	tick := time.NewTimer(maintainEvery)
+	defer tick.Stop()
 	for {
 		var calls []*call
 		isMaintenanceDue := false
@@ -34,6 +36,8 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 			isMaintenanceDue = true
 		case <-alarm.C:
 			// The round below handles the due alarms, even without calls.
+		case <-tick.C:
+			// It also handles the due schedules.
 		case <-s.needsRound():
 			if len(in.calls) > 0 {
 				calls = in.gather(<-in.calls)
@@ -52,6 +56,9 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		}
 		if at, ok := s.alarms.next(); ok {
 			alarm.Reset(time.Until(at))
+		}
+		if at, ok := s.schedules.nextWake(); ok {
+			tick.Reset(time.Until(at))
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -26,7 +25,10 @@ type scheduleTable struct {
 	timeline *timeline
 	runs     runAdder
 
-	all                map[queue.ScheduleKey]*schedule
+	scheduleIndex
+	limit, ownLimit int   // maxSchedules and maxOwnSchedules.
+	lastSecond      int64 // The Unix time of the last round.
+
 	declared           map[identity.NodeID]*declaration
 	hasNewDeclarations bool            // A node has declared schedules since the last maintenance.
 	removals           []identity.UUID // The ids of the latest requests that have removed one.
@@ -43,7 +45,7 @@ type runAdder interface {
 func newScheduleTable(cfg *Config, rd *round, pools *poolTable, tl *timeline, runs runAdder) *scheduleTable {
 	return &scheduleTable{
 		cfg: cfg, round: rd, pools: pools, timeline: tl, runs: runs,
-		all:      make(map[queue.ScheduleKey]*schedule),
+		scheduleIndex: newScheduleIndex(), limit: maxSchedules, ownLimit: maxOwnSchedules, lastSecond: rd.now.Unix(),
 		declared: make(map[identity.NodeID]*declaration),
 	}
 }
@@ -51,13 +53,16 @@ func newScheduleTable(cfg *Config, rd *round, pools *poolTable, tl *timeline, ru
 // A schedule is a stored schedule, with what follows from it.
 type schedule struct {
 	scheduleData
-	note             *store.Note
-	expr             *cron.Expr // Nil if this registrar cannot read it.
-	next, asOf       time.Time  // The last result of nextTick, and its argument.
-	problem          string     // Why it cannot queue a run.
-	warning          string     // What an upgrade has changed about its expression.
-	unconfirmedSince time.Time  // Since when its pool is up, and no node is known to declare it.
-	clockBehindSince time.Time  // Since when the clock is before the time at which it was added.
+	note             *store.Note // Without its data.
+	size             int64       // Of that data.
+	wakeAt           time.Time   // When it needs another look, by the wall clock, or zero.
+	mayBeHeld        bool        // One of its runs awaited a release when they were last read.
+	expr             *cron.Expr  // Nil if this registrar cannot read it.
+	next, asOf       time.Time   // The last result of nextTick, and its argument.
+	problem          string      // Why it cannot queue a run.
+	warning          string      // What an upgrade has changed about its expression.
+	unconfirmedSince time.Time   // Since when its pool is up, and no node is known to declare it.
+	clockBehindSince time.Time   // Since when the clock is before the time at which it was added.
 }
 
 // A scheduleData is the data of the note of a schedule.
@@ -91,7 +96,6 @@ func (st *scheduleTable) adopt(n *store.Note) {
 	// The records in st.replaced are deleted with the next commit.
 	if c == nil {
 		c = new(schedule)
-		st.all[d.ScheduleKey] = c
 	} else if c.note.ID != n.ID { // Merged stores can have two notes for one schedule. The newer one wins.
 		if c.note.Changed.After(n.Changed) {
 			st.replaced = append(st.replaced, n)
@@ -99,13 +103,51 @@ func (st *scheduleTable) adopt(n *store.Note) {
 		}
 		st.replaced = append(st.replaced, c.note)
 	}
+	if c.note != nil {
+		st.forget(c)
+	}
 	// The last failure to parse the expression or to queue a run may no longer apply.
 	c.problem = ""
 	if c.expr == nil || c.Timing != d.Timing {
 		c.readExpression(&d, st.cfg.Logger)
 	}
-	c.scheduleData, c.note = d, n
+	c.scheduleData, c.note = d, new(*n)
+	c.size, c.note.Data = int64(len(n.Data)), nil
 	c.next = time.Time{}
+	st.insert(c)
+	st.replan(c)
+}
+
+// replan decides when c wakes next, after a change of c or of the clock.
+func (st *scheduleTable) replan(c *schedule) {
+	now := st.round.now
+	at := c.nextTick(now)
+	st.classify(c)
+	if !at.IsZero() && c.Past.IsAfter(now) { // See followClock.
+		at = now
+		if !c.clockBehindSince.IsZero() {
+			at = now.Add(trustClockAfter - now.Sub(c.clockBehindSince))
+		}
+	} else if c.problem != "" && c.isDue(now) {
+		// The queue has refused its run. The more schedules wait for room, the less often each one tries.
+		at = now.Add(time.Duration(1+st.troubled.Len()/roundRuns) * maintainEvery)
+	}
+	st.byWake.Delete(c)
+	c.wakeAt = at.Round(0)
+	if !at.IsZero() {
+		st.byWake.ReplaceOrInsert(c)
+	}
+}
+
+// nextWake returns when the schedules need a round, if they do.
+func (st *scheduleTable) nextWake() (_ time.Time, ok bool) {
+	if len(st.unsaved) > 0 {
+		return st.round.now, true
+	}
+	if c, ok := st.byWake.Min(); ok {
+		return c.wakeAt, true
+	}
+	return time.Time{}, false
 }
 
 // readExpression parses the cron expression of d into c. Release 0.5.0 read some expressions differently, so it sets a
@@ -166,7 +208,7 @@ func (c *schedule) isDue(now time.Time) bool {
 // serve does the work on schedules within one transaction of the dispatcher. It deletes the stored duplicates that
 // newer versions replaced, and handles calls: a node declares the schedules in its code, the cancel of an owner pauses
 // that owner's schedules, or a client manages one. If the periodic timer has fired (isMaintenanceDue), it also applies
-// the declarations and queues the runs that are due.
+// the declarations. It then queues the runs that are due.
 func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenanceDue bool) (err error) {
 	for _, n := range st.replaced {
 		st.round.deleteNote(n)
@@ -182,44 +224,61 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 		case queue.DeclareActors:
 			c.answer.Receipt = st.noteActors(r.Declaration)
 		case queue.CancelRuns:
-			st.pauseCanceled(r.Cancel)
+			c.answer.More = st.pauseCanceled(r.Cancel)
 		case *queue.ScheduleRequest:
 			if c.answer, err = st.answer(ctx, r); err != nil {
 				return err
 			}
 		}
 	}
-	if !isMaintenanceDue {
+	if isMaintenanceDue {
+		st.followDeclarations()
+	}
+	st.checkClock()
+	if at, _ := st.nextWake(); !st.round.hasCome(at) {
 		return nil
 	}
-	st.followDeclarations()
-	return st.tickAll(ctx)
+	st.savePauses()
+	return st.tickDue(ctx)
 }
 
-// tickAll queues a run for each schedule whose time has come, the longest overdue first. Once the current transaction
-// (st.round) has written roundBytes, the rest stay due for a later one.
-func (st *scheduleTable) tickAll(ctx context.Context) error {
+// checkClock plans all schedules again if the wall clock has been set back, because their next ticks may now be earlier.
+func (st *scheduleTable) checkClock() {
+	second := st.round.now.Unix()
+	if second < st.lastSecond {
+		for _, c := range st.all {
+			st.replan(c)
+		}
+	}
+	st.lastSecond = second
+}
+
+// tickDue queues a run for each schedule whose time has come, the longest overdue first. After roundRuns of them, or
+// roundBytes of writes, the rest stay due for the next round, which follows at once.
+func (st *scheduleTable) tickDue(ctx context.Context) error {
 	var due []*schedule
-	for _, c := range st.all {
+	st.byWake.Ascend(func(c *schedule) bool {
+		if !st.round.hasCome(c.wakeAt) {
+			return false
+		}
+		due = append(due, c)
+		return len(due) < roundRuns
+	})
+	// A schedule may skip its turn while its previous run is unfinished.
+	last, err := st.lastRuns(ctx, due...)
+	if err != nil {
+		return err
+	}
+	for i, c := range due {
+		if st.round.writtenBytes >= roundBytes {
+			break
+		}
 		// A schedule that was added under a wrong clock may need repair before it can become due.
 		st.followClock(c)
 		if c.isDue(st.round.now) {
-			due = append(due, c)
-		}
-	}
-	slices.SortFunc(due, func(a, b *schedule) int { return a.next.Compare(b.next) })
-	for some := range slices.Chunk(due, schedulePage) {
-		// A schedule may skip its turn while its previous run is unfinished, so these runs are read, a page at a time.
-		// last is in the order of some.
-		last, err := st.lastRuns(ctx, some...)
-		if err != nil {
-			return err
-		}
-		for i, c := range some {
-			if st.round.writtenBytes >= roundBytes {
-				return nil
-			}
 			st.tick(c, last[i])
+		} else {
+			st.replan(c)
 		}
 	}
 	return nil
@@ -227,8 +286,7 @@ func (st *scheduleTable) tickAll(ctx context.Context) error {
 
 // followClock repairs a schedule that was added while the clock was far ahead, and so would queue no run for a long
 // time. If its start stays in the future for trustClockAfter, the schedule restarts from when that was first noticed.
-// The wait keeps a briefly wrong clock from causing runs. If the commit is already large, a later round does the
-// repair.
+// The wait keeps a briefly wrong clock from causing runs.
 func (st *scheduleTable) followClock(c *schedule) {
 	switch {
 	// Past has the periods for which no further run may be queued. It begins when the schedule was added.
@@ -236,7 +294,7 @@ func (st *scheduleTable) followClock(c *schedule) {
 		c.clockBehindSince = time.Time{}
 	case c.clockBehindSince.IsZero():
 		c.clockBehindSince = st.round.now
-	case st.round.now.Sub(c.clockBehindSince) >= trustClockAfter && st.round.writtenBytes < roundBytes:
+	case st.round.now.Sub(c.clockBehindSince) >= trustClockAfter:
 		c.Past = c.Past.Start(c.clockBehindSince)
 		c.clockBehindSince = time.Time{}
 		st.save(c)
@@ -285,6 +343,7 @@ func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 		c.Skipped++
 	} else if refused := st.queueRun(c, id, c.next); refused.Refusal != 0 {
 		c.problem = refused.Why
+		st.replan(c)
 		return
 	}
 	// Mark all ticks up to now as handled, so that those missed while the registrars were down cause only one run.

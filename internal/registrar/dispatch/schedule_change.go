@@ -3,20 +3,29 @@ package dispatch
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/cron"
+	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 const (
-	// Limit (runs): Schedules: {}, and {maxOwnSchedules} of one owner or app. Status 429; the last eighth is kept for apps.
-	maxSchedules    = 4096
-	maxOwnSchedules = 256
-	schedulePage    = 64 // How many schedules an answer has.
+	// Limit (runs): Schedules: {}, and {maxOwnSchedules} of one owner besides those in its code. Status 429; the last
+	// eighth is kept for those in code.
+	maxSchedules    = 120_000
+	maxOwnSchedules = 10_000
+	// Limit (runs): Size of all schedules, if there are more than {fewSchedules}: a quarter of the history, and at most
+	// {bytes}. Status 429. Setting: `--history-size`.
+	maxScheduleBytes = 256 << 20
+	fewSchedules     = 4096
+
+	schedulePage   = 256  // How many schedules an answer has at most.
+	roundSchedules = 1024 // How many a round pauses for a cancel, or checks for ended runs.
 )
 
 // answer carries out a request about schedules, and answers with their state. Pools can declare schedules in their
@@ -67,6 +76,9 @@ func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused que
 		c = new(schedule)
 		refused = st.checkRoom(next.Owner, isDeclared)
 	}
+	if refused.Refusal == 0 && !isDeclared {
+		refused = st.checkGrowth(int64(len(queue.Marshal(next))) - c.size)
+	}
 	if refused.Refusal != 0 {
 		return refused
 	}
@@ -91,23 +103,30 @@ func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused que
 }
 
 func withDefaults(t queue.Timing) queue.Timing {
-	return queue.Timing{Cron: t.Cron, Timezone: cmp.Or(t.Timezone, "UTC"), Overlap: cmp.Or(t.Overlap, cron.Skip)}
+	return queue.Timing{Cron: t.Cron, Timezone: cron.ZoneName(cmp.Or(t.Timezone, "UTC")), Overlap: cmp.Or(t.Overlap, cron.Skip)}
 }
 
 // checkRoom returns a refusal if the cluster or owner is at its limit of schedules, and the zero Answer if one more
 // fits. The last eighth of the cluster's limit is reserved for schedules that pools declare in code.
 func (st *scheduleTable) checkRoom(owner string, isDeclared bool) (refused queue.Answer) {
-	if n := len(st.all); n >= maxSchedules || !isDeclared && n >= maxSchedules-maxSchedules/8 {
+	if n := len(st.all); n >= st.limit || !isDeclared && n >= st.limit-st.limit/8 {
 		return refusal(queue.Full, "the cluster has %d schedules, which is the limit; remove some", n)
 	}
-	own := 0
-	for key := range st.all {
-		if key.Owner == owner {
-			own++
-		}
-	}
-	if own >= maxOwnSchedules {
+	if own := st.counts[scheduleQuota{owner, isDeclared}]; own >= st.ownLimit {
 		return refusal(queue.Full, "%q has %d schedules, which is the limit; remove some", owner, own)
+	}
+	return refused
+}
+
+// checkGrowth returns a refusal unless the schedules may take so many more bytes. They have the part of the history that
+// queued runs cannot take.
+func (st *scheduleTable) checkGrowth(bytes int64) (refused queue.Answer) {
+	if bytes <= 0 || len(st.all) < fewSchedules {
+		return refused
+	}
+	room, _ := st.cfg.Room()
+	if limit := min(room/3, maxScheduleBytes); st.bytes+bytes > limit {
+		return refusal(queue.Full, "the cluster's schedules take %d of %d bytes; remove some, shorten their arguments, or raise --history-size of the registrars if it is below 1GiB", st.bytes, limit)
 	}
 	return refused
 }
@@ -163,47 +182,81 @@ func (st *scheduleTable) change(c *schedule, r *queue.ScheduleRequest) (refused 
 
 // pause pauses c and stores the reason. A schedule that is already paused keeps its first reason.
 func (st *scheduleTable) pause(c *schedule, reason string) {
-	if c.Paused == "" {
-		c.Paused = reason
+	if c.Paused == "" || st.unsaved[c] {
+		c.Paused = cmp.Or(c.Paused, reason)
 		st.save(c)
 	}
 }
 
 func (st *scheduleTable) remove(c *schedule) {
 	st.round.deleteNote(c.note)
-	delete(st.all, c.ScheduleKey)
+	st.forget(c)
 	c.expr = nil // The answer names no next tick.
 }
 
-// pauseCanceled pauses the schedules of an owner, if cancel is for all of that owner's work.
-func (st *scheduleTable) pauseCanceled(cancel *queue.Cancel) {
+// pauseCanceled pauses the schedules of an owner, if cancel is for all of that owner's work. They stop at once, but
+// storing that may take several rounds. pauseCanceled reports whether it does, so that the client asks again (S10).
+func (st *scheduleTable) pauseCanceled(cancel *queue.Cancel) (hasMore bool) {
 	if cancel.Owner == "" || cancel.Run != (identity.UUID{}) || cancel.Batch != (identity.UUID{}) {
-		return
+		return false
 	}
-	for _, c := range st.all {
-		if journal.IsOwnedBy(c.Template.Record.Run.By, cancel.Owner) {
-			st.pause(c, "paused when "+cancel.By.Name+" canceled all work of "+cancel.Owner)
+	reason := "paused when " + cancel.By.Name + " canceled all work of " + cancel.Owner
+	for c := range schedulesFrom(st.byKey, spread.OwnerOf(cancel.Owner), queue.ScheduleKey{}) {
+		if c.Paused == "" && journal.IsOwnedBy(c.Template.Record.Run.By, cancel.Owner) {
+			c.Paused, st.unsaved[c] = reason, true
 		}
+	}
+	st.savePauses()
+	return len(st.unsaved) > 0
+}
+
+// savePauses stores as many of the pauses from cancels as fit into this round.
+func (st *scheduleTable) savePauses() {
+	for c := range st.unsaved {
+		if len(st.round.writes) >= roundSchedules || st.round.writtenBytes >= roundBytes {
+			return
+		}
+		st.save(c)
 	}
 }
 
 // list answers with the page of schedules that follows r.After, sorted by owner and name. An empty r.Key.Owner selects
-// all owners. The page has at most schedulePage schedules.
+// all owners.
 func (st *scheduleTable) list(ctx context.Context, r *queue.ScheduleRequest) (queue.Answer, error) {
+	size := min(max(1, cmp.Or(r.Limit, schedulePage)), schedulePage)
 	var found []*schedule
-	for key, c := range st.all {
-		if (r.Key.Owner == "" || r.Key.Owner == key.Owner) && compareScheduleKeys(key, r.After) > 0 {
+	for c := range st.candidates(r) {
+		if c.ScheduleKey != r.After && r.Only.SelectsNames(c.Name, c.Template.Record.Run.Actor.Name) {
 			found = append(found, c)
 		}
+		if len(found) > size {
+			break
+		}
 	}
-	slices.SortFunc(found, func(a, b *schedule) int { return compareScheduleKeys(a.ScheduleKey, b.ScheduleKey) })
-	a, err := st.describe(ctx, found[:min(len(found), schedulePage)]...)
-	a.More = len(found) > schedulePage
+	a, err := st.describe(ctx, found[:min(len(found), size)]...)
+	for len(a.Schedules) > 1 && len(queue.Marshal(a)) > st.cfg.Bus.MaxPayload()/2 {
+		a.Schedules = a.Schedules[:len(a.Schedules)/2]
+	}
+	a.More = len(found) > len(a.Schedules)
 	return a, err
 }
 
-func compareScheduleKeys(a, b queue.ScheduleKey) int {
-	return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Name, b.Name))
+// candidates yields the schedules that the list r may have, from the smallest index that has them all.
+func (st *scheduleTable) candidates(r *queue.ScheduleRequest) iter.Seq[*schedule] {
+	tree := st.byKey
+	switch {
+	case r.Only.Failing:
+		tree = st.failing
+	case r.Only.Troubled:
+		tree = st.troubled
+	case r.Only.Name != "" && r.Key.Owner != "" && r.After.Owner == "":
+		return func(yield func(*schedule) bool) {
+			if c := st.all[queue.ScheduleKey{Owner: r.Key.Owner, Name: r.Only.Name}]; c != nil {
+				yield(c)
+			}
+		}
+	}
+	return schedulesFrom(tree, r.Key.Owner, r.After)
 }
 
 // describe answers with the state of each schedule, including the state of its latest run if the store still has that

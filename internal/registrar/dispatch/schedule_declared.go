@@ -53,7 +53,7 @@ func (st *scheduleTable) find(key queue.ScheduleKey) (found *schedule) {
 	if c := st.all[key]; c != nil || key.Owner != queue.AppOwner(actor) {
 		return c
 	}
-	for _, c := range st.all {
+	for _, c := range st.inCode {
 		if !c.Declared || c.Name != key.Name {
 			continue
 		}
@@ -82,7 +82,7 @@ func (st *scheduleTable) followDeclarations() {
 			}
 		}
 	}
-	for _, c := range st.all {
+	for _, c := range st.inCode {
 		if c.Declared && st.round.writtenBytes < roundBytes {
 			st.updateDeclared(c)
 		}

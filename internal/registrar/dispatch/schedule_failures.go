@@ -1,10 +1,12 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -14,15 +16,26 @@ import (
 // that replace each other, or are started by hand within a second.
 const maxUncounted = 64
 
+// noteEnd makes the next maintenance count the end of r, if a schedule has queued it.
+func (st *scheduleTable) noteEnd(r *journal.Run) {
+	if r.Schedule == "" {
+		return
+	}
+	if c := st.all[queue.ScheduleKey{Owner: spread.OwnerOf(r.By), Name: r.Schedule}]; c != nil && len(c.Uncounted) > 0 {
+		st.toCount[c] = true
+	}
+}
+
 // countEnds adds the runs that have ended to the failures of their schedules. It reads the store, because nodes also
-// report there while no dispatcher serves. One call looks at about roundRuns runs, which the order of the map varies.
+// report there while no dispatcher serves. One call looks at about roundSchedules runs.
 func (st *scheduleTable) countEnds(ctx context.Context) error {
 	var some []*schedule
 	var ids []identity.UUID
-	for _, c := range st.all {
-		if len(c.Uncounted) > 0 && len(ids) < roundRuns {
-			some, ids = append(some, c), append(ids, c.Uncounted...)
+	for c := range st.toCount {
+		if len(ids) >= roundSchedules {
+			break
 		}
+		some, ids = append(some, c), append(ids, c.Uncounted...)
 	}
 	if len(ids) == 0 {
 		return nil
@@ -31,16 +44,22 @@ func (st *scheduleTable) countEnds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for i, id := range ids {
+		entries[i] = cmp.Or(st.round.writes[id], entries[i])
+	}
 	for _, c := range some {
 		if st.round.writtenBytes >= roundBytes/2 { // Ticks need the rest.
 			break
 		}
 		n := len(c.Uncounted)
 		c.count(entries[:n])
+		c.mayBeHeld = slices.ContainsFunc(entries[:n], func(e *store.Entry) bool { return e != nil && st.runs.awaitsRelease(e) })
 		entries = entries[n:]
 		if len(c.Uncounted) < n {
 			st.save(c)
 		}
+		st.classify(c)
+		delete(st.toCount, c)
 	}
 	return nil
 }
@@ -66,14 +85,12 @@ func (c *schedule) count(runs []*store.Entry) {
 // Limit (cluster): Failing schedules that metrics name: {}. The others are only counted.
 const maxFailingSchedules = 256
 
-// failing returns the schedules that keep failing.
-func (st *scheduleTable) failing() *queue.FailingSchedules {
-	var all []queue.ScheduleState
-	for key, c := range st.all {
-		if s := (queue.ScheduleState{ScheduleKey: key, Paused: c.Paused != "", Failures: c.Failures}); s.KeepsFailing() {
-			all = append(all, s)
-		}
-	}
-	slices.SortFunc(all, func(a, b queue.ScheduleState) int { return compareScheduleKeys(a.ScheduleKey, b.ScheduleKey) })
-	return &queue.FailingSchedules{Count: len(all), Named: all[:min(len(all), maxFailingSchedules)]}
+// failures returns the schedules that keep failing.
+func (st *scheduleTable) failures() *queue.FailingSchedules {
+	all := &queue.FailingSchedules{Count: st.failing.Len()}
+	st.failing.Ascend(func(c *schedule) bool {
+		all.Named = append(all.Named, queue.ScheduleState{ScheduleKey: c.ScheduleKey, Failures: c.Failures})
+		return len(all.Named) < maxFailingSchedules
+	})
+	return all
 }

@@ -47,6 +47,7 @@ func TestSchedule_S1TicksThatExceedARoundFireInTheNext(t *testing.T) {
 
 func TestSchedule_theLastEighthOfTheClusterIsKeptForApps(t *testing.T) {
 	inWorld(t, func(w *world) {
+		const limit = 16
 		stored := 0
 		fill := func(n int) {
 			for ; stored < n; stored++ {
@@ -55,16 +56,17 @@ func TestSchedule_theLastEighthOfTheClusterIsKeptForApps(t *testing.T) {
 				w.put(&store.Entry{Note: &store.Note{ID: identity.New(), Kind: store.NoteSchedule, Data: queue.Marshal(d)}})
 			}
 			w.newTerm()
+			w.queueState.schedules.limit = limit
 		}
 		a := w.join("a", "job")
-		fill(maxSchedules - maxSchedules/8)
+		fill(limit - limit/8)
 		w.expect(queue.Full, putsSchedule("s", ""))
 		w.declaresCron(a, "@hourly")
 		w.hasCron("@hourly")
 		w.declaresCron(a, "")
 		w.hasCron("")
 
-		fill(maxSchedules)
+		fill(limit)
 		w.declaresCron(a, "@hourly")
 		w.hasCron("")
 	})

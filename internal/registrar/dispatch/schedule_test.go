@@ -240,7 +240,9 @@ func TestSchedule_isCheckedAndLimited(t *testing.T) {
 		w.expect(queue.NoEndpoint, putsSchedule("s", "", at("typo")))
 		w.expect(queue.NotAllowed, putsSchedule("s", "", by("eve"), checked))
 		w.expect(queue.Invalid, putsSchedule("s", "always"))
-		for i := range maxOwnSchedules {
+		const limit = schedulePage + 1
+		w.queueState.schedules.ownLimit = limit
+		for i := range limit {
 			w.expect(0, putsSchedule(strconv.Itoa(i), ""))
 		}
 		w.expect(queue.Full, putsSchedule("s", ""))
@@ -252,8 +254,8 @@ func TestSchedule_isCheckedAndLimited(t *testing.T) {
 			more, listed = a.More, listed+len(a.Schedules)
 			list.After = a.Schedules[len(a.Schedules)-1].ScheduleKey
 		}
-		if listed != maxOwnSchedules {
-			w.Errorf("alice lists %d schedules, want %d", listed, maxOwnSchedules)
+		if listed != limit {
+			w.Errorf("alice lists %d schedules, want %d", listed, limit)
 		}
 	})
 }

@@ -260,9 +260,10 @@ func (s *queueState) indexOpenRun(r *journal.Run) {
 }
 
 // unindexEndedRun frees the unique text of the ended run r, and removes r from its trees. Runs that wait for it are
-// looked at in the next round. r needs only its id, owner and batch.
+// looked at in the next round. r needs only its id, owner, batch and schedule.
 func (s *queueState) unindexEndedRun(r *journal.Run) {
 	s.uniques.remove(r.ID)
+	s.schedules.noteEnd(r)
 	s.waits.noteEnd(r, s.ancestry.Remove(r.ID))
 }
 

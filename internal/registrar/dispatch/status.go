@@ -41,7 +41,7 @@ func (s *queueState) status(isSample bool) *queue.Status {
 		status.Hold = s.timeline.latest().Hold
 	}
 	if !isSample {
-		status.Schedules = s.schedules.failing()
+		status.Schedules = s.schedules.failures()
 	}
 	// Unknown runs are those whose nodes do not answer.
 	s.losses.addUnknown(status)
