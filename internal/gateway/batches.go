@@ -18,9 +18,12 @@ import (
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // The handlers of these routes check the scopes of tokens themselves.
@@ -140,6 +143,9 @@ func (g *Gateway) findBatch(ctx context.Context, in *BatchRef, others tokens.Sco
 	}
 	ref := batches.Ref{Text: in.ID, Kind: in.Kind, By: by, Me: api.Me(ctx), ReachesAll: others == tokens.Cancel}
 	s, err := batches.ClientOf(n).Find(ctx, ref)
+	if err == nil && grant.ReachOf(ctx) != "" {
+		_, err = batches.ClientOf(n).Describe(ctx, s) // It checks the reach.
+	}
 	recordError(ctx, err)
 	return n, s, explainBatch(err)
 }
@@ -178,6 +184,7 @@ func (g *Gateway) getBatch(ctx context.Context, in *BatchRef) (*output[BatchStat
 		return nil, err
 	}
 	b, err := batches.ClientOf(n).Describe(ctx, s)
+	lendToSelected(ctx, n, s.Query())
 	recordError(ctx, err)
 	return &output[BatchState]{BatchState{apiVersion, b, web.Links(ctx).Batch(b.ID)}}, explainBatch(err)
 }
@@ -222,6 +229,9 @@ func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[Si
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
+	}
+	if err := (runs.Client{Node: n}).CheckReach(ctx, journal.RunQuery{Batch: size.Batch}); err != nil {
+		return nil, explainBatch(err)
 	}
 	_, err = queue.ClientOf(n.Journal()).Ask(ctx, &size)
 	recordError(ctx, err)

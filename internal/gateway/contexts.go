@@ -179,6 +179,7 @@ func (g *Gateway) localJob(id identity.UUID, why Why) *runs.LocalJob {
 	}
 	return &runs.LocalJob{
 		Work:       work,
+		For:        j.Actor,
 		IsCanceled: j.IsCanceled(),
 		Cancel:     func(ctx context.Context) (bool, error) { return stopJob(ctx, j, why) },
 		MayBeRun:   j.MayBeRun,

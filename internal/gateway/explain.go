@@ -52,6 +52,9 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[Expl
 	}
 	client := api.ClientFor(ctx, n)
 	x, err := client.Explain(ctx, in.ID)
+	if err == nil {
+		err = limitExplanation(ctx, client, x)
+	}
 	recordError(ctx, err)
 	switch {
 	case err == nil:

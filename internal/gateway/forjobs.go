@@ -23,8 +23,8 @@ import (
 )
 
 // ForJobs is the gateway at which the jobs of one node call other actors; see package grant. It takes only their tokens,
-// and has only the routes that start work and use that work. It listens on the loopback interface, while Grants has a
-// hold.
+// and has only the routes that start work and use that work. A job for the owner of its pool has those of the scope call.
+// It listens on the loopback interface, while Grants has a hold.
 type ForJobs struct {
 	Grants *grant.Table
 
@@ -70,7 +70,7 @@ func (f *ForJobs) Close(ctx context.Context) error {
 	return err
 }
 
-// handler returns the routes. A route that is not named here is refused.
+// handler returns the routes. A route that is not named here is only for the jobs of a pool's owner.
 func (f *ForJobs) handler() http.Handler {
 	all := http.NewServeMux()
 	f.g.register(web.NewAPI(all, viewer.Filter, Title, f.g.cfg.Version, ""))
@@ -89,7 +89,12 @@ func (f *ForJobs) handler() http.Handler {
 		"/":                                       refuseRoute,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			if refusal := check(r); refusal != nil {
+			// The job of an owner needs no check here if the handler asks whose work it is.
+			var refusal *web.Problem
+			if grant.Narrow(r.Context()) != nil || !checksOwner(r) {
+				refusal = check(r)
+			}
+			if refusal != nil {
 				api.NotBegun(refusal).Write(w)
 				return
 			}
@@ -98,6 +103,12 @@ func (f *ForJobs) handler() http.Handler {
 	}
 	guard := &web.Guard{Where: "node", Delegates: f.admit, WatchDelegate: f.watch, Count: countResponses(f.g.cfg.Meters, mux)}
 	return guard.Protect(web.WhileValid(web.Traced(mux)), f.g.cfg.Logger)
+}
+
+// checksOwner reports whether the handler of r limits a client with the scope call to the work of its owner, and to the
+// reach of its job.
+func checksOwner(r *http.Request) bool {
+	return checksScopes(r) && r.URL.Path != pathMCP || strings.HasPrefix(r.URL.Path, pathContexts+"/")
 }
 
 // admit implements [web.Guard].Delegates.
@@ -156,32 +167,35 @@ func (f *ForJobs) checkStarted(code string) func(*http.Request) *web.Problem {
 		if id, ok := granted.FindRun(text); ok {
 			if granted.IsShared(id) && !strings.HasPrefix(r.Pattern, http.MethodGet) {
 				return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "this job has not started the unique run %v, so it can only read it", id).
-					WithHint("use an ordinary gateway and token")
+					WithHint(grant.HintOwner)
 			}
 			_, route, _ := strings.Cut(r.Pattern, " ")
 			r.URL.Path, r.URL.RawPath = strings.Replace(route, "{id}", id.String(), 1), "" // The last digits may also fit other work.
 			return nil
 		}
 		return web.Problemf(http.StatusNotFound, code, "this job has no open call and no run with the id %.40q", text).
-			WithHint("the token of a job reaches only the work that this job has started; give its whole id")
+			WithHint("the token of a job reaches only the work that this job has started; give its whole id, or " + grant.HintOwner)
 	}
 }
 
 // refuseRoute refuses every request.
 func refuseRoute(r *http.Request) *web.Problem {
-	return web.Problemf(http.StatusForbidden, "scope", "the token of a job does not allow %.20s %.100q", r.Method, r.URL.Path).
-		WithHint("it starts work, and uses or cancels that work by its id; for anything else, use an ordinary gateway and token")
+	hint := "use an ordinary gateway and token"
+	if checksOwner(r) {
+		hint = "it starts work, and uses or cancels that work by its id; for more, " + grant.HintOwner
+	}
+	return web.Problemf(http.StatusForbidden, "scope", "the token of a job does not allow %.20s %.100q", r.Method, r.URL.Path).WithHint(hint)
 }
 
 // refuseBatch returns the refusal of a job that begins a batch, or adds to one.
 func refuseBatch() *web.Problem {
 	return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot put runs into a batch; start single runs, or calls that end with the job").
-		WithHint("leave out X-Tandem-Batch and X-Tandem-Repeats, or use an ordinary gateway and token")
+		WithHint("leave out the batch, or " + grant.HintOwner)
 }
 
 // checkRun refuses a run that the job which has sent the request of ctx may not start.
 func checkRun(ctx context.Context, mode *api.Mode) error {
-	granted := grant.Of(ctx)
+	granted := grant.Narrow(ctx)
 	if granted == nil || mode.Unattended == 0 {
 		return nil
 	}
@@ -193,10 +207,10 @@ func checkRun(ctx context.Context, mode *api.Mode) error {
 		return refuseBatch()
 	case mode.Group != "": // The run could hold up or cancel any run of its owner.
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot put runs into a group, because that reaches runs which it has not started").
-			WithHint("leave out X-Tandem-Group and X-Tandem-Replace, or use an ordinary gateway and token")
+			WithHint("leave out the group, or " + grant.HintOwner)
 	case !mayAwait(granted, mode.Spec().After):
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job's run can wait only for a run that this job has started, or for the job's own run").
-			WithHint("give the id of such a run, or use an ordinary gateway and token")
+			WithHint("give the id of such a run, or " + grant.HintOwner)
 	}
 	return nil
 }
@@ -211,9 +225,9 @@ func mayAwait(granted *grant.Grant, after identity.UUID) bool {
 // The job may read a unique run of the actor that it has asked for, which its grant then records. Other such runs are
 // refused. a is the answer to the start.
 func checkFoundRun(ctx context.Context, in *runInput, a *answer) error {
-	granted, run := grant.Of(ctx), a.run
+	granted, run := grant.Narrow(ctx), a.run
 	if granted == nil {
-		return nil
+		return grant.CheckReach(ctx, run.Actor.Name)
 	}
 	if run.Parent == parent.Last(granted.Lineage) { // This job or an earlier attempt has started it.
 		return nil
@@ -240,9 +254,9 @@ func recordRun(ctx context.Context, id identity.UUID) {
 }
 
 // keyOwner returns whose Idempotency-Keys the request of ctx uses. The jobs of an owner in one pool have keys of their
-// own, because a key also gives access to the work of its first request.
+// own, because a key also gives access to the work of its first request. Jobs for the pool's owner have that access anyway.
 func keyOwner(ctx context.Context) string {
-	if granted := grant.Of(ctx); granted != nil {
+	if granted := grant.Narrow(ctx); granted != nil {
 		return web.Owner(ctx) + "/" + granted.Pool.Name
 	}
 	return web.Owner(ctx)

@@ -3,12 +3,14 @@ package gateway
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/lend"
@@ -37,6 +39,10 @@ func lendToRun(n *cluster.Node, reader *job.Job, run journal.Run) (stop func()) 
 	w := waitFor(n, granted, run, reader.Cancel)
 	ctx, cancel := context.WithCancel(reader.Context())
 	var wg sync.WaitGroup
+	if granted.IsOwner && run.Group != "" {
+		q := journal.RunQuery{ID: run.ID.String(), By: job.Owner(run.By), Limit: 1, Waits: true}
+		wg.Go(func() { lendToGroup(ctx, n, q) })
+	}
 	wg.Go(func() {
 		lendToPredecessors(ctx, n, run)
 		// A wait ends its loan when the run begins, so each retry needs a new one.
@@ -93,9 +99,13 @@ func firstPredecessor(ctx context.Context, n *cluster.Node, run journal.Run) (fi
 	return first
 }
 
-// openRuns returns the open runs of a tree, the oldest last. After an error it returns none, and the next round asks again.
+// openRuns returns the open runs of a tree or a batch, the oldest last. After an error it returns none, and the next round
+// asks again.
 func openRuns(ctx context.Context, n *cluster.Node, root identity.UUID) []journal.Run {
 	list, _ := runs.Client{Node: n}.List(ctx, journal.RunQuery{Tree: root, Active: true, Limit: maxLendSearch})
+	if granted := grant.Of(ctx); granted.IsOwner && len(list.Runs) == 0 {
+		list, _ = runs.Client{Node: n}.List(ctx, journal.RunQuery{Batch: root, By: job.Owner(granted.Caller), Active: true, Limit: maxLendSearch})
+	}
 	return list.Runs
 }
 
@@ -145,6 +155,51 @@ func lendToPolled(ctx context.Context, n *cluster.Node, run journal.Run) {
 	w := granted.Waiter.Poll(granted.Life(), work, client)
 	if run.State != journal.RunQueued {
 		w.SentTo(run.Actor)
+	}
+}
+
+// lendToGroup lets the job of ctx wait for whichever run is ahead of the run of q in its group, until ctx is done.
+func lendToGroup(ctx context.Context, n *cluster.Node, q journal.RunQuery) {
+	for ctx.Err() == nil {
+		stop := func() {}
+		list, _ := runs.Client{Node: n}.List(ctx, q) // The next round asks again.
+		for _, run := range list.Runs {
+			if run.Waits != nil && run.Waits.Cause == journal.WaitGroup && run.Waits.Run != (identity.UUID{}) {
+				stop = lendToTree(ctx, n, run.Waits.Run)
+			}
+		}
+		_ = sleep.For(ctx, lendRound) // The loop checks ctx.
+		stop()
+	}
+}
+
+// lendToListed counts a list as a poll of its runs if f names particular work, which is how clients wait for many runs.
+func lendToListed(ctx context.Context, n *cluster.Node, f *api.Filter, listed []api.ListedRun) {
+	if grant.Of(ctx) == nil || f.ID+f.Batch+f.Tree+f.Label == "" {
+		return
+	}
+	all := make([]journal.Run, len(listed))
+	for i := range listed {
+		all[i] = listed[i].Run
+	}
+	lendToOldest(ctx, n, all)
+}
+
+// lendToSelected counts a request of a job as a poll of the runs of q.
+func lendToSelected(ctx context.Context, n *cluster.Node, q journal.RunQuery) {
+	if grant.Of(ctx) == nil {
+		return
+	}
+	q.Active, q.Limit = true, maxLendSearch
+	list, _ := runs.Client{Node: n}.List(ctx, q) // The next poll asks again.
+	lendToOldest(ctx, n, list.Runs)
+}
+
+// lendToOldest records that the job of ctx polls the oldest open runs of list, which it modifies.
+func lendToOldest(ctx context.Context, n *cluster.Node, list []journal.Run) {
+	open := slices.DeleteFunc(list, func(r journal.Run) bool { return r.IsOver() || grant.Of(ctx).Lineage.Has(r.ID) })
+	for _, run := range open[max(0, len(open)-maxTreeLoans):] {
+		lendToPolled(ctx, n, run)
 	}
 }
 

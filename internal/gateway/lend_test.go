@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // failSlowly fails when its caller has had time to learn that it has begun.
@@ -28,10 +30,9 @@ func TestLend_theOnlyWorkerServesRetriesPredecessorsAndTrees(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(waits.Close)
-	l := w.serveLender(pool.Config{Workers: 1, Calls: []string{"lender"}, Waits: waits})
+	l := w.serveLender(pool.Config{Name: "lender", Owner: "shop", Workers: 1, Calls: []string{"lender"}, Waits: waits})
 	served.Store(l.pool)
 	b := l.borrow("")
-	defer b.finish("return")
 	add := func(endpoint, header string) string {
 		return b.state(202, "POST /v1/actors/lender/"+endpoint, "1", b.auth, header, "X-Tandem-Retry-Delay: 1ms").ID.String()
 	}
@@ -42,4 +43,23 @@ func TestLend_theOnlyWorkerServesRetriesPredecessorsAndTrees(t *testing.T) {
 	}
 	b.expect(200, `"result":1`, "GET /v1/runs/"+last+"?wait=20s", "", b.auth)
 	b.expect(200, `"over":true`, "GET /v1/runs/"+add("echo", queued)+"?tree=true&wait=20s", "", b.auth)
+	b.finish("return")
+
+	b = l.borrow("", "X-Tandem-For: shop") // Only a job for the owner has groups and batches.
+	defer b.finish("return")
+	add("echo", "X-Tandem-Group: g")
+	b.expect(200, `"result":1`, "GET /v1/runs/"+add("echo", "X-Tandem-Group: g")+"?wait=20s", "", b.auth)
+	addBatch := func() string {
+		batch := identity.New().String()
+		add("echo", "X-Tandem-Batch: "+batch)
+		return batch
+	}
+	b.expect(200, `"result":1`, "GET /v1/runs/"+add("echo", "X-Tandem-After: "+addBatch())+"?wait=20s", "", b.auth)
+	for _, route := range []string{"/v1/batches/", "/v1/runs?batch="} {
+		polled := route + addBatch()
+		testkit.Eventually(t, polled+" succeeds", func() bool {
+			_, got := b.do("GET", polled, "", b.auth)
+			return strings.Contains(got, `"state":"ok"`)
+		})
+	}
 }

@@ -18,9 +18,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Messages describes the values in the body of a request.
@@ -57,7 +59,7 @@ func (g *Gateway) findWork(ctx context.Context, id string) (upload.Work, error) 
 		if refusal := web.RequireOwner(ctx, j.By, tokens.Admin); refusal != nil {
 			return nil, refusal
 		}
-		return j.Feed, nil
+		return j.Feed, grant.CheckReach(ctx, j.Actor)
 	}
 	var uuid identity.UUID
 	if uuid.UnmarshalText([]byte(id)) != nil {
@@ -77,7 +79,7 @@ func (g *Gateway) findWork(ctx context.Context, id string) (upload.Work, error) 
 	if refusal := web.RequireOwner(ctx, request.Name, tokens.Admin); refusal != nil {
 		return nil, refusal
 	}
-	return upload.Remote(n, request), nil
+	return upload.Remote(n, request), runs.Client{Node: n}.CheckReachOfTargets(ctx, journal.Target{Actor: request, Opener: request})
 }
 
 // serveInput lets other gateways pass input to the jobs of this one, through n.

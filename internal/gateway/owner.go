@@ -11,6 +11,7 @@ import (
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -35,7 +36,7 @@ func (g *Gateway) listContexts(ctx context.Context, in *listContextsInput) (*out
 	}
 	list := Contexts{API: apiVersion, Contexts: []Context{}}
 	for _, j := range g.jobs.List() {
-		if in.By == "" || journal.IsOwnedBy(j.By, in.By) {
+		if in.By == "" || journal.IsOwnedBy(j.By, in.By) && grant.ReachOf(ctx).Has(j.Actor) {
 			list.Contexts = append(list.Contexts, Context{
 				Context: j.ID.String(), Actor: j.Actor, Endpoint: j.Endpoint, Stream: j.TakesInput(), Waiting: !j.IsAssigned(),
 				Client: j.Client, By: j.By, Since: j.Since.UTC(),
@@ -59,6 +60,9 @@ func (g *Gateway) addElsewhere(ctx context.Context, list *Contexts, owner string
 		return err
 	}
 	found, err := n.LocateOwner(ctx, owner)
+	if err == nil {
+		found.Targets, err = runs.Client{Node: n}.Reached(ctx, found.Targets)
+	}
 	switch {
 	case errors.Is(err, cluster.ErrMisuse):
 		return api.Problem(err)
@@ -117,7 +121,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	client := runs.Client{Node: n, Kill: in.Kill, Wave: in.WaveID()}
 	ctx, end := client.BeginCancel(ctx, in.Reason, telemetry.ScopeOwner)
 	defer end()
-	stopped, err := client.StopOwner(ctx, in.By, in.Reason)
+	stopped, err := g.stopOwner(ctx, client, in)
 	recordCanceled(ctx, stopped...)
 	recordError(ctx, err)
 	out := &cancelOwnerOutput{http.StatusOK, CanceledWork{API: apiVersion, By: in.By, Canceled: []string{}, Canceller: by.String()}}
@@ -126,7 +130,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 		out.Status, out.Body.Ending = http.StatusAccepted, true
 	case err != nil:
 		for _, j := range g.jobs.List() { // The work of this gateway needs no registrar.
-			if journal.IsOwnedBy(j.By, in.By) {
+			if journal.IsOwnedBy(j.By, in.By) && grant.ReachOf(ctx).Has(j.Actor) {
 				j.Cancel(&cluster.Canceled{Canceller: by, Cause: in.reason(), Kill: in.Kill, Wave: canceltrace.From(ctx).ID()})
 			}
 		}

@@ -86,6 +86,7 @@ func (g *Gateway) listRuns(ctx context.Context, in *api.Filter) (*output[Runs], 
 	if err != nil {
 		return nil, api.Explain(err)
 	}
+	lendToListed(ctx, n, in, list.Runs)
 	return &output[Runs]{list}, nil
 }
 

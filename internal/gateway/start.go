@@ -23,6 +23,9 @@ func (c *call) startOnce(request journal.Hash) *answer {
 	} else if in.mode.Run != (identity.UUID{}) {
 		c.work.SetID(in.mode.Run, request, in.mode.Queue)
 	}
+	if err := c.limitToReach(ctx); err != nil {
+		return refusal(err)
+	}
 	a := c.findOrStart(ctx)
 	switch {
 	case a.problem == nil:
@@ -111,7 +114,7 @@ func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.R
 		return a, false
 	}
 	a.problem.Instance = id.String()
-	if !c.in.mode.IsUsersID { // Such an id may be that of another run.
+	if c.in.mode.Run == (identity.UUID{}) { // A chosen id may be that of another run.
 		recordRun(ctx, id)
 	}
 	isFinal = c.in.Key != "" && !slices.Contains(interruptions, end.Code)
@@ -121,7 +124,7 @@ func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.R
 	switch {
 	case c.in.Key != "" || c.in.mode.Run != identity.UUID{}:
 		a.problem.Hint = "repeat the same request; it starts the run only if that does not exist"
-	case c.in.mode.Queue && !c.work.BypassesQueue(c.in.Name) && grant.Of(ctx) == nil:
+	case c.in.mode.Queue && !c.work.BypassesQueue(c.in.Name) && grant.Narrow(ctx) == nil:
 		a.problem.Hint = fmt.Sprintf("repeat the request with run=%v in its query; it starts the run only if that does not exist", id)
 	default:
 		a.problem.Hint += "; a start with an Idempotency-Key can always be repeated"

@@ -187,6 +187,7 @@ func (s *Spec) Plan() *queue.Plan {
 		ExpiresIn: s.ExpiresIn, ExpiresAt: s.ExpiresAt.UTC(), AfterTree: s.AfterTree, AfterAny: s.AfterAny,
 	}
 	p.Extras.DeployWait = max(-1, s.DeployWait)
+	p.Extras.Reach = s.Reach
 	// Unique and After are stored with the run instead, but count as options, so they yield an empty plan.
 	if p == (queue.Plan{}) && s.Unique == "" && s.After == (identity.UUID{}) {
 		return nil

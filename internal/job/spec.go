@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/value"
@@ -65,6 +66,8 @@ type Spec struct {
 	After      identity.UUID `cbor:",omitzero"`  // It waits for the success of this run or batch.
 	AfterTree  bool          `cbor:",omitempty"` // It also waits for the descendants of that run.
 	AfterAny   bool          `cbor:",omitempty"` // Any end will do.
+
+	Reach actorname.Set `cbor:",omitempty"` // Replace leaves the runs of other actors alone.
 }
 
 // SetKey makes s start at most one run in the cluster for this key of this owner. request is a hash of all that must be

@@ -103,7 +103,7 @@ var owners = map[string][]string{
 	"github.com/spf13/pflag":            {"internal/command/cli", "internal/command/settings", "internal/command/node"},
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},
 	"github.com/mattn/go-runewidth":     {"internal/command/node"},
-	"golang.org/x/sync":                 {"discovery", "journal", "internal/command/batch", "internal/command/remote", "internal/gateway/apptools", "internal/job/batches", "internal/job/runs", "internal/job/runs/manager", "internal/registrar/history", "tools/soak"},
+	"golang.org/x/sync":                 {"discovery", "journal", "internal/command/batch", "internal/command/remote", "internal/gateway", "internal/gateway/apptools", "internal/job/batches", "internal/job/runs", "internal/job/runs/manager", "internal/registrar/history", "tools/soak"},
 	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/base/provenance", "internal/base/process", "internal/serve/web"},
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,

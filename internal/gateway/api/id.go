@@ -100,8 +100,8 @@ func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
 	if m.Run == (identity.UUID{}) || m.IsUsersID {
 		return nil
 	}
-	if grant.Of(ctx) != nil { // An id would give it access to other runs of its owner.
-		return refuseID("a job cannot choose the id of a run").WithHint(useKey)
+	if grant.Narrow(ctx) != nil { // An id would give it access to other runs of its owner.
+		return refuseID("a job cannot choose the id of a run").WithHint(useKey + ", or " + grant.HintOwner)
 	}
 	if !m.Queue { // The dispatcher keeps ids unique, also those of runs that it does not queue.
 		_, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Ping{})

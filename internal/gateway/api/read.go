@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/failures"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
@@ -205,7 +206,7 @@ func find(ctx context.Context, lookUp func(context.Context, string) (journal.Run
 	if refusal := web.RequireOwner(ctx, run.By, others); refusal != nil {
 		return run, refusal
 	}
-	return run, nil
+	return run, grant.CheckReach(ctx, run.Actor.Name)
 }
 
 // StateAfter returns the document for what the client by has just stopped, and why.

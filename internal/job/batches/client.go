@@ -28,7 +28,7 @@ type Client struct {
 // ClientOf returns the client of n.
 func ClientOf(n *cluster.Node) Client {
 	client := runs.Client{Node: n}
-	return Client{Finder{List: client.List, Owns: client.Owns, Queue: queue.ClientOf(n.Journal())}, n}
+	return Client{Finder{List: client.List, Owns: client.Owns, checkReach: client.CheckReach, Queue: queue.ClientOf(n.Journal())}, n}
 }
 
 // A Change pauses or resumes a batch, or sets its limit. A nil field changes nothing.

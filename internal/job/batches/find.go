@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -41,6 +42,8 @@ type Finder struct {
 	Local *Source
 	// Owns reports whether owner has work with that id. It may be nil.
 	Owns func(ctx context.Context, id, owner string) (bool, error)
+
+	checkReach func(context.Context, journal.RunQuery) error // Only the finder of a [Client] serves jobs, and has it.
 }
 
 // ask answers q from f.Local if that is set, and otherwise asks a registrar. A finder that has neither computes the
@@ -258,10 +261,17 @@ const queueTimeout = 4 * time.Second
 
 // Describe returns the counts of s, together with the pause and the limit that the queue keeps for its batch. If only
 // the queue fails to answer, the counts are returned with a warning in Doubt. Finding no run is an error, which says
-// whether the search was complete.
+// whether the search was complete. So is a run beyond the reach of ctx.
 func (f Finder) Describe(ctx context.Context, s Selection) (Batch, error) {
 	queued, failure := f.askQueue(ctx, s)
 	b, err := f.count(ctx, countQuery{s})
+	// The counts name an actor only if all runs have the same one.
+	if err == nil && !grant.ReachOf(ctx).Has(b.Actor) {
+		if b.Actor != "" {
+			return Batch{}, queue.ErrOutOfReach
+		}
+		err = f.checkReach(ctx, s.Query())
+	}
 	switch {
 	case err != nil:
 		return b, err
@@ -315,7 +325,11 @@ type BatchList struct {
 // incomplete.
 func (f Finder) Recent(ctx context.Context, label, by, me string, limit int) (BatchList, error) {
 	// The extra id makes up for a zero id, or shows that there are more batches.
-	a, err := f.ask(ctx, question{Search: &search{Label: label, By: by, Limit: limit + 1}})
+	wanted := search{Label: label, By: by, Limit: limit + 1}
+	if grant.ReachOf(ctx) != "" { // Any number of them may be skipped.
+		wanted.Limit = MaxList + 1
+	}
+	a, err := f.ask(ctx, question{Search: &wanted})
 	if err != nil {
 		return BatchList{}, err
 	}
@@ -331,8 +345,8 @@ func (f Finder) Recent(ctx context.Context, label, by, me string, limit int) (Ba
 		switch b, err := f.describeFor(ctx, Selection{ID: id, OnlyBy: by}, me); {
 		case err == nil:
 			list.Batches = append(list.Batches, b)
-		// A batch that the history dropped since the search is skipped.
-		case !errors.Is(err, ErrUnknown):
+		// A batch that the history dropped since the search is skipped, and so is one that the client may not use.
+		case !errors.Is(err, ErrUnknown) && !errors.Is(err, queue.ErrOutOfReach):
 			return BatchList{}, err
 		}
 	}

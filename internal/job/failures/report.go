@@ -37,6 +37,7 @@ type Query struct {
 	Since  time.Time // The earliest end. If zero, it is [DefaultSpan] ago.
 	Until  time.Time // Unless it is zero, only work that was requested before this time counts.
 	Reader Reader
+	Reach  actorname.Set // Only the work of these actors counts.
 }
 
 // A Reader says whose records a client may read. It may retry the same runs. The zero value reads none.

@@ -95,7 +95,7 @@ func (x *search) page(scan func(journal.RunQuery) journal.RunList, states string
 			continue
 		}
 		isOld = false
-		if x.q.selects(NameOf(run.Actor.Name, run.Endpoint), run.Schedule) {
+		if x.q.selects(NameOf(run.Actor.Name, run.Endpoint), run.Schedule) && x.q.Reach.Has(run.Actor.Name) {
 			selected = append(selected, run)
 		}
 	}
@@ -219,7 +219,7 @@ func (x *search) attention(ctx context.Context) []Attention {
 			x.doubt("the schedules were not read: " + err.Error())
 		}
 		for _, s := range all {
-			if name := NameOf(s.Actor, s.Endpoint); s.KeepsFailing() && x.q.selects(name, s.Name) {
+			if name := NameOf(s.Actor, s.Endpoint); s.KeepsFailing() && x.q.selects(name, s.Name) && x.q.Reach.Has(s.Actor) {
 				text := fmt.Sprintf("its last %d runs failed", s.Failures)
 				found = append(found, Attention{Kind: "schedule", Schedule: s.Name, Owner: s.Owner, Name: name, Text: text})
 			}

@@ -35,7 +35,7 @@ const (
 
 // MaxRuns is how many runs one job may start. Its grant remembers each of them.
 //
-// Limit (runs): Runs that one job starts: {}. Status 403.
+// Limit (runs): Runs that one job starts, unless it works for its app's owner: {}. Status 403.
 const MaxRuns = 100_000
 
 // These are the reasons for which the open requests of a job are canceled.
@@ -118,7 +118,9 @@ func (g *Grant) add(id identity.UUID) {
 		g.runs = make(map[identity.UUID]bool)
 		g.startedByOthers = make(map[identity.UUID]bool)
 	}
-	g.runs[id] = false
+	if !g.IsOwner || len(g.runs) < MaxRuns { // The job of an owner needs no record for its rights.
+		g.runs[id] = false
+	}
 }
 
 // IsShared reports whether the job may only read the run id.
@@ -133,6 +135,12 @@ func (g *Grant) IsShared(id identity.UUID) bool {
 func (g *Grant) NotePoll(id identity.UUID) (isRepeat bool) {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
+	if _, ok := g.runs[id]; !ok && g.IsOwner { // It may poll runs that it has not started.
+		if len(g.runs) >= MaxRuns {
+			return true
+		}
+		g.add(id)
+	}
 	isRepeat, ok := g.runs[id]
 	if ok {
 		g.runs[id] = true
@@ -181,6 +189,9 @@ type grantKey struct{}
 
 // With returns the ctx for a request that has the token of g.
 func With(ctx context.Context, g *Grant) context.Context {
+	if g.IsOwner {
+		ctx = context.WithValue(ctx, reachKey{}, g.reach())
+	}
 	return context.WithValue(ctx, grantKey{}, g)
 }
 

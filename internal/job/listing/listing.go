@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -95,6 +96,8 @@ func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 	case err != nil:
 		return List{}, err
 	}
+	reach := grant.ReachOf(ctx)
+	found.Items = slices.DeleteFunc(found.Items, func(i work.Item) bool { return !reach.Has(i.Actor.Name) })
 	// Nodes may report runs that active lacks. Add those to active, or drop them from found if they have ended.
 	if err := identifyRuns(ctx, list, q, &active, &found); err != nil {
 		return List{}, err

@@ -1,6 +1,10 @@
 package queue
 
-import "time"
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/actorname"
+)
 
 // Extras are the options of a [Plan] that release 0.5.0 does not know. Its servers can neither accept nor begin a run
 // that has any, and do not lose them. Keep the values few and small: such a server keeps a list of runs for each.
@@ -8,10 +12,15 @@ type Extras struct {
 	IsAfterList bool `cbor:"1,keyasint,omitempty"` // The After of the run is a list.
 	// DeployWait is how long the run waits for code that can take it. If it is negative, the run does not wait.
 	DeployWait time.Duration `cbor:"2,keyasint,omitempty"`
+	// Reach limits which runs of its group the run replaces.
+	Reach actorname.Set `cbor:"12,keyasint,omitempty"`
 }
 
 // HasExtras reports whether p has options that release 0.5.0 does not know. p may be nil.
 func (p *Plan) HasExtras() bool { return p != nil && p.Extras != Extras{} }
+
+// ErrOutOfReach refuses a job of an app's owner the work of an actor that the job may not call.
+var ErrOutOfReach = &RefusedError{NotAllowed, "that involves work at an actor which this job may not call; add the actor to calls of the job's app or pool"}
 
 // errOldDispatcher refuses a request that the present dispatcher would misunderstand.
 var errOldDispatcher = &RefusedError{Invalid, "a server of release 0.5.0 serves the queue, and does not know an option of this request; update all servers"}
@@ -23,6 +32,9 @@ func levelOf(r Request) int {
 	case *Add:
 		isNew = r.Waiting.Plan.HasExtras()
 	case *ScheduleRequest:
+		if r.Reach != "" {
+			return Level
+		}
 		isNew = r.Put != nil && r.Put.Template.Waiting.Plan.HasExtras()
 	}
 	if isNew {

@@ -6,6 +6,7 @@ import (
 	_ "time/tzdata" // Small images and Windows have no time zones.
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 )
 
@@ -53,6 +54,7 @@ const (
 	ResumeSchedule ScheduleAction = "resume"
 	RunSchedule    ScheduleAction = "run"
 	RemoveSchedule ScheduleAction = "remove"
+	PauseOwner     ScheduleAction = "pause-owner" // As the cancel of all work of OnlyBy does.
 )
 
 // A ScheduleRequest lists schedules, or changes one. It may be repeated. The answer has their states, and More if a
@@ -67,6 +69,9 @@ type ScheduleRequest struct {
 	// A dispatcher of release 0.5.0 ignores these two, so the client applies them again.
 	Only  ScheduleFilter `cbor:"7,keyasint,omitzero"`
 	Limit int            `cbor:"8,keyasint,omitempty"` // The most that a page may have. Zero leaves that to the dispatcher.
+
+	Reach  actorname.Set `cbor:"20,keyasint,omitempty"` // The actors whose schedules the request may use.
+	OnlyBy string        `cbor:"21,keyasint,omitempty"` // For PauseOwner: Key.Owner, or a name like alice/bob.
 }
 
 // A ScheduleFilter selects the schedules that match all of its fields which are set.

@@ -61,9 +61,10 @@ func (e *refusalError) Error() string { return e.text }
 // Unwrap returns the standard error, such as [cluster.ErrBusy].
 func (e *refusalError) Unwrap() error { return e.why }
 
-// List returns the runs that q selects. The error matches [cluster.ErrUnreachable] if no registrar answers.
+// List returns the runs that q selects. The error matches [cluster.ErrUnreachable] if no registrar answers. A query
+// for an owner selects only runs within the reach of ctx.
 func (c Client) List(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
-	list, err := c.Node.Journal().FindRuns(ctx, q)
+	list, err := c.findRuns(ctx, q)
 	switch {
 	case err == nil:
 		// Two owners can choose the same id. If q names such an id, the caller's own runs win.

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -36,7 +38,8 @@ type Order struct {
 // A LocalJob is a job that this process has accepted.
 type LocalJob struct {
 	Work
-	IsCanceled bool // It has been canceled before, or has timed out.
+	For        string // The name of the actor that it wants, even while it waits.
+	IsCanceled bool   // It has been canceled before, or has timed out.
 	// Cancel cancels the job as the order says, and waits for its end until ctx is done.
 	Cancel func(ctx context.Context) (hasEnded bool, err error)
 	// MayBeRun reports, after the job has ended, whether it may have started a run.
@@ -119,7 +122,7 @@ func (o *Order) localJob() *LocalJob {
 // stopLocal cancels a job of this process, if o is allowed to. The job may have started a run just before it ended.
 // That run would outlive the job, so it is looked up and canceled, too.
 func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, error) {
-	if err := o.may(j.Opener.Name); err != nil {
+	if err := cmp.Or(o.may(j.Opener.Name), grant.CheckReach(ctx, j.For)); err != nil {
 		return Stopped{}, err
 	}
 	hasEnded, err := j.Cancel(ctx)
@@ -202,7 +205,7 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 			return refusal
 		}
 	}
-	return nil
+	return c.CheckReachOfTargets(ctx, targets...)
 }
 
 // startedRun returns the run that the request id started just before its cancel arrived, or nil. Such a run has the id
@@ -238,7 +241,7 @@ func (c Client) stopStarted(ctx context.Context, o *Order, run journal.Run) (Sto
 // and the error is a [*SilentError].
 func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped, error) {
 	s := Stopped{Work: Work{Kind: KindRun}}
-	if err := o.may(run.By); err != nil {
+	if err := cmp.Or(o.may(run.By), grant.CheckReach(ctx, run.Actor.Name)); err != nil {
 		return s, err
 	}
 	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill}
@@ -294,10 +297,13 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 		return failed, err
 	}
 	id := m.batch.Batch
+	if err := c.CheckReach(ctx, journal.RunQuery{Batch: id}); err != nil {
+		return failed, err
+	}
 	canceled, err := c.CancelBatch(ctx, id, o.Owner, o.Reason)
 	// A request with the id of the batch is the command that still adds runs to it. It may have another owner than the
 	// newest run, so it needs its own permission check.
-	isAdding := len(m.targets) > 0 && c.mayStop(ctx, o, m.targets) == nil
+	isAdding := len(m.targets) > 0 && c.mayStop(grant.Everywhere(ctx), o, m.targets) == nil
 	if isAdding {
 		if _, err := c.Node.StopID(ctx, id.String(), c.cause(o.Reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 			return failed, err

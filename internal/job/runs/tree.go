@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -82,7 +83,7 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 
 // countFailed returns how many runs of the tree of root have ended without a success. It stops counting at maxFailed.
 func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error) {
-	list, err := c.List(ctx, journal.RunQuery{Tree: root.ID, By: job.Owner(root.By), States: strings.Join(failedStates, ","), Limit: maxFailed})
+	list, err := c.List(grant.Everywhere(ctx), journal.RunQuery{Tree: root.ID, By: job.Owner(root.By), States: strings.Join(failedStates, ","), Limit: maxFailed})
 	// Doubt says why the list may be incomplete. If the cause is a node that does not answer (Silent), no failure is
 	// missed, because that node's runs still count as open.
 	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) {
@@ -159,7 +160,7 @@ var errNoRoot = job.Refuse(job.CodeArgument, errors.New("only a run or a job has
 func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) {
 	// A job that this process serves needs no search.
 	if j := o.localJob(); j != nil {
-		return Stopped{Work: j.Work}, nil
+		return Stopped{Work: j.Work}, grant.CheckReach(ctx, j.For)
 	}
 	m, err := c.resolve(ctx, o)
 	switch {
@@ -168,7 +169,7 @@ func (c Client) findRoot(ctx context.Context, o *Order) (none Stopped, _ error) 
 	case err != nil:
 		return none, err
 	case m.run != nil:
-		return Stopped{Work: Work{Kind: KindRun, ID: m.run.ID}, Run: *m.run}, nil
+		return Stopped{Work: Work{Kind: KindRun, ID: m.run.ID}, Run: *m.run}, grant.CheckReach(ctx, m.run.Actor.Name)
 	case m.batch != nil:
 		return none, errNoRoot
 	}
@@ -196,7 +197,7 @@ func (c Client) findEndedJob(ctx context.Context, o *Order, searchErr error) (no
 	}
 	// Opener says who started the job. Callers take the job's owner from its name.
 	opener := identity.ActorID{Name: list.Runs[0].By, UUID: id}
-	return Stopped{Work: Work{Kind: KindJob, ID: id, Opener: opener}, HadEnded: true}, nil
+	return Stopped{Work: Work{Kind: KindJob, ID: id, Opener: opener}, HadEnded: true}, c.CheckReach(ctx, journal.RunQuery{Tree: id})
 }
 
 // stopRoot cancels the run or job at the root of a tree. It is no error if the job has ended, because its descendants

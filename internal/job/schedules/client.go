@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
@@ -57,10 +58,23 @@ func (c Client) Change(ctx context.Context, name, owner string, action queue.Sch
 	return c.askOne(ctx, queue.ScheduleRequest{Action: action, Key: c.Key(name, owner)})
 }
 
+// PauseAll pauses the schedules that were added under the name by, because all work of that name is being canceled.
+func (c Client) PauseAll(ctx context.Context, by string) error {
+	for { // Storing many pauses takes several commits.
+		a, err := c.ask(ctx, queue.ScheduleRequest{Action: queue.PauseOwner, Key: queue.ScheduleKey{Owner: job.Owner(by)}, OnlyBy: by})
+		if err != nil || !a.More {
+			return err
+		}
+	}
+}
+
 // Put adds a schedule of the caller, or replaces the one with that name. A definition may leave open whether it means a
 // program or a function, so Put tries the next reading if the actor lacks the endpoint. An invalid definition is
 // refused with [queue.Invalid].
 func (c Client) Put(ctx context.Context, name string, d *Definition) (state queue.ScheduleState, _ error) {
+	if err := grant.CheckReach(ctx, d.Actor); err != nil {
+		return state, err
+	}
 	w, err := d.work(name)
 	if err != nil {
 		return state, &queue.RefusedError{Refusal: queue.Invalid, Why: err.Error()}
@@ -174,6 +188,7 @@ func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queu
 // it converts them to UTC.
 func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer, error) {
 	r.ID, r.By = identity.New(), c.By
+	r.Reach = grant.ReachOf(ctx)
 	if c.Queue == nil {
 		c.Queue = queue.ClientOf(c.Node.Journal())
 	}

@@ -88,6 +88,8 @@
 //	    their positions, or have had some seconds to do so.
 //	Q25 The runs of entities share the queue of their kind, and keep their own names. They
 //	    go only to a node that finds the entity itself.
+//	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs
+//	    of those actors, and lists and changes only their schedules.
 //
 // Schedules have these rules:
 //

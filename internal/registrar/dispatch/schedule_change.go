@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/cron"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -42,6 +43,10 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 	switch {
 	case r.Action == queue.ListSchedules:
 		return st.list(ctx, r)
+	case r.Action == queue.PauseOwner && journal.IsOwnedBy(r.OnlyBy, r.Key.Owner):
+		return queue.Answer{More: st.pauseOwner(r.OnlyBy, r.By, r.Reach)}, nil
+	case !isReached(r, c), r.Put != nil && !isReached(r, st.all[r.Put.ScheduleKey]):
+		refused = refusal(queue.NotAllowed, "%s", queue.ErrOutOfReach.Why)
 	case r.Action == queue.PutSchedule && r.Put != nil:
 		// Some actor must accept the schedule's runs. The schedule comes from a client, so isDeclared is false.
 		if refused = st.pools.checkTemplate(&r.Put.Template); refused.Refusal == 0 {
@@ -65,6 +70,11 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 		return refused, nil
 	}
 	return st.describe(ctx, c)
+}
+
+// isReached reports whether r may use c, which is nil if there is no such schedule yet (Q33).
+func isReached(r *queue.ScheduleRequest, c *schedule) bool {
+	return c == nil || r.Reach.Has(c.Template.Record.Run.Actor.Name)
 }
 
 // put adds a schedule or replaces its settings, and returns a refusal, or the zero Answer on success. isDeclared says
@@ -200,9 +210,15 @@ func (st *scheduleTable) pauseCanceled(cancel *queue.Cancel) (hasMore bool) {
 	if cancel.Owner == "" || cancel.Run != (identity.UUID{}) || cancel.Batch != (identity.UUID{}) {
 		return false
 	}
-	reason := "paused when " + cancel.By.Name + " canceled all work of " + cancel.Owner
-	for c := range schedulesFrom(st.byKey, spread.OwnerOf(cancel.Owner), queue.ScheduleKey{}) {
-		if c.Paused == "" && journal.IsOwnedBy(c.Template.Record.Run.By, cancel.Owner) {
+	return st.pauseOwner(cancel.Owner, cancel.By.Name, "")
+}
+
+// pauseOwner pauses the schedules that owner has at the actors in reach, and reports whether some are not stored yet.
+func (st *scheduleTable) pauseOwner(owner, canceller string, reach actorname.Set) (hasMore bool) {
+	reason := "paused when " + canceller + " canceled all work of " + owner
+	for c := range schedulesFrom(st.byKey, spread.OwnerOf(owner), queue.ScheduleKey{}) {
+		run := &c.Template.Record.Run
+		if c.Paused == "" && journal.IsOwnedBy(run.By, owner) && reach.Has(run.Actor.Name) {
 			c.Paused, st.unsaved[c] = reason, true
 		}
 	}
@@ -226,7 +242,7 @@ func (st *scheduleTable) list(ctx context.Context, r *queue.ScheduleRequest) (qu
 	size := min(max(1, cmp.Or(r.Limit, schedulePage)), schedulePage)
 	var found []*schedule
 	for c := range st.candidates(r) {
-		if c.ScheduleKey != r.After && r.Only.SelectsNames(c.Name, c.Template.Record.Run.Actor.Name) {
+		if c.ScheduleKey != r.After && r.Only.SelectsNames(c.Name, c.Template.Record.Run.Actor.Name) && isReached(r, c) {
 			found = append(found, c)
 		}
 		if len(found) > size {

@@ -299,7 +299,7 @@ func orderOf(e *store.Entry) *order.Run {
 		o.Endpoint = endpointOf(w)
 		// Order is the position in its group, Replace cancels the group's older runs, and AtOnce limits its batch.
 		o.Order = w.Order
-		o.Replace = w.Replace
+		o.Replace, o.Reach = w.Replace, extrasOf(w).Reach
 		o.AtOnce = w.AtOnce
 		// A run that an operator released is exempt from the limit on waiting time.
 		o.Lasts = w.Released

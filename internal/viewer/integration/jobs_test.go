@@ -13,10 +13,10 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// startJob starts a job of owner, and returns a visitor with the token of that job.
-func (w *world) startJob(owner string) visitor {
-	me, job := visitor{owner, "call"}, visitor{owner, "job"}
-	start := request{line: "POST /v1/actors/" + owner + "-pool/lend", headers: []string{"Prefer: respond-async", "X-Tandem-For: carol"}}
+// startJob starts a job of owner in the pool of app, and returns a visitor with the token of that job.
+func (w *world) startJob(owner, app string) visitor {
+	me, job := visitor{owner, "call"}, visitor{owner, "job of " + app}
+	start := request{line: "POST /v1/actors/" + app + "-pool/lend", headers: []string{"Prefer: respond-async", "X-Tandem-For: carol"}}
 	id := w.await(me, start, `"state"`).header.Get("X-Tandem-Run")
 	var run journal.Run
 	w.must(json.Unmarshal([]byte(w.await(me, request{line: "GET /v1/runs/" + id}, `"progress"`).body), &run))
@@ -28,7 +28,7 @@ func TestJobs_seeNothingOfWorkThatTheyHaveNotStarted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil)
 	ids := w.addWork("alice")
-	for _, job := range []visitor{w.startJob("alice"), w.startJob("bob")} {
+	for _, job := range []visitor{w.startJob("alice", "alice"), w.startJob("bob", "bob"), w.startJob("bob", "shop")} {
 		for _, r := range table {
 			if r.about == nil {
 				r.about = about{"": ""}
@@ -48,7 +48,7 @@ func TestJobs_seeNothingOfWorkThatTheyHaveNotStarted(t *testing.T) {
 func TestJobs_seeTheContentOfRunsThatTheyHaveStarted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil)
-	job := w.startJob("alice")
+	job := w.startJob("alice", "alice")
 	for endpoint, places := range map[string]string{"succeed": "argument result", "fail": "argument error type stack", "wait": "argument progress"} {
 		start := request{line: "POST /v1/actors/alice-pool/" + endpoint, body: fmt.Sprintf("%q", secret("alice", "argument")), headers: []string{"Prefer: respond-async"}}
 		id := w.send(atNode, job, start).header.Get("X-Tandem-Run")
@@ -61,5 +61,30 @@ func TestJobs_seeTheContentOfRunsThatTheyHaveStarted(t *testing.T) {
 			}
 			return nil
 		})
+	}
+}
+
+func TestJobs_ofAnOwnerSeeWhatItsTokenSeesAtTheActorsThatTheyCall(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil)
+	w.addWork("bob")
+	ids := w.addWork("alice")
+	lone, shop := w.startJob("alice", "lone"), w.startJob("alice", "shop")
+	me := visitor{"alice", "call"}
+	w.urls[atGateway], w.tokens[me] = w.urls[atNode], w.tokens[shop] // The job takes the place of the token in the table.
+	for _, r := range table {
+		if r.at != atGateway {
+			continue
+		}
+		if r.about == nil {
+			r.about = about{"": ""}
+		}
+		for name := range r.about {
+			got := w.send(atNode, lone, r.request(ids.Replace(name)))
+			if secrets.MatchString(got.body) || name != "" && got.status < http.StatusBadRequest {
+				t.Errorf("%s for %s by %v: %d, %.2000s; want nothing of other actors", r.route, name, lone, got.status, got.body)
+			}
+			testkit.Retry(w, func() error { return w.check(r, me, name, ids.Replace(name)) })
+		}
 	}
 }

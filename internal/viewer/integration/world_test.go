@@ -85,6 +85,8 @@ const nodeSettings = `
 pools:
   alice-pool: {command: [%[1]q, alice], workers: 3, calls: [alice-pool]}
   bob-pool: {command: [%[1]q, bob], workers: 3, calls: [bob-pool]}
+  shop-pool: {command: [%[1]q, alice], workers: 1, owner: alice, calls: [alice-pool, program, latin]}
+  lone-pool: {command: [%[1]q, alice], workers: 1, owner: alice}
   program: {command: [sh, -c, 'echo secret_$0_log; echo secret_$0_stderr >&2; exit 1'], protocol: lines, accept: {env: [WORD]}}
   latin: {command: [sh, -c, 'printf "secret_$0_result \337\n"'], protocol: lines}
 tools:

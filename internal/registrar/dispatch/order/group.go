@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 type groupKey struct{ owner, name string }
@@ -25,6 +26,7 @@ type member struct {
 	lane    *lane
 	order   int64
 	replace bool
+	reach   actorname.Set
 }
 
 func compareMembers(a, b member) int {
@@ -83,7 +85,7 @@ func (m *Machine) NextOrder(r *Run, now int64) int64 {
 //
 // With Replace, r supersedes the older runs of its group, unless it waits for an operator to release it (Held).
 func (m *Machine) joinGroup(r *Run, l *lane) {
-	g, next := m.groupOf(r), member{r.ID, l, r.Order, r.Replace && !r.Held}
+	g, next := m.groupOf(r), member{r.ID, l, r.Order, r.Replace && !r.Held, r.Reach}
 	m.grouped[r.ID] = g
 	m.memoryBytes += memberCost + len(r.Group)
 	i := len(g.members)
@@ -162,33 +164,45 @@ func (m *Machine) Replaced(r Replacement) {
 // Replacements returns the runs that newer runs of their groups supersede since the last call. The runs of a group
 // start one at a time, the oldest first. Call it between Add and Take, so that no superseded run starts.
 //
-// In each group, the newest run with Replace supersedes all before it; if there are none, the group is skipped.
+// In each group, the newest run with Replace supersedes all before it that are within its Reach.
 // Superseded waiting runs are removed, and block the group until the caller confirms their end with [Machine.Replaced].
 func (m *Machine) Replacements() (all []Replacement) {
 	for g := range m.replacing {
-		last := len(g.members) - 1
-		for last >= 0 && !g.members[last].replace {
-			last--
+		for _, x := range slices.Backward(g.replacers()) {
+			if r := m.replaceBefore(g, x); len(r.Waiting)+len(r.Working) > 0 {
+				all = append(all, r)
+			}
 		}
-		// Either no run has Replace, or nothing waits or runs ahead of that run.
-		if last < 0 || last == 0 && len(g.working) == 0 {
-			continue
-		}
-		r := Replacement{Run: g.members[last].id, By: g.members[last].lane.By, Working: slices.Clone(g.working), group: g}
-		// Block the group before the removals, each of which would otherwise let the next run start.
-		if last > 0 {
-			m.blockFirstInGroup(g)
-			g.blockers++
-		}
-		// Each removal also takes the run out of g.members.
-		for range last {
-			r.Waiting = append(r.Waiting, g.members[0].id)
-			m.remove(g.members[0].lane, g.members[0].id)
-		}
-		all = append(all, r)
 	}
 	clear(m.replacing)
 	return all
+}
+
+// replacers returns the members with Replace, the newest first. It leaves out those whose work a newer one does.
+func (g *group) replacers() (found []member) {
+	for _, x := range slices.Backward(g.members) {
+		if x.replace && !slices.ContainsFunc(found, func(newer member) bool { return newer.reach == "" || newer.reach == x.reach }) {
+			found = append(found, x)
+		}
+	}
+	return found
+}
+
+// replaceBefore returns the runs that the member x supersedes, and removes those that wait.
+func (m *Machine) replaceBefore(g *group, x member) Replacement {
+	r := Replacement{Run: x.id, By: x.lane.By, group: g}
+	r.Working = slices.DeleteFunc(slices.Clone(g.working), func(id identity.UUID) bool { return !x.reach.Has(m.working[id].kind.Actor) })
+	older := slices.DeleteFunc(slices.Clone(g.members[:g.indexOf(x.id)]), func(y member) bool { return !x.reach.Has(y.lane.Actor) })
+	// Block the group before the removals, each of which would otherwise let the next run start.
+	if len(older) > 0 {
+		m.blockFirstInGroup(g)
+		g.blockers++
+	}
+	for _, y := range older {
+		r.Waiting = append(r.Waiting, y.id)
+		m.remove(y.lane, y.id)
+	}
+	return r
 }
 
 // PauseGroups blocks all existing groups that have no running run, until resume is called. The runs of a group must not

@@ -13,7 +13,7 @@
 //	O1  Of the runs of a subqueue that could begin, the one with the highest priority
 //	    is first, and then the one with the lowest id.
 //	O2  One run of a group works at a time. They begin in the order of their arrival.
-//	O3  A run with Replace replaces all runs of its group that have arrived earlier.
+//	O3  A run with Replace replaces all runs of its group and Reach that have arrived earlier.
 //	O4  No run begins whose batch is paused or at its limit, that is on hold, or
 //	    that is not due.
 //	O5  A node gets few of an owner's runs while these fail there and go well on
@@ -26,6 +26,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // A Run is what the machine needs to know about a run.
@@ -35,7 +36,8 @@ type Run struct {
 	Group   string // Each owner has groups of their own.
 	Order   int64  // Its position in the group.
 	Replace bool
-	AtOnce  int // The limit of its batch, unless that has a Setting. Zero changes nothing.
+	Reach   actorname.Set // The actors whose runs it replaces.
+	AtOnce  int           // The limit of its batch, unless that has a Setting. Zero changes nothing.
 }
 
 // A Kind is what the runs of a lane have in common.
