@@ -36,14 +36,14 @@ func (e Endpoint) WithLimit(runs int) Endpoint {
 // WithRetries returns the same endpoint, whose failed runs are repeated so many times. It is short for
 // [Endpoint.WithDefaults] with only Retries. Calls are never repeated.
 //
-// With package worker, the handler learns its attempt (JobOf), reports progress (Report), forbids a retry (NoRetry), or
-// asks for a later one (Retry).
+// With package worker, the handler learns its attempt (JobOf), reports progress (Report), forbids a retry (NoRetry),
+// asks for a later one (Retry), or runs again later without one (Snooze).
 func (e Endpoint) WithRetries(retries int) Endpoint {
 	return e.WithDefaults(RunOptions{Retries: retries})
 }
 
 // WithDefaults returns the same endpoint with options for the runs that do not set them. o may have Retries, RetryOn,
-// DeployWait, RetryDelay, Timeout and LostAfter, and its zero fields keep earlier defaults. With another option or a bad value,
+// DeployWait, RetryDelay, RequeueOnDrain, Timeout and LostAfter, and its zero fields keep earlier defaults. With another option or a bad value,
 // spawning the actor fails with [ErrMisuse].
 //
 // Go cannot kill a goroutine. Attempts do not overlap as long as the handler returns within its CancelGrace after a
@@ -53,12 +53,12 @@ func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 		d := p.Defaults
 		p.Defaults = goworker.Options{
 			Retries: cmp.Or(o.Retries, d.Retries), RetryOn: cmp.Or(o.RetryOn, d.RetryOn), RetryDelay: cmp.Or(o.RetryDelay, d.RetryDelay),
-			Timeout: cmp.Or(o.Timeout, d.Timeout), LostAfter: cmp.Or(o.LostAfter, d.LostAfter), DeployWait: cmp.Or(o.DeployWait, d.DeployWait),
+			Timeout: cmp.Or(o.Timeout, d.Timeout), LostAfter: cmp.Or(o.LostAfter, d.LostAfter), RequeueOnDrain: o.RequeueOnDrain || d.RequeueOnDrain, DeployWait: cmp.Or(o.DeployWait, d.DeployWait),
 		}
 		if err := p.Defaults.Check(); err != nil {
 			return fmt.Errorf("%w: %w", ErrMisuse, err)
 		}
-		return o.checkOnly("WithDefaults", "Retries", "RetryOn", "RetryDelay", "DeployWait", "Timeout", "LostAfter")
+		return o.checkOnly("WithDefaults", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter")
 	})
 }
 
@@ -76,7 +76,7 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 		o := s.Options
 		p.Schedule = &goworker.Schedule{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Options: goworker.Options{
 			Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
-			Priority: o.Priority, Label: o.Label,
+			Priority: o.Priority, Label: o.Label, RequeueOnDrain: o.RequeueOnDrain,
 		}}
 		zone := s.Timezone
 		if _, err := time.LoadLocation("Europe/London"); err != nil { // This machine knows no zones, so only servers can tell.
@@ -85,7 +85,7 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 		if err := errors.Join(cron.Check(s.Cron, zone, s.Overlap), p.Schedule.Options.Check()); err != nil {
 			return fmt.Errorf("%w: WithSchedule: %w", ErrMisuse, err)
 		}
-		return o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "DeployWait", "Timeout", "LostAfter", "Priority", "Label")
+		return o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter", "Priority", "Label")
 	})
 }
 

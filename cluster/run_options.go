@@ -22,6 +22,8 @@ type RunOptions struct {
 	RetryOn string
 	// RetryDelay is the pause before the first retry. Later pauses are longer.
 	RetryDelay time.Duration
+	// RequeueOnDrain queues the run again if the stop of its node cancels it. That neither needs nor uses up a retry.
+	RequeueOnDrain bool
 	// DeployWait is how long the run waits for a deploy, if no live actor has its endpoint or can decode its argument.
 	// It is at most 6 days. If negative, the run does not wait, whatever the endpoint declares. Entities do not have it.
 	DeployWait time.Duration
@@ -49,6 +51,9 @@ type RunOptions struct {
 
 	// Unique is any text. While a run of the owner with this text has not ended, Queue returns that run.
 	Unique string
+	// UniqueWhile is "open", which is the default, or "waiting". With "waiting", Queue does not return a run that works. It
+	// queues one more, which begins when that run has ended.
+	UniqueWhile string
 	// IdempotencyKey makes a repeat of Queue return the first run, also after its end. The same key with another
 	// argument is [ErrMisuse].
 	IdempotencyKey string
@@ -69,7 +74,7 @@ type Schedule struct {
 	Timezone string
 	// Overlap is what a tick does while the last run has not ended: "skip", "wait" or "replace". If empty, it skips.
 	Overlap string
-	// Options may have Retries, RetryOn, RetryDelay, DeployWait, Timeout, LostAfter, Priority and Label. Others are [ErrMisuse].
+	// Options may have Retries, RetryOn, RetryDelay, RequeueOnDrain, DeployWait, Timeout, LostAfter, Priority and Label. Others are [ErrMisuse].
 	Options RunOptions
 
 	_ [0]func()
@@ -92,6 +97,7 @@ func (o *RunOptions) plain() (runapi.Options, error) {
 		Delay: max(0, o.Delay), At: o.At.UTC(), ExpiresIn: o.ExpiresIn,
 		Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
 		Unique: o.Unique, IdempotencyKey: o.IdempotencyKey, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
+		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain,
 	}
 	if plain.At.Unix() <= 0 { // The queue refuses such a time, and it is due anyway.
 		plain.At = time.Time{}

@@ -66,7 +66,7 @@ func (r *runRequest) withName(schedule string) *runRequest {
 func (r *runRequest) withSchedule(s *Schedule) *runRequest {
 	r.Timing = runapi.Timing{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap}
 	if r.err == nil {
-		r.err = s.Options.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "DeployWait", "Timeout", "LostAfter", "Priority", "Label")
+		r.err = s.Options.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter", "Priority", "Label")
 	}
 	return r.withOptions(&s.Options)
 }
@@ -76,7 +76,7 @@ func scheduleInfos(schedules []runapi.Schedule) (all []ScheduleInfo) {
 		o := &s.Options
 		options := RunOptions{
 			Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
-			Priority: o.Priority, Label: o.Label,
+			Priority: o.Priority, Label: o.Label, RequeueOnDrain: o.RequeueOnDrain,
 		}
 		all = append(all, ScheduleInfo{
 			Name: s.Name, Paused: s.Paused, Next: s.Next, LastRun: idText(s.LastRun),

@@ -7,7 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// An Attempt is a try of a [Run] that has failed, after which the run has waited again.
+// An Attempt is a try of a [Run] that has failed or snoozed, after which the run has waited again.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Attempt struct {
@@ -15,7 +15,7 @@ type Attempt struct {
 	Node    identity.NodeID `json:"node" cbor:"2,keyasint" doc:"The node that had it."`
 	Begun   time.Time       `json:"begun,omitzero" cbor:"3,keyasint,omitzero"`
 	Ended   time.Time       `json:"ended,omitzero" cbor:"4,keyasint,omitzero"`
-	State   string          `json:"state" cbor:"5,keyasint" enum:"error,canceled,deadline,lost"`
+	State   string          `json:"state" cbor:"5,keyasint" enum:"error,canceled,deadline,lost,snoozed"`
 	Reason  string          `json:"reason,omitempty" cbor:"6,keyasint,omitempty" doc:"The start of its error."`
 	Exit    *int            `json:"exit_status,omitempty" cbor:"7,keyasint,omitempty" doc:"The exit status of a program that has ended by itself."`
 	Drained bool            `json:"drained,omitempty" cbor:"8,keyasint,omitempty" doc:"Whether the stop of its node has canceled it."`

@@ -135,6 +135,8 @@ const (
 	OutcomeLost     = "lost"
 	// OutcomeRefused is no error: the endpoint has done nothing, and its caller may ask elsewhere.
 	OutcomeRefused = "refused"
+	// OutcomeSnoozed is no error either: the job of a run has asked to run again later.
+	OutcomeSnoozed = "snoozed"
 )
 
 // Values of [KeyLinkRole].

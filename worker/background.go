@@ -18,6 +18,9 @@ type Defaults struct {
 	RetryDelay string `json:"retry_delay,omitempty"` // the first pause, like "5s"
 	DeployWait string `json:"deploy_wait,omitempty"` // the wait for a worker that can take the run, like "10m"
 	Timeout    string `json:"timeout,omitempty"`     // of each attempt, like "10m"
+
+	// RequeueOnDrain queues a run again that the stop of its node has canceled, without using up a retry.
+	RequeueOnDrain bool `json:"requeue_on_drain,omitempty"`
 }
 
 // WithDefaults returns e with defaults for its runs. Under nodes of earlier releases,
@@ -92,6 +95,15 @@ func Retry(err error, delay time.Duration) error {
 		return nil
 	}
 	return &retryHint{error: err, delayMS: max(1, delay.Milliseconds())}
+}
+
+// Snooze returns the error with which a job asks to run again after delay, for example because
+// what it needs is not ready. That is no failure, and it neither needs nor uses up a retry:
+// the Attempt and the Retries of the [Job] both rise by one.
+//
+// Only a queued run that has taken no input can snooze. Other work fails with an error that says so.
+func Snooze(delay time.Duration) error {
+	return &attempt.Snooze{Delay: max(time.Millisecond, delay)}
 }
 
 type retryHint struct {

@@ -80,6 +80,8 @@ const (
 
 	// FeatureBackground is a feature of the node; see [EnvFeatures].
 	FeatureBackground Feature = "background"
+	// FeatureRequeue is that of a node that knows [Snooze] and [Defaults.RequeueOnDrain].
+	FeatureRequeue Feature = "requeue"
 )
 
 // A Frame is one message of the protocol. Its Kind decides which fields are set; see
@@ -134,6 +136,7 @@ type Frame struct {
 
 	NoRetry bool  `json:"no_retry,omitempty"` // see [NoRetry]
 	RetryMS int64 `json:"retry_ms,omitempty"` // see [Retry]
+	Snooze  bool  `json:"snooze,omitempty"`   // see [Snooze]; RetryMS has the delay
 
 	Clean  bool  `json:"clean,omitempty"`  // the job has left no thread or task running
 	Others []int `json:"others,omitempty"` // the ids of child processes that belong to other jobs

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 
@@ -256,6 +257,9 @@ func (j *Job) failure(err error) *Frame {
 	}
 	if hint, ok := errors.AsType[*retryHint](err); ok {
 		f.NoRetry, f.RetryMS = hint.isFinal, hint.delayMS
+	}
+	if s, ok := errors.AsType[*attempt.Snooze](err); ok {
+		f.Snooze, f.RetryMS = true, s.Delay.Milliseconds()
 	}
 	for ; err != nil; err = errors.Unwrap(err) {
 		if typed, ok := err.(interface{ ErrorType() string }); ok {

@@ -45,8 +45,8 @@ func lendToRun(n *cluster.Node, reader *job.Job, run journal.Run) (stop func()) 
 	}
 	wg.Go(func() {
 		lendToPredecessors(ctx, n, run)
-		// A wait ends its loan when the run begins, so each retry needs a new one.
-		for (run.State == journal.RunQueued || run.MayRetry()) && sleep.For(ctx, lendRound) == nil {
+		// A wait ends its loan when the run begins, so each retry or snooze needs a new one.
+		for run.Stored && !run.IsOver() && sleep.For(ctx, lendRound) == nil {
 			if !w.HasBegun() {
 				continue
 			}

@@ -146,6 +146,20 @@ func CheckUnique(text string) error {
 	return nil
 }
 
+// WhileWaiting is the [Spec.UniqueWhile] of a start that gets only a run which waits.
+const WhileWaiting = "waiting"
+
+// ParseUniqueWhile reads [Spec.UniqueWhile]. The default, "open", becomes empty.
+func ParseUniqueWhile(text string) (string, error) {
+	switch text {
+	case "open":
+		return "", nil
+	case WhileWaiting:
+		return text, nil
+	}
+	return "", errors.New("want open or waiting")
+}
+
 // CheckPlan returns an error if an option of [Spec.Plan] is out of range, or contradicts another. The error names it.
 func (s *Spec) CheckPlan() error {
 	switch {
@@ -156,6 +170,8 @@ func (s *Spec) CheckPlan() error {
 	// These flags only modify the wait for the run or batch in After.
 	case (s.AfterTree || s.AfterAny) && s.After == identity.UUID{}:
 		return errors.New("after-any needs something to wait for; give an id with after or after-tree")
+	case s.UniqueWhile != "" && s.Unique == "":
+		return errors.New("unique-while needs a text; give unique, too")
 	// RetryOn is a bit set, and OnAny has all valid bits.
 	case s.RetryOn&^queue.OnAny != 0:
 		return errors.New("retry-on: want error, timeout, drained or lost")
@@ -188,6 +204,10 @@ func (s *Spec) Plan() *queue.Plan {
 	}
 	p.Extras.DeployWait = max(-1, s.DeployWait)
 	p.Extras.Reach = s.Reach
+	p.Extras.UniqueWhileWaiting = s.UniqueWhile == WhileWaiting
+	if on := s.RequeueOnDrain; on != nil {
+		p.Extras.RequeueOnDrain, p.Extras.NoRequeueOnDrain = *on, !*on
+	}
 	// Unique and After are stored with the run instead, but count as options, so they yield an empty plan.
 	if p == (queue.Plan{}) && s.Unique == "" && s.After == (identity.UUID{}) {
 		return nil

@@ -68,6 +68,11 @@ type Spec struct {
 	AfterAny   bool          `cbor:",omitempty"` // Any end will do.
 
 	Reach actorname.Set `cbor:",omitempty"` // Replace leaves the runs of other actors alone.
+
+	// UniqueWhile is empty or [WhileWaiting].
+	UniqueWhile string `cbor:",omitempty"`
+	// RequeueOnDrain says whether the run waits again after a drain, without a retry. If nil, its function decides.
+	RequeueOnDrain *bool `cbor:",omitempty"`
 }
 
 // SetKey makes s start at most one run in the cluster for this key of this owner. request is a hash of all that must be

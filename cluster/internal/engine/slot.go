@@ -187,8 +187,24 @@ func inSlot[P driver.Peer](s *Slot, endpoint func(context.Context, P, []byte) ([
 			}
 		}
 		defer func() { run.end(err) }()
-		return endpoint(run, peer, arg)
+		result, err := endpoint(run, peer, arg)
+		if err != nil {
+			err = markSnooze(ctx, err)
+		}
+		return result, err
 	}
+}
+
+// markSnooze returns the error of a run's handler, which is no failure if it is a snooze. A cancel wins over that.
+func markSnooze(ctx context.Context, err error) error {
+	s, ok := errors.AsType[*attempt.Snooze](fault.Sane(err))
+	switch {
+	case !ok:
+		return err
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	}
+	return &attempt.Snooze{Delay: s.Delay, IsInRun: true}
 }
 
 // setProgress keeps p for the next report.

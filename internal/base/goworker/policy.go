@@ -23,6 +23,7 @@ type Options struct {
 	DeployWait                     time.Duration `cbor:",omitempty"`
 	Priority                       int
 	Label                          string
+	RequeueOnDrain                 bool
 }
 
 // MaxDeployWait is the longest wait for code that can take a run.

@@ -118,6 +118,8 @@ type Options struct {
 	Group, Label                   string
 	Replace                        bool
 	Unique, IdempotencyKey         string
+	UniqueWhile                    string
+	RequeueOnDrain                 bool
 	After                          identity.UUID
 	AfterTree, AfterAny            bool
 }

@@ -18,7 +18,7 @@ import (
 // These are the names of the planFlags.
 var (
 	laterFlags = []string{"delay", "at", "expires", "after", "after-tree", "after-any"}
-	onceFlags  = []string{"unique", "id"}
+	onceFlags  = []string{"unique", "unique-while", "id"}
 )
 
 // planFlags say when and how often a queued run begins.
@@ -40,13 +40,14 @@ func (e *execution) addPlanFlags(cmd *cobra.Command) {
 	f.StringArrayVar(&p.afterTree, "after-tree", nil, "as --after, but also wait for all descendants of the run with this `ID` (default: none)")
 	f.BoolVar(&e.job.Options.AfterAny, "after-any", false, "with --after or --after-tree, begin after any end; a program reads it in $TANDEM_AFTER_STATE")
 	f.StringVar(&e.job.Options.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended, use that run and queue nothing (default: none)")
+	f.StringVar(&e.job.Options.UniqueWhile, "unique-while", "", "the `STATE` in which --unique uses a run: open, or waiting, so that one more follows a run that works (default: open)")
 	f.StringVar(&p.id, "id", "", "give the run this `UUID` of version 7; the same command then gets the same run (default: a new one)")
 }
 
 // parsePlan checks the flags of addPlanFlags, and sets e.job.Options and e.job.ChosenID.
 func (e *execution) parsePlan(cmd *cobra.Command) error {
 	p, plan := &e.plan, &e.job.Options
-	for _, err := range []error{p.retry.parse(cmd, plan), p.parseTimes(cmd, plan), p.parseAfter(cmd, plan), e.parseOnce(cmd)} {
+	for _, err := range []error{p.retry.parse(cmd, plan), p.parseTimes(cmd, plan), p.parseAfter(cmd, plan), e.parseOnce(cmd), parseUniqueWhile(cmd, plan)} {
 		if err != nil {
 			return err
 		}
@@ -55,6 +56,8 @@ func (e *execution) parsePlan(cmd *cobra.Command) error {
 	switch {
 	case given("each") && given("delay") && !e.job.Detach:
 		return cli.Errorf(cli.Usage, "add -d, or use --at", "without -d, --each queues its jobs one by one, so their delays would add up")
+	case e.stdin != "" && p.retry.requeue:
+		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --requeue-on-drain")
 	case e.stdin != "" && plan.Retries != nil && *plan.Retries > 0:
 		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --retries")
 	}
@@ -154,6 +157,21 @@ func (e *execution) parseOnce(cmd *cobra.Command) error {
 		return cli.Errorf(cli.Usage, hint, "--id %.40q: not a UUID of version 7", e.plan.id)
 	case time.Until(identity.Born(*id)) > time.Minute: // Ids order the lists of runs.
 		return cli.Errorf(cli.Usage, hint, "--id %v: its time is in the future", *id)
+	}
+	return nil
+}
+
+// parseUniqueWhile checks --unique-while.
+func parseUniqueWhile(cmd *cobra.Command, plan *job.Spec) (err error) {
+	if !cmd.Flags().Changed("unique-while") {
+		return nil
+	}
+	if plan.Unique == "" {
+		return cli.Errorf(cli.Usage, "give a text, like --unique doc-42", "--unique-while without --unique")
+	}
+	given := plan.UniqueWhile
+	if plan.UniqueWhile, err = job.ParseUniqueWhile(given); err != nil {
+		return cli.Errorf(cli.Usage, "write it like --unique-while waiting", "--unique-while %.40q: %w", given, err)
 	}
 	return nil
 }

@@ -8,10 +8,15 @@ import (
 )
 
 // retryFlagNames are the names of the retryFlags.
-var retryFlagNames = []string{"retries", "retry-on", "retry-delay", "deploy-wait"}
+var retryFlagNames = []string{"retries", "retry-on", "retry-delay", "requeue-on-drain", "deploy-wait"}
 
 // retryFlags say how a failed run is tried again.
-type retryFlags struct{ retries, on, delay, deployWait string }
+type retryFlags struct {
+	retries, on, delay, deployWait string
+	requeue                        bool
+}
+
+const usageRequeue = "if the stop of its machine cancels a run, queue it again without using up a retry"
 
 func addRetryFlags(cmd *cobra.Command) *retryFlags {
 	r, f := new(retryFlags), cmd.Flags()
@@ -19,6 +24,7 @@ func addRetryFlags(cmd *cobra.Command) *retryFlags {
 	f.StringVar(&r.on, "retry-on", "", "retry after these `ENDS`: error, timeout, drained, lost (default: as its function says, or error,drained)")
 	f.StringVar(&r.delay, "retry-delay", "", "the `TIME` before the first retry; later pauses are longer (default: as its function says, or 1s)")
 	f.StringVar(&r.deployWait, "deploy-wait", "", "wait this `TIME` for a machine whose code can take the run (default: as its function says, or 0s)")
+	f.BoolVar(&r.requeue, "requeue-on-drain", false, usageRequeue)
 	return r
 }
 
@@ -29,6 +35,9 @@ func (r *retryFlags) parse(cmd *cobra.Command, spec *job.Spec) (err error) {
 		if spec.Retries, err = job.ParseRetries(r.retries); err != nil {
 			return cli.Errorf(cli.Usage, "say how many attempts may follow the first", "--retries %.40q: %w", r.retries, err)
 		}
+	}
+	if given("requeue-on-drain") {
+		spec.RequeueOnDrain = &r.requeue
 	}
 	if given("retry-on") {
 		if spec.RetryOn, err = job.ParseRetryOn(r.on); err != nil {

@@ -23,6 +23,7 @@ type scheduleFlags struct {
 	json    string
 	env     []string
 	retries int
+	requeue bool
 }
 
 func addScheduleCommand() *cobra.Command {
@@ -51,6 +52,7 @@ After an outage of the servers, one missed tick is made up.`,
 	f.IntVar(&s.retries, "retries", 0, "repeat a failed run up to `N` times (default: as its function says, or 0)")
 	f.StringVar(&s.RetryOn, "retry-on", "", "the `REASONS` for a retry: error, timeout, drained, lost (default: error,drained)")
 	f.StringVar(&s.RetryDelay, "retry-delay", "", "the `TIME` before the first retry (default: 1s)")
+	f.BoolVar(&s.requeue, "requeue-on-drain", false, usageRequeue)
 	f.StringVar(&s.DeployWait, "deploy-wait", "", "wait this `TIME` for a machine whose code can take the run (default: as its function says, or 0s)")
 	f.StringVar(&s.LostAfter, "lost-after", "", "call a run lost if its machine is silent for this `TIME` (default: as its pool or machine says, or 15m)")
 	f.IntVar(&s.Priority, "priority", 0, "runs with a higher `N` begin before your others (default: 0)")
@@ -77,6 +79,9 @@ func (s *scheduleFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	s.Actor = args[1]
 	if i := strings.LastIndexByte(args[1], '/'); i >= 0 {
 		s.Actor, s.Endpoint = args[1][:i], args[1][i+1:]
+	}
+	if cmd.Flags().Changed("requeue-on-drain") {
+		s.RequeueOnDrain = &s.requeue
 	}
 	if cmd.Flags().Changed("retries") {
 		s.Retries = &s.retries

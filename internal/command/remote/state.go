@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -24,7 +25,9 @@ func Details(run *journal.Run, now time.Time) string {
 	if run.Repeats != (identity.UUID{}) {
 		parts = append(parts, "retry of "+journal.Short(run.Repeats))
 	}
-	if run.Attempt > 1 {
+	if earlier := run.Earlier(); len(earlier) > 0 && earlier[len(earlier)-1].State == queue.Snoozed {
+		parts = append(parts, fmt.Sprintf("attempt %d after a snooze", run.Attempt))
+	} else if run.Attempt > 1 {
 		parts = append(parts, fmt.Sprintf("attempt %d of %d", run.Attempt, max(run.Attempt, run.Retries+1)))
 	}
 	if run.State == journal.RunQueued && run.NotBefore.After(now) {
@@ -49,7 +52,8 @@ func waitText(run *journal.Run) (text string, ok bool) {
 		return "", false
 	}
 	if w := run.Waits; w != nil {
-		hasOwnText := w.Cause == journal.WaitDelay || w.Cause == journal.WaitAfter || w.Cause == journal.WaitHold
+		isAfter := w.Cause == journal.WaitAfter && run.After != identity.UUID{}
+		hasOwnText := w.Cause == journal.WaitDelay || isAfter || w.Cause == journal.WaitHold
 		if !hasOwnText {
 			return oneLine(w.Text), true
 		}
@@ -92,7 +96,11 @@ func (t *toldAttempts) news(run *journal.Run) string {
 	for _, a := range run.Earlier() {
 		if a.Number > int(*t) {
 			*t = toldAttempts(a.Number)
-			lines.WriteString(cli.Text("run " + journal.Short(run.ID) + " is retried after " + DescribeAttempt(&a)))
+			verb := " is retried after "
+			if a.State == queue.Snoozed {
+				verb = " waits again after "
+			}
+			lines.WriteString(cli.Text("run " + journal.Short(run.ID) + verb + DescribeAttempt(&a)))
 		}
 	}
 	return lines.String()

@@ -27,7 +27,9 @@ type RetryHeaders struct {
 	Retries    string `header:"X-Tandem-Retries" doc:"How many attempts may follow the first. The default is that of the function, or else 0. It implies X-Tandem-Queue."`
 	RetryOn    string `header:"X-Tandem-Retry-On" doc:"After which ends the run is tried again: error, timeout, drained or lost, with commas between them. The default is error,drained."`
 	RetryDelay string `header:"X-Tandem-Retry-Delay" doc:"The pause before the first retry, like 5s. Later pauses are longer. The default is 1s."`
-	DeployWait string `header:"X-Tandem-Deploy-Wait" doc:"How long the run waits for a deploy, like 10m, if no machine has its function or takes its arguments. It implies X-Tandem-Queue."`
+
+	RequeueOnDrain string `header:"X-Tandem-Requeue-On-Drain" doc:"With true, a run that the stop of its node has canceled waits again, and uses up no retry. The default is that of the function, or else false. It implies X-Tandem-Queue."`
+	DeployWait     string `header:"X-Tandem-Deploy-Wait" doc:"How long the run waits for a deploy, like 10m, if no machine has its function or takes its arguments. It implies X-Tandem-Queue."`
 }
 
 // PlanHeaders are the headers for retries, for a later begin and for unique runs. Each implies the queue.
@@ -43,16 +45,26 @@ type PlanHeaders struct {
 	ID         string `header:"X-Tandem-Run" doc:"The id that the run is to have: a UUID of version 7, of any age. While the history has that run, the same request starts nothing more and gets it. It implies X-Tandem-Queue."`
 	Background bool   `query:"background" doc:"It changes nothing here. Gateways up to release 0.4 ignore the headers for retries, times, unique runs, after and the id, but refuse a request with this parameter."`
 	Extras     bool   `query:"extras" doc:"It changes nothing here. Gateways of release 0.5 ignore the headers that are newer, but refuse a request with this parameter."`
+
+	UniqueWhile string `header:"X-Tandem-Unique-While" doc:"With waiting, X-Tandem-Unique does not give a run that works: one more is queued, and begins after that run. The default is open."`
 }
 
 // planNames are the names of [PlanHeaders].
 var planNames = []string{
 	"X-Tandem-Retries", "X-Tandem-Retry-On", "X-Tandem-Retry-Delay", "X-Tandem-Delay", "X-Tandem-At", "X-Tandem-Expires",
 	"X-Tandem-Unique", "X-Tandem-After", "X-Tandem-After-Tree", "X-Tandem-After-Any", "X-Tandem-Run", "X-Tandem-Deploy-Wait",
+	"X-Tandem-Unique-While", "X-Tandem-Requeue-On-Drain",
 }
 
 // Parse sets the fields of spec that h has. The error is a problem.
 func (h RetryHeaders) Parse(spec *job.Spec) error {
+	if h.RequeueOnDrain != "" {
+		isOn, err := parseBool("X-Tandem-Requeue-On-Drain", h.RequeueOnDrain)
+		if err != nil {
+			return err
+		}
+		spec.RequeueOnDrain = &isOn
+	}
 	return cmp.Or(
 		parseOption("X-Tandem-Retries", h.Retries, &spec.Retries, job.ParseRetries),
 		parseOption("X-Tandem-Retry-On", h.RetryOn, &spec.RetryOn, job.ParseRetryOn),
@@ -84,6 +96,7 @@ func (h *PlanHeaders) parsePlan(all http.Header) (*job.Spec, error) {
 		parseOption("X-Tandem-Delay", withUnit(h.Delay), &spec.Delay, job.ParseDelay),
 		parseOption("X-Tandem-At", h.At, &spec.At, job.ParseAt),
 		parseOption("X-Tandem-Unique", h.Unique, &spec.Unique, parsePercentEncoded),
+		parseOption("X-Tandem-Unique-While", h.UniqueWhile, &spec.UniqueWhile, job.ParseUniqueWhile),
 		parseOption("X-Tandem-After", h.After, &spec.After, parseWholeID),
 		parseOption("X-Tandem-After-Tree", h.AfterTree, &spec.After, parseWholeID),
 	} {

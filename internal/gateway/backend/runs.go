@@ -48,6 +48,12 @@ func (t *try) runSpec() (spec job.Spec, err error) {
 		Delay: o.Delay, At: o.At, ExpiresIn: o.ExpiresIn, Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
 		Unique: o.Unique, After: o.After, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
 	}
+	spec.RequeueOnDrain = trueOrNil(o.RequeueOnDrain)
+	if o.UniqueWhile != "" {
+		if spec.UniqueWhile, err = job.ParseUniqueWhile(o.UniqueWhile); err != nil {
+			return spec, fmt.Errorf("UniqueWhile %.40q: %w", o.UniqueWhile, err)
+		}
+	}
 	if o.RetryOn != "" {
 		if spec.RetryOn, err = job.ParseRetryOn(o.RetryOn); err != nil {
 			return spec, fmt.Errorf("RetryOn %.40q: %w", o.RetryOn, err)
@@ -190,4 +196,12 @@ func parseActor(text string) identity.ActorID {
 		id.Name, id.Node.Name = text[:i], text[i+1:]
 	}
 	return id
+}
+
+// trueOrNil returns nil for false, which leaves the option to the endpoint.
+func trueOrNil(option bool) *bool {
+	if !option {
+		return nil
+	}
+	return new(true)
 }

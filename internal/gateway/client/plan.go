@@ -37,6 +37,9 @@ func (r *request) addPlan(spec *job.Spec) {
 	if spec.Retries != nil {
 		r.header.Set("X-Tandem-Retries", strconv.Itoa(*spec.Retries))
 	}
+	if spec.RequeueOnDrain != nil {
+		r.header.Set("X-Tandem-Requeue-On-Drain", strconv.FormatBool(*spec.RequeueOnDrain))
+	}
 	set("X-Tandem-Retry-On", spec.RetryOn.String(), spec.RetryOn != 0)
 	set("X-Tandem-Retry-Delay", seconds(spec.RetryDelay.Seconds()), spec.RetryDelay != 0)
 	set("X-Tandem-Deploy-Wait", max(0, spec.DeployWait).String(), spec.DeployWait != 0)
@@ -45,6 +48,7 @@ func (r *request) addPlan(spec *job.Spec) {
 	set("X-Tandem-Expires", seconds(spec.ExpiresIn.Seconds()), spec.ExpiresIn != 0)
 	set("X-Tandem-Expires", spec.ExpiresAt.Format(time.RFC3339Nano), !spec.ExpiresAt.IsZero())
 	set("X-Tandem-Unique", url.PathEscape(spec.Unique), spec.Unique != "")
+	set("X-Tandem-Unique-While", spec.UniqueWhile, spec.UniqueWhile != "")
 	set("X-Tandem-After", spec.After.String(), spec.After != identity.UUID{} && !spec.AfterTree)
 	set("X-Tandem-After-Tree", spec.After.String(), spec.AfterTree)
 	set("X-Tandem-After-Any", "true", spec.AfterAny)

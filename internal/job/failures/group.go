@@ -160,7 +160,7 @@ func failuresIn(ended []journal.Run, retries map[identity.UUID]identity.UUID) (a
 			f.State, f.Reason = a.State, a.Reason
 			f.Begun, f.Ended = a.Begun, a.Ended
 			f.Exit = a.Exit
-			if a.State != journal.RunCanceled {
+			if a.State != journal.RunCanceled && a.State != queue.Snoozed {
 				all = append(all, f)
 			}
 		}

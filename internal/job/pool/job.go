@@ -202,7 +202,17 @@ func (p *Pool) schedule(j *job) error {
 	if j.program == nil && j.worker != nil {
 		p.callWorker(j.worker, j)
 	}
-	err := p.outcome(j)
+	failure, err := p.settle(j)
+	return err
+}
+
+// settle logs and counts the ended job j. It returns why j has failed, if it has, and the error for its caller.
+func (p *Pool) settle(j *job) (failure, err error) {
+	if err := j.snoozed(); err != nil {
+		p.meter.tally.add(j, nil)
+		return nil, err
+	}
+	err = p.outcome(j)
 	if err != nil {
 		p.logFailure(j, err)
 		p.reportOutput(j)
@@ -217,9 +227,9 @@ func (p *Pool) schedule(j *job) error {
 	p.meter.tally.add(j, failure)
 	// If the worker keeps the state of one key (an entity), the error must also say when that state is lost.
 	if p.entity != nil {
-		return j.tracker.withHint(ctx, p.entity.explain(j, err))
+		return failure, j.tracker.withHint(j.ctx, p.entity.explain(j, err))
 	}
-	return err
+	return failure, err
 }
 
 // findRun attaches to j what was registered for its caller beforehand: the guard, which enforces the deadlines of a

@@ -86,7 +86,7 @@ func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *p
 	if err != nil {
 		return nil, nil, nil, errors.Join(err, calls.Close(), in.Close())
 	}
-	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+string(worker.FeatureBackground))
+	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+nodeFeatures)
 	c.Files = []*os.File{calls, answers}
 	// StartTree closes calls and answers in this process, even if it fails.
 	if tree, err = group.StartTree(ctx, c); err != nil {
@@ -209,3 +209,6 @@ func (w *proc) startHint(stderr string) string {
 	}
 	return "it ended without saying hello; " + ordinary + "; a launcher must pass on descriptors 3 and 4"
 }
+
+// nodeFeatures is the value of [worker.EnvFeatures].
+const nodeFeatures = string(worker.FeatureBackground + "," + worker.FeatureRequeue)

@@ -23,6 +23,7 @@ type RunPolicy struct {
 	Retries             int
 	RetryOn             jobs.RetryOn
 	RetryDelay, Timeout time.Duration
+	RequeueOnDrain      bool
 	DeployWait          time.Duration
 }
 
@@ -80,7 +81,7 @@ func checkDeclared(hello *worker.Frame, what, endpoint string) error {
 // parseDefaults checks and parses the retry and timeout settings that a function declares for its runs. An empty string
 // leaves its setting unset.
 func parseDefaults(d worker.Defaults) (policy RunPolicy, err error) {
-	policy.Retries = d.Retries
+	policy.Retries, policy.RequeueOnDrain = d.Retries, d.RequeueOnDrain
 	if err = jobs.CheckRetries(d.Retries); err != nil {
 		return policy, fmt.Errorf("retries %d: %w", d.Retries, err)
 	}

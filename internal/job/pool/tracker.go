@@ -43,6 +43,7 @@ type Tracker struct {
 	progress *journal.Progress
 	noRetry  bool
 	delay    time.Duration
+	snoozes  bool // The job wants to run again after delay, without a retry.
 }
 
 // A sender is the caller of a job. Its id is not enough, because another owner may choose that for a run.
@@ -151,6 +152,7 @@ func (t *Tracker) setRetryHint(noRetry bool, delay time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.noRetry, t.delay = noRetry, delay
+	t.snoozes = false
 }
 
 // readRetryHint takes the hint about a retry from an error frame. A declared error wants no retry, unless it names a
@@ -158,6 +160,9 @@ func (t *Tracker) setRetryHint(noRetry bool, delay time.Duration) {
 func (t *Tracker) readRetryHint(f *worker.Frame) {
 	delay := time.Duration(min(max(0, f.RetryMS), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 	t.setRetryHint(f.NoRetry || f.Code == worker.CodeExpected && delay == 0, delay)
+	if f.Snooze {
+		t.snooze(delay)
+	}
 }
 
 // ParseProgress returns the value of a progress frame.

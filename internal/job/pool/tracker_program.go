@@ -94,8 +94,8 @@ func (r *reportReader) scan(data []byte, isLast bool) []byte {
 	}
 }
 
-// readLine applies a program's report: "no-retry", "retry DELAY" or "progress DONE[/TOTAL] [TEXT]". A malformed report
-// is ignored. The delay is at least a millisecond, because zero means that the job chose none.
+// readLine applies a program's report: "no-retry", "retry DELAY", "snooze DELAY" or "progress DONE[/TOTAL] [TEXT]". A
+// malformed report is ignored. The delay is at least a millisecond, because zero means that the job chose none.
 func (t *Tracker) readLine(line string) {
 	switch verb, rest, _ := strings.Cut(line, " "); verb {
 	case "no-retry":
@@ -104,6 +104,10 @@ func (t *Tracker) readLine(line string) {
 	case "retry":
 		if delay, err := duration.Parse(rest); err == nil && delay >= 0 {
 			t.setRetryHint(false, max(delay, time.Millisecond))
+		}
+	case "snooze":
+		if delay, err := duration.Parse(rest); err == nil && delay >= 0 {
+			t.snooze(delay)
 		}
 	case "progress":
 		counts, text, _ := strings.Cut(rest, " ")

@@ -10,6 +10,11 @@ import (
 // that has any, and do not lose them. Keep the values few and small: such a server keeps a list of runs for each.
 type Extras struct {
 	IsAfterList bool `cbor:"1,keyasint,omitempty"` // The After of the run is a list.
+
+	UniqueWhileWaiting bool `cbor:"5,keyasint,omitempty"` // The start does not get a unique run that a node has.
+	// With neither of these, the function decides.
+	RequeueOnDrain   bool `cbor:"6,keyasint,omitempty"`
+	NoRequeueOnDrain bool `cbor:"7,keyasint,omitempty"`
 	// DeployWait is how long the run waits for code that can take it. If it is negative, the run does not wait.
 	DeployWait time.Duration `cbor:"2,keyasint,omitempty"`
 	// Reach limits which runs of its group the run replaces.

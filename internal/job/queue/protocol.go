@@ -144,6 +144,11 @@ type Waiting struct {
 	AfterEnd     *Outcome      `cbor:"16,keyasint,omitempty"` // How its After has ended. It waits while this is nil.
 	Due          time.Time     `cbor:"17,keyasint,omitzero"`  // MaxWait counts from here. If zero, it counts from the time in its id.
 	Avoid        string        `cbor:"18,keyasint,omitempty"` // The name of a node that does not get it yet.
+
+	Requeues int           `cbor:"50,keyasint,omitempty"` // How many of its attempts have used up no retry.
+	Follows  identity.UUID `cbor:"51,keyasint,omitzero"`  // The run with the same unique text that must end first.
+	// HasSpare says that the last of the run's Retries is only for a drain. It is set only in an Assignment.
+	HasSpare bool `cbor:"52,keyasint,omitempty"`
 }
 
 // A Part is a piece of a large request.
@@ -214,6 +219,8 @@ type Exchange struct {
 	IsLate bool `cbor:"7,keyasint,omitempty"`
 	// Seen is the last position that the node or a predecessor has got, or zero. It is nil if the sender does not say.
 	Seen *Position `cbor:"20,keyasint,omitempty"`
+	// Requeues belong to those runs of Ended that are to wait again without a retry.
+	Requeues []Requeue `cbor:"50,keyasint,omitempty"`
 }
 
 // A Want asks for runs of a subqueue, for which an actor has reserved workers.

@@ -57,6 +57,8 @@ type Policy struct {
 	RetryOn    RetryOn       `cbor:"2,keyasint,omitempty"`
 	RetryDelay time.Duration `cbor:"3,keyasint,omitempty"`
 	Timeout    time.Duration `cbor:"4,keyasint,omitempty"` // Of each attempt.
+
+	RequeueOnDrain bool `cbor:"50,keyasint,omitempty"`
 }
 
 // Under returns the effective retry policy of a run. The client's options in plan, which may be nil, override p, the
@@ -70,6 +72,7 @@ func (p Policy) Under(plan *Plan) Policy {
 	}
 	p.RetryOn = cmp.Or(plan.RetryOn, p.RetryOn, OnError|OnDrained)
 	p.RetryDelay = cmp.Or(plan.RetryDelay, p.RetryDelay, time.Second)
+	p.RequeueOnDrain = plan.Extras.RequeueOnDrain || p.RequeueOnDrain && !plan.Extras.NoRequeueOnDrain
 	return p
 }
 

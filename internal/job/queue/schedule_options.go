@@ -10,6 +10,8 @@ type ScheduleOptions struct {
 	LostAfter  string `json:"lost_after,omitempty" cbor:"5,keyasint,omitempty"`
 	Priority   int    `json:"priority,omitempty" cbor:"6,keyasint,omitempty"`
 	Label      string `json:"label,omitempty" cbor:"7,keyasint,omitempty"`
+
+	RequeueOnDrain *bool `json:"requeue_on_drain,omitempty" cbor:"50,keyasint,omitempty"`
 }
 
 // Options returns those of the runs of s.
@@ -18,6 +20,9 @@ func (s *Schedule) Options() ScheduleOptions {
 	o := ScheduleOptions{Priority: run.Priority, Label: run.Label}
 	if plan := waiting.Plan; plan != nil {
 		o.Retries = plan.Retries
+		if x := plan.Extras; x.RequeueOnDrain || x.NoRequeueOnDrain {
+			o.RequeueOnDrain = &x.RequeueOnDrain
+		}
 		if wait := plan.Extras.DeployWait; wait != 0 {
 			o.DeployWait = max(0, wait).String()
 		}

@@ -67,7 +67,12 @@ func (a Attacher) replayAttempt(ctx context.Context, run journal.Run, n int, v V
 		return End{}, &refusalError{fmt.Sprintf(text, journal.Short(run.ID), n, last-len(run.Earlier()), last), cluster.ErrNotFound}
 	}
 	// The history stores each earlier attempt under a derived id, like a run that ended with that attempt.
-	return a.replay(ctx, queue.AttemptID(run.ID, n), atAttempt(run, &run.Earlier()[i]), v, r)
+	earlier := &run.Earlier()[i]
+	end, err := a.replay(ctx, queue.AttemptID(run.ID, n), atAttempt(run, earlier), v, r)
+	if err == nil && earlier.State == queue.Snoozed { // The node has logged its end before the run was queued again.
+		end.Run.State, end.Run.Reason = journal.RunOK, earlier.Reason
+	}
+	return end, err
 }
 
 // atAttempt returns run as it would be if a had been its last attempt. An attempt does not record the actor's instance,
@@ -77,6 +82,9 @@ func atAttempt(run journal.Run, a *journal.Attempt) journal.Run {
 	run.Node, run.Actor = a.Node, identity.ActorID{Name: run.Actor.Name}
 	run.Begun, run.Ended = a.Begun, a.Ended
 	run.State, run.Reason = a.State, a.Reason
+	if a.State == queue.Snoozed { // No run has that state.
+		run.State = journal.RunOK
+	}
 	run.Exit, run.Drained = a.Exit, a.Drained
 	run.Canceller = identity.ActorID{}
 	run.Progress = nil

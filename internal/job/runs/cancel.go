@@ -159,14 +159,14 @@ func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellat
 	return now, err
 }
 
-// cancelWork cancels the work of run by its id, and polls until the run is over. Unlike a call of the manager, this
+// cancelWork cancels the work of run by its id, and polls until its attempt is over. Unlike a call of the manager, this
 // needs no free task on the node, so it works when the node is overloaded.
 func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) (journal.Run, error) {
 	if _, err := c.StopWork(ctx, run, c.Node.StopID, c.cause(reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return run, err
 	}
 	for { // The manager learns of the end a moment after the work's node.
-		if now, err := c.Find(ctx, run.ID.String()); err != nil || now.IsOver() {
+		if now, err := c.Find(ctx, run.ID.String()); err != nil || now.IsOver() || now.Attempt > max(run.Attempt, 1) {
 			return now, err
 		}
 		if sleep.For(ctx, findPause) != nil {

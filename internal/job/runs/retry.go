@@ -39,6 +39,9 @@ type options struct {
 	AfterTree  bool          `json:"after_tree,omitempty"`
 	AfterAny   bool          `json:"after_any,omitempty"`
 
+	UniqueWhile    string `json:"unique_while,omitempty"`
+	RequeueOnDrain *bool  `json:"requeue_on_drain,omitempty"`
+
 	IsProgram bool     `json:"program,omitempty"`
 	Merge     bool     `json:"merge,omitempty"`
 	Files     bool     `json:"files,omitempty"`
@@ -57,6 +60,7 @@ func optionsOf(s *job.Spec) []byte {
 	o := options{
 		Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, LostAfter: s.LostAfter, NoInput: s.NoInput,
 		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, DeployWait: s.DeployWait, AfterTree: s.AfterTree, AfterAny: s.AfterAny,
+		UniqueWhile: s.UniqueWhile, RequeueOnDrain: s.RequeueOnDrain,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -120,6 +124,7 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Timeout: o.Timeout, Kill: o.Kill, LostAfter: o.LostAfter,
 		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
+		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain,
 	}
 	// After is the work that the original waited for. The new run normally starts without it. But a job with AfterAny
 	// starts whether that work succeeded or failed, and expects to be told which, so it keeps the dependency.

@@ -47,6 +47,9 @@ func specOf(s *goworker.Schedule) (job.Spec, error) {
 		Endpoint: s.Endpoint, Arg: []byte(value.Null),
 		RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter, Priority: o.Priority, Label: o.Label,
 	}
+	if o.RequeueOnDrain {
+		spec.RequeueOnDrain = new(true)
+	}
 	if o.Retries != 0 {
 		spec.Retries = new(max(0, o.Retries))
 	}

@@ -45,6 +45,8 @@ type Definition struct {
 	LostAfter  string            `json:"lost_after,omitempty" doc:"The lease of each run. The default is that of its function or machine, or else 15m."`
 	Priority   int               `json:"priority,omitempty" doc:"As the header X-Tandem-Priority."`
 	Label      string            `json:"label,omitempty" doc:"A text by which to find the runs."`
+
+	RequeueOnDrain *bool `json:"requeue_on_drain,omitempty" doc:"As the header X-Tandem-Requeue-On-Drain."`
 }
 
 // Check returns an error if no cluster would take d under that name.
@@ -57,6 +59,7 @@ func (d *Definition) Check(name string) error {
 // of these, the work is tried as a program first, and then as a function with the argument null.
 func (d *Definition) work(name string) (*job.Work, error) {
 	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg, Retries: d.Retries, Priority: d.Priority, Label: d.Label}}
+	w.RequeueOnDrain = d.RequeueOnDrain
 	isProgram := len(d.Args)+len(d.Env)+len(d.Dir) > 0
 	switch {
 	case len(d.Actor) > MaxRequest:

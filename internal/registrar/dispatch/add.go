@@ -36,8 +36,8 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	}
 	// A run that ends with its calling job remembers that job's batch, whose cancel covers it.
 	r.CallerBatch = s.trees.callerBatch(a)
-	// An owner can have only one open run with a given deduplication key.
-	if e := s.holderOf(r); e != nil {
+	// An owner can have only one open run with a given deduplication key, and one that follows it.
+	if e := s.holderOf(a); e != nil {
 		s.trees.share(r, e.ID())
 		return queue.Answer{Run: publicRun(e)}
 	}

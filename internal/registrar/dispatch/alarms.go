@@ -48,7 +48,8 @@ func newAlarmTable(rd *round) *alarmTable {
 // isLater reports whether the waiting run e must not start yet: it is delayed, depends on unfinished work, or is about
 // to fail because its stored options were lost.
 func isLater(e *store.Entry) bool {
-	return e.Waiting.IsDelayed || hasOpenDependency(e) || hasLostPlan(e.Waiting)
+	waitsForRun := hasOpenDependency(e) || isFollower(e)
+	return e.Waiting.IsDelayed || waitsForRun || hasLostPlan(e.Waiting)
 }
 
 // hasLostPlan reports whether the stored run has had a plan, which a registrar of release 0.4 has dropped. Such a run

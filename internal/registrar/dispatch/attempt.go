@@ -21,6 +21,7 @@ const lostPause = 5 * time.Second
 // will be retried. A node that may have missed an earlier answer (IsUnsure) also learns which unstarted runs are
 // assigned to it.
 func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
+	s.takeRequeues(x)
 	for i := range x.Ended {
 		record := &x.Ended[i]
 		if !record.Run.IsOver() {
@@ -78,15 +79,22 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	// Merge as the store will, so that the answers of this transaction agree with it.
 	merged := store.Merge(stored, end)
 	wasOpen := stored != nil && stored.IsOpen()
-	if isCanceled || !wasOpen || !template.wantsRetry(end.Record) {
+	var next *store.Entry
+	if wasOpen {
+		next = s.requeued(a, merged.Record)
+	}
+	if mayRetry := wasOpen && !isCanceled; mayRetry && next == nil && template.wantsRetry(end.Record) {
+		// Store the record of the attempt separately, before the retry replaces it.
+		s.retries.keepAttempt(merged.Record)
+		next = s.retries.nextAttempt(template, merged.Record)
+	}
+	if next == nil {
 		s.round.write(merged)
 		s.finish(a, end.Record)
 		return false
 	}
-	// Count the attempt in its node's failure statistics, and store its record separately before the retry replaces it.
+	// Count the attempt in its node's failure statistics.
 	s.noteHealth(a, end.Record)
-	s.retries.keepAttempt(merged.Record)
-	next := s.retries.nextAttempt(template, merged.Record)
 	// The retry of a run from a backup waits for an operator to release it, because it may have run or been canceled
 	// since the backup.
 	next.Restored = stored.Restored || template.IsHeld
@@ -124,6 +132,9 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
 	// Let a new run use the text that prevented duplicates of this one (Unique), and wake whatever waits for the run.
+	if r.State != journal.RunLost {
+		s.uniques.noteGone(r.ID, s.round.now)
+	}
 	s.unindexEndedRun(&a.run)
 	if a.run.Stored && r.State == journal.RunLost && a.run.Group != "" {
 		if a.freeGroupAt.IsZero() {
@@ -235,6 +246,9 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 		case !e.IsOpen():
 			s.finish(a, e.Record)
 			continue
+		case e.IsWaiting(): // An outdated report has named a run that has snoozed since.
+			s.untrack(ids[i])
+			continue
 		case e.Waiting == nil:
 			s.noteBegun(a)
 		case s.round.now.Sub(a.since) >= maintainEvery:
@@ -254,9 +268,9 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 }
 
 // noteBegun records that the run of a started and is still running. It deletes the stored parts of the request, unless
-// a retry needs them. A run from the queue that keeps running also counts as evidence that its node is healthy.
+// its template has them. A run from the queue that keeps running also counts as evidence that its node is healthy.
 func (s *queueState) noteBegun(a *assignment) {
-	if !s.retries.of(a.run.ID).mayRetry() {
+	if s.retries.of(a.run.ID).request() == nil {
 		s.parts.release(a.parts)
 	}
 	a.parts, a.run.State = nil, journal.RunRunning

@@ -43,8 +43,8 @@
 //	    removes it: when the queue is full, the start is refused. An id or a key starts
 //	    one run: both are in that commit, and a repeat gets that run.
 //	Q2  A run stops waiting by one commit, which assigns it to a node or ends it.
-//	Q3  An assigned run waits again only if its node returns it, or by Q14. If that
-//	    node dies, the run is lost.
+//	Q3  An assigned run waits again only if its node returns it, or by Q14 or Q30.
+//	    If that node dies, the run is lost.
 //	Q4  A node has no more runs than workers, counting those whose end is not
 //	    committed.
 //	Q5  A run that was canceled on its way to a node ends if the node returns it.
@@ -54,6 +54,7 @@
 //	Q8  The next run of a group begins only when the processes of the last one are
 //	    gone.
 //	Q9  The request of a run is removed when its last attempt begins, or the run ends.
+//	    It stays until the end if it is large, or the run has snoozed, or a drain requeues it.
 //	Q10 A run is accepted only for a name that the cluster has had, or that an
 //	    operator has declared. It waits for an actor that takes it, and fails only
 //	    if none has ever had its endpoint.
@@ -69,7 +70,8 @@
 //	Q15 No attempt follows a cancel.
 //	Q16 No run begins before it is due, and no first attempt after it has expired. The
 //	    time that it may wait counts from when it is due.
-//	Q17 An owner has at most one open run with a unique text. A second start gets it.
+//	Q17 An owner has at most one open run with a unique text, except by Q31. A second
+//	    start gets it.
 //	Q18 The cancel of a tree reaches all descendants, and the tree takes no new run. The
 //	    jobs that the cancel of a batch or an owner has met start no run either.
 //	Q19 A run that waits for a run, a batch or a tree begins after its success, and is
@@ -88,6 +90,10 @@
 //	    their positions, or have had some seconds to do so.
 //	Q25 The runs of entities share the queue of their kind, and keep their own names. They
 //	    go only to a node that finds the entity itself.
+//	Q30 A run whose job snoozes waits again, and so does a drained one that has asked for
+//	    that. Neither uses up a retry or prolongs later pauses, and a cancel prevents both.
+//	Q31 A start that is unique while it waits gets only a run that no node has. Otherwise
+//	    its run follows the holder of the text, and begins after the last attempt of that.
 //	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs
 //	    of those actors, and lists and changes only their schedules.
 //
@@ -120,7 +126,7 @@
 // Each other subject has a type that owns its state:
 //
 //	keyTable         keys.go        idempotency keys, and repeats of a start
-//	uniques          unique.go      the open run of each unique text
+//	uniques          unique.go      the open run of each unique text, and its follower
 //	usage            room.go        how full the queue is
 //	partTable        parts.go       the pieces of large requests
 //	poolTable        pools*.go      what pools have declared, and which actors are alive
@@ -133,7 +139,7 @@
 //	markerTable      marker.go      the cancels that forbid new runs
 //	assignmentTable  assignment.go  the runs that nodes have, and their cancels
 //	lossMonitor      loss.go        leases, and the checkpoints of the failure detector
-//	retryTable       retry.go       what the next attempt of a run needs
+//	retryTable       retry.go       what the next attempt of a run needs; requeue.go has snoozes and drains
 //	scheduleTable    schedule*.go   schedules, their ticks, and the pools that declare them
 //	bulkTable        bulk.go        changes of more runs than fit into a round
 //	prefetchCache    prefetch.go    the runs that nodes will take next

@@ -42,6 +42,7 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	// Restored makes a run from a backup wait for an operator's approval, which an ended run does not need.
 	e.Restored = false
 	s.round.write(e)
+	s.uniques.noteGone(r.ID, s.round.now)
 	s.unindexEndedRun(r)
 }
 

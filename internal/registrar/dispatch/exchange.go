@@ -136,6 +136,9 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 			s.end(e, expired)
 			continue
 		}
+		if s.putBehindHolder(e) {
+			continue
+		}
 		// The node's copy of the request includes any extra time that the client has to reconnect, and names the
 		// endpoint without the suffix that keeps older registrars from assigning a run whose options they do not know.
 		waiting := s.readers.withReaderTime(e)

@@ -168,6 +168,14 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 			return err
 		}
 	}
+	for _, x := range callsOf[*queue.Exchange](calls) {
+		if len(x.Requeues) == 0 && !hasSnooze(x.Ended) {
+			continue
+		}
+		if err := s.readKeptCancels(ctx, x.Node.UUID); err != nil {
+			return err
+		}
+	}
 	if err := s.waits.resolveDue(ctx); err != nil {
 		return err
 	}

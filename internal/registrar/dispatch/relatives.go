@@ -45,8 +45,8 @@ func (s *queueState) readRelatives(ctx context.Context, calls []*call) error {
 			mayNeedPast = true
 		case *queue.Add:
 			r := &request.Record.Run
-			// Either id may be zero, which the read skips.
-			ids = append(ids, r.After, s.uniques.runs[uniqueKeyOf(r)])
+			// After may be zero, which the read skips.
+			ids = append(append(ids, r.After), s.uniques.runs[uniqueKeyOf(r)]...)
 			mayNeedPast = mayNeedPast || r.After != identity.UUID{}
 		}
 	}

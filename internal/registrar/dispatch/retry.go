@@ -5,7 +5,6 @@ import (
 	"iter"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -27,24 +26,34 @@ const (
 // because the reports of the node replace the entry of the run, and with it the request.
 type retryTemplate struct {
 	Run     journal.Run    `cbor:"1,keyasint"`
-	Waiting *queue.Waiting `cbor:"2,keyasint,omitempty"` // Nil if release 0.5.0 has stored only the ancestors of the run.
+	Waiting *queue.Waiting `cbor:"2,keyasint,omitempty"` // Nil if no retry is left.
 	Policy  queue.Policy   `cbor:"3,keyasint"`
 	Cancel  *queue.Cancel  `cbor:"4,keyasint,omitempty"`
 	IsHeld  bool           `cbor:"16,keyasint,omitempty"` // The next attempt goes on hold.
+	// Kept has the request in place of Waiting if only a snooze or a drain may let the run wait again.
+	Kept *queue.Waiting `cbor:"50,keyasint,omitempty"`
 
-	note *store.Note
+	note *store.Note // Nil if it is not stored.
 }
 
 // mayRetry reports whether the run has a retry left. t may be nil.
 func (t *retryTemplate) mayRetry() bool { return t != nil && t.Waiting != nil }
 
-// cost returns the bytes that the queue reserves for the run's next attempt, or zero if no retry is left. That attempt
+// request returns what the next attempt needs besides the run, or nil. t may be nil.
+func (t *retryTemplate) request() *queue.Waiting {
+	if t == nil {
+		return nil
+	}
+	return cmp.Or(t.Waiting, t.Kept)
+}
+
+// cost returns the bytes that the queue reserves for the run's next attempt, or zero without a request. That attempt
 // needs room for the run and its request (Waiting). A nil t stands for a run without retries.
 func (t *retryTemplate) cost() int64 {
-	if !t.mayRetry() {
+	if t.request() == nil {
 		return 0
 	}
-	return costOf(&t.Run, t.Waiting)
+	return costOf(&t.Run, t.request())
 }
 
 // A retryTable has what the assigned runs need for their next attempts. A retry cannot be refused, so the table also
@@ -91,12 +100,14 @@ func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
 	if t == nil {
 		return nil
 	}
-	rt.round.deleteNote(t.note)
+	if t.note != nil {
+		rt.round.deleteNote(t.note)
+	}
 	delete(rt.templates, run)
 	rt.reserved -= t.cost()
-	// A copy without a retry has no request: its Waiting is nil.
-	if t.mayRetry() {
-		return t.Waiting.Parts
+	// Release 0.5.0 has stored some templates without a request.
+	if w := t.request(); w != nil {
+		return w.Parts
 	}
 	return nil
 }
@@ -123,13 +134,13 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	// The client's options (Plan) override the defaults of the function.
 	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
-	setRetries(r, policy.Retries)
+	setRetries(r, policy.Retries+given.Requeues)
 	if l := given.Limits; l != nil && l.IsDefault && policy.Timeout > 0 {
 		given.Limits = &queue.Limits{LostAfter: l.LostAfter, Timeout: policy.Timeout}
 	}
 	// These are the limits that the node can enforce, or nil. They apply to other runs too, so a copy is changed.
 	enforces := want.Enforces
-	if enforces != nil && r.Retries > 0 && policy.RetryOn&queue.OnLost != 0 {
+	if enforces != nil && policy.Retries > 0 && policy.RetryOn&queue.OnLost != 0 {
 		enforces = new(*enforces)
 		// InGroup is the node's default for runs that must have a lease.
 		enforces.LostAfter = cmp.Or(enforces.LostAfter, enforces.InGroup)
@@ -137,10 +148,22 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 	enforces.Apply(r, given)
 	// The template of the previous attempt is outdated.
 	rt.remove(r.ID)
-	if r.MayRetry() {
-		// Write the template as a new entry, and load it into rt.
-		rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: e.Waiting, Policy: policy})))
+	var forRetry, kept *queue.Waiting
+	switch {
+	case r.MayRetry():
+		forRetry = e.Waiting
+	// The spare retry tells nodes and clients of every release that only the dispatcher knows whether an end is final.
+	case policy.RequeueOnDrain:
+		setRetries(r, max(r.Attempt, 1))
+		kept, given.HasSpare = e.Waiting, true
+	// A node gives back only a small request. A run that has snoozed will probably do so again.
+	case len(given.Parts) > 0 || given.Requeues > 0:
+		kept = e.Waiting
+	default:
+		return
 	}
+	// Write the template as a new entry, and load it into rt.
+	rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: forRetry, Kept: kept, Policy: policy})))
 }
 
 // setRetries sets how often r may be retried. Only runs with retries number their attempts, starting at 1.
@@ -153,10 +176,10 @@ func setRetries(r *journal.Run, retries int) {
 
 // forbid stores the cancel of a run that a node has in the run's template, the stored copy from which its next attempt
 // would be made. So no retry follows, even if the attempt fails before the cancel reaches it, or the leader changes. It
-// does nothing if the run is not assigned, has no retry left, or is already canceled.
+// does nothing if the run is not assigned, has no template, or is already canceled.
 func (rt *retryTable) forbid(run identity.UUID, c *queue.Cancel) {
 	t, a := rt.templates[run], rt.assigned.of(run)
-	if a == nil || !t.mayRetry() || t.Cancel != nil {
+	if a == nil || t.request() == nil || t.Cancel != nil {
 		return
 	}
 	t.Cancel = cancelFor(run, c)
@@ -166,9 +189,9 @@ func (rt *retryTable) forbid(run identity.UUID, c *queue.Cancel) {
 	rt.assigned.cancelLater(run, t.Cancel)
 }
 
-// hold makes the next attempt of an assigned run wait for an operator, if it has a retry left.
+// hold makes the next attempt of an assigned run wait for an operator, if it has a template.
 func (rt *retryTable) hold(run identity.UUID) {
-	if t := rt.templates[run]; t.mayRetry() && !t.IsHeld {
+	if t := rt.templates[run]; t.request() != nil && !t.IsHeld {
 		t.IsHeld = true
 		rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
 	}
@@ -204,11 +227,11 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 // where it failed, unless the job chose the delay itself. After a loss, it waits at least lostPause, for the old
 // processes to die. Its version (Moves) exceeds that of any report about the old attempt.
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
-	r, w := t.Run, *t.Waiting
+	r, w := t.Run, *t.request()
 	// A retry needs a plan (the scheduling options) for its delay. Dispatchers of release 0.4 ignore plans, and the
 	// suffix keeps them from finding an actor for the run.
 	markPlan(&w)
-	w.Pause, w.Avoid = t.Policy.Pause(r.Attempt, rand.Float64()), r.Actor.Node.Name
+	w.Pause, w.Avoid = t.Policy.Pause(r.Attempt-w.Requeues, rand.Float64()), r.Actor.Node.Name
 	switch {
 	case end.Run.State == journal.RunLost:
 		w.Pause = max(w.Pause, lostPause)
@@ -216,10 +239,8 @@ func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *sto
 		w.Pause, w.Avoid = min(end.RetryIn, queue.MaxDelay), ""
 	}
 	w.IsDelayed, r.NotBefore = true, rt.round.timeAfter(w.Pause)
-	// The run lists only its last maxAttempts attempts. Clip keeps append from changing the template's list.
-	earlier := append(slices.Clip(r.Earlier()), attemptOf(end))
-	r.Attempts = new(earlier[max(0, len(earlier)-maxAttempts):])
-	r.Attempt++
+	r.Attempts = rt.listAttempt(&r, attemptOf(end))
+	r.Attempt = max(r.Attempt, 1) + 1
 	r.Moves += queue.ReturnVersionStep
 	// t lacks the rest of the history's record, such as its copy of the arguments. That comes from end, together with
 	// the summary of those arguments.

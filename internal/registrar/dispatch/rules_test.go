@@ -231,6 +231,11 @@ func TestRequest_Q9_isRemovedWhenItsRunBeginsOrEnds(t *testing.T) {
 		w.hasParts(3)
 		w.put(w.report(runs[0], journal.RunRunning))
 		w.pass(maintainEvery)
+		w.hasParts(3) // Its job may yet snooze.
+		if got := w.entries[runs[0].ID].Waiting; got != nil {
+			w.Errorf("a begun run keeps %+v", got)
+		}
+		w.ask(w.ends(runs[0], journal.RunOK))
 		w.hasParts(2)
 		w.round(w.ends(runs[1], journal.RunOK), cancels(waiting))
 		w.hasParts(0)

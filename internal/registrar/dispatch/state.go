@@ -82,6 +82,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.markers = newMarkerTable(s.round, s.ancestry, s.assigned)
 	s.trees = newTreeTable(s.round, s.ancestry, s.markers)
 	s.waits = newWaitTable(cfg, s.round, s.order, s.ancestry, s.assigned, s.markers, s.trees, s)
+	s.waits.uniques = &s.uniques
 	s.bulk = newBulkTable(s.round, s.order)
 	return s
 }
@@ -130,7 +131,7 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 		use(e.Waiting)
 	})
 	for _, t := range s.retries.all() {
-		use(t.Waiting)
+		use(t.request())
 	}
 	for _, e := range s.round.writes {
 		use(e.Waiting)
@@ -216,6 +217,7 @@ func (s *queueState) enqueue(e *store.Entry) {
 	s.readers.expect(e)
 	s.alarms.set(e)
 	s.waits.add(e)
+	s.addFollower(e)
 	s.indexOpenRun(&e.Record.Run)
 }
 
@@ -227,6 +229,7 @@ func (s *queueState) dequeue(e *store.Entry) {
 	s.readers.forget(e.ID())
 	s.alarms.remove(e)
 	s.waits.remove(e)
+	delete(s.uniques.followers, e.Waiting.Follows)
 }
 
 // track follows the run e, which a node has, until it is over or waits again.
@@ -262,7 +265,7 @@ func (s *queueState) indexOpenRun(r *journal.Run) {
 // unindexEndedRun frees the unique text of the ended run r, and removes r from its trees. Runs that wait for it are
 // looked at in the next round. r needs only its id, owner, batch and schedule.
 func (s *queueState) unindexEndedRun(r *journal.Run) {
-	s.uniques.remove(r.ID)
+	s.freeUnique(r.ID)
 	s.schedules.noteEnd(r)
 	s.waits.noteEnd(r, s.ancestry.Remove(r.ID))
 }

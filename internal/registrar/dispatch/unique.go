@@ -1,24 +1,36 @@
 package dispatch
 
 import (
+	"slices"
+	"time"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-const uniqueCost = 256 // Roughly the bytes of memory that a unique run adds.
+const uniqueCost = 320 // Roughly the bytes of memory that a unique run adds.
 
 type uniqueKey struct{ owner, text string }
 
-// uniques has the open runs that are unique (Q17).
+// uniques has the open runs that are unique. A text has one (Q17), and may have a second that follows it (Q31).
 type uniques struct {
-	runs map[uniqueKey]identity.UUID
+	runs map[uniqueKey][]identity.UUID
 	keys map[identity.UUID]uniqueKey
+	// followers has the waiting runs that follow another, by the id of that run.
+	followers map[identity.UUID]*follower
+}
+
+// A follower waits for the end of the run with the same unique text.
+type follower struct {
+	run, batch identity.UUID
+	freeAt     time.Time // When the work of the other run is gone. Zero while that run is open.
 }
 
 func newUniques() uniques {
-	return uniques{make(map[uniqueKey]identity.UUID), make(map[identity.UUID]uniqueKey)}
+	return uniques{make(map[uniqueKey][]identity.UUID), make(map[identity.UUID]uniqueKey), make(map[identity.UUID]*follower)}
 }
 
 func uniqueKeyOf(r *journal.Run) uniqueKey { return uniqueKey{spread.OwnerOf(r.By), r.Unique} }
@@ -26,26 +38,100 @@ func uniqueKeyOf(r *journal.Run) uniqueKey { return uniqueKey{spread.OwnerOf(r.B
 // memory returns roughly how many bytes u takes.
 func (u *uniques) memory() int { return uniqueCost * len(u.keys) }
 
-// add makes r the holder of its unique text, unless it has none or another open run of its owner holds that text.
+func (u *uniques) has(run identity.UUID) bool { return u.keys[run].text != "" }
+
+// add makes r a holder of its unique text, if it has one. It may be repeated.
 func (u *uniques) add(r *journal.Run) {
-	if key := uniqueKeyOf(r); key.text != "" && u.runs[key] == (identity.UUID{}) {
-		u.runs[key], u.keys[r.ID] = r.ID, key
+	if key := uniqueKeyOf(r); key.text != "" && !u.has(r.ID) {
+		u.runs[key], u.keys[r.ID] = append(u.runs[key], r.ID), key
 	}
 }
 
-func (u *uniques) remove(run identity.UUID) {
-	delete(u.runs, u.keys[run])
+// noteGone records that run has ended with all of its work, so that its follower need not pause.
+func (u *uniques) noteGone(run identity.UUID, now time.Time) {
+	if f := u.followers[run]; f != nil {
+		f.freeAt = now
+	}
+}
+
+// freeUnique removes the ended run from the holders of its text, and wakes its follower.
+func (s *queueState) freeUnique(run identity.UUID) {
+	u := &s.uniques
+	key, isUnique := u.keys[run]
+	if !isUnique {
+		return
+	}
 	delete(u.keys, run)
+	if u.runs[key] = slices.DeleteFunc(u.runs[key], func(id identity.UUID) bool { return id == run }); len(u.runs[key]) == 0 {
+		delete(u.runs, key)
+	}
+	if f := u.followers[run]; f != nil {
+		s.alarms.postpone(f.run)
+	}
 }
 
-// holderOf returns the open run that has the same owner and deduplication key (unique text) as the new run r, or nil.
-// That run must already have been read from the store into s.round, because its node may have reported its end only to
-// the store. If the run is over, holderOf frees the key.
-func (s *queueState) holderOf(r *journal.Run) *store.Entry {
-	id := s.uniques.runs[uniqueKeyOf(r)]
-	if e := s.round.runAt(id); e != nil && e.IsOpen() {
-		return e
+// holderOf returns the open run that the start a gets by its unique text, or nil. Of two, that is the one that begins
+// last. If a is unique only while it waits, and a node has the holder, holderOf lets a follow that run instead.
+//
+// The holders must already have been read from the store into s.round, because a node may have reported an end only to
+// the store. Those that are over lose the text.
+func (s *queueState) holderOf(a *queue.Add) (last *store.Entry) {
+	a.Waiting.Follows = identity.UUID{}
+	for _, id := range slices.Clone(s.uniques.runs[uniqueKeyOf(&a.Record.Run)]) {
+		switch e := s.round.runAt(id); {
+		case e == nil || !e.IsOpen():
+			s.freeUnique(id)
+		case last == nil || !last.IsWaiting() || isFollower(e):
+			last = e
+		}
 	}
-	s.uniques.remove(id)
+	if last == nil || last.IsWaiting() || !extrasOf(&a.Waiting).UniqueWhileWaiting {
+		return last
+	}
+	a.Waiting.Follows = last.ID()
 	return nil
+}
+
+func isFollower(e *store.Entry) bool { return e.Waiting != nil && e.Waiting.Follows != identity.UUID{} }
+
+// addFollower registers the waiting run e if it follows another. The next round looks at it, because that run may have
+// ended between two leader terms.
+func (s *queueState) addFollower(e *store.Entry) {
+	if isFollower(e) {
+		s.uniques.followers[e.Waiting.Follows] = &follower{run: e.ID(), batch: e.Record.Run.Batch}
+		s.alarms.postpone(e.ID())
+	}
+}
+
+// wakeFollower lets the waiting run e go on if the run that it follows is over, and reports whether it has done so.
+// Unless the work of that run is known to be gone, e first pauses as a group does after a loss.
+func (s *queueState) wakeFollower(e *store.Entry) bool {
+	if !isFollower(e) || s.uniques.has(e.Waiting.Follows) {
+		return false
+	}
+	if f := s.uniques.followers[e.Waiting.Follows]; f != nil && !s.round.hasCome(f.freeAt) {
+		if f.freeAt.IsZero() {
+			f.freeAt = s.round.now.Add(lostPause)
+		}
+		s.alarms.pending.Add(e.ID(), f.freeAt)
+		return false
+	}
+	s.advance(e, func(w *queue.Waiting) { w.Follows = identity.UUID{} })
+	return true
+}
+
+// putBehindHolder puts the picked run e back if a node has another run with its unique text, and reports whether it has
+// done so. That happens if a dispatcher of release 0.5.0 has dropped the field Follows.
+func (s *queueState) putBehindHolder(e *store.Entry) bool {
+	if e.Record.Run.Unique == "" {
+		return false
+	}
+	for _, id := range s.uniques.runs[uniqueKeyOf(&e.Record.Run)] {
+		if id != e.ID() && s.assigned.has(id) && s.uniques.followers[id] == nil {
+			s.order.End(e.ID())
+			s.advance(e, func(w *queue.Waiting) { w.Follows = id })
+			return true
+		}
+	}
+	return false
 }

@@ -54,6 +54,7 @@ type waitTable struct {
 	assigned *assignmentTable
 	markers  *markerTable
 	trees    *treeTable
+	uniques  *uniques
 	queue    waitQueue
 
 	waiting    map[target]map[identity.UUID]identity.UUID // The batch of each run.

@@ -54,6 +54,9 @@ func (b *blockedSearch) walk(yield func(target) bool) {
 		if !yield(t) {
 			return
 		}
+		if f := b.waits.uniques.followers[t.id]; f != nil && t.kind == ofRun {
+			b.addWaiting(f.run, f.batch)
+		}
 		for run, batch := range b.waits.waiting[t] {
 			b.addWaiting(run, batch)
 		}

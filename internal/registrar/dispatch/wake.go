@@ -24,7 +24,7 @@ func (s *queueState) wakeDue(ctx context.Context) error {
 	for _, id := range due {
 		if s.round.isFull() {
 			s.alarms.postpone(id)
-		} else if e := s.round.runAt(id); s.stillWaits(e) {
+		} else if e := s.round.runAt(id); s.stillWaits(e) && !s.wakeFollower(e) {
 			s.wake(e)
 		}
 	}

@@ -32,6 +32,9 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 		return delayOf(r), nil
 	case hasOpenDependency(e):
 		return targetOf(r, e.Waiting).wait(), nil
+	case isFollower(e):
+		text := fmt.Sprintf("it follows run %s, which has the same unique text", journal.Short(e.Waiting.Follows))
+		return &journal.Wait{Cause: journal.WaitAfter, Run: e.Waiting.Follows, Text: text}, nil
 	// The run is still marked as not due, but the dispatcher is about to wake or end it.
 	case o.Later:
 		return nil, nil
@@ -43,7 +46,9 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 func delayOf(r *journal.Run) *journal.Wait {
 	w := &journal.Wait{Cause: journal.WaitDelay, Until: r.NotBefore.UTC()}
 	w.Text = "it is delayed until " + w.Until.Format(time.RFC3339)
-	if r.Attempt > 1 {
+	if earlier := r.Earlier(); len(earlier) > 0 && earlier[len(earlier)-1].State == queue.Snoozed {
+		w.Text = "its job has snoozed until " + w.Until.Format(time.RFC3339)
+	} else if r.Attempt > 1 {
 		w.Text = "its retry is delayed until " + w.Until.Format(time.RFC3339)
 	}
 	return w

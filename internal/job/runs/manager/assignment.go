@@ -36,6 +36,10 @@ type assignment struct {
 	timeout                time.Duration   // Zero if the store has none.
 	lostAfter, killedAfter time.Duration   // As the store has them.
 	confirmed              process.Instant // When the last request was sent that has confirmed the run.
+
+	waiting       queue.Waiting // As the dispatcher has given it.
+	hasOwnTimeout bool          // Its client has set the timeout.
+	isRequeued    bool          // The run is to wait again without a retry.
 }
 
 // startAssigned starts a run that the dispatcher has assigned in answer to req, this node's request for work. If that
@@ -64,6 +68,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	}
 	req.reservations[a.Want] = req.reservations[a.Want][1:]
 	stored, err := runs.RequestOf(ctx, c.dispatcher, &a.Waiting)
+	taken.waiting, taken.hasOwnTimeout = a.Waiting, stored.Spec.Timeout != 0
 	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.reserver.actor.ID(), Spec: stored.Spec}
 	if taken.reserver.isForEntities() {
 		s.Actor.Name, taken.entity = a.Run.Actor.Name, cmp.Or(stored.Entity, a.Run.Actor.Name)
@@ -154,17 +159,21 @@ func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 		// The flags say that this copy lacks the arguments, the result and the output.
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}
-	c.ended = append(c.ended, ended{record: record, pool: taken.reserver.pool})
+	c.ended = append(c.ended, ended{record: record, pool: taken.reserver.pool, requeue: taken.takeRequeue()})
 	chans.Signal(c.wake)
 }
 
 // forbidRetry handles a cancel that arrives after an attempt of the run id has ended, but before the dispatcher has
 // acknowledged that end. It marks the end as final, also on disk, so that the run is not retried. c.mu is held.
-func (c *consumer) forbidRetry(id identity.UUID) {
+func (c *consumer) forbidRetry(id identity.UUID, why error) {
 	for i := range c.ended {
 		if end := &c.ended[i].record; end.Run.ID == id && !end.NoRetry {
 			end.NoRetry = true
 			c.outbox.addEnd(*end)
+			// The end of a run that has snoozed names no canceller, so the dispatcher must.
+			if by, ok := errors.AsType[*cluster.Canceled](why); ok && c.ended[i].requeue != nil {
+				c.ended[i].requeue.Cancel = &queue.Cancel{Run: id, By: by.Origin().Canceller, Reason: by.Origin().Reason(), Wave: by.Wave, Span: by.Span}
+			}
 		}
 	}
 }

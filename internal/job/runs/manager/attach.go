@@ -126,7 +126,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		// Unconfirmed asks the reader to store it.
 		next.End.Run.Unconfirmed = s.m.stateForClient(s.r).Unconfirmed
 	}
-	logged := s.m.logs.findMissing(s.r.logID, &next, &s.at)
+	logged := s.m.logs.findMissing(s.r.currentLogID(), &next, &s.at)
 	size := next.Size() + logged.size
 	if !s.pace.allows(size) {
 		s.at.At = before
@@ -140,7 +140,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		return nil, err
 	}
 	defer free()
-	s.m.logs.readMissing(s.r.logID, &next, logged)
+	s.m.logs.readMissing(s.r.currentLogID(), &next, logged)
 	// If the reader's tail begins in the middle of a frame, cut off the earlier lines.
 	s.at.CutFirst(&next.Frames)
 	if err := s.to.Send(ctx, next); err != nil || next.End == nil {
@@ -208,7 +208,7 @@ func (m *Manager) newCursor(r *run, v runs.View) cursor {
 		if len(blocks) > 0 {
 			before = blocks[0].first(n)
 		}
-		m.logs.walkBack(n.logID(r.logID), before, yield)
+		m.logs.walkBack(n.logID(r.currentLogID()), before, yield)
 	})
 	return cursor{Cursor: c, wantsLogs: v.Logs}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -28,7 +29,7 @@ func policyOf(local enforcer, endpoint string) queue.Policy {
 		return queue.Policy{}
 	}
 	p := local.RunPolicy(endpoint)
-	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Timeout: p.Timeout}
+	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Timeout: p.Timeout, RequeueOnDrain: p.RequeueOnDrain}
 }
 
 // prepareAttempt completes the new run r and its spec with its state from the queue and the defaults of its endpoint.
@@ -58,7 +59,7 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	}
 	spec.Timeout = cmp.Or(spec.Timeout, policy.Timeout)
 	// Under applies the client's retry options over those of the endpoint.
-	r.refusesInput = r.Run.Retries > 0 && policy.Under(spec.Plan()).RetryOn&queue.OnLost != 0 && !spec.NoInput
+	r.refusesInput = r.retries() > 0 && policy.Under(spec.Plan()).RetryOn&queue.OnLost != 0 && !spec.NoInput
 	// The client may have closed the input of the lost attempt, so this one must not wait for that.
 	if r.refusesInput && r.Run.Attempt > 1 {
 		spec.NoInput = true
@@ -72,8 +73,12 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	if r.Run.MayRetry() {
 		// The channel is closed when the dispatcher decides whether to retry.
 		r.decided = make(chan struct{})
-		r.hadInput.Store(spec.Program != nil && spec.Program.Files)
+	} else if r.assignment != nil && policy.RequeueOnDrain && spec.RequeueOnDrain == nil {
+		// Log: A server of the previous release has assigned the `run`, so a drain would cancel it for good. Update all
+		// servers.
+		m.log.Warn("the servers ignore requeue_on_drain", slog.String("run", r.id.String()))
 	}
+	r.hadInput.Store(spec.Program != nil && spec.Program.Files)
 }
 
 // errInputWithRetry refuses input. After a loss, nobody would know that an attempt has taken some.
@@ -103,7 +108,7 @@ func (m *Manager) cancelForGood(r *run, why error) {
 	}
 	r.stop(why)
 	if r.undecidedEnd != nil {
-		m.consumer.forbidRetry(r.id)
+		m.consumer.forbidRetry(r.id, why)
 	}
 }
 

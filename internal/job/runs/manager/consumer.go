@@ -87,7 +87,8 @@ type consumer struct {
 type ended struct {
 	record     journal.RunRecord
 	pool       *pool.Pool
-	isReported bool // The journal has it, too.
+	isReported bool           // The journal has it, too.
+	requeue    *queue.Requeue // Nil unless the run is to wait again without a retry.
 }
 
 // notify handles a notice from the dispatcher. It starts to reserve workers for the offered runs, until ctx is done. It
@@ -270,10 +271,13 @@ func (c *consumer) nextRequest(room int) *request {
 	// busy counts the runs that each pool will have once this request has delivered its ends.
 	busy := maps.Clone(c.busy)
 	for _, e := range c.ended {
-		if room -= e.record.Size(); room < 0 && len(req.Ended) > 0 {
+		if room -= e.size(); room < 0 && len(req.Ended) > 0 {
 			break
 		}
 		req.Ended = append(req.Ended, e.record)
+		if e.requeue != nil {
+			req.Requeues = append(req.Requeues, *e.requeue)
+		}
 		busy[e.pool]--
 	}
 	if !c.hasLostAnswer {

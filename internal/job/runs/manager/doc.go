@@ -34,6 +34,7 @@
 // attach.go serves readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
 // goactor.go does the runs of Go endpoints, each in a slot (slot.go) that the actor's node grants.
 // entity.go finds or starts the entity of a queued run.
+// snooze.go prepares a run whose job wants to run again later.
 //
 // Five parts change together with the state of a run, and so share the manager's lock:
 //

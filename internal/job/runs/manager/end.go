@@ -57,9 +57,13 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	if info.Begun.IsZero() {
 		r.assignment.traceWait(info.Ended)
 	}
+	outcome := info.Verdict()
+	if info.Reason == queue.SnoozeFailure {
+		outcome = queue.Snoozed
+	}
 	// Log: A [run](queue.md) is over, or one of its attempts. `outcome` says how it ended.
 	m.log.InfoContext(r.ctx, "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
-		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", info.Verdict()))
+		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", outcome))
 }
 
 // enterFinalState does what the new state of r requires. A run that never began is either dropped, which leaves no
@@ -83,7 +87,7 @@ func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
 	default:
 		// An invalid or forbidden request would fail again, so it is not retried.
 		r.noRetry = r.noRetry || isBadRequest(err, r.Run.Actor)
-		m.conclude(r, end, err)
+		m.conclude(r, end, m.cancelOverSnooze(r, err))
 	}
 }
 
@@ -173,8 +177,8 @@ func (m *Manager) forget(r *run) {
 	if m.all[r.Run.ID] == r { // A run whose start was refused may have been started again.
 		delete(m.all, r.Run.ID)
 	}
-	if m.attempts[r.logID] == r {
-		delete(m.attempts, r.logID)
+	if m.attempts[r.currentLogID()] == r {
+		delete(m.attempts, r.currentLogID())
 	}
 	m.retried = slices.DeleteFunc(m.retried, func(other *run) bool { return other == r })
 	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })

@@ -71,7 +71,7 @@ func (c *actorCatalog) goEndpointOf(ctx context.Context, s *runs.StartRequest, t
 func goPolicy(e *goworker.Endpoint) queue.Policy {
 	o := &e.Defaults
 	on, _ := queue.ParseRetryOn(o.RetryOn) // The actor's node has checked it, so it fails only if it is unset.
-	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout)}
+	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout), RequeueOnDrain: o.RequeueOnDrain}
 }
 
 // slotFor returns the slot that was reserved for r. If there is none, it asks for a new one.
@@ -141,7 +141,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end run
 func (m *Manager) goAttempt(r *run, spec *job.Spec) *goworker.Attempt {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries, Tick: r.Run.Tick}
+	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick}
 	if after := r.after(); after != (worker.After{}) {
 		a.After = new(attempt.After(after))
 	}

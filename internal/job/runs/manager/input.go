@@ -101,6 +101,7 @@ func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) 
 	m.mu.Lock()
 	// Input is not stored, so the record must tell a later rerun that there was some.
 	runs.NoteInput(r.record, in.Input)
+	decided := r.decided
 	m.mu.Unlock()
 	d := delivery{in.Input, make(chan error, 1)}
 	// The first round hands over d. Later rounds wait for the result, since a nil inbox blocks.
@@ -112,7 +113,7 @@ func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) 
 			return true, err
 		case <-r.inputClosed:
 		// The attempt ended, and the dispatcher decided about its retry. Without retries, the channel is nil.
-		case <-r.decided:
+		case <-decided:
 		case <-ctx.Done():
 			return false, context.Cause(ctx)
 		}

@@ -51,7 +51,7 @@ func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte, isText bool) 
 		return
 	}
 	if r.log == nil {
-		r.log = l.dir.Create(r.logID)
+		r.log = l.dir.Create(r.currentLogID())
 	}
 	r.log.Write(r.written, frame)
 }
@@ -76,7 +76,7 @@ func (l *logFiles) writeEnd(r *run, end runs.End, result []byte) {
 	}
 	// A run without output has no log yet.
 	if r.log == nil {
-		r.log = l.dir.Create(r.logID)
+		r.log = l.dir.Create(r.currentLogID())
 	}
 	// The number of current readers means nothing to those who read the file later.
 	end.Run.Attached = 0

@@ -30,13 +30,13 @@ func (m *Manager) peek(_ context.Context, a runs.Attachment) (excerpt runs.Excer
 	for size := 0; excerpt.At < excerpt.Last; excerpt.At = at.At {
 		next, _ := m.nextUpdate(r, &at) // Before the last frame, this is always frames or a gap.
 		// Frames that were dropped from memory are located in the log file, and read only if they fit.
-		logged := m.logs.findMissing(r.logID, &next, &at)
+		logged := m.logs.findMissing(r.currentLogID(), &next, &at)
 		if size += next.Size() + logged.size; size > maxExcerpt && len(excerpt.Updates) == 0 {
 			return runs.Excerpt{}, nil
 		} else if size > maxExcerpt {
 			break
 		}
-		m.logs.readMissing(r.logID, &next, logged)
+		m.logs.readMissing(r.currentLogID(), &next, logged)
 		// If the reader's tail begins in the middle of a frame, cut off the earlier lines.
 		at.CutFirst(&next.Frames)
 		excerpt.Updates = append(excerpt.Updates, next)

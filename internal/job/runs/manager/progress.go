@@ -21,7 +21,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 		return nil
 	}
 	// The first attempt may have the number 0. A run is due when it was submitted, unless it was delayed.
-	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries, Tick: r.Run.Tick, Due: r.Run.Since}
+	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick, Due: r.Run.Since}
 	if r.Run.NotBefore.After(a.Due) {
 		a.Due = r.Run.NotBefore
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -141,7 +142,8 @@ func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 // publicReason returns the reason of r for the history. For a private run, the text of a failure is replaced, because
 // it may quote arguments or standard error. A plain exit status reveals neither, and stays.
 func (r *run) publicReason() string {
-	if r.private && r.Run.State == journal.RunFailed && r.Exit == nil {
+	hasOwnText := r.Exit == nil && r.Run.Reason != queue.SnoozeFailure
+	if r.private && r.Run.State == journal.RunFailed && hasOwnText {
 		return runs.PrivateReason
 	}
 	return r.Run.Reason

@@ -19,15 +19,16 @@ import (
 // A run is what a Manager holds of one run.
 type run struct {
 	id          identity.UUID
-	logID       identity.UUID           // The id under which the output of this attempt is kept.
-	ctx         context.Context         // Of the work.
-	stop        context.CancelCauseFunc // Cancels it.
-	begun       chan struct{}           // Closed when the actor has taken the work.
-	done        chan struct{}           // Closed when the work has ended.
-	err         error                   // Why the work did not begin. It may be read after done is closed.
-	inbox       chan delivery           // Input for the work.
-	inputClosed chan struct{}           // Closed when the work takes no more input.
-	isFunction  bool                    // The endpoint was called. Only the goroutine of the work uses this.
+	logID       identity.UUID                 // The id under which the output of this attempt is kept.
+	renamedLog  atomic.Pointer[identity.UUID] // It replaces logID after the snooze of a run without retries.
+	ctx         context.Context               // Of the work.
+	stop        context.CancelCauseFunc       // Cancels it.
+	begun       chan struct{}                 // Closed when the actor has taken the work.
+	done        chan struct{}                 // Closed when the work has ended.
+	err         error                         // Why the work did not begin. It may be read after done is closed.
+	inbox       chan delivery                 // Input for the work.
+	inputClosed chan struct{}                 // Closed when the work takes no more input.
+	isFunction  bool                          // The endpoint was called. Only the goroutine of the work uses this.
 
 	state      state              // Only transition changes it.
 	assignment *assignment        // Nil unless the run is from the queue.

@@ -172,7 +172,7 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 		r.closePrinted()
 		// unguard removes the run's deadlines from the pool. If the work failed after one of them, that becomes the
 		// error.
-		m.finish(r, end, isRefused, m.unguard(r, &s.Spec, err))
+		m.finish(r, end, isRefused, m.takeSnooze(r, m.unguard(r, &s.Spec, err)))
 	})
 }
 

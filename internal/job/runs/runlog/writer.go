@@ -97,3 +97,24 @@ func (w *Writer) Close(end []byte) {
 		}
 	})
 }
+
+// Rename gives the log with the id from, if there is one, the id to. Its Writer must not be in use meanwhile. d may be
+// nil.
+func (d *Dir) Rename(from, to identity.UUID) {
+	if d == nil {
+		return
+	}
+	var files []file
+	d.mu.Lock()
+	if l := d.logs[from]; l != nil {
+		delete(d.logs, from)
+		d.logs[to], l.id = l, to
+		files = slices.Clone(l.files)
+	}
+	d.mu.Unlock()
+	for _, f := range files {
+		if err := os.Rename(d.name(from, f.first), d.name(to, f.first)); err != nil {
+			d.warn(err)
+		}
+	}
+}

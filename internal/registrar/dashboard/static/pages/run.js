@@ -35,7 +35,7 @@ export function show(main, query, id) {
       warning(answer.doubt, 'A part of this run cannot be shown now. '),
       run.waits ? waiting(run.waits) : outcome(answer),
       attempts(answer, earlier),
-      earlier && failure('attempt-failure', `attempt ${earlier.attempt}`, asRun(run, earlier), answer.attempt_error),
+      earlier && earlier.state !== 'snoozed' && failure('attempt-failure', `attempt ${earlier.attempt}`, asRun(run, earlier), answer.attempt_error),
     ];
   }, pause);
 }

@@ -1,0 +1,129 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+)
+
+// Any queued run may snooze, but nearly none does. So a run without retries is prepared for another attempt only when
+// its job has asked for one. From then on, its end takes the way of one that may be retried.
+
+var (
+	errSnoozed       = errors.New(queue.SnoozeFailure)
+	errSnoozeInput   = errors.New("the job has asked to snooze, but it has taken input or files, which are not kept; pass the data as an argument")
+	errSnoozeTooMany = fmt.Errorf("the job has asked to snooze, but the run has had %d attempts; snooze for longer, or use a schedule", queue.MaxAttempts)
+)
+
+// takeSnooze returns the error with which to end r, whose work has ended with err. For a snooze, that is errSnoozed, or
+// else why r cannot snooze. m.mu is not held.
+func (m *Manager) takeSnooze(r *run, err error) error {
+	if remote, ok := errors.AsType[*cluster.RemoteError](err); !ok || remote.Type != attempt.SnoozedType || r.retryIn == 0 {
+		return err
+	}
+	m.mu.Lock()
+	refusal := r.refuseSnooze()
+	r.noRetry = refusal != nil
+	m.mu.Unlock()
+	if refusal != nil {
+		return refusal
+	}
+	m.expectAttempt(r)
+	return errSnoozed
+}
+
+// refuseSnooze returns why r cannot snooze, or nil. The manager's lock is held.
+func (r *run) refuseSnooze() error {
+	switch {
+	case r.assignment == nil:
+		return &attempt.Snooze{Delay: r.retryIn}
+	case r.hadInput.Load():
+		return errSnoozeInput
+	case r.Run.Attempt >= queue.MaxAttempts:
+		return errSnoozeTooMany
+	}
+	return nil
+}
+
+// expectAttempt lets the dispatcher decide whether the end of the queued run r is final, even if no retry is left. The
+// goroutine of the work calls it after that has ended. m.mu is not held.
+func (m *Manager) expectAttempt(r *run) {
+	m.mu.Lock()
+	if r.state.isFinal() { // The stop of the node has ended the run already.
+		m.mu.Unlock()
+		return
+	}
+	r.assignment.isRequeued = true
+	r.Run.Attempt = max(r.Run.Attempt, 1)
+	r.Run.Retries = max(r.Run.Retries, r.Run.Attempt)
+	if !r.mayRetry() {
+		r.decided = make(chan struct{})
+	}
+	id := runs.LogID(&r.Run)
+	m.attempts[id] = r
+	m.mu.Unlock()
+	// Under the id of the run, a reader would take the end of this attempt for that of the run.
+	if id != r.logID {
+		m.logs.dir.Rename(r.logID, id)
+		m.logs.dir.Rename(withText.logID(r.logID), withText.logID(id))
+		r.renamedLog.Store(&id)
+	}
+}
+
+// currentLogID returns the id under which the output of r is kept now. It needs no lock.
+func (r *run) currentLogID() identity.UUID {
+	if id := r.renamedLog.Load(); id != nil {
+		return *id
+	}
+	return r.logID
+}
+
+// cancelOverSnooze returns the cancel of r if err is a snooze, and otherwise err. The stop of the node does not count,
+// because the run is to wait again anyway. m.mu is held.
+func (m *Manager) cancelOverSnooze(r *run, err error) error {
+	if !errors.Is(err, errSnoozed) {
+		return err
+	}
+	cause := context.Cause(r.ctx)
+	if cause == nil || errors.Is(cause, m.stopCause) && !r.isCanceled {
+		return err
+	}
+	r.retryIn = 0
+	return cause
+}
+
+// retries returns how many attempts may follow the first after failures. The manager's lock is held.
+func (r *run) retries() int {
+	if t := r.assignment; t != nil && t.waiting.HasSpare {
+		return r.Run.Retries - 1
+	}
+	return r.Run.Retries
+}
+
+// takeRequeue returns what the dispatcher needs if the ended run is to wait again, and otherwise nil. It frees the
+// request, because the node keeps an ended run for a while. The manager's lock is held.
+func (a *assignment) takeRequeue() (q *queue.Requeue) {
+	if a.isRequeued {
+		q = &queue.Requeue{Run: a.run, Waiting: a.waiting}
+		// The function's timeout has replaced the default, and may differ at the next attempt.
+		if l := a.waiting.Limits; l != nil && !a.hasOwnTimeout {
+			q.Waiting.Limits = &queue.Limits{LostAfter: l.LostAfter, Timeout: runs.DefaultTimeout, IsDefault: true}
+		}
+	}
+	a.waiting.Request = nil
+	return q
+}
+
+// size returns roughly how many bytes e adds to an exchange.
+func (e *ended) size() int {
+	if e.requeue == nil {
+		return e.record.Size()
+	}
+	return 2*e.record.Size() + len(e.requeue.Waiting.Request)
+}

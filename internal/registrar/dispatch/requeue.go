@@ -1,0 +1,124 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file lets a run wait again without using up a retry, after a snooze or a drain (Q30). The attempt keeps its
+// number, because its output and its span are found by that. So the run gets one more retry instead.
+
+// drainPause keeps a run from going straight back to an actor whose drain is not yet known everywhere.
+const drainPause = time.Second
+
+// takeRequeues makes templates of the requests that the node of x gives back, and notes the cancels that it has got.
+func (s *queueState) takeRequeues(x *queue.Exchange) {
+	for i := range x.Requeues {
+		q := &x.Requeues[i]
+		a, stored := s.assigned.of(q.Run.ID), s.round.runAt(q.Run.ID)
+		if a == nil || stored == nil || !a.isOf(x.Node, &q.Run) {
+			continue
+		}
+		if stored.Record.Run.Moves > q.Run.Moves+queue.ReportVersionStep { // It is about an earlier assignment.
+			continue
+		}
+		a.cancel = cmp.Or(a.cancel, q.Cancel)
+		// Only a template keeps the parts of a large request.
+		if s.retries.of(q.Run.ID).request() == nil && len(q.Waiting.Parts) == 0 {
+			s.retries.restore(q)
+		}
+	}
+}
+
+// isOf reports whether a is the assignment of the queued run r to node, so that a node cannot queue other work by
+// giving it back.
+func (a *assignment) isOf(node identity.NodeID, r *journal.Run) bool {
+	isSameWork := a.run.By == r.By && a.run.Actor.Name == r.Actor.Name
+	return isSameWork && a.run.Stored && a.run.Node == node
+}
+
+// restore makes a template from q. It is not stored, because the same round ends the attempt.
+func (rt *retryTable) restore(q *queue.Requeue) {
+	rt.remove(q.Run.ID)
+	t := &retryTemplate{Run: q.Run, Kept: &q.Waiting}
+	t.Run.Kept, t.Kept.HasSpare = false, false
+	rt.templates[q.Run.ID] = t
+	rt.reserved += t.cost()
+}
+
+// cancelOfSnoozed returns a cancel of the run of a, or nil. It includes those that still wait for its node, because a
+// client does not tell the queue when it cancels a run without a retry left.
+func (s *queueState) cancelOfSnoozed(a *assignment, r *journal.Run) *queue.Cancel {
+	kept := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
+	return cmp.Or(a.cancel, s.markers.cancelOf(r), cmp.Or(kept...))
+}
+
+// requeued returns the entry with which the run of a waits again if the attempt end uses up no retry, and otherwise nil.
+// A canceled run that has snoozed gets an entry with that cancel, and so ends in the queue in its canceller's name.
+func (s *queueState) requeued(a *assignment, end *journal.RunRecord) *store.Entry {
+	r, t := &end.Run, s.retries.of(a.run.ID)
+	if t.request() == nil || r.Moves != t.Run.Moves+queue.ReportVersionStep {
+		return nil
+	}
+	if !queue.IsSnooze(end) {
+		isWanted := r.Drained && t.Policy.RequeueOnDrain && r.Attempt < queue.MaxAttempts
+		if !isWanted || end.NoRetry {
+			return nil
+		}
+		return s.retries.nextFreeAttempt(t, *end, drainPause)
+	}
+	cancel := s.cancelOfSnoozed(a, r)
+	if end.NoRetry && cancel == nil {
+		return nil
+	}
+	snoozed := *end
+	snoozed.Run.State, snoozed.Run.Reason = journal.RunOK, "the job has asked to run again after "+end.RetryIn.String()
+	next := s.retries.nextFreeAttempt(t, snoozed, end.RetryIn)
+	earlier := next.Record.Run.Earlier()
+	earlier[len(earlier)-1].State = queue.Snoozed
+	next.Waiting.Cancel = cancel
+	return next
+}
+
+// nextFreeAttempt stores the record end, and returns the entry of an attempt that is due after pause, and that has as
+// many retries left as end had.
+func (rt *retryTable) nextFreeAttempt(t *retryTemplate, end journal.RunRecord, pause time.Duration) *store.Entry {
+	end.RetryIn = pause
+	rt.keepAttempt(&end)
+	next := rt.nextAttempt(t, &end)
+	next.Waiting.Requeues++
+	if r := &next.Record.Run; t.mayRetry() {
+		r.Retries++
+	} else {
+		r.Retries = r.Attempt - 1
+	}
+	return next
+}
+
+// listAttempt returns the last maxAttempts attempts of r, ending with last. The record of a snooze goes when it leaves
+// that list, so that a job which polls does not push other runs out of the history.
+func (rt *retryTable) listAttempt(r *journal.Run, last journal.Attempt) *[]journal.Attempt {
+	all := append(slices.Clip(r.Earlier()), last) // Clip keeps append from changing the list of r.
+	excess := max(0, len(all)-maxAttempts)
+	for _, a := range all[:excess] {
+		if a.State == queue.Snoozed {
+			rt.round.write(&store.Entry{Note: &store.Note{ID: queue.AttemptID(r.ID, a.Number), Kind: store.NoteAttempt, Owner: r.By}, Released: true})
+		}
+	}
+	return new(all[excess:])
+}
+
+func hasSnooze(ends []journal.RunRecord) bool {
+	for i := range ends {
+		if queue.IsSnooze(&ends[i]) {
+			return true
+		}
+	}
+	return false
+}
