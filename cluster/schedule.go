@@ -39,8 +39,7 @@ func (f Func[Arg, Ret]) Unschedule(ctx context.Context, p *Portal, name string) 
 // Schedules returns the owner's schedules of this endpoint at the name of p, sorted by name. One that the endpoint
 // declares is named ACTOR/ENDPOINT.
 func (f Func[Arg, Ret]) Schedules(ctx context.Context, p *Portal) ([]ScheduleInfo, error) {
-	a, err := f.request(ctx, p, runapi.ListSchedules).send(ctx)
-	return scheduleInfos(a.Schedules), err
+	return f.request(ctx, p, runapi.ListSchedules).listSchedules(ctx)
 }
 
 // PauseSchedule keeps a schedule from queuing runs, or lets it do so again. Its runs go on, and no tick is made up.
@@ -69,6 +68,20 @@ func (r *runRequest) withSchedule(s *Schedule) *runRequest {
 		r.err = s.Options.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter", "Priority", "Label")
 	}
 	return r.withOptions(&s.Options)
+}
+
+// listSchedules sends r once for each page.
+func (r *runRequest) listSchedules(ctx context.Context) (all []ScheduleInfo, _ error) {
+	for {
+		a, err := r.send(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all, r.Cursor = append(all, scheduleInfos(a.Schedules)...), a.Cursor
+		if a.Cursor == "" {
+			return all, nil
+		}
+	}
 }
 
 func scheduleInfos(schedules []runapi.Schedule) (all []ScheduleInfo) {

@@ -7,6 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -32,6 +33,7 @@ type Schedule struct {
 type Schedules struct {
 	API       string                `json:"api" enum:"v1"`
 	Schedules []queue.ScheduleState `json:"schedules"`
+	Next      string                `json:"next,omitempty" doc:"If limit has left some out, the value of after for the next page."`
 }
 
 func (g *Gateway) registerSchedules(routes huma.API) {
@@ -63,7 +65,11 @@ func schedulesOf(ctx context.Context, n *cluster.Node) schedules.Client {
 }
 
 type listSchedulesInput struct {
-	By string `query:"by" maxLength:"255" doc:"Only the schedules of this owner."`
+	By    string `query:"by" maxLength:"255" doc:"Only the schedules of this owner."`
+	Name  string `query:"name" maxLength:"512" doc:"Only the schedules with this name."`
+	Actor string `query:"actor" maxLength:"4096" doc:"Only the schedules whose runs go to the actors with this name."`
+	Limit int    `query:"limit" minimum:"0" doc:"The most schedules in the answer. Without it, the answer has all."`
+	After string `query:"after" maxLength:"1024" doc:"The member next of the previous page."`
 }
 
 func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*output[Schedules], error) {
@@ -75,8 +81,9 @@ func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*o
 	if err != nil {
 		return nil, err
 	}
-	all, err := schedulesOf(ctx, n).List(ctx, by)
-	return &output[Schedules]{Schedules{apiVersion, all}}, explainSchedule(err)
+	only := queue.ScheduleFilter{Name: in.Name, Actor: actorname.Canonical(in.Actor)}
+	all, next, err := schedulesOf(ctx, n).List(ctx, schedules.Query{Owner: by, Only: only, After: in.After, Limit: in.Limit})
+	return &output[Schedules]{Schedules{apiVersion, all, next}}, explainSchedule(err)
 }
 
 type putScheduleInput struct {

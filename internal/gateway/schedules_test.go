@@ -88,3 +88,26 @@ func TestSchedules_refuseWhatCannotRun(t *testing.T) {
 	w.expect(400, "a name", "PUT /v1/schedules/math%2Fdouble", yearly)
 	w.expect(200, `"schedules":[]`, "GET /v1/schedules", "")
 }
+
+func TestSchedules_haveNoPagesUnlessTheClientAsks(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	for _, name := range []string{"a", "b", "c"} {
+		w.expect(200, "", "PUT /v1/schedules/"+name, yearly, as("bob"))
+	}
+	w.expect(200, "", "PUT /v1/schedules/x", yearly, as("alice"))
+	for query, want := range map[string]string{
+		"": "abc", "limit=2": "ab bob/b", "limit=3": "abc", "limit=2&after=bob/b": "c", "after=alice/a": "abc",
+		"name=b": "b", "name=x": "", "actor=math": "abc", "actor=other": "",
+	} {
+		var page Schedules
+		err := json.Unmarshal([]byte(w.expect(200, "", "GET /v1/schedules?"+query, "", as("bob"))), &page)
+		var names strings.Builder
+		for _, s := range page.Schedules {
+			names.WriteString(s.Name)
+		}
+		if got := strings.TrimSpace(names.String() + " " + page.Next); err != nil || got != want {
+			t.Errorf("%q gives %q, %v; want %q", query, got, err, want)
+		}
+	}
+}

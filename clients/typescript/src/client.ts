@@ -266,8 +266,8 @@ export class Client {
     return batches.retry(this.#gateway(options), batch, options);
   }
 
-  /** Lists schedules, with their next and last runs. */
-  async schedules(options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule[]> {
+  /** Lists schedules, with their next and last runs. `name` selects those with exactly that name. */
+  async schedules(options: schedules.ScheduleOptions & { name?: string } = {}): Promise<schedules.Schedule[]> {
     return schedules.list(this.#gateway(options), options);
   }
 

@@ -70,8 +70,25 @@ async function send<T>(gateway: Gateway, request: Request): Promise<T> {
   });
 }
 
-export async function list(gateway: Gateway, { by, signal }: ScheduleOptions): Promise<Schedule[]> {
-  return (await send<{ schedules: Schedule[] }>(gateway, { method: "GET", path: ["schedules"], query: { by }, signal })).schedules;
+/** How many schedules one request asks for, so that no proxy times out. */
+const pageSize = 1024;
+
+export async function list(gateway: Gateway, { by, name, signal }: ScheduleOptions & { name?: string }): Promise<Schedule[]> {
+  type Page = { schedules: Schedule[]; next?: string };
+  const get = (query: object): Promise<Page> => send(gateway, { method: "GET", path: ["schedules"], query: { by, ...query }, signal });
+  let all: Schedule[] = [];
+  try {
+    let after: string | undefined;
+    do {
+      const page: Page = await get({ name, limit: pageSize, after });
+      all.push(...page.schedules);
+      after = page.next;
+    } while (after);
+  } catch (error) {
+    if (!(error instanceof BadRequest) || error.code !== "invalid") throw error;
+    all = (await get({})).schedules; // A gateway of an earlier release has no pages.
+  }
+  return all.filter((schedule) => name === undefined || schedule.name === name);
 }
 
 export function add(gateway: Gateway, name: string, target: Target, options: AddScheduleOptions): Promise<Schedule> {

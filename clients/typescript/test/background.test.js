@@ -81,3 +81,14 @@ test("schedules", async (t) => {
   assert.equal(requests[1].url, "/base/v1/schedules/a%2Fb/pause?by=ann");
   await assert.rejects(client.schedules(), { code: "old-gateway" });
 });
+
+test("schedules come in pages, or all at once from an earlier gateway", async (t) => {
+  const [a, b] = [{ name: "a" }, { name: "b" }];
+  const { client, requests } = await serving(t, [
+    answer({ schedules: [a], next: "ann/a" }), answer({ schedules: [b] }), problem({ status: 422, code: "invalid" }), answer({ schedules: [a, b] }),
+  ]);
+  assert.deepEqual(await client.schedules(), [a, b]);
+  assert.match(requests[1].url, /after=ann%2Fa/);
+  assert.deepEqual(await client.schedules({ name: "b" }), [b]);
+  assert.equal(requests[3].url, "/base/v1/schedules");
+});

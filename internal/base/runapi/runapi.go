@@ -89,6 +89,7 @@ type Request struct {
 	Reason   string        // Of a cancel.
 	Kill     bool
 	Schedule string // Its name.
+	Cursor   string // From the previous page of ListSchedules.
 	Timing   Timing
 }
 
@@ -138,6 +139,7 @@ type Answer struct {
 	Result    []byte // JSON.
 	Output    Output
 	Schedules []Schedule
+	Cursor    string // It is empty unless Schedules has a further page.
 }
 
 // An Output is what a program has written, and its exit status.

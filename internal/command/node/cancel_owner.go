@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 // cancelOwner cancels all work of the owner that --by names, and waits for its end.
@@ -25,15 +27,21 @@ func (c *cancellation) cancelOwner(ctx context.Context, cmd console, to remote.C
 	return err
 }
 
+// maxPausedNames is how many schedules reportPaused names.
+const maxPausedNames = 20
+
 // reportPaused names the paused schedules of the owner, so that none stops unnoticed.
 func (c *cancellation) reportPaused(ctx context.Context, cmd console, to remote.Cluster) {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
-	list, _ := to.Schedules().List(ctx, c.by) // The cancel has succeeded even if this fails.
-	for _, s := range list {
-		if s.Paused {
-			fmt.Fprint(cmd.ErrOrStderr(), cli.Text(cli.Named("a schedule is paused; resume it with: tandem schedule resume ")+cli.Quote(s.Name, "--by", s.Owner)))
-		}
+	list, err := to.Schedules().List(ctx, c.by) // The cancel has succeeded even if this fails.
+	isCutOff := err != nil && len(list) > 0
+	list = slices.DeleteFunc(list, func(s queue.ScheduleState) bool { return !s.Paused })
+	for _, s := range list[:min(len(list), maxPausedNames)] {
+		fmt.Fprint(cmd.ErrOrStderr(), cli.Text(cli.Named("a schedule is paused; resume it with: tandem schedule resume ")+cli.Quote(s.Name, "--by", s.Owner)))
+	}
+	if len(list) > maxPausedNames || isCutOff {
+		fmt.Fprint(cmd.ErrOrStderr(), cli.Text(cli.Named("there are more schedules; see which are paused with: tandem schedule list ")+cli.Quote("--by", c.by)))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -16,20 +17,28 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/schedules"
 )
 
-// onSchedules carries out a request about schedules. A change first lists them, so that it touches none of another endpoint.
+// schedulePage is how many schedules an answer has. They fit into the smallest message that a node may allow.
+const schedulePage = 40
+
+// onSchedules carries out a request about schedules. A change first looks it up, so that it touches none of another endpoint.
 func (t *try) onSchedules(ctx context.Context) (a runapi.Answer, err error) {
 	if t.Op == runapi.PutSchedule {
 		return t.putSchedule(ctx)
 	}
 	gw := client.Schedules{Client: t.gw}
-	all, err := gw.List(ctx, t.Owner)
+	q := schedules.Query{Owner: t.Owner, Only: queue.ScheduleFilter{Name: t.Schedule, Actor: actorname.Canonical(t.Actor)}}
+	if t.Op == runapi.ListSchedules {
+		q.After, q.Limit = t.Cursor, schedulePage
+	}
+	page, err := gw.Page(ctx, q)
 	if err != nil {
 		a.Failure = t.failureOf(err)
 		a.Failure.MayHaveActed = false
 		return a, nil
 	}
-	all = slices.DeleteFunc(all, func(s queue.ScheduleState) bool { return !t.isFor(s.Owner, s.Actor, s.Endpoint) })
+	all := slices.DeleteFunc(page.Schedules, func(s queue.ScheduleState) bool { return !t.isFor(s.Owner, s.Actor, s.Endpoint) })
 	if t.Op == runapi.ListSchedules {
+		a.Cursor = page.Next
 		for _, s := range all {
 			plain, wrong := plainSchedule(&s)
 			if wrong != nil {

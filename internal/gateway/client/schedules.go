@@ -4,7 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -17,11 +21,37 @@ const pathSchedules = "/v1/schedules"
 // Schedules has the methods of [schedules.Client], for a gateway.
 type Schedules struct{ Client *Client }
 
+// schedulePage is how many schedules [Schedules.List] asks for at a time, so that no proxy times out.
+const schedulePage = 1024
+
 // List returns the schedules of owner. If that is empty, it returns all that the client may see.
 func (s Schedules) List(ctx context.Context, owner string) ([]queue.ScheduleState, error) {
-	var answer gateway.Schedules
-	err := s.Client.call(ctx, request{method: http.MethodGet, path: pathSchedules, query: withoutEmpty("by", owner)}, &answer)
-	return answer.Schedules, err
+	all := []queue.ScheduleState{}
+	for q := (schedules.Query{Owner: owner, Limit: schedulePage}); ; {
+		page, err := s.Page(ctx, q)
+		all, q.After = append(all, page.Schedules...), page.Next
+		if err != nil || page.Next == "" {
+			return all, err
+		}
+	}
+}
+
+// Page returns one page of a list. Of q.Only, it applies Name and Actor. A gateway of release 0.5.0 has no pages, so its
+// answer may exceed q.Limit.
+func (s Schedules) Page(ctx context.Context, q schedules.Query) (page gateway.Schedules, err error) {
+	r := request{method: http.MethodGet, path: pathSchedules}
+	r.query = withoutEmpty("by", q.Owner, "name", q.Only.Name, "actor", q.Only.Actor, "after", q.After, "limit", strconv.Itoa(q.Limit))
+	err = s.Client.call(ctx, r, &page)
+	if p, ok := errors.AsType[*web.Problem](err); !ok || p.Status != http.StatusUnprocessableEntity {
+		return page, err
+	}
+	r.query = withoutEmpty("by", q.Owner)
+	err = s.Client.call(ctx, r, &page)
+	page.Schedules = slices.DeleteFunc(page.Schedules, func(one queue.ScheduleState) bool {
+		isEarlier := slices.Compare([]string{one.Owner, one.Name}, strings.SplitN(q.After, "/", 2)) <= 0
+		return isEarlier || !q.Only.SelectsNames(one.Name, one.Actor)
+	})
+	return page, err
 }
 
 // Put adds a schedule, or replaces the one with that name.

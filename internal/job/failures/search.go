@@ -216,7 +216,7 @@ func (x *search) attention(ctx context.Context) []Attention {
 		defer stop()
 		all, err := x.Schedules(ctx, x.q.By)
 		if err != nil {
-			x.doubt("the schedules were not read: " + err.Error())
+			x.doubt("some schedules were not read: " + err.Error())
 		}
 		for _, s := range all {
 			if name := NameOf(s.Actor, s.Endpoint); s.KeepsFailing() && x.q.selects(name, s.Name) && x.q.Reach.Has(s.Actor) {

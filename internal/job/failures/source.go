@@ -3,6 +3,7 @@ package failures
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -27,7 +28,7 @@ type Store interface {
 // A Source finds failures in a store. It is safe for concurrent use.
 type Source struct {
 	Store Store
-	// Schedules lists the schedules of an owner, or all for "". If nil, there are none.
+	// Schedules lists the failing schedules of an owner, or of all for "". If nil, there are none.
 	Schedules func(ctx context.Context, owner string) ([]queue.ScheduleState, error)
 
 	mu     sync.Mutex         // Guards causes.
@@ -39,8 +40,18 @@ func NewSource(s Store, q *queue.Client) *Source {
 	if q == nil {
 		return &Source{Store: s}
 	}
-	return &Source{Store: s, Schedules: schedules.Client{Queue: q}.List}
+	return &Source{Store: s, Schedules: func(ctx context.Context, owner string) ([]queue.ScheduleState, error) {
+		query := schedules.Query{Owner: owner, Only: queue.ScheduleFilter{Failing: true}, Limit: maxSchedules}
+		found, next, err := schedules.Client{Queue: q}.List(ctx, query)
+		if next != "" {
+			err = fmt.Errorf("more than %d keep failing", maxSchedules)
+		}
+		return found, err
+	}}
 }
+
+// maxSchedules is how many failing schedules a search reads. Dashboards repeat it every few seconds.
+const maxSchedules = 512
 
 const (
 	maxCached     = 50_000

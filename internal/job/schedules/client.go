@@ -37,18 +37,37 @@ func (c Client) Key(name, owner string) queue.ScheduleKey {
 	return queue.ScheduleKey{Owner: job.Owner(cmp.Or(owner, c.By)), Name: name}
 }
 
-// List returns the schedules of owner, or all if that is empty, by owner and name.
-func (c Client) List(ctx context.Context, owner string) ([]queue.ScheduleState, error) {
-	all := []queue.ScheduleState{}
-	r := queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: job.Owner(owner)}}
+// A Query selects schedules.
+type Query struct {
+	Owner string // Empty for all owners.
+	Only  queue.ScheduleFilter
+	After string // The cursor that [Client.List] has returned with the previous page.
+	Limit int    // Zero for no limit.
+}
+
+// List returns the schedules that q selects, by owner and name. next is the cursor for the following page, or empty if
+// there is none.
+func (c Client) List(ctx context.Context, q Query) (found []queue.ScheduleState, next string, _ error) {
+	found = []queue.ScheduleState{}
+	r := queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: job.Owner(q.Owner)}, Only: q.Only}
+	owner, name, _ := strings.Cut(q.After, "/") // An owner has no slash.
+	r.After = queue.ScheduleKey{Owner: owner, Name: name}
 	for {
+		r.Limit = max(0, q.Limit-len(found))
 		a, err := c.ask(ctx, r)
-		all = append(all, a.Schedules...)
-		if err != nil || !a.More {
-			return all, err
+		for i, s := range a.Schedules {
+			r.After = s.ScheduleKey
+			if !q.Only.Selects(&s) {
+				continue
+			}
+			found = append(found, s)
+			if len(found) == q.Limit && (a.More || i+1 < len(a.Schedules)) {
+				return found, s.Owner + "/" + s.Name, err
+			}
 		}
-		// The next page begins after the last schedule of this one.
-		r.After = all[len(all)-1].ScheduleKey
+		if err != nil || !a.More {
+			return found, "", err
+		}
 	}
 }
 

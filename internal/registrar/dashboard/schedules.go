@@ -1,7 +1,9 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"path"
@@ -13,18 +15,32 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
+const (
+	schedulePage     = 100  // How many schedules a page shows.
+	maxScheduleQuery = 2048 // Bytes of the texts that select them.
+)
+
 type scheduleList struct {
 	Schedules []queue.ScheduleState `json:"schedules"`
+	Next      string                `json:"next,omitempty"` // The value of "after" for the next page.
 }
 
-// listSchedules returns the schedules of the owner u.Only, or all schedules if that is empty. Nothing else about u
-// matters, so users with the same limit share a cached answer.
+// listSchedules returns a page of the schedules of the owner u.Only, or of all schedules if that is empty. Nothing else
+// about u matters, so users with the same limit share a cached answer.
 func (d *Dashboard) listSchedules(r *http.Request, u user) (scheduleList, error) {
-	return loadCached(r.Context(), d.listCache, cacheKeyOf(r, user{Only: u.Only}, ""), func(ctx context.Context) (list scheduleList, err error) {
+	p := r.URL.Query()
+	q := schedules.Query{
+		Owner: cmp.Or(u.Only, p.Get("by")), After: p.Get("after"), Limit: schedulePage,
+		Only: queue.ScheduleFilter{Name: p.Get("name"), Words: p.Get("q"), Troubled: p.Has("troubled")},
+	}
+	if len(q.Owner+q.After+q.Only.Name+q.Only.Words) > maxScheduleQuery {
+		return scheduleList{}, invalid("no schedule has so long a name")
+	}
+	return loadCached(r.Context(), d.listCache, cacheKeyOf(r, user{Only: u.Only}, fmt.Sprintf("%#v", q)), func(ctx context.Context) (list scheduleList, err error) {
 		ctx, stop := context.WithTimeout(ctx, readTimeout)
 		defer stop()
 		err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
-			list.Schedules, err = schedules.Client{Node: n}.List(ctx, u.Only)
+			list.Schedules, list.Next, err = schedules.Client{Node: n}.List(ctx, q)
 			return err
 		})
 		return list, err

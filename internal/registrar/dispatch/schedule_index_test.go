@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -76,6 +77,7 @@ func TestSchedule_S9CostsNothingBetweenTicks(t *testing.T) {
 }
 
 func TestLongSchedule_ownersHaveTenThousandEach(t *testing.T) {
+	testkit.Long(t)
 	inWorld(t, func(w *world) {
 		w.tickTogether(10_000)
 		w.expect(queue.Full, putsSchedule("s", ""))

@@ -8,8 +8,11 @@ from typing import Any, cast
 from . import _offline, _wire
 from ._background import list_text, time_text
 from ._data import Schedule, parse_schedule
+from ._errors import BadRequest
 from ._gateway import Gateway
 from ._wire import LostAfter, Request, Seconds, Target
+
+_PAGE = 1024  # How many schedules one request asks for, so that no proxy times out.
 
 
 class _Schedules:
@@ -52,10 +55,25 @@ class _Schedules:
             return cast(Schedule, recorder._add_schedule(name, data))
         return parse_schedule(await self._gateway.for_caller().ask(request))
 
-    async def schedules(self, *, by: str | None = None) -> list[Schedule]:
-        """Returns the schedules that you may see. Here and in the next methods, by selects those of one owner."""
-        answer = await self._gateway.for_caller().ask(Request("GET", _wire.path("schedules", by=by)))
-        return [parse_schedule(each) for each in answer.get("schedules") or ()]
+    async def schedules(self, *, by: str | None = None, name: str | None = None) -> list[Schedule]:
+        """Returns the schedules that you may see, or only those with that name.
+
+        Here and in the next methods, by selects those of one owner.
+        """
+
+        async def get(**query: object) -> Any:
+            return await self._gateway.for_caller().ask(Request("GET", _wire.path("schedules", by=by, **query)))
+
+        try:
+            pages = [await get(name=name, limit=_PAGE)]
+            while after := pages[-1].get("next"):
+                pages.append(await get(name=name, limit=_PAGE, after=after))
+        except BadRequest as error:
+            if error.code != "invalid":
+                raise
+            pages = [await get()]  # A gateway of an earlier release has no pages.
+        found = (parse_schedule(each) for page in pages for each in page.get("schedules") or ())
+        return [schedule for schedule in found if name in (None, schedule.name)]
 
     async def pause_schedule(self, name: str, *, by: str | None = None) -> Schedule:
         """Keeps a schedule from queueing runs. Those that it has queued go on."""

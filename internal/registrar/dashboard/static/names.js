@@ -18,7 +18,7 @@ export async function findNames(text) {
   const ask = (mayAsk, path, query) => (mayAsk ? get(path, query).catch(() => ({})) : {}); // The list of runs reports an outage.
   const [{ pools = [] }, { rows = [] }, { nodes = [] }, { machines = [] }, { schedules = [] }] = await Promise.all([
     ask(me.cluster, 'v1/pools'), ask(me.cluster, 'dashboard/actors', { filter: text.replaceAll('/', ' ') }), ask(me.cluster, 'v1/nodes'),
-    ask(me.machines, 'v1/machines'), ask(true, 'dashboard/schedules'),
+    ask(me.machines, 'v1/machines'), ask(true, 'dashboard/schedules', { q: text }),
   ]);
   const isPool = (actor) => pools.some((pool) => pool.name === actor);
   const distinct = (all) => [...new Map(all.map((item) => [String(item), item])).values()];

@@ -34,7 +34,7 @@ export function show(main) {
     for (const kind of ['machine', 'schedule']) attention.set(kind, found.filter((a) => a.kind === kind).map(failing));
     return warning(doubt, 'A failing machine or schedule may go unnoticed. ');
   }, () => 10_000);
-  attention.follow('dashboard/schedules', 'schedules', ({ schedules }) => schedules.filter((s) => !s.paused && s.reason).map((s) => item('Schedule ', scheduleLink(s), s.reason)));
+  attention.follow('dashboard/schedules?troubled=true', 'schedules', troubled);
   if (!me.cluster) return;
   new Live(slot(), 'v1/pools', {}, (answer) => pools(answer, attention));
   if (!me.machines) return;
@@ -86,6 +86,13 @@ class Attention {
 }
 
 const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, subject, `: ${clean(why)}.`);
+
+// troubled returns the items for the first schedules that cannot queue a run, or have a warning.
+function troubled({ schedules }) {
+  const items = schedules.slice(0, 10).map((s) => item('Schedule ', scheduleLink(s), s.reason));
+  if (schedules.length > items.length) items.push(el('p', { className: 'warning' }, link('schedules', { troubled: true }, 'More schedules'), ' need attention.'));
+  return items;
+}
 
 // failing returns the item for a machine or a schedule that keeps failing. Its link leads to these failures.
 function failing({ kind, machine, schedule, owner, text }) {
