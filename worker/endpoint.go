@@ -134,7 +134,7 @@ type jobKey struct{}
 // JobOf returns the job whose endpoint runs in ctx, or nil. It lets an endpoint made by
 // [Func] read the trace of its job. Such an endpoint must not send messages.
 //
-// JobOf also works in an endpoint of package cluster, as do [InfoOf], [Report], [Retry] and
+// JobOf also works in an endpoint of package cluster, as do [InfoOf], [Report], [Retry], [Snooze] and
 // [NoRetry]. Such a job has no messages, and in a run its [Info.ID] is that of the run.
 func JobOf(ctx context.Context) *Job {
 	if j, ok := ctx.Value(jobKey{}).(*Job); ok {

@@ -51,7 +51,12 @@ func Serve(endpoints ...Endpoint) error {
 	closeOnExec(4)
 	concurrency, _ := strconv.Atoi(os.Getenv(EnvConcurrency))
 	s := &server{conn: NewConn(os.NewFile(3, "jobs"), os.NewFile(4, "results")), endpoints: endpoints, marks: stderr}
-	s.isNodeOld = !slices.Contains(strings.Split(os.Getenv(EnvFeatures), ","), string(FeatureBackground))
+	features := strings.Split(os.Getenv(EnvFeatures), ",")
+	s.isNodeOld = !slices.Contains(features, string(FeatureBackground))
+	requeues := func(e Endpoint) bool { return e.defaults.RequeueOnDrain }
+	if slices.ContainsFunc(endpoints, requeues) && !slices.Contains(features, string(FeatureRequeue)) {
+		return errors.New("worker: the node is of an earlier release, which would ignore RequeueOnDrain: upgrade the node")
+	}
 	defer tracing.Flush()
 	defer s.awaitJobs()
 	return s.serve(concurrency)

@@ -94,6 +94,16 @@ class Retry extends Error {
   }
 }
 
+/** Throw it in a queued run to run again later. That is no failure, and neither needs nor uses up a retry. */
+class Snooze extends Error {
+  /** @param {number} delay In milliseconds. */
+  constructor(delay) {
+    super("the job has asked to snooze, which only a queued run can do: queue the work, or update its node if it was queued");
+    if (!isCount(delay)) throw new RangeError(`the delay is ${delay}, but must be a number of milliseconds`);
+    this.delay = delay;
+  }
+}
+
 /** @param {unknown} n */
 const isCount = (n) => typeof n === "number" && n >= 0 && n <= Number.MAX_SAFE_INTEGER;
 
@@ -220,8 +230,8 @@ function failure(e) {
     ? [e.name === "Error" ? e.constructor.name : e.name, e.message, inspect(e).slice(0, maxText)]
     : [typeof e, typeof e === "string" ? e : inspect(e)];
   const code = e instanceof BadRequest ? "bad_request" : undefined;
-  const members = { type: String(type), message: String(message).slice(0, maxText), trace, code };
-  const delay = e instanceof Retry && e.delay !== undefined ? Math.max(1, Math.ceil(e.delay)) : undefined;
+  const members = { type: String(type), message: String(message).slice(0, maxText), trace, snooze: e instanceof Snooze || undefined, code };
+  const delay = (e instanceof Retry || e instanceof Snooze) && e.delay !== undefined ? Math.max(1, Math.ceil(e.delay)) : undefined;
   return "," + JSON.stringify({ ...members, no_retry: e instanceof NoRetry || undefined, retry_ms: delay }).slice(1, -1);
 }
 
@@ -955,17 +965,20 @@ const scheduleMark = Symbol.for("tandem.schedule");
  * Sets options for the queued runs of an endpoint: `serve({ ocr: defaults({ retries: 3, timeout: "10m" }, ocr) })`.
  * Times are milliseconds, or texts like "5s". A run can override each option.
  * @param {{retries?: number, retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[],
- *   retryDelay?: number | string, deployWait?: number | string, timeout?: number | string}} options
+ *   retryDelay?: number | string, deployWait?: number | string, timeout?: number | string, requeueOnDrain?: boolean}} options
  * @param {Endpoint} endpoint
  * @returns {Endpoint}
  */
-function defaults({ retries, retryOn, retryDelay, deployWait, timeout, ...rest }, endpoint) {
+function defaults({ retries, retryOn, retryDelay, deployWait, timeout, requeueOnDrain, ...rest }, endpoint) {
   if (Object.keys(rest).length > 0 || !Number.isSafeInteger(retries ?? 0) || retryOn?.length === 0 || typeof endpoint !== "function") {
     throw new TypeError('defaults takes options like { retries: 3, retryOn: ["error"], retryDelay: "5s", timeout: "10m" }, '
       + "and then the function of an endpoint");
   }
   const time = (/** @type {number | string | undefined} */ t) => (typeof t === "number" ? `${t}ms` : t);
-  return marked(endpoint, defaultsMark, { retries, retry_on: retryOn?.toString(), retry_delay: time(retryDelay), deploy_wait: time(deployWait), timeout: time(timeout) });
+  return marked(endpoint, defaultsMark, {
+    retries, retry_on: retryOn?.toString(), retry_delay: time(retryDelay), deploy_wait: time(deployWait), timeout: time(timeout),
+    requeue_on_drain: requeueOnDrain || undefined,
+  });
 }
 
 /**
@@ -996,6 +1009,9 @@ function declarations(endpoints) {
   const schedules = marks(scheduleMark).map(([endpoint, given]) => ({ endpoint, ...given }));
   if (isNodeOld && options.length + schedules.length > 0) {
     throw new Error("the node is of an earlier release, which would ignore the defaults and schedules of endpoints: upgrade the node");
+  }
+  if (options.some(([, given]) => given.requeue_on_drain) && !process.env.TANDEM_WORKER_FEATURES?.split(",").includes("requeue")) {
+    throw new Error("the node is of an earlier release, which would ignore requeueOnDrain: upgrade the node");
   }
   return { lost_after: Object.fromEntries(marks(leaseMark)), defaults: Object.fromEntries(options), schedules };
 }
@@ -1114,4 +1130,4 @@ function serve(endpoints, { binary = false } = {}) {
   }));
 }
 
-module.exports = { serve, stream, lostAfter, defaults, schedule, slot, BadRequest, NoRetry, Retry };
+module.exports = { serve, stream, lostAfter, defaults, schedule, slot, BadRequest, NoRetry, Retry, Snooze };

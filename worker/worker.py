@@ -113,6 +113,24 @@ class Retry(Exception):
         return type(self), (self.delay, str(self))
 
 
+class Snooze(Exception):
+    """Raise it in a queued run to run again after delay. That is no failure, and neither needs nor uses up a retry.
+
+    delay is seconds, a timedelta, or a text like "1m30s". The attempt and the retries of the job both rise by one.
+    """
+
+    def __init__(self, delay: float | datetime.timedelta | str) -> None:
+        self.delay = _seconds(delay)
+        self._tandem_retry = {"snooze": True, **Retry(self.delay)._tandem_retry}
+        super().__init__(  # Only a caller gets this text.
+            "the job has asked to snooze, which only a queued run can do: "
+            "queue the work, or update its node if it was queued"
+        )
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.delay,)
+
+
 def _seconds(delay: Any) -> float:
     units, part = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}, r"(\d+(?:\.\d+)?)(ms|[smhd])"
     if isinstance(delay, str) and re.fullmatch(f"(?:{part})+", delay):
@@ -124,7 +142,7 @@ def _seconds(delay: Any) -> float:
 
 
 def _retry_members(error: BaseException) -> dict[str, Any]:
-    """Returns what a NoRetry or Retry adds to an error frame, also if it is from another copy of this module."""
+    """Returns what a NoRetry, Retry or Snooze adds to an error frame, also one from another copy of this module."""
     return dict(inspect.getattr_static(error, "_tandem_retry", {}))
 
 
@@ -3004,6 +3022,7 @@ def defaults(
     retries: int | None = None,
     retry_on: str | None = None,
     retry_delay: str | None = None,
+    requeue_on_drain: bool = False,
     deploy_wait: str | None = None,
     timeout: str | None = None,
 ) -> Callable[[Handler], Handler]:
@@ -3014,6 +3033,10 @@ def defaults(
     if retries is not None and type(retries) is not int:
         raise TypeError(f"retries is a whole number, unlike {retries!r}")
     texts = _given_texts(retry_on=retry_on, retry_delay=retry_delay, deploy_wait=deploy_wait, timeout=timeout)
+    if not isinstance(requeue_on_drain, bool):
+        raise TypeError(f"requeue_on_drain is True or False, unlike {requeue_on_drain!r}")
+    if requeue_on_drain:
+        texts["requeue_on_drain"] = True
     return _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
 
 
@@ -3054,6 +3077,9 @@ def _declarations() -> dict[str, Any]:
             "the node is of an earlier release, which would ignore the retries, timeouts and schedules of "
             "functions: upgrade the node"
         )
+    can_requeue = "requeue" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
+    if not can_requeue and any("requeue_on_drain" in given for given in options.values()):
+        sys.exit("the node is of an earlier release, which would ignore requeue_on_drain: upgrade the node")
     return {"lost_after": marks("_tandem_lost_after", str), "defaults": options, "schedules": schedules}
 
 

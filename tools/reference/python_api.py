@@ -167,7 +167,8 @@ def describe(prefix: str, key: str, module: ast.Module) -> Iterator[str]:
     parents = [
         b for b in bases(node) if not b.startswith("_") and b not in ("Generic", "NamedTuple", "Protocol", "TypedDict")
     ]
-    if init and node.name in ("App", "Client", "AsyncClient", "Middleware", "Executor", "Retry"):  # Users make these.
+    # Users make these.
+    if init and node.name in ("App", "Client", "AsyncClient", "Middleware", "Executor", "Retry", "Snooze"):
         yield signature(name, init)
     yield prose(ast.get_docstring(node) or "", init.function if init else None)
     yield f"It is a subclass of {' and '.join(f'`{b}`' for b in parents)}." if parents else ""

@@ -58,6 +58,24 @@ class Retry(Exception):
         return type(self), (self.delay, str(self))
 
 
+class Snooze(Exception):
+    """Raise it in a queued run to run again after delay. That is no failure, and neither needs nor uses up a retry.
+
+    delay is seconds, a timedelta, or a text like "1m30s". The attempt and the retries of the job both rise by one.
+    """
+
+    def __init__(self, delay: float | datetime.timedelta | str) -> None:
+        self.delay = _seconds(delay)
+        self._tandem_retry = {"snooze": True, **Retry(self.delay)._tandem_retry}
+        super().__init__(  # Only a caller gets this text.
+            "the job has asked to snooze, which only a queued run can do: "
+            "queue the work, or update its node if it was queued"
+        )
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.delay,)
+
+
 def _seconds(delay: Any) -> float:
     units, part = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}, r"(\d+(?:\.\d+)?)(ms|[smhd])"
     if isinstance(delay, str) and re.fullmatch(f"(?:{part})+", delay):
@@ -69,5 +87,5 @@ def _seconds(delay: Any) -> float:
 
 
 def _retry_members(error: BaseException) -> dict[str, Any]:
-    """Returns what a NoRetry or Retry adds to an error frame, also if it is from another copy of this module."""
+    """Returns what a NoRetry, Retry or Snooze adds to an error frame, also one from another copy of this module."""
     return dict(inspect.getattr_static(error, "_tandem_retry", {}))

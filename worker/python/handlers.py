@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import os
 import sys
 from typing import Any, Callable, TypeVar
 
@@ -32,6 +33,7 @@ def defaults(
     retries: int | None = None,
     retry_on: str | None = None,
     retry_delay: str | None = None,
+    requeue_on_drain: bool = False,
     deploy_wait: str | None = None,
     timeout: str | None = None,
 ) -> Callable[[Handler], Handler]:
@@ -42,6 +44,10 @@ def defaults(
     if retries is not None and type(retries) is not int:
         raise TypeError(f"retries is a whole number, unlike {retries!r}")
     texts = _given_texts(retry_on=retry_on, retry_delay=retry_delay, deploy_wait=deploy_wait, timeout=timeout)
+    if not isinstance(requeue_on_drain, bool):
+        raise TypeError(f"requeue_on_drain is True or False, unlike {requeue_on_drain!r}")
+    if requeue_on_drain:
+        texts["requeue_on_drain"] = True
     return _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
 
 
@@ -82,6 +88,9 @@ def _declarations() -> dict[str, Any]:
             "the node is of an earlier release, which would ignore the retries, timeouts and schedules of "
             "functions: upgrade the node"
         )
+    can_requeue = "requeue" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
+    if not can_requeue and any("requeue_on_drain" in given for given in options.values()):
+        sys.exit("the node is of an earlier release, which would ignore requeue_on_drain: upgrade the node")
     return {"lost_after": marks("_tandem_lost_after", str), "defaults": options, "schedules": schedules}
 
 

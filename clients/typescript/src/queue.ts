@@ -13,6 +13,8 @@ export interface AttemptOptions {
   retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[];
   /** The first pause before a retry in milliseconds, by default 1000. It doubles each time. */
   retryDelay?: number;
+  /** Queues the run again if the stop of its machine cancels it. That neither needs nor uses up a retry. */
+  requeueOnDrain?: boolean;
   /** How many milliseconds the run waits for a deploy, if no machine has its function or takes its argument. */
   deployWait?: number;
 }
@@ -45,6 +47,8 @@ export interface QueuedRunOptions extends QueueOptions {
   atOnce?: number;
   /** While a run of yours with this text is open, a start returns that run. */
   unique?: string;
+  /** With `waiting`, a start does not return a unique run that works. It queues one more, which follows that run. */
+  uniqueWhile?: "open" | "waiting";
   /** The id of the run, from `newRunId`. You may store it long before the start. A repeated start returns the run. */
   id?: string;
 }
@@ -80,6 +84,8 @@ function backgroundHeaders(options: QueuedRunOptions): Record<string, string> {
     ...(at !== undefined && { "X-Tandem-At": moment(at, "at") }),
     ...(expires !== Infinity && { "X-Tandem-Expires": expiry() }),
     ...(unique !== undefined && { "X-Tandem-Unique": encoded(unique, "unique") }),
+    ...(options.uniqueWhile !== undefined && { "X-Tandem-Unique-While": encoded(options.uniqueWhile, "uniqueWhile") }),
+    ...(options.requeueOnDrain !== undefined && { "X-Tandem-Requeue-On-Drain": String(options.requeueOnDrain) }),
     ...(id !== undefined && { "X-Tandem-Run": encoded(id, "id") }),
     ...(after !== undefined && { "X-Tandem-After": idOf(after) }),
     ...(afterTree !== undefined && { "X-Tandem-After-Tree": idOf(afterTree) }),

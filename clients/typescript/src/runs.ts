@@ -86,7 +86,8 @@ export interface Run<Result = unknown> {
 }
 
 /** An earlier attempt of a run. */
-export interface Attempt extends Pick<Run, "node" | "begun" | "ended" | "state" | "reason" | "exit_status" | "drained"> {
+export interface Attempt extends Pick<Run, "node" | "begun" | "ended" | "reason" | "exit_status" | "drained"> {
+  state: RunState | "snoozed";
   attempt: number;
 }
 

@@ -98,6 +98,7 @@ export function add(gateway: Gateway, name: string, target: Target, options: Add
     cron, timezone, overlap, actor, endpoint, arg, args, env, retries, priority, label,
     retry_on: retryOn && retryOnText(retryOn),
     retry_delay: duration(options.retryDelay, "retryDelay"),
+    requeue_on_drain: options.requeueOnDrain,
     deploy_wait: duration(options.deployWait, "deployWait"),
     timeout: duration(options.timeout, "timeout"),
     lost_after: leaseOf(options),

@@ -16,6 +16,7 @@ import (
 //
 //	echo "$TANDEM_JOB_REPORT progress 3/10 page three" >&2
 //	echo "$TANDEM_JOB_REPORT retry 1m" >&2
+//	echo "$TANDEM_JOB_REPORT snooze 1m" >&2
 //	echo "$TANDEM_JOB_REPORT no-retry" >&2
 //
 // The variable differs for each job, so data that the program prints is not taken for a report.

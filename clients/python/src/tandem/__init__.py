@@ -70,6 +70,7 @@ if TYPE_CHECKING:
     from ._map import AsyncResults
     from ._retry import NoRetry as NoRetry
     from ._retry import Retry as Retry
+    from ._retry import Snooze as Snooze
     from ._start import new_id as new_id
     from ._start import new_run_id
     from ._submit import AsyncCall
@@ -80,7 +81,7 @@ else:
     _MODULES.update(dict.fromkeys(("Entity", "EntityInfo", "current_entity", "method"), "._entity"))
     _MODULES.update(dict.fromkeys(("Function", "FunctionRun", "StreamFunction", "Values"), "._function"))
     _MODULES.update(dict.fromkeys(("Attempt", "Progress", "Schedule", "Stopped", "Tree", "Wait"), "._data"))
-    _MODULES.update(Executor="._executor", NoRetry="._retry", Retry="._retry")
+    _MODULES.update(Executor="._executor", NoRetry="._retry", Retry="._retry", Snooze="._retry")
     _MODULES.update(RunOptions="._background", new_id="._start")
     _OF_CLIENT = "._errors", "._data", "._job", "._map", "._submit", "._start", "._client", "._blocking"
 

@@ -59,7 +59,7 @@ class App(_AppState):
     and the entities of the app.
     With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
     The import must then leave no thread, process, connection or open GPU; start those in setup.
-    deploy_wait is the default of that option for all functions of the app.
+    deploy_wait and requeue_on_drain are the defaults of these options for all functions of the app.
     Further arguments are settings of the pool, like start_timeout="5m".
     The default of queue is 1024.
     """
@@ -75,6 +75,7 @@ class App(_AppState):
         calls: Iterable[App | str] = (),
         fork: bool = False,
         deploy_wait: Seconds | None = None,
+        requeue_on_drain: bool = False,
         **pool: Any,
     ) -> None:
         if not isinstance(name, str) or not re.fullmatch(r"[\w.-]+", name):
@@ -84,6 +85,7 @@ class App(_AppState):
         _check_owner(owner)
         self._calls = [self, *_listed(calls)]
         self._deploy_wait = deploy_wait
+        self._requeue_on_drain = requeue_on_drain
         given: dict[str, Any] = {"owner": owner, "workers": workers, "concurrency": concurrency, "slots": slots}
         given["fork"] = fork or None  # Nodes of earlier releases do not know the setting.
         given["lost_after"] = time_text(pool.pop("lost_after", None))
@@ -119,6 +121,7 @@ class App(_AppState):
         retries: int | None = None,
         retry_on: str | Collection[str] | None = None,
         retry_delay: Seconds | None = None,
+        requeue_on_drain: bool | None = None,
         deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
         cron: str | None = None,
@@ -136,6 +139,7 @@ class App(_AppState):
         retries: int | None = None,
         retry_on: str | Collection[str] | None = None,
         retry_delay: Seconds | None = None,
+        requeue_on_drain: bool | None = None,
         deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
         cron: str | None = None,
@@ -152,7 +156,7 @@ class App(_AppState):
 
         retries, retry_on, retry_delay and timeout are defaults, which `options` overrides and explains.
         So with retries, remote, stream, map and start use the queue. They also hold for runs that others queue.
-        deploy_wait is a default for queued runs, too. It overrides that of the app.
+        deploy_wait and requeue_on_drain are defaults for queued runs, too. They override those of the app.
 
         cron has the cluster queue a run without arguments at these times, like "0 3 * * *" or "@every 5m".
         timezone is like "Europe/Berlin"; the default is UTC.
@@ -164,7 +168,8 @@ class App(_AppState):
         wait = time_text(self._deploy_wait if deploy_wait is None else deploy_wait)
         if any(option is not None for option in (retries, retry_on, retry_delay, timeout, wait)):
             times = {"retry_delay": time_text(retry_delay), "timeout": time_text(timeout), "deploy_wait": wait}
-            marks.append(helper().defaults(retries=retries, retry_on=list_text(retry_on), **times))
+            ends = list_text(retry_on)
+            marks.append(helper().defaults(retries=retries, retry_on=ends, requeue_on_drain=requeue, **times))
         if cron is not None:
             marks.append(helper().schedule(cron, getattr(timezone, "key", timezone), overlap))
         elif timezone is not None or overlap is not None:

@@ -6,7 +6,7 @@ import operator
 import uuid
 from collections.abc import Callable, Collection, Mapping
 from datetime import datetime
-from typing import Any, Protocol, TypedDict
+from typing import Any, Literal, Protocol, TypedDict
 from urllib.parse import quote
 
 from . import _wire
@@ -27,6 +27,8 @@ class RunOptions(TypedDict, total=False):
     """Which ends are tried again: "error", "timeout", "drained" or "lost". The default is "error,drained"."""
     retry_delay: Seconds | None
     """The pause before the first retry; by default a second. It doubles with each retry."""
+    requeue_on_drain: bool | None
+    """Whether the run waits again if the stop of its machine cancels it. That neither needs nor uses up a retry."""
     deploy_wait: Seconds | None
     """How long the run waits for a deploy, if no machine has its function or takes its arguments."""
     delay: Seconds | None
@@ -37,6 +39,8 @@ class RunOptions(TypedDict, total=False):
     """When it ends in the state deadline, unless it has begun."""
     unique: str | None
     """While a run of yours with this text is open, a start returns that run."""
+    unique_while: Literal["open", "waiting"] | None
+    """With "waiting", a start does not return a unique run that works. It queues one more, which follows that run."""
     id: str | uuid.UUID | None
     """The id of the run, from `new_id`. A second start with it returns the first one's run."""
     after: HasId | str | uuid.UUID | None
@@ -82,6 +86,12 @@ def _unique(text: str) -> str:
     return quote(text, safe="")
 
 
+def _flag(is_set: bool) -> str:
+    if not isinstance(is_set, bool):
+        raise TypeError(f"want True or False, not {is_set!r:.80}")
+    return "true" if is_set else "false"
+
+
 ID_HEADER = "X-Tandem-Run"
 
 # The headers that gateways of release 0.5 know. They would ignore any other.
@@ -94,11 +104,13 @@ _HEADERS: dict[str, tuple[str, Callable[[Any], object]]] = {
     "retries": ("X-Tandem-Retries", operator.index),
     "retry_on": ("X-Tandem-Retry-On", list_text),
     "retry_delay": ("X-Tandem-Retry-Delay", time_text),
+    "requeue_on_drain": ("X-Tandem-Requeue-On-Drain", _flag),
     "deploy_wait": ("X-Tandem-Deploy-Wait", time_text),
     "delay": ("X-Tandem-Delay", time_text),
     "at": ("X-Tandem-At", _at),
     "expires": ("X-Tandem-Expires", lambda time: _at(time) if isinstance(time, datetime) else time_text(time)),
     "unique": ("X-Tandem-Unique", _unique),
+    "unique_while": ("X-Tandem-Unique-While", _unique),
     "id": (ID_HEADER, _id),
     "after": ("X-Tandem-After", _id),
     "after_tree": ("X-Tandem-After-Tree", _id),

@@ -54,7 +54,7 @@ class RunError:
 
 @dataclass(frozen=True)
 class Attempt:
-    """An earlier attempt of a run, which has failed."""
+    """An earlier attempt of a run, which has failed or has the state "snoozed"."""
 
     number: int
     node: str

@@ -22,7 +22,7 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
 from ._app import App
-from ._handler import current_job
+from ._handler import current_job, helper
 
 PLAIN, ASYNC = "django_task", "django_async_task"
 
@@ -83,7 +83,8 @@ class _Attempt:
         self._result = new_result(task, job.caller_id, status, args, kwargs, worker_ids=workers, **times)
 
     def send(self, signal: Any) -> None:
-        signal.send(type(self._result.task.get_backend()), task_result=self._result)
+        if self._result.status != TaskResultStatus.READY:  # A task that has snoozed has not finished.
+            signal.send(type(self._result.task.get_backend()), task_result=self._result)
 
     def call(self) -> Any:
         result = self._result
@@ -100,6 +101,9 @@ class _Attempt:
     def noting_failure(self) -> Iterator[None]:
         try:
             yield
+        except helper().Snooze:
+            self._result = dataclasses.replace(self._result, status=TaskResultStatus.READY)
+            raise
         except BaseException as error:
             path = vars(error)["_tandem_type"] = f"{type(error).__module__}.{type(error).__qualname__}"
             self._end(TaskResultStatus.FAILED, TaskError(exception_class_path=path, traceback=traceback.format_exc()))

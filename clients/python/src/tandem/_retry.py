@@ -18,5 +18,16 @@ if TYPE_CHECKING:
 
         def __init__(self, delay: Seconds | None = None, message: str = "") -> None: ...
 
+    class Snooze(Exception):
+        """Raise it in a queued run to run again after delay. That is no failure, and needs no retry.
+
+        The attempt and the retries of the job both rise by one. A call that is not queued fails.
+        """
+
+        delay: float
+        """In seconds."""
+
+        def __init__(self, delay: Seconds) -> None: ...
+
 else:
-    from .worker import NoRetry, Retry  # noqa: F401
+    from .worker import NoRetry, Retry, Snooze  # noqa: F401

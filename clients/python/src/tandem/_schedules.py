@@ -32,6 +32,7 @@ class _Schedules:
         retries: int | None = None,
         retry_on: str | Collection[str] | None = None,
         retry_delay: Seconds | None = None,
+        requeue_on_drain: bool | None = None,
         deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
         lost_after: LostAfter | None = None,
@@ -47,7 +48,7 @@ class _Schedules:
         body: dict[str, Any] = {"cron": cron, "timezone": timezone, "overlap": overlap}
         body.update(actor=actor, endpoint=endpoint, arg=arg, args=args, env=dict(env) if env else None)
         body.update(retries=retries, retry_on=list_text(retry_on), retry_delay=time_text(retry_delay))
-        body.update(deploy_wait=time_text(deploy_wait))
+        body.update(deploy_wait=time_text(deploy_wait), requeue_on_drain=requeue_on_drain)
         body.update(timeout=time_text(timeout), lost_after=time_text(lost_after), priority=priority, label=label)
         data = _wire.to_json({key: value for key, value in body.items() if value is not None})
         request = Request("PUT", _wire.path("schedules", name), {"Content-Type": _wire.JSON}, data)

@@ -87,6 +87,8 @@ class Backend(BaseTaskBackend):
     """Queues each task as a run, whose label is the path of the task.
 
     The option app is the path of an App, or a dict with such a path for each of the QUEUES.
+    The option requeue_on_drain is the default of that option for its tasks.
+    A task that raises tandem.Snooze is READY again, and sends no task_finished.
     A canceled task has the status FAILED, and the error tandem.Canceled.
     """
 
@@ -110,6 +112,8 @@ class Backend(BaseTaskBackend):
         function = self._function(task.queue_name, ASYNC if inspect.iscoroutinefunction(task.func) else PLAIN)
         at = task.run_after and task.run_after.astimezone()
         function = function.options(label=task.module_path, priority=int(task.priority), at=at)
+        if "requeue_on_drain" in self.options:
+            function = function.options(requeue_on_drain=self.options["requeue_on_drain"])
         function = function.options(**getattr(task, "tandem_options", {}))
         using = {name: getattr(task, name) for name in ("priority", "queue_name", "run_after")}
         using["backend"] = self.alias
@@ -169,7 +173,7 @@ def _time(time: datetime | None) -> Any:
 
 def _errors_of(run: Run) -> list[TaskError]:
     """Returns an error for each failed attempt. Only that of the run's end has its class and its traceback."""
-    ends = [(_ERRORS.get(attempt.state), attempt.reason) for attempt in run.attempts]
+    ends = [(_ERRORS.get(attempt.state), attempt.reason) for attempt in run.attempts if attempt.state != "snoozed"]
     if run.error and "." in run.error.type:
         ends.append((run.error.type, run.error.stack))
     elif run.state not in _STATUS:
