@@ -45,6 +45,12 @@ def rarely(word: str = "tick") -> str:
 
 
 @app.function
+def remind(name: Path, data: bytes = b"") -> str:
+    job = tandem.current_job()
+    return f"{job.function} {job.tick} {name.stem} {data!r}"
+
+
+@app.function
 def learn() -> tuple[str, str]:
     after = tandem.current_job().after
     return after.state, after.reason

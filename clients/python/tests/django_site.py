@@ -37,6 +37,11 @@ def flaky(context, failures):
 
 
 @task
+def greet(name):
+    return [name, tandem.current_job().function]
+
+
+@task
 def lose_connection():
     connection.cursor().execute("select 1")
     connection.connection.close()

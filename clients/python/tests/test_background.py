@@ -1,5 +1,6 @@
 """Retries, later and unique runs, schedules, trees and after."""
 
+import json
 import math
 import subprocess
 import uuid
@@ -7,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 import test_network
-from background import Declared, delegate, flaky, learn, poll, rarely, slow, split
+from background import Declared, delegate, flaky, learn, poll, rarely, remind, slow, split
 from support import eventually, written
 from test_network import frames, refusal
 
@@ -156,6 +157,31 @@ def test_a_function_declares_its_schedule(local):
     (found,) = eventually(lambda: local.schedules(by="app:background"))
     assert (found.name, found.timezone, found.declared) == ("background/rarely", "Europe/Berlin", True)
     assert rarely.attach(local.run_schedule(found.name, by=found.owner).last_run).result() == "tick"
+
+
+def test_a_function_is_scheduled_with_typed_arguments(local, tmp_path):
+    when = tandem.Cron("0 0 3 * February fri#5", timezone="europe/berlin")
+    assert remind.options(label="x").schedule("ann", when, tmp_path / "a.txt", b"\xff").timezone == "Europe/Berlin"
+    run = remind.attach(local.run_schedule("ann").last_run)
+    assert (run.result(), run.status().label) == (r"remind None a b'\xff'", "x")
+
+    remind.schedule("bob", "* * * * * *", name=tmp_path / "b.txt")
+    run = remind.attach(eventually(lambda: local.schedules(name="bob")[0].last_run))
+    assert [remind.unschedule(name) for name in ("ann", "bob", "bob")] == [True, True, False]
+    assert run.result() == f"remind {run.status().tick} b b''"
+    with pytest.raises(TypeError, match="option delay"):
+        remind.options(delay=1).schedule("ann", "@daily", tmp_path)
+
+
+def test_schedules_come_in_pages_or_all_at_once_from_an_earlier_gateway(connect, script):
+    def page(names, after=""):
+        return 200, "application/json", json.dumps({"schedules": [{"name": name} for name in names], "next": after})
+
+    url, paths = script(page("a", "ann/a"), page("b"), unknown("limit"), page("ab"))
+    client = connect(url)
+    assert [schedule.name for schedule in client.schedules()] == ["a", "b"]
+    assert [schedule.name for schedule in client.schedules(name="b")] == ["b"]
+    assert "after=ann%2Fa" in paths[1]
 
 
 def test_a_client_manages_schedules(client):

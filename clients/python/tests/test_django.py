@@ -56,6 +56,13 @@ def test_a_task_can_be_stopped_before_and_after_it_begins(site, tmp_path):
     assert (later.attempts, running.attempts) == (0, 1)
 
 
+def test_a_task_is_scheduled_with_arguments_and_knows_its_path(site):
+    tandem.django.schedule(site.greet, "ann", "0 3 29 2 *", name="Ann")
+    result = finished(site.greet.get_result(site.client.run_schedule("ann").last_run))
+    assert result.return_value == ["Ann", "django_site.greet"]
+    assert tandem.django.unschedule(site.greet, "ann")
+
+
 def test_a_lost_connection_fails_no_later_job(site):
     assert [finished(site.lose_connection.enqueue()).errors for _ in range(2)] == [[], []]
 

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from ._background import RunOptions as RunOptions
     from ._blocking import Call, Client, Job, Results
     from ._client import AsyncClient
+    from ._cron import Cron as Cron
     from ._data import Attempt as Attempt
     from ._data import Batch, Completed, Output, Retried, Run, RunError, entity
     from ._data import Progress as Progress
@@ -82,7 +83,7 @@ else:
     _MODULES.update(dict.fromkeys(("Function", "FunctionRun", "StreamFunction", "Values"), "._function"))
     _MODULES.update(dict.fromkeys(("Attempt", "Progress", "Schedule", "Stopped", "Tree", "Wait"), "._data"))
     _MODULES.update(Executor="._executor", NoRetry="._retry", Retry="._retry", Snooze="._retry")
-    _MODULES.update(RunOptions="._background", new_id="._start")
+    _MODULES.update(RunOptions="._background", Cron="._cron", new_id="._start")
     _OF_CLIENT = "._errors", "._data", "._job", "._map", "._submit", "._start", "._client", "._blocking"
 
     if not _os.path.exists(_os.path.join(__path__[0], "worker.py")):  # In a checkout, it is beside Go's package worker.

@@ -35,6 +35,7 @@ class Definition:
     """A function of an app: its name, its signature and its options."""
 
     defaults: Mapping[str, Any] = {}  # The options that it declares.
+    named_by = ""  # The parameter that has the value of job.function, if this function only runs others.
 
     def __init__(self, app: _AppState, function: Callable[..., Any], tool: bool | Mapping[str, Any]) -> None:
         self.app, self.function, self.name, self.tool = app, function, function.__name__, tool

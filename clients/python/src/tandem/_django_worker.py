@@ -51,6 +51,9 @@ def add_to(app: App) -> None:
         finally:
             await sync_to_async(attempt.send)(task_finished)
 
+    for name in PLAIN, ASYNC:
+        app._endpoints[name].named_by = "task"
+
 
 class _Connections:
     """Closes old database connections around a job. Async code has them in the thread of sync_to_async."""

@@ -8,9 +8,10 @@ import warnings
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
-from typing_extensions import ParamSpec, Self, Unpack
+from typing_extensions import Concatenate, ParamSpec, Self, Unpack
 
 from ._background import RunOptions, headers_of
+from ._cron import Cron, add_schedule, remove_schedule
 from ._errors import BadValue, Error, OutputLost
 from ._io import Work
 from ._io_blocking import complete
@@ -22,7 +23,7 @@ from ._wire import LostAfter, Seconds
 
 if TYPE_CHECKING:
     from ._calls import Caller
-    from ._data import Run, Stopped
+    from ._data import Run, Schedule, Stopped
     from ._endpoint import Endpoint
 
 P = ParamSpec("P")
@@ -324,6 +325,23 @@ class _Remote(Generic[P, R]):
     def queue(self) -> Method[P, FunctionRun[R]]:
         """Is like start, but returns at once. The run waits in the cluster."""
         return Method(lambda is_blocking, /, *args, **kwargs: self._start(is_blocking, True, args, kwargs))
+
+    @property
+    def schedule(self) -> Method[Concatenate[str, str | Cron, P], Schedule]:
+        """schedule(name, cron, *args, **kwargs) has the cluster queue a run with these arguments at each tick.
+
+        It replaces the owner's schedule of that name. cron is an expression in UTC, or a Cron.
+        The runs get the options that Client.add_schedule takes. Any other is an error.
+        """
+        return Method(lambda is_blocking, /, *args, **kwargs: add_schedule(self._caller(is_blocking), *args, **kwargs))
+
+    @property
+    def unschedule(self) -> Method[[str], bool]:
+        """unschedule(name) removes the owner's schedule of that name, and reports whether there was one."""
+        return Method(lambda is_blocking, name: remove_schedule(self._caller(is_blocking), name))
+
+    def _caller(self, is_blocking: bool) -> Caller:
+        return self._endpoint.caller(self._options, is_blocking)
 
     def attach(self, id: str) -> FunctionRun[R]:
         """Returns the run of this function that has the id."""

@@ -36,6 +36,8 @@ class Invocation:
         self._message, self._is_plain = message, job._is_plain
         # Until the arguments are read, this is for the exception of a hook.
         self._is_exact = EXACT in message if type(message) is dict else not self._is_plain and is_packed(message)
+        if endpoint.named_by and type(message) is dict:
+            job.function = str(message.get(endpoint.named_by, endpoint.name))
 
     def __enter__(self) -> Invocation:
         return self

@@ -37,12 +37,13 @@ from django.utils.module_loading import autodiscover_modules, import_string
 from . import _django_worker, _serve
 from ._app import App
 from ._background import RunOptions
-from ._data import Attempt, Run
+from ._cron import Cron
+from ._data import Attempt, Run, Schedule
 from ._django_worker import ASYNC, PLAIN, find_task, new_result
 from ._errors import NotFound
 from ._options import Options
 
-__all__ = ["Backend", "options", "setup"]
+__all__ = ["Backend", "options", "schedule", "setup", "unschedule"]
 
 _OPTIONS = {*Options._fields, *RunOptions.__annotations__} - {"background"}
 _STATUS = {"queued": "READY", "running": "RUNNING", "unknown": "RUNNING", "ok": "SUCCESSFUL"}
@@ -83,6 +84,30 @@ def options(task: Any = None, /, **given: Any) -> Any:
     return _Task(**fields, tandem_options={**getattr(task, "tandem_options", {}), **given})
 
 
+def schedule(task: Any, name: str, cron: str | Cron, /, *args: Any, **kwargs: Any) -> Schedule:
+    """Has the cluster enqueue the task with these arguments at each tick, as Function.schedule does.
+
+    An example is `schedule(digest, f"digest-{user.pk}", "0 9 * * *", user.pk)`. In async code, use sync_to_async.
+    """
+    function, arguments = _backend_of(task)._prepare(task, args, kwargs)
+    added: Schedule = function.schedule(name, cron, *arguments)
+    return added
+
+
+def unschedule(task: Any, name: str) -> bool:
+    """Removes the owner's schedule of that name from the task's cluster, and reports whether there was one."""
+    function, _ = _backend_of(task)._prepare(task, (), {})
+    return bool(function.unschedule(name))
+
+
+def _backend_of(task: Any) -> Backend:
+    if not isinstance(task, Task):
+        raise TypeError(f"the first argument must be a task, unlike {task!r}")
+    if not isinstance(backend := task.get_backend(), Backend):
+        raise ImproperlyConfigured(f"TASKS[{task.backend!r}] has no schedules: they need tandem.django.Backend")
+    return backend
+
+
 class Backend(BaseTaskBackend):
     """Queues each task as a run, whose label is the path of the task.
 
@@ -105,8 +130,8 @@ class Backend(BaseTaskBackend):
             raise ImproperlyConfigured(f"{path} must be a tandem.App, and its module must call tandem.django.setup")
         return app._endpoints[name].function
 
-    def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
-        """Queues the task at once, also inside a transaction. Use transaction.on_commit to wait for that."""
+    def _prepare(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[Any, Sequence[Any]]:
+        """Returns the function of the app that runs the task, with its options, and its arguments."""
         self.validate_task(task)
         find_task(task.module_path)  # A worker would fail in the same way.
         function = self._function(task.queue_name, ASYNC if inspect.iscoroutinefunction(task.func) else PLAIN)
@@ -117,7 +142,12 @@ class Backend(BaseTaskBackend):
         function = function.options(**getattr(task, "tandem_options", {}))
         using = {name: getattr(task, name) for name in ("priority", "queue_name", "run_after")}
         using["backend"] = self.alias
-        run = function.queue(task.module_path, normalize_json(args), normalize_json(kwargs), using)
+        return function, (task.module_path, normalize_json(args), normalize_json(kwargs), using)
+
+    def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
+        """Queues the task at once, also inside a transaction. Use transaction.on_commit to wait for that."""
+        function, arguments = self._prepare(task, args, kwargs)
+        run = function.queue(*arguments)
         result = new_result(task, run.id, TaskResultStatus.READY, args, kwargs, enqueued_at=timezone.now())
         task_enqueued.send(type(self), task_result=result)
         return result
