@@ -89,9 +89,9 @@ const item = (kind, subject, why) => el('p', { className: 'warning' }, kind, sub
 
 // troubled returns the items for the first schedules that cannot queue a run, or have a warning.
 function troubled({ schedules }) {
-  const items = schedules.slice(0, 10).map((s) => item('Schedule ', scheduleLink(s), s.reason));
-  if (schedules.length > items.length) items.push(el('p', { className: 'warning' }, link('schedules', { troubled: true }, 'More schedules'), ' need attention.'));
-  return items;
+  const items = schedules.map((s) => item('Schedule ', scheduleLink(s), s.reason));
+  if (items.length <= few) return items;
+  return [...items.slice(0, few - 1), el('p', { className: 'warning' }, link('schedules', { troubled: true }, 'More schedules'), ' need attention.')];
 }
 
 // failing returns the item for a machine or a schedule that keeps failing. Its link leads to these failures.
