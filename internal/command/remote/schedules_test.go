@@ -30,3 +30,26 @@ func TestSchedules_sendsTheArgumentAsItWasTyped(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestSchedules_goesOnWithAGatewayThatHasNoPages(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body := `{"schedules": [{"owner": "ann", "name": "a"}, {"owner": "ann", "name": "b"}]}`
+		if query := r.URL.Query(); query.Has("after") {
+			w.WriteHeader(http.StatusUnprocessableEntity)
+			body = `{"status": 422, "code": "invalid"}`
+		} else if query.Has("limit") {
+			body = `{"schedules": [{"owner": "ann", "name": "a"}], "next": "ann/a"}`
+		}
+		_, _ = w.Write([]byte(body))
+	}))
+	defer server.Close()
+	gw, err := client.New(server.URL, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer gw.Close()
+	if all, err := Through(gw).Schedules().List(t.Context(), ""); err != nil || len(all) != 2 || all[1].Name != "b" {
+		t.Errorf("got %+v, %v; want a and b", all, err)
+	}
+}

@@ -28,6 +28,9 @@ import (
 func serveBackground() {
 	work := worker.Func("work", func(ctx context.Context, how string) (any, error) {
 		j := worker.JobOf(ctx)
+		if j.Function != "work" || j.Tick.Unix() != 1e9 {
+			return nil, fmt.Errorf("the job has the function %q and the tick %v", j.Function, j.Tick)
+		}
 		worker.Report(ctx, worker.Progress{Done: int64(j.Attempt), Total: int64(j.Retries), Text: j.After.Reason})
 		if how == "wait" {
 			<-ctx.Done()
@@ -47,6 +50,7 @@ import time, worker
 @worker.defaults(retries=3, retry_on="lost", retry_delay="5s", timeout="10m")
 @worker.schedule("0 3 * * *", "Europe/Berlin")
 def work(job, how):
+    assert (job.function, job.tick.timestamp()) == ("work", 1e9)
     for i in range(100):
         job.progress(i)
     job.progress(job.attempt, job.retries, job.after.reason)
@@ -61,6 +65,7 @@ const backgroundNodeJS = `
 const { serve, defaults, schedule, NoRetry, Retry, BadRequest } = require("./worker.cjs");
 
 async function work(how, job) {
+  require("node:assert").deepEqual([job.function, job.tick.getTime()], ["work", 1e12]);
   for (let i = 0; i < 100; i++) job.progress(i);
   job.progress(job.attempt, job.retries, job.after.reason);
   if (how === "wait") await require("node:events").once(job.signal, "abort");
@@ -96,7 +101,7 @@ func eachBackgroundWorker(t *testing.T, test func(*testing.T, Config)) {
 // track returns the ctx for the second attempt of a run that has waited for a canceled one.
 func (s *fixture) track(reason string) (context.Context, *Tracker) {
 	id := identity.New()
-	tracker := s.pool.Track("ann", id, Attempt{Number: 2, Retries: 3, After: worker.After{ID: "x", State: "canceled", Reason: reason}})
+	tracker := s.pool.Track("ann", id, Attempt{Number: 2, Retries: 3, Tick: time.Unix(1e9, 0), After: worker.After{ID: "x", State: "canceled", Reason: reason}})
 	s.Cleanup(tracker.Close)
 	return s.near.As(s.ctx(), "ann", id), tracker
 }
@@ -185,7 +190,7 @@ func TestPool_workerRefusesANodeThatWouldIgnoreItsDefaults(t *testing.T) {
 func TestTracker_connectsAProgramWithItsRun(t *testing.T) {
 	t.Parallel()
 	const script = `exec >&2; echo "$TANDEM_JOB_REPORT progress $TANDEM_ATTEMPT/$TANDEM_RETRIES $TANDEM_AFTER_STATE $TANDEM_AFTER_REASON"
-		echo "$TANDEM_JOB_REPORT retry 1m"; exit 1`
+		[ "$TANDEM_TICK" = 2001-09-09T01:46:40Z ] && echo "$TANDEM_JOB_REPORT retry 1m"; exit 1`
 	s := open(t, Config{Workers: 1, Command: []string{"sh", "-c", script}, Protocol: Lines})
 	discard := func(_, reading context.Context, stream *jobs.Stream) error {
 		return stream.Copy(reading, func(jobs.Message) error { return nil })

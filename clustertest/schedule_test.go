@@ -1,0 +1,41 @@
+package clustertest_test
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+func TestSchedule_tellsItsJobsOfEachSecondAndIsListedInPages(t *testing.T) {
+	inShop(t, func(s *shop) {
+		jobs, to := make(chan *worker.Job, 100), s.front.Named("shop")
+		s.spawn(s.back, grind.Serve(func(ctx context.Context, _ int) (int, error) {
+			jobs <- worker.JobOf(ctx)
+			return 0, nil
+		}))
+		s.must(grind.Schedule(s.Context(), to, "quick", 0, cluster.Schedule{Cron: "58-1 * * * * *", Overlap: "wait"}))
+		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(90 * time.Second)))
+		for len(jobs) > 4 {
+			<-jobs
+		}
+		if len(jobs) != 4 {
+			s.Fatalf("%d jobs have run, want 4", len(jobs))
+		}
+		for _, second := range []int{58, 59, 0, 1} {
+			if j := <-jobs; j.Function != "grind" || j.Tick.Second() != second {
+				s.Errorf("the job has the function %q and the tick %v, want the second %d", j.Function, j.Tick, second)
+			}
+		}
+		const more = 41
+		for i := range more {
+			s.must(grind.Schedule(s.Context(), to, strconv.Itoa(i), i, cluster.Schedule{Cron: "@yearly"}))
+		}
+		if got := len(s.schedules()); got != more+1 {
+			s.Errorf("%d schedules are listed, want %d", got, more+1)
+		}
+	})
+}
