@@ -381,8 +381,12 @@ func milliseconds(ms float64) string {
 }
 
 // Short returns the last eight digits of an id, which are enough for [Explain]. The start of an id is a
-// timestamp and differs little between ids.
+// timestamp and differs little between ids. An id of version 1, 2 or 6 stays whole, because it ends with the address of a
+// machine.
 func Short(id identity.UUID) string {
 	text := id.String()
+	if v := id.Version(); v == 1 || v == 2 || v == 6 {
+		return text
+	}
 	return text[len(text)-8:]
 }

@@ -135,9 +135,6 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 		in.Input = inputBody
 	}
 	var err error
-	if senderOf(r.Context()).Owner != "" { // Only the requests of Go nodes have a sender.
-		in.TrustIDTime()
-	}
 	if in.mode, err = in.Mode(r.Header, !isBinary(in.Type)); err != nil {
 		return refusal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"path"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,11 +51,10 @@ func TestRuns_anIDMustBeRecent(t *testing.T) {
 		return id.String()
 	}
 	for id, want := range map[string]string{
-		"3f2a91c4":                             "version 7",
-		"3f2a91c4-0000-4000-8000-000000000001": "version 7",
-		in(time.Hour):                          "ahead",
-		in(-2 * time.Hour):                     "the limit is",
-		in(-time.Hour / 2):                     "older than the history",
+		"3f2a91c4":         "not a UUID",
+		in(time.Hour):      "ahead",
+		in(-2 * time.Hour): "the limit is",
+		in(-time.Hour / 2): "older than the history",
 	} {
 		w.expect(422, want, "POST /v1/actors/math/double?run="+id, "1", queued)
 	}
@@ -62,6 +62,16 @@ func TestRuns_anIDMustBeRecent(t *testing.T) {
 		w.expect(422, "differs from the gateway's clock", "POST /v1/actors/math/double?fresh=true&run="+in(off), "1", queued)
 	}
 	w.expect(422, "only a run", "POST /v1/actors/math/double?run="+in(0), "1")
+
+	// The header takes any UUID in any spelling, and the query takes those without a time.
+	const random = "3f2a91c4-0000-4000-8000-000000000001"
+	w.expect(202, random, "POST /v1/actors/math/double?run="+random, "1")
+	for _, id := range []string{random, "c232ab00-9414-11ec-b3c8-9f6bdeced846", "00000000-0000-0000-0000-000000000001", in(time.Hour), in(-48 * time.Hour)} {
+		w.expect(202, id, postDouble, "1", "X-Tandem-Run: "+id)
+		w.expect(202, id, postDouble, "1", "X-Tandem-Run: "+strings.ToUpper(strings.ReplaceAll(id, "-", "")))
+		w.expect(422, "id-reused", postDouble, "2", "X-Tandem-Run: "+id)
+		w.expect(200, id, "GET /v1/runs?limit=1", "")
+	}
 }
 
 func TestRuns_aKeyRepeatsTheFailureOfItsStart(t *testing.T) {

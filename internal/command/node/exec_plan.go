@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -42,6 +42,7 @@ func (e *execution) addPlanFlags(cmd *cobra.Command) {
 	f.StringVar(&e.job.Options.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended, use that run and queue nothing (default: none)")
 	f.StringVar(&e.job.Options.UniqueWhile, "unique-while", "", "the `STATE` in which --unique uses a run: open, or waiting, so that one more follows a run that works (default: open)")
 	f.StringVar(&p.id, "id", "", "give the run this `UUID` of version 7; the same command then gets the same run (default: a new one)")
+	f.StringVar(&p.id, "id", "", "give the run this `UUID`; the same command then gets the same run (default: a new one)")
 }
 
 // parsePlan checks the flags of addPlanFlags, and sets e.job.Options and e.job.ChosenID.
@@ -150,14 +151,11 @@ func (e *execution) parseOnce(cmd *cobra.Command) error {
 	if !given("id") {
 		return nil
 	}
-	const hint = "make one with uuidgen --time-v7, or with tandem.new_id() in Python"
-	id := &e.job.ChosenID
-	switch {
-	case id.UnmarshalText([]byte(e.plan.id)) != nil || !batches.HasTime(*id):
-		return cli.Errorf(cli.Usage, hint, "--id %.40q: not a UUID of version 7", e.plan.id)
-	case time.Until(identity.Born(*id)) > time.Minute: // Ids order the lists of runs.
-		return cli.Errorf(cli.Usage, hint, "--id %v: its time is in the future", *id)
+	id, err := queue.ParseID(e.plan.id)
+	if err != nil {
+		return cli.Errorf(cli.Usage, "make one with uuidgen", "--id %.40q: %w", e.plan.id, err)
 	}
+	e.job.ChosenID = id
 	return nil
 }
 

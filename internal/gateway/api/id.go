@@ -30,9 +30,9 @@ const (
 )
 
 const (
-	// MaxIDAge is how old a chosen id may be. Lists and the queue order runs by the time in their ids.
+	// MaxIDAge is how old an id of version 7 in the query may be. Its run may bypass the queue, and is listed at that time.
 	//
-	// Limit (gateway): Age of the id that a client gives its run: {}. The start gets 422.
+	// Limit (gateway): Age of an id of version 7 in `run_id` or `?run=`: {}. The start gets 422.
 	MaxIDAge = time.Hour
 	// clockError is how far the clock of a client may be ahead.
 	clockError = time.Minute
@@ -59,7 +59,7 @@ func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
 	case !isRun:
 		return id, refuseID("only a run can have an id of your choice").WithHint("add X-Tandem-Queue: true, Prefer: respond-async or X-Tandem-Unattended")
 	case err != nil || !isVersion7(id):
-		return id, refuseID("run=%.40q is not a UUID of version 7", h.Run).WithHint("make one for each run, or send any text as Idempotency-Key")
+		return id, refuseID("run=%.40q is not a UUID of version 1 to 7", h.Run).WithHint("make one for each run, or send any text as Idempotency-Key")
 	case h.Fresh && age.Abs() > freshError:
 		return id, refuseID("the time in the new id %v differs from the gateway's clock by %v", id, age.Abs()).WithHint("check both clocks, or leave out the id")
 	case age < -clockError:
@@ -71,21 +71,23 @@ func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
 	return id, nil
 }
 
-// TrustIDTime accepts any time in the header X-Tandem-Run, because a node has made that id. The ids of a process keep
-// rising when its clock goes back, as it does for each test in virtual time.
-func (h *Headers) TrustIDTime() { h.isFromNode = true }
+// promoteRun treats a UUID without a time in the query like one in the header X-Tandem-Run. Only the queue can place such
+// a run among the others.
+func (h *Headers) promoteRun() {
+	if h.Run == "" || h.ID != "" {
+		return
+	}
+	if id, err := queue.ParseID(h.Run); err == nil && !isVersion7(id) {
+		h.ID, h.Run = h.Run, ""
+	}
+}
 
 // parseUsersID returns the id in the header X-Tandem-Run. Its problems do not have [CodeRunID], because the client must
 // not try again without the id.
 func (h *Headers) parseUsersID() (identity.UUID, error) {
-	id, err := parseWholeID(h.ID)
-	switch {
-	case h.Run != "":
+	id, err := queue.ParseID(h.ID)
+	if h.Run != "" {
 		err = errors.New("the parameter run gives an id, too; leave out one of the two")
-	case err != nil || !isVersion7(id):
-		err = errors.New("want a UUID of version 7, because runs are ordered by the time in their ids")
-	case !h.isFromNode && time.Until(identity.Born(id)) > clockError:
-		err = errors.New("its time is ahead of the gateway's clock; check both clocks")
 	}
 	return id, inHeader("X-Tandem-Run", h.ID, err)
 }

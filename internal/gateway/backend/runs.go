@@ -32,8 +32,8 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"
 		return runapi.Fail(runapi.Misuse, text, run.ID, run.Actor.Name, run.Endpoint), nil
 	}
-	if hasCode(err, "invalid") && strings.HasPrefix(err.Error(), "X-Tandem-Run:") { // Only the time in the id can be wrong.
-		return runapi.Fail(runapi.Misuse, "the clock of this machine is more than a minute ahead of the server's: set both clocks"), nil
+	if text, isAboutID := strings.CutPrefix(fmt.Sprint(err), "X-Tandem-Run:"); isAboutID && hasCode(err, "invalid") {
+		return runapi.Fail(runapi.Misuse, "the server refuses the id of the run:%s", text), nil
 	}
 	a.Run = run.ID
 	return a, err

@@ -74,15 +74,19 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	c.conclude(&list)
 	q := of.Query()
 	q.States, q.Limit = c.State, 1
-	_, err = eachRun(ctx, s.List, q, func(r *journal.Run) bool {
+	pick := func(r *journal.Run) bool {
 		// A failed run that was retried is not counted, and so is no example.
 		if of.Has(r) && !c.isRepeated(r) {
 			c.Run = r.ID
 		}
 		return c.Run == identity.UUID{}
-	})
+	}
+	_, err = eachRun(ctx, s.List, q, pick)
 	// If the last run has just left that state, the newest run of all stands in.
-	c.Run = cmp.Or(c.Run, c.all.Newest)
+	if err == nil && c.Run == (identity.UUID{}) {
+		q.States = ""
+		_, err = eachRun(ctx, s.List, q, pick)
+	}
 	if c.State == journal.RunOK && (c.Doubt != "" || c.Missing > 0) {
 		c.State = journal.RunUnknown
 	}
@@ -114,8 +118,7 @@ func (c *counter) add(t *queue.Tally) {
 	c.all.Add(t)
 	sumOf(c.owners, owner).Add(t)
 	*c.Counts.Of(t.State) += t.Runs
-	// Ids sort by time. Only a later run counts as a retry, so runs that name each other cannot hide their failures.
-	if t.Repeats != (identity.UUID{}) && slices.Compare(t.Repeats[:], t.Newest[:]) < 0 {
+	if t.IsRetry() {
 		c.repeats[repeat{t.Repeats, owner}] = true
 		c.toCorrect[t.Repeats] = true
 	}
@@ -173,7 +176,7 @@ func (c *counter) compareSizes() {
 		c.Size += size.Jobs
 		if size.Jobs > submitted.Runs {
 			c.Missing += size.Jobs - submitted.Runs
-			// The id of the newest run holds its creation time, by a clock that may be ahead of ours.
+			// The sort key of the newest run holds its creation time, by a clock that may be ahead of ours.
 			c.Adding = c.Adding || !size.Stopped && min(sizeAge, time.Since(identity.Born(submitted.Newest)).Abs()) < AddPause
 		}
 	}

@@ -79,7 +79,7 @@ func (s *Source) search(ctx context.Context, q search) (answer, error) {
 	})
 	// Tallies come in parts, some of them negative, so a sum may show that no matching run is left.
 	maps.DeleteFunc(sums, func(_ identity.UUID, t *queue.Tally) bool { return t.Runs <= 0 })
-	// Run ids sort by time.
+	// Sort keys begin with the time.
 	ids := slices.SortedFunc(maps.Keys(sums), func(a, b identity.UUID) int { return slices.Compare(sums[b].Newest[:], sums[a].Newest[:]) })
 	// Callers may ask for one more than MaxList, to see whether a full list is complete.
 	n := min(len(ids), max(q.Limit, 0), MaxList+1)

@@ -141,7 +141,7 @@ func (f *FailedRun) recordID() identity.UUID {
 // endOf returns when run ended. A lost run from a backup has only the time of its request.
 func endOf(run *journal.Run) time.Time {
 	if run.Ended.IsZero() {
-		return identity.Born(run.ID)
+		return cmp.Or(run.Since, identity.Born(run.ID))
 	}
 	return run.Ended
 }

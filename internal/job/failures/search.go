@@ -3,11 +3,13 @@ package failures
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -33,14 +35,29 @@ type search struct {
 	// around it are read, because the rate of failures would be too high otherwise.
 	uncounted []end
 	newest    identity.UUID // Of all failures.
+	sortIDs   queue.SortIDs // Of the runs that were read.
 }
 
 func (s *Source) newSearch(q Query, limit int) *search {
 	if q.Since.IsZero() {
 		q.Since = time.Now().Add(-DefaultSpan)
 	}
-	return &search{loader: s.newLoader(q.Reader), q: q, maxPages: limit / pageSize, totals: totals{}}
+	return &search{loader: s.newLoader(q.Reader), q: q, maxPages: limit / pageSize, totals: totals{}, sortIDs: queue.SortIDs{}}
 }
+
+// scanRuns reads a page of runs, and remembers their sort ids.
+func (x *search) scanRuns(q journal.RunQuery) journal.RunList {
+	sorted, ok := x.Store.(sortedStore)
+	if !ok {
+		return x.Store.Scan(q)
+	}
+	list, sortIDs := sorted.ScanSorted(q)
+	maps.Copy(x.sortIDs, sortIDs)
+	return list
+}
+
+// isOlder reports whether a was requested before b. Both have been read, or are zero.
+func (x *search) isOlder(a, b identity.UUID) bool { return x.sortIDs.Compare(a, b) < 0 }
 
 // Report groups the failures that q selects. It fails only if ctx is done.
 func (s *Source) Report(ctx context.Context, q Query) (Report, error) {
@@ -53,7 +70,7 @@ func (s *Source) Report(ctx context.Context, q Query) (Report, error) {
 	r := Report{Attention: x.attention(ctx), Total: x.groups.total}
 	r.Groups, r.Others = x.groups.largest()
 	if r.Total > 0 {
-		r.Until = identity.Born(x.newest).Add(time.Millisecond).UTC()
+		r.Until = identity.Born(x.sortIDs.Key(x.newest)).Add(time.Millisecond).UTC()
 	}
 	var isCut bool
 	if r.Functions, isCut = x.totals.ofGroups(r.Groups); isCut {
@@ -123,7 +140,7 @@ func (x *search) readFailures(ctx context.Context, scan func(journal.RunQuery) j
 			return oldest
 		}
 	}
-	x.doubt(fmt.Sprintf("failed %s that were requested before %s were not read", what, identity.Born(oldest).UTC().Format(time.RFC3339)))
+	x.doubt(fmt.Sprintf("failed %s that were requested before %s were not read", what, identity.Born(x.sortIDs.Key(oldest)).UTC().Format(time.RFC3339)))
 	return oldest
 }
 
@@ -133,7 +150,7 @@ func (x *search) readAttempts(ctx context.Context) {
 	const states = journal.RunQueued + "," + journal.RunRunning + "," + journal.RunUnknown + "," + journal.RunCanceled
 	var cursor identity.UUID
 	for i := 0; i < x.maxPages && ctx.Err() == nil; i++ {
-		page, next, _ := x.page(x.Store.Scan, states, cursor)
+		page, next, _ := x.page(x.scanRuns, states, cursor)
 		x.group(slices.DeleteFunc(failuresIn(page, nil), func(f FailedRun) bool { return !f.isAttempt || f.Ended.Before(x.q.Since) }))
 		cursor = next
 		if cursor == (identity.UUID{}) {
@@ -149,7 +166,7 @@ func (x *search) group(failed []FailedRun) {
 		return
 	}
 	failed = slices.DeleteFunc(failed, func(f FailedRun) bool { return !matches(x.q.Machine, f.Actor.Node.Name) })
-	if len(failed) > 0 && isOlder(x.newest, failed[0].ID) {
+	if len(failed) > 0 && x.isOlder(x.newest, failed[0].ID) {
 		x.newest = failed[0].ID
 	}
 	x.withCauses(failed, x.groups.add)
@@ -160,7 +177,7 @@ func (x *search) group(failed []FailedRun) {
 // A busy cluster has too many successes to read. So the last quarter of the pages skips to the failures of functions
 // about which the totals say too little so far.
 func (x *search) countRuns(ctx context.Context) {
-	oldest := x.readFailures(ctx, x.Store.Scan, "runs")
+	oldest := x.readFailures(ctx, x.scanRuns, "runs")
 	var cursor identity.UUID
 	hasSkipped := false
 	for left := x.maxPages; left > 0 && ctx.Err() == nil; left-- {
@@ -170,23 +187,23 @@ func (x *search) countRuns(ctx context.Context) {
 				hasSkipped = true
 			}
 		}
-		page, next, isOld := x.page(x.Store.Scan, journal.RunOK, cursor)
+		page, next, isOld := x.page(x.scanRuns, journal.RunOK, cursor)
 		cursor = next
 		if isOld && len(x.uncounted) == 0 { // No failure is left that older successes would be compared with.
 			cursor = identity.UUID{}
 		}
-		x.countSuccesses(slices.DeleteFunc(page, func(r journal.Run) bool { return isOlder(r.ID, oldest) }))
-		for len(x.uncounted) > 0 && !isOlder(x.uncounted[0].id, cursor) {
+		x.countSuccesses(slices.DeleteFunc(page, func(r journal.Run) bool { return x.isOlder(r.ID, oldest) }))
+		for len(x.uncounted) > 0 && !x.isOlder(x.uncounted[0].id, cursor) {
 			x.totals.addFailure(x.uncounted[0])
 			x.uncounted = x.uncounted[1:]
 		}
-		if !isOlder(oldest, cursor) {
+		if !x.isOlder(oldest, cursor) {
 			break
 		}
 	}
 	// The overview of a busy cluster would always have this doubt. There it matters only if failures went uncounted.
 	isWanted := x.groups != nil || len(x.uncounted) > 0
-	if hasSkipped || isOlder(oldest, cursor) && isWanted {
+	if hasSkipped || x.isOlder(oldest, cursor) && isWanted {
 		x.doubt("there are too many successful runs to read, so the totals of machines and the earlier attempts cover only a part of the time")
 	}
 }

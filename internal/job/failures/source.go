@@ -25,6 +25,11 @@ type Store interface {
 	Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (incomplete error)
 }
 
+// A sortedStore is a [Store] whose runs may have sort ids.
+type sortedStore interface {
+	ScanSorted(q journal.RunQuery) (journal.RunList, queue.SortIDs)
+}
+
 // A Source finds failures in a store. It is safe for concurrent use.
 type Source struct {
 	Store Store
@@ -214,14 +219,11 @@ func (l *loader) readBatch(batch identity.UUID) {
 	}
 	l.batchesRead[batch] = true
 	l.doubt(uncertain.Reason(l.Store.Tallies(queue.TallyQuery{Batch: batch}, func(t *queue.Tally) {
-		if t.Repeats != (identity.UUID{}) && isOlder(t.Repeats, t.Newest) {
+		if t.IsRetry() {
 			l.inBatches[queue.RetryID(t.Repeats, t.By)] = t.Newest
 		}
 	})))
 }
-
-// isOlder reports whether a was made before b. Ids begin with the time.
-func isOlder(a, b identity.UUID) bool { return slices.Compare(a[:], b[:]) < 0 }
 
 // ByCause groups unsuccessful runs, such as those of a batch, by their cause alone. others counts the runs of groups
 // that are not listed, and unread those whose cause could not be read.

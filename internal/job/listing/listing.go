@@ -134,13 +134,18 @@ func identifyRuns(ctx context.Context, list runs.Lister, q Query, active *journa
 		delete(undecided, active.Runs[i].ID)
 	}
 	hasEnded := make(map[identity.UUID]bool)
+	// Only a run can have an id without a time. Such an id cannot place a page, so its item is left out.
+	isChosen := func(id identity.UUID) bool { return undecided[id] && id.Version() != 7 }
+	found.Items = slices.DeleteFunc(found.Items, func(i work.Item) bool { return isChosen(ofItem(&i).ID) })
+	maps.DeleteFunc(undecided, func(id identity.UUID, _ bool) bool { return isChosen(id) })
 	// If active is truncated (More), the unfinished runs are paged through. Otherwise it lacks only runs that started
 	// since. These may have ended by now, but are so new that one page decides all. Private adds their arguments'
 	// summary.
 	query := journal.RunQuery{By: q.By, Active: active.More, Limit: journal.MaxPage, Private: true}
 	for pages := 0; len(undecided) > 0 && pages < maxPages; pages++ {
 		// Before is exclusive, and ids sort by time.
-		query.Before = successor(slices.MaxFunc(slices.Collect(maps.Keys(undecided)), compareIDs))
+		newest := slices.MaxFunc(slices.Collect(maps.Keys(undecided)), compareIDs)
+		query.Before = successor(newest)
 		page, err := list(ctx, query)
 		if err != nil {
 			return err
@@ -155,7 +160,7 @@ func identifyRuns(ctx context.Context, list runs.Lister, q Query, active *journa
 		if !page.More || !active.More {
 			clear(undecided)
 		} else if len(page.Runs) > 0 {
-			oldest := page.Runs[len(page.Runs)-1].ID
+			oldest := reachOf(page.Runs, newest)
 			maps.DeleteFunc(undecided, func(id identity.UUID, _ bool) bool { return compareIDs(id, oldest) >= 0 })
 		}
 	}
@@ -164,6 +169,16 @@ func identifyRuns(ctx context.Context, list runs.Lister, q Query, active *journa
 		return undecided[id] || hasEnded[id]
 	})
 	return nil
+}
+
+// reachOf returns the id down to which a page that begins at newest has all runs. Ids without a time do not show that.
+func reachOf(page []journal.Run, newest identity.UUID) identity.UUID {
+	for _, r := range slices.Backward(page) {
+		if r.ID.Version() == 7 && compareIDs(r.ID, newest) <= 0 {
+			return r.ID
+		}
+	}
+	return newest
 }
 
 // compareIDs orders ids as the list of runs does, but the oldest first.

@@ -69,7 +69,7 @@ func TestActiveRuns_findsThoseThatRunBehindALongQueue(t *testing.T) {
 
 func TestIdentifyRuns_leavesNoRunAsAJob(t *testing.T) {
 	t.Parallel()
-	id := func(n int) identity.UUID { return identity.UUID{1, byte(n >> 8), byte(n)} }
+	id := func(n int) identity.UUID { return identity.UUID{1, byte(n >> 8), byte(n), 6: 0x70} }
 	for name, tt := range map[string]struct{ runs, listed, jobs int }{
 		"a long queue":           {3 * journal.MaxPage, 2, 1},
 		"a queue beyond reach":   {(maxPages + 1) * journal.MaxPage, 2, 0},

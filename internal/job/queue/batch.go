@@ -35,8 +35,8 @@ type Tally struct {
 
 	Runs int
 	// These also cover runs that have left the tally.
-	Newest       identity.UUID
-	Since, Ended time.Time // The first request, and the last end.
+	Newest       identity.UUID // The highest sort key.
+	Since, Ended time.Time     // The first request, and the last end.
 }
 
 // TallyOf returns a tally that counts only r. Stores add up the tallies that agree in batch, repeated run, label,

@@ -35,7 +35,7 @@ func levelOf(r Request) int {
 	isNew := false
 	switch r := r.(type) {
 	case *Add:
-		isNew = r.Waiting.Plan.HasExtras()
+		isNew = isNewKindOfID(r.Record.Run.ID) || r.Waiting.Plan.HasExtras()
 	case *ScheduleRequest:
 		if r.Reach != "" {
 			return Level

@@ -7,8 +7,10 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/journal"
@@ -95,8 +97,16 @@ func arrange(all map[identity.UUID]*journal.Run) []branch {
 		}
 	}
 	children := make(map[identity.UUID][]identity.UUID)
-	// Ids start with a timestamp, so this sorts by age.
-	for _, id := range slices.SortedFunc(maps.Keys(parents), func(a, b identity.UUID) int { return bytes.Compare(a[:], b[:]) }) {
+	requested := func(id identity.UUID) time.Time {
+		if run := all[id]; run != nil && !queue.HasPastTime(id) {
+			return run.Since
+		}
+		return identity.Born(id)
+	}
+	byAge := func(a, b identity.UUID) int {
+		return cmp.Or(requested(a).Compare(requested(b)), bytes.Compare(a[:], b[:]))
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(parents), byAge) {
 		children[parents[id]] = append(children[parents[id]], id)
 	}
 	rows := []branch{}

@@ -71,8 +71,8 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 // accept stores a validated run and queues it. It resets the fields that only the queue may set, and keeps private
 // arguments out of the record. Once per leader term, it warns if the storage is temporary.
 //
-// The time that a run may spend in the queue normally counts from the timestamp in the run's id. A client may bring an
-// old id, so such a run records the current time instead. A run in a group goes behind the group's other runs.
+// The time that a run may spend in the queue counts from the timestamp in its sort key, which also gives it its
+// position (Q32). A run in a group goes behind the group's other runs.
 func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	r.State = journal.RunQueued
@@ -89,7 +89,8 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	// Standard input must not enter the history, but clients of earlier releases leave it in the record.
 	a.Record.HideStdin()
 	// FromReport marks a full record, as opposed to the public part that a list of runs has.
-	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting}
+	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting, SortID: queue.NewSortID(r.ID, s.round.now)}
+	s.round.checkRepeats(e)
 	if a.Waiting.Private {
 		a.Record.Args = nil
 		a.Record.NoArgs = true
@@ -102,7 +103,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}
-	if s.round.now.Sub(identity.Born(r.ID)) > maxIDAge {
+	if s.round.now.Sub(identity.Born(r.ID)) > queue.MaxIDSkew { // A dispatcher of release 0.5.0 would count its wait from the id.
 		a.Waiting.Due = s.round.now.Truncate(time.Second)
 	}
 	if r.Group != "" {
@@ -124,6 +125,18 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 		s.cfg.Logger.Warn("queued runs end with the last registrar", slog.String("reason", "give the registrars --state-dir or --database"))
 	}
 	return queue.Answer{Run: publicRun(e)}
+}
+
+// checkRepeats drops the claim of the new run e to repeat a run that does not exist, unless their ids tell which is the
+// earlier one. Two runs could otherwise repeat each other, and hide their failures from their batch.
+func (rd *round) checkRepeats(e *store.Entry) {
+	r := &e.Record.Run
+	if r.Repeats == (identity.UUID{}) || rd.runAt(r.Repeats) != nil {
+		return
+	}
+	if e.SortKey() != r.ID || !queue.HasPastTime(r.Repeats) {
+		r.Repeats = identity.UUID{}
+	}
 }
 
 // noteRetry records that r repeats an earlier run, if it is the first to do so. The record of an ended run never changes,

@@ -19,8 +19,6 @@ const planSuffix = " (needs newer registrars)"
 const (
 	// Limit (runs): Time for which a retry waits for another machine: {}. Then the same machine may take it.
 	avoidFor = 10 * time.Second
-	// maxIDAge is the age from which an id does not tell when its run was queued.
-	maxIDAge = time.Minute
 	// clockStep is how far the clock must go back before the delays are checked.
 	clockStep = 2 * time.Second
 )

@@ -98,6 +98,7 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	// The retry of a run from a backup waits for an operator to release it, because it may have run or been canceled
 	// since the backup.
 	next.Restored = stored.Restored || template.IsHeld
+	next.SortID = stored.SortID
 	s.requeue(next)
 	return true
 }

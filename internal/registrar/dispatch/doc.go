@@ -96,6 +96,8 @@
 //	    its run follows the holder of the text, and begins after the last attempt of that.
 //	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs
 //	    of those actors, and lists and changes only their schedules.
+//	Q32 A run whose id does not tell when it was queued gets a sort id that does. That
+//	    gives it its position and its age, in the queue and in lists.
 //
 // Schedules have these rules:
 //

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -151,6 +152,23 @@ func TestKey_startsOfOneRoundShareTheirReads(t *testing.T) {
 		w.round(start(withKey(1, 1)), start(withKey(2, 1)), claims(3, identity.New()))
 		if w.keyReads != 2 {
 			w.Errorf("three keys take %d reads, want one for their holders and one for their owner's room", w.keyReads)
+		}
+	})
+}
+
+func TestID_Q32_anyUUIDWaitsItsTurn(t *testing.T) {
+	inWorld(t, func(w *world) {
+		high, low := identity.UUID{0: 0xff, 6: 0x40}, identity.UUID{1: 1, 6: 0x40}
+		future, old := identity.UUID{0: 0x03, 6: 0x70}, identity.UUID{1: 2, 6: 0x70}
+		ids := []identity.UUID{w.add(withID(high)), w.add(), w.add(withID(future), inGroup), w.add(withID(old)), w.add(withID(low))}
+		batch := identity.New()
+		w.add(withID(identity.UUID{0: 0x80, 6: 0x10}), inBatch(batch))
+		w.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch}})
+		w.newTerm()
+		w.pass(time.Minute)
+		w.takes(w.join("a", "job"), ids...)
+		if size := w.queueState.order.Size(); size != 0 {
+			w.Errorf("the empty queue takes %d bytes", size)
 		}
 	})
 }

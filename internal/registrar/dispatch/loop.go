@@ -203,7 +203,7 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 		return append(ids, s.assigned.missing(r)...)
 	case *queue.Add:
 		if run := &r.Record.Run; run.Repeats != (identity.UUID{}) {
-			ids = append(ids, queue.RetryID(run.Repeats, run.By))
+			ids = append(ids, run.Repeats, queue.RetryID(run.Repeats, run.By))
 		}
 		return append(append(ids, r.Record.Run.ID, queue.CallID(r.Record.Run.ID)), namedAncestors(&r.Record.Run)...)
 	case queue.ClaimKey:

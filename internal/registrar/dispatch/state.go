@@ -297,7 +297,7 @@ func revise(e *store.Entry, step int) *store.Entry {
 func orderOf(e *store.Entry) *order.Run {
 	r := &e.Record.Run
 	// A run restored from a backup is held until an operator releases it, because it may have run already.
-	o := &order.Run{ID: r.ID, Group: r.Group, Kind: order.Kind{Actor: actorname.Queue(r.Actor.Name), By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
+	o := &order.Run{ID: r.ID, SortID: e.SortID, Group: r.Group, Kind: order.Kind{Actor: actorname.Queue(r.Actor.Name), By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
 	if w := e.Waiting; w != nil {
 		o.Endpoint = endpointOf(w)
 		// Order is the position in its group, Replace cancels the group's older runs, and AtOnce limits its batch.

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -198,7 +199,7 @@ func (h *History) awaitCalls() {
 
 // withCalls returns the failed calls that q selects, merged with the runs from find. The result has the newest q.Limit
 // of both. Summaries of arguments are left out unless q may see private data.
-func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) journal.RunList) journal.RunList {
+func (find runFinder) withCalls(h *History, q journal.RunQuery) (journal.RunList, queue.SortIDs) {
 	// If q can match calls at all, those that are still buffered get a moment to reach the store.
 	if _, maySelect := store.SearchCalls(&q); maySelect {
 		h.awaitCalls()
@@ -207,11 +208,10 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 	// An id means a call if it matches one, or if q asks for exactly the states of failed calls. Scan reads
 	// only the store, which saves asking all nodes for a run with that id.
 	if q.ID != "" && (len(failed) > 0 || q.States == runs.CallStates) {
-		find = h.Scan
+		find = scanRuns
 	}
-	// Otherwise find would call withCalls again.
 	q.Calls = false
-	list := find(q)
+	list, sortIDs := find(h, q)
 	for _, call := range failed {
 		// Stored times are decoded in the local zone, and answers use UTC.
 		call.InUTC()
@@ -220,12 +220,12 @@ func (h *History) withCalls(q journal.RunQuery, find func(journal.RunQuery) jour
 		}
 		list.Runs = append(list.Runs, call)
 	}
-	slices.SortStableFunc(list.Runs, func(a, b journal.Run) int { return slices.Compare(b.ID[:], a.ID[:]) })
+	slices.SortStableFunc(list.Runs, func(a, b journal.Run) int { return sortIDs.Compare(b.ID, a.ID) })
 	list.More = list.More || more || len(list.Runs) > q.Limit
 	list.Runs = list.Runs[:min(len(list.Runs), q.Limit)]
 	// Doubt says why the list may be incomplete, and HasCalls that calls were searched too.
 	list.Doubt, list.HasCalls = cmp.Or(list.Doubt, uncertain.Reason(h.uncertainAfter(err))), true
-	return list
+	return list, sortIDs
 }
 
 // recordOfCall decodes the record of the failed call e, which is stored in e.Note.

@@ -29,17 +29,19 @@ func (h *History) Page(q journal.RunQuery) journal.RunList {
 	if q.Limit = min(q.Limit, journal.MaxPage); q.Limit <= 0 {
 		return journal.RunList{}
 	}
-	// The query wants failed calls too. withCalls clears the flag, and calls Page again for the runs.
-	if q.Calls {
-		return h.withCalls(q, h.Page)
-	}
+	list, _ := runFinder(searchRuns).answer(h, q)
+	return list
+}
+
+// searchRuns is the [runFinder] that also asks nodes.
+func searchRuns(h *History, q journal.RunQuery) (journal.RunList, queue.SortIDs) {
 	s := h.newSearch(q, h.nodeSnapshot())
 	if q.ID != "" {
 		s.lookUp()
 	} else {
 		s.list()
 	}
-	return s.result()
+	return s.result(), sortIDsOf(s.Entries)
 }
 
 // A search answers one query.
@@ -123,14 +125,13 @@ func (s *search) readStore() {
 			named[r.ID] = store.Merge(named[r.ID], partialEntry(*r, store.FromList))
 		}
 	}
-	// Descending ids put the newest run first.
-	s.Entries = slices.SortedFunc(maps.Values(named), func(a, b *store.Entry) int { return slices.Compare(b.Record.Run.ID[:], a.Record.Run.ID[:]) })
+	s.Entries = newestFirst(slices.Collect(maps.Values(named)))
 	s.Entries, s.More = s.Entries[:min(len(named), s.q.Limit)], s.More || len(named) > s.q.Limit
 }
 
 // selector returns the function that reports whether q selects the run of an entry.
 func (c nodeSnapshot) selector(q *journal.RunQuery) func(*store.Entry) bool {
-	return func(e *store.Entry) bool { return q.Selects(new(c.displayedRun(e))) }
+	return func(e *store.Entry) bool { return e.IsSelected(q, new(c.displayedRun(e))) }
 }
 
 // isMissing reports whether e is an open run that its node does not have, because it has moved or the node is gone.
@@ -196,8 +197,8 @@ func (s *search) refreshFromNodes() (isChanged bool) {
 		ids[r.Node] = append(ids[r.Node], r.ID)
 	}
 	forEachParallel(slices.Collect(maps.Keys(ids)), func(id identity.NodeID) {
-		// Nodes of earlier releases ignore the ids, so the query must include these runs.
-		s.askNode(id, journal.RunQuery{ID: s.q.ID, Before: s.q.Before, Limit: journal.MaxPage}, ids[id], wait)
+		// A node knows no sort ids. With the cursor, it would leave out runs, and so seem to have lost them.
+		s.askNode(id, journal.RunQuery{ID: s.q.ID, Limit: journal.MaxPage}, ids[id], wait)
 	})
 	return slices.ContainsFunc(s.Entries, func(e *store.Entry) bool {
 		r, isSaid := s.nodeAnswers[onNode(&e.Record.Run)]

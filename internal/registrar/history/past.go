@@ -111,7 +111,7 @@ func (p past) runsOfTrees(ctx context.Context, roots []identity.UUID, q journal.
 
 // newestFirst sorts runs, and removes duplicates.
 func newestFirst(all []*store.Entry) []*store.Entry {
-	slices.SortFunc(all, func(a, b *store.Entry) int { return slices.Compare(b.Record.Run.ID[:], a.Record.Run.ID[:]) })
+	slices.SortFunc(all, func(a, b *store.Entry) int { return slices.Compare(new(b.SortKey())[:], new(a.SortKey())[:]) })
 	return slices.CompactFunc(all, func(a, b *store.Entry) bool { return a.ID() == b.ID() })
 }
 
@@ -193,7 +193,7 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	size, age, err := p.size(ctx, batch, owner)
 	missing := size.Jobs - jobs.Runs
 	// Missing jobs may still come if the client did not stop, and announced the size or added a run recently. The time
-	// in a run's id is from another clock, and may be in the future.
+	// in a run's sort key is from another clock, and may be in the future.
 	isGrowing := missing > 0 && !size.Stopped && min(age, time.Since(identity.Born(jobs.Newest)).Abs()) < addPause
 	if err != nil || isGrowing {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -12,10 +13,17 @@ import (
 // Scan returns the first runs that q selects. Unlike [History.Page], it takes any limit, and asks no nodes. So it is
 // quick, and may lag behind. Summaries of arguments are left out unless q may see private data.
 func (h *History) Scan(q journal.RunQuery) journal.RunList {
-	// The query wants failed calls too. withCalls clears the flag, and calls Scan again for the runs.
-	if q.Calls {
-		return h.withCalls(q, h.Scan)
-	}
+	list, _ := h.ScanSorted(q)
+	return list
+}
+
+// ScanSorted scans the store, and also returns the sort ids of the runs, which tell when these were queued.
+func (h *History) ScanSorted(q journal.RunQuery) (journal.RunList, queue.SortIDs) {
+	return runFinder(scanRuns).answer(h, q)
+}
+
+// scanRuns is the [runFinder] that reads only the store.
+func scanRuns(h *History, q journal.RunQuery) (journal.RunList, queue.SortIDs) {
 	c := h.nodeSnapshot()
 	f, _ := h.readRuns(q, c) // f.Incomplete has the error.
 	list := journal.RunList{Runs: make([]journal.Run, len(f.Entries)), More: f.More, Doubt: uncertain.Reason(f.Incomplete), Oldest: f.Oldest.UTC(), Trimmed: f.Trimmed}
@@ -26,7 +34,7 @@ func (h *History) Scan(q journal.RunQuery) journal.RunList {
 			list.Runs[i].Summary = ""
 		}
 	}
-	return list
+	return list, sortIDsOf(f.Entries)
 }
 
 // ScanCalls returns the first failed calls that q selects, without any runs.

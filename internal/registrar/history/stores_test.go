@@ -171,16 +171,21 @@ func TestStore_listsAgreeWithAFullScan(t *testing.T) {
 				ID: id, Node: nodeA, By: pick(owners...), Label: pick(labels...), Batch: batches[random.IntN(3)], Reason: pick(labels...),
 				State: pick(journal.RunQueued, journal.RunRunning, journal.RunOK, journal.RunFailed), Ended: time.Unix(random.Int64N(2)<<38, 0),
 			}))
+			if e := all[i]; i%3 == 0 { // Its client has chosen an id, which is lower or higher than all others.
+				e.SortID, e.Record.Run.ID[0] = id, byte(i%4*2)
+			}
 		}
+		s.write(all[:200]...)
 		s.Put(all, nil) // A read sees that, too.
 		slices.Reverse(all)
 		for range 60 {
-			some := all[random.IntN(len(all))].ID()
+			picked := all[random.IntN(len(all))]
+			some, key := picked.ID(), picked.SortKey()
 			q := journal.RunQuery{Limit: 1 + random.IntN(40)}
 			for _, set := range []func(){
 				func() { q.By = pick(owners...) }, func() { q.Label = pick(labels...) }, func() { q.Batch = batches[1] },
-				func() { q.States = pick("ok", "queued,error", "lost", "unknown,ok") }, func() { q.Active = true }, func() { q.Before = some },
-				func() { q.Since = identity.Born(some).Add(-time.Minute) }, func() { q.Until = identity.Born(some) },
+				func() { q.States = pick("ok", "queued,error", "lost", "unknown,ok") }, func() { q.Active = true }, func() { q.Before = key },
+				func() { q.Since = identity.Born(key).Add(-time.Minute) }, func() { q.Until = identity.Born(key) },
 				func() {
 					q = journal.RunQuery{ID: pick(some.String(), journal.Short(some), strings.ToUpper(some.String()[29:])), Limit: 2}
 				},
@@ -189,7 +194,7 @@ func TestStore_listsAgreeWithAFullScan(t *testing.T) {
 					set()
 				}
 			}
-			selects := func(e *store.Entry) bool { return q.Selects(&e.Record.Run) }
+			selects := func(e *store.Entry) bool { return e.IsSelected(&q, &e.Record.Run) }
 			want := slices.DeleteFunc(slices.Clone(all), func(e *store.Entry) bool { return !selects(e) })
 			got, more, err := s.Runs(s.Context(), q, selects)
 			if err != nil || more != (len(want) > q.Limit) || !slices.Equal(idsOf(got), idsOf(want[:min(len(want), q.Limit)])) {

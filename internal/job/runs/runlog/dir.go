@@ -87,6 +87,7 @@ func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 		return nil, err
 	}
 	d := &Dir{path: path, size: size, log: log, logs: make(map[identity.UUID]*runLog)}
+	written := make(map[identity.UUID]int64)
 	for _, entry := range entries {
 		id, first, ok := parseName(entry.Name())
 		if info, err := entry.Info(); ok && err == nil && info.Mode().IsRegular() {
@@ -94,10 +95,13 @@ func Open(path string, size int64, log *slog.Logger) (*Dir, error) {
 				d.logs[id] = &runLog{id: id}
 			}
 			d.add(d.logs[id], first, info.Size())
+			written[id] = max(written[id], info.ModTime().UnixNano())
 		}
 	}
-	// No log has a writer yet, so all are closed. Ids begin with a timestamp, so this puts the oldest first.
-	d.closed = slices.SortedFunc(maps.Values(d.logs), func(a, b *runLog) int { return bytes.Compare(a.id[:], b.id[:]) })
+	// No log has a writer yet, so all are closed. The oldest is first. A chosen id has no time, so ids only break ties.
+	d.closed = slices.SortedFunc(maps.Values(d.logs), func(a, b *runLog) int {
+		return cmp.Or(cmp.Compare(written[a.id], written[b.id]), bytes.Compare(a.id[:], b.id[:]))
+	})
 	for _, l := range d.closed {
 		// Sort the files in the order of writing, which is also that of removal. first is the number of a file's first
 		// frame of output, or 0 for the file with the run's end. Subtracting 1 wraps 0 around, so that file sorts last.

@@ -54,7 +54,7 @@ export function who(actor) {
 }
 
 // short returns the digits of an id that commands print.
-export const short = (id) => id.slice(-8);
+export const short = (id) => (/^.{13}-[126]/.test(id) ? id : id.slice(-8)); // These versions end with the address of a machine.
 
 const numbers = new Intl.NumberFormat('en');
 export const number = (n) => numbers.format(n ?? 0);

@@ -127,8 +127,8 @@ func (m *Machine) unblockFirstInGroup(g *group) {
 		delete(m.replacing, g)
 	// A lane holds similar waiting runs, as either parked or ready to start. remove reports false if the run is ready
 	// already.
-	case g.members[0].lane.parked.remove(g.members[0].id):
-		g.members[0].lane.ready.add(g.members[0].id, false /* isSortedLater */)
+	case g.members[0].lane.parked.remove(m.keyOf(g.members[0].id)):
+		g.members[0].lane.ready.add(m.keyOf(g.members[0].id), false /* isSortedLater */)
 		// Let nodes be offered the run.
 		m.reindexLane(g.members[0].lane)
 	}
@@ -138,8 +138,8 @@ func (m *Machine) unblockFirstInGroup(g *group) {
 // lane, which holds similar waiting runs, lists them as either ready to start or parked. While the machine loads the
 // stored runs, all members of groups are parked anyway.
 func (m *Machine) blockFirstInGroup(g *group) {
-	if !m.isLoading && len(g.members) > 0 && g.members[0].lane.ready.remove(g.members[0].id) {
-		g.members[0].lane.parked.add(g.members[0].id, false /* isSortedLater */)
+	if !m.isLoading && len(g.members) > 0 && g.members[0].lane.ready.remove(m.keyOf(g.members[0].id)) {
+		g.members[0].lane.parked.add(m.keyOf(g.members[0].id), false /* isSortedLater */)
 		// The lane may now have another first run, or none that can start.
 		m.reindexLane(g.members[0].lane)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A lane holds the waiting runs of one kind.
+// A lane holds the keys of the waiting runs of one kind.
 type lane struct {
 	Kind
 	ready  idList
@@ -20,6 +20,8 @@ type lane struct {
 }
 
 func (l *lane) len() int { return len(l.ready) + len(l.parked) }
+
+func (l *lane) has(key identity.UUID) bool { return l.ready.has(key) || l.parked.has(key) }
 
 func (l *lane) cost() int { return laneCost + len(l.Actor) + len(l.Endpoint) + len(l.By) }
 
@@ -35,7 +37,7 @@ func (l *lane) startable() int {
 	return len(l.ready)
 }
 
-// oldest returns the lowest id in l, which must not be empty. Both of its lists are sorted, so only their heads are
+// oldest returns the lowest key in l, which must not be empty. Both of its lists are sorted, so only their heads are
 // compared.
 func (l *lane) oldest() identity.UUID {
 	if len(l.ready) == 0 || len(l.parked) > 0 && compare(l.parked[0], l.ready[0]) < 0 {
@@ -48,7 +50,7 @@ func (l *lane) oldest() identity.UUID {
 func (l *lane) waitingSince() identity.UUID { return cmp.Or(l.Due, l.oldest()) }
 
 // before reports whether the first run of l begins before that of other. The higher priority wins, and then the lower
-// id, which is the older run. Both lanes must have a ready run.
+// key, which is the older run. Both lanes must have a ready run.
 func (l *lane) before(other *lane) bool {
 	if l.Priority != other.Priority {
 		return l.Priority > other.Priority

@@ -11,7 +11,7 @@
 // The name of each rule's test has its number.
 //
 //	O1  Of the runs of a subqueue that could begin, the one with the highest priority
-//	    is first, and then the one with the lowest id.
+//	    is first, and then the one with the lowest key: its SortID, or else its id.
 //	O2  One run of a group works at a time. They begin in the order of their arrival.
 //	O3  A run with Replace replaces all runs of its group and Reach that have arrived earlier.
 //	O4  No run begins whose batch is paused or at its limit, that is on hold, or
@@ -31,7 +31,8 @@ import (
 
 // A Run is what the machine needs to know about a run.
 type Run struct {
-	ID identity.UUID
+	ID     identity.UUID
+	SortID identity.UUID // Unless it is zero, it gives the run its position and its age.
 	Kind
 	Group   string // Each owner has groups of their own.
 	Order   int64  // Its position in the group.
@@ -63,6 +64,7 @@ type Subqueue struct{ Actor, Owner string }
 
 // A Machine holds the runs that wait or work. Use [New] to make one.
 type Machine struct {
+	sortKeys
 	lanes         map[Kind]*lane
 	subqueues     map[Subqueue]map[string]*laneHeap // By endpoint. It has only heaps with lanes.
 	batches       map[BatchKey]*batch
@@ -101,7 +103,7 @@ func New() *Machine {
 		lanes: make(map[Kind]*lane), subqueues: make(map[Subqueue]map[string]*laneHeap), batches: make(map[BatchKey]*batch),
 		settings: make(map[BatchKey]Setting), groups: make(map[groupKey]*group), grouped: make(map[identity.UUID]*group),
 		working: make(map[identity.UUID]runningRun), waiting: make(map[string]int), changed: make(map[Subqueue]bool),
-		replacing: make(map[*group]bool), batchesWithID: make(map[identity.UUID]int), isLoading: true,
+		replacing: make(map[*group]bool), batchesWithID: make(map[identity.UUID]int), isLoading: true, sortKeys: newSortKeys(),
 	}
 }
 
@@ -121,7 +123,7 @@ func (m *Machine) Loaded() {
 }
 
 // Size returns roughly how many bytes of memory the waiting runs take.
-func (m *Machine) Size() int { return m.memoryBytes }
+func (m *Machine) Size() int { return m.memoryBytes + sortIDCost*len(m.keys) }
 
 // Waiting returns how many runs wait for actors with that name.
 func (m *Machine) Waiting(actor string) int { return m.waiting[actor] }
@@ -129,7 +131,7 @@ func (m *Machine) Waiting(actor string) int { return m.waiting[actor] }
 // Has reports whether r waits.
 func (m *Machine) Has(r *Run) bool {
 	l := m.lanes[r.Kind]
-	return l != nil && (l.ready.has(r.ID) || l.parked.has(r.ID))
+	return l != nil && l.has(m.keyOf(r.ID))
 }
 
 // Add queues a run that the machine does not have. AtOnce, if set, limits how many runs of the batch work at a time,
@@ -137,19 +139,19 @@ func (m *Machine) Has(r *Run) bool {
 // Reindexing updates which runs can start.
 func (m *Machine) Add(r *Run) {
 	// A lane has the runs that differ only in their ids. While loading, ids are appended, and sorted later.
-	l := m.laneOf(r.Kind)
-	if r.AtOnce > 0 && l.batch != nil && compare(r.ID, l.batch.newest) > 0 {
-		l.batch.atOnce, l.batch.newest = r.AtOnce, r.ID
+	l, key := m.laneOf(r.Kind), m.addKey(r)
+	if r.AtOnce > 0 && l.batch != nil && compare(key, l.batch.newest) > 0 {
+		l.batch.atOnce, l.batch.newest = r.AtOnce, key
 		m.reindexBatch(l.batch)
 	}
 	m.waiting[r.Actor]++
 	m.memoryBytes += runCost
 	if r.Group != "" {
-		l.parked.add(r.ID, m.isLoading)
+		l.parked.add(key, m.isLoading)
 		m.joinGroup(r, l)
 		return
 	}
-	l.ready.add(r.ID, m.isLoading)
+	l.ready.add(key, m.isLoading)
 	m.reindexLane(l)
 }
 
@@ -169,7 +171,7 @@ func (m *Machine) RemoveAll(ids []identity.UUID) {
 	gone := idList(ids)
 	for _, l := range m.lanes {
 		before := len(l.ready)
-		l.ready = slices.DeleteFunc(l.ready, func(id identity.UUID) bool { return gone.has(id) && m.grouped[id] == nil })
+		l.ready = slices.DeleteFunc(l.ready, func(key identity.UUID) bool { return gone.has(m.idOf(key)) && m.grouped[m.idOf(key)] == nil })
 		if len(l.ready) < before {
 			m.noteRemoved(l, before-len(l.ready))
 		}
@@ -178,6 +180,7 @@ func (m *Machine) RemoveAll(ids []identity.UUID) {
 		if g := m.grouped[id]; g != nil {
 			m.remove(g.members[g.indexOf(id)].lane, id)
 		}
+		m.removeKey(id)
 	}
 }
 
@@ -185,7 +188,7 @@ func (m *Machine) RemoveAll(ids []identity.UUID) {
 // whether it did. It searches each list of such runs, including those that wait behind others of their group.
 func (m *Machine) RemoveHeld(id identity.UUID) bool {
 	for _, l := range m.lanes {
-		if l.Held && (l.ready.has(id) || l.parked.has(id)) {
+		if l.Held && l.has(m.keyOf(id)) {
 			m.remove(l, id)
 			return true
 		}
@@ -196,9 +199,10 @@ func (m *Machine) RemoveHeld(id identity.UUID) bool {
 // remove removes the waiting run id from its lane l, and from its group if it has one. The run is either ready, or
 // parked until its turn in the group.
 func (m *Machine) remove(l *lane, id identity.UUID) {
-	if !l.ready.remove(id) {
-		l.parked.remove(id)
+	if key := m.keyOf(id); !l.ready.remove(key) {
+		l.parked.remove(key)
 	}
+	m.removeKey(id)
 	m.noteRemoved(l, 1)
 	if g := m.grouped[id]; g != nil {
 		m.leaveGroup(g, id)
@@ -223,7 +227,7 @@ func (m *Machine) Take(subqueue Subqueue, endpoints []string) (id identity.UUID,
 	if first == nil {
 		return id, false
 	}
-	id = first.ready[0]
+	id = m.idOf(first.ready[0])
 	// This comes first, or the removal would let the group's next run start, and forget an empty batch.
 	m.markRunning(id, runningRun{kind: first.Kind, batch: first.batch, group: m.grouped[id]})
 	m.remove(first, id)
@@ -238,7 +242,7 @@ func (m *Machine) Next(subqueue Subqueue, endpoints []string, n int) []identity.
 	if first == nil {
 		return nil
 	}
-	return slices.Clone(first.ready[:min(n, len(first.ready))])
+	return m.appendIDs(nil, first.ready[:min(n, len(first.ready))])
 }
 
 // firstLane returns the lane (list of similar runs) with the next run to start for any of endpoints, or nil. Each
@@ -262,7 +266,7 @@ func (m *Machine) TakeRun(subqueue Subqueue, endpoints []string, id identity.UUI
 			continue
 		}
 		for _, l := range s.lanes {
-			if l.ready.has(id) {
+			if l.ready.has(m.keyOf(id)) {
 				// This comes first, or the removal would let the group's next run start, and forget an empty batch.
 				m.markRunning(id, runningRun{kind: l.Kind, batch: l.batch, group: m.grouped[id]})
 				m.remove(l, id)
@@ -317,7 +321,7 @@ func (m *Machine) End(id identity.UUID) {
 func (m *Machine) List(selects func(*Kind) bool) (all []identity.UUID) {
 	for _, l := range m.lanes {
 		if selects(&l.Kind) {
-			all = append(append(all, l.ready...), l.parked...)
+			all = m.appendIDs(all, l.ready, l.parked)
 		}
 	}
 	return all
@@ -332,7 +336,7 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 		}
 		// The loop below ranges over the copied ids, because remove changes the lane's lists.
 		first := len(all)
-		all = append(append(all, l.ready...), l.parked...)
+		all = m.appendIDs(all, l.ready, l.parked)
 		for _, id := range all[first:] {
 			m.remove(l, id)
 		}
@@ -340,7 +344,7 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 	return all
 }
 
-// ExtractOlder removes and returns the runs that have waited for a worker since before the timestamp in limit. Ids
+// ExtractOlder removes and returns the runs that have waited for a worker since before the timestamp in limit. Keys
 // begin with a timestamp, so they compare by time.
 func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 	for _, l := range m.lanes {
@@ -350,7 +354,7 @@ func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 			continue
 		}
 		for l.len() > 0 && compare(l.waitingSince(), limit) < 0 {
-			id := l.oldest()
+			id := m.idOf(l.oldest())
 			all = append(all, id)
 			m.remove(l, id)
 		}
@@ -396,41 +400,6 @@ func (m *Machine) Subqueues(onlyChanged bool) (subqueues []Subqueue) {
 	}
 	clear(m.changed)
 	return subqueues
-}
-
-// A Count describes the runs of one name.
-type Count struct {
-	Waiting, Ready, Held, Later, Working int
-	Oldest                               identity.UUID // Of the waiting runs that are due.
-}
-
-// Counts returns the numbers of waiting and running runs for each actor name that has any. Later counts the waiting
-// runs that are not due, which Oldest ignores. Held counts those that wait for an operator's release, and Ready those
-// that could start now.
-func (m *Machine) Counts() map[string]Count {
-	counts := make(map[string]Count)
-	// A lane has the waiting runs that differ only in their ids.
-	for _, l := range m.lanes {
-		c := counts[l.Actor]
-		// While Waiting equals Later, no due run was seen yet, so Oldest is still unset.
-		if l.Later {
-			c.Later += l.len()
-		} else if c.Waiting == c.Later || compare(l.waitingSince(), c.Oldest) < 0 {
-			c.Oldest = l.waitingSince()
-		}
-		c.Waiting += l.len()
-		c.Ready += l.startable()
-		if l.Held {
-			c.Held += l.len()
-		}
-		counts[l.Actor] = c
-	}
-	for _, w := range m.working {
-		c := counts[w.kind.Actor]
-		c.Working++
-		counts[w.kind.Actor] = c
-	}
-	return counts
 }
 
 // laneOf returns the lane of k, the list of the waiting runs of that kind. A missing lane is created, and registered

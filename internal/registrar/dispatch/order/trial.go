@@ -31,7 +31,7 @@ func (m *Machine) TakeTrial(subqueue Subqueue, endpoints []string, trial int) (i
 	position := (total - 1) * trialPositions[trial%len(trialPositions)] / 4
 	for _, l := range lanes {
 		if position < len(l.ready) {
-			id = l.ready[position]
+			id = m.idOf(l.ready[position])
 			return id, m.TakeRun(subqueue, endpoints, id)
 		}
 		position -= len(l.ready)

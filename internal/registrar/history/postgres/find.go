@@ -131,7 +131,7 @@ func (s *Store) RunsOfTrees(ctx context.Context, roots []identity.UUID, q journa
 				return err
 			}
 			for _, e := range page {
-				q.Before = e.ID()
+				q.Before = e.SortKey()
 				if !selects(e) {
 					continue
 				}
@@ -204,44 +204,68 @@ func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql str
 	}
 	// q.ID may be just the end of an id. An index has the last six digits of all rows with requested set, that is,
 	// runs.
-	if q.ID != "" {
+	if whole := new(identity.UUID); whole.UnmarshalText([]byte(idtext.Digits(q.ID))) == nil {
+		f.add(`kind = 'run' AND id = ?`, uuid(*whole)) // All ids of version 1 from one machine have the same end.
+	} else if q.ID != "" {
 		f.add(`requested IS NOT NULL AND right(id::text, 6) = right(?, 6) AND replace(id::text, '-', '') LIKE '%' || ?`, idtext.Digits(q.ID))
 	}
 	hasIndex := len(f.conditions) > 0
-	// Ids begin with their time in milliseconds, so a range of times is a range of ids.
+	// Sort keys begin with their time in milliseconds, so a range of times is a range of keys.
 	if q.Before != (identity.UUID{}) {
-		f.add(`id < ?`, uuid(q.Before))
+		f.add(sortKey+` < ?`, uuid(q.Before))
 	}
 	if !q.Since.IsZero() {
-		f.add(`id >= ?`, uuid(store.FirstID(q.Since)))
+		f.add(sortKey+` >= ?`, uuid(store.FirstID(q.Since)))
 	}
 	if !q.Until.IsZero() {
-		f.add(`id <= ?`, uuid(store.FirstID(q.Until.Add(time.Millisecond))))
+		f.add(sortKey+` <= ?`, uuid(store.FirstID(q.Until.Add(time.Millisecond))))
 	}
+	const from, newest = `SELECT ` + headColumns + ` FROM (`, ` ORDER BY ` + sortKey + ` DESC LIMIT $1`
+	selected := `SELECT * FROM tandem_entries WHERE ` + f.String()
+	// OFFSET 0 makes the planner find the few matches first and sort them, instead of scanning all ids in order.
+	if q.ID != "" {
+		return from + selected + ` OFFSET 0) e` + newest, f.args
+	}
+	conditions := []string{"true"}
+	if !hasIndex || q.States != "" || q.Active {
+		conditions = stateConditions(q)
+	}
+	var parts []string
+	for _, is := range conditions {
+		for _, r := range sortRanges {
+			parts = append(parts, strings.ReplaceAll(`(`+selected+` AND `+is+` AND `+r.has+newest+`)`, sortKey, r.key))
+		}
+	}
+	return from + strings.Join(parts, ` UNION ALL `) + `) e` + newest, f.args
+}
+
+// sortKey is [store.Entry.SortKey] in SQL.
+const sortKey = `coalesce(sort_id, id)`
+
+// sortRanges divides all runs between the indexes by id and those by sort key. Most random ids are higher than any time
+// before the year 2109. The bound saves a list from skipping these in an index by id.
+var sortRanges = [...]struct{ has, key string }{
+	{`sort_id IS NULL AND id < '04000000000000000000000000000000'`, `id`},
+	{`(sort_id IS NOT NULL OR id >= '04000000000000000000000000000000')`, sortKey},
+}
+
+// stateConditions returns a condition for each state that q may select. An index has the runs of each state in order.
+func stateConditions(q *journal.RunQuery) (all []string) {
 	// onNodes are the states in which only runs that are assigned to a node can match.
 	states, onNodes := statesOf(q)
-	from := `SELECT ` + headColumns + ` FROM `
-	switch {
-	// OFFSET 0 makes the planner find the few matches first and sort them, instead of scanning all ids in order.
-	case q.ID != "":
-		return from + `(SELECT * FROM tandem_entries WHERE ` + f.String() + ` OFFSET 0) e ORDER BY id DESC LIMIT $1`, f.args
-	case hasIndex && q.States == "" && !q.Active:
-		return from + `tandem_entries e WHERE ` + f.String() + ` ORDER BY id DESC LIMIT $1`, f.args
-	}
-	var parts []string // The index has the runs of each state in order.
 	for _, state := range states {
 		is := `state = '` + state + `'`
 		// This matches the partial index of open (pinned) runs on nodes, and so skips the runs in the queue.
 		if slices.Contains(onNodes, state) {
 			is += ` AND pinned AND node IS NOT NULL`
 		}
-		parts = append(parts, `(SELECT * FROM tandem_entries WHERE `+is+` AND `+f.String()+` ORDER BY id DESC LIMIT $1)`)
+		all = append(all, is)
 	}
 	// No state can match. The query must still be valid, and use all its arguments.
-	if len(parts) == 0 {
-		parts = append(parts, `SELECT * FROM tandem_entries WHERE false AND `+f.String())
+	if len(all) == 0 {
+		return []string{"false"}
 	}
-	return from + `(` + strings.Join(parts, ` UNION ALL `) + `) e ORDER BY id DESC LIMIT $1`, f.args
+	return all
 }
 
 // String returns the conditions.

@@ -63,6 +63,7 @@ var columns = [...]struct{ name, typ string }{
 	{"reason", "text"},
 	{"ancestors", "text"},
 	{"call_words", "text"},
+	{"sort_id", "uuid"},
 	{"head", "bytea"},
 	{"body", "bytea"},
 }
@@ -80,7 +81,7 @@ func (r row) values() [len(columns)]any {
 		kind = "run"
 		state = r.State()
 		run = r.Record.Run
-		requested, priority = timeOrNull(identity.Born(run.ID)), int64(run.Priority)
+		requested, priority = timeOrNull(identity.Born(r.SortKey())), int64(run.Priority)
 		// The id has no valid time. The column must be set anyway, or the index of id suffixes would omit the run.
 		if requested == nil {
 			requested = time.Unix(0, 0)
@@ -128,7 +129,7 @@ func (r row) values() [len(columns)]any {
 		uuidOrNull(run.Batch), uuidOrNull(run.Node.UUID), key, uuidOrNull(claimed), text(subjects, maxText),
 		text(run.By, maxText), text(run.Actor.Name, maxText), text(run.Endpoint, maxText), text(run.Node.Name, maxText), text(run.Group, maxText),
 		priority, requested, timeOrNull(run.Begun), timeOrNull(run.Ended), exit, text(run.Reason, maxText),
-		text(string(run.Ancestors), maxText), text(words, maxText), head, body,
+		text(string(run.Ancestors), maxText), text(words, maxText), uuidOrNull(r.SortID), head, body,
 	}
 }
 
@@ -246,7 +247,7 @@ func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
 
 // Lists of columns for [stored.targets], from a table with the name e.
 const (
-	entryColumns = `e.id, e.version, e.body IS NOT NULL, e.pinned AND e.epoch < (SELECT epoch FROM tandem_meta),
+	entryColumns = `e.id, e.sort_id, e.version, e.body IS NOT NULL, e.pinned AND e.epoch < (SELECT epoch FROM tandem_meta),
 		CASE WHEN e.pinned THEN 0 ELSE greatest(date_part('epoch', now() - e.changed), 0.001) END, `
 	headColumns  = entryColumns + `e.head, NULL::bytea`
 	wholeColumns = entryColumns + `e.head, e.body`
@@ -256,7 +257,7 @@ const (
 
 // A stored is a row as it was read.
 type stored struct {
-	id         pgtype.UUID
+	id, sortID pgtype.UUID
 	version    int64
 	hasBody    bool
 	isRestored bool
@@ -265,7 +266,7 @@ type stored struct {
 }
 
 func (s *stored) targets() []any {
-	return []any{&s.id, &s.version, &s.hasBody, &s.isRestored, &s.seconds, &s.head, &s.body}
+	return []any{&s.id, &s.sortID, &s.version, &s.hasBody, &s.isRestored, &s.seconds, &s.head, &s.body}
 }
 
 // entry decodes a row. Its head has the entry itself, and its body the large data, which may have been deleted to save
@@ -285,6 +286,9 @@ func (s *stored) entry() (*store.Entry, error) {
 		// Restored warns that the run may have begun or ended since this record. After a restore or a loss of commits,
 		// it is set for all open runs at once, in a column outside the head.
 		e.Restored = e.Restored || s.isRestored
+		if s.sortID.Valid { // The report of a node replaces the head, and lacks it.
+			e.SortID = s.sortID.Bytes
+		}
 		r.Args = b.Args
 		r.Result = b.Result
 		r.Details = b.Details

@@ -131,7 +131,11 @@ var upsert = sync.OnceValue(func() string {
 	for i, c := range columns {
 		names = append(names, c.name)
 		arrays = append(arrays, fmt.Sprintf("$%d::%s[]", i+3, c.typ))
-		updates = append(updates, c.name+" = excluded."+c.name)
+		value := "excluded." + c.name
+		if c.name == "sort_id" || c.name == "requested" { // The reports of nodes lack the sort id, and so its time.
+			value = fmt.Sprintf("CASE WHEN e.sort_id IS NULL THEN %s ELSE e.%s END", value, c.name)
+		}
+		updates = append(updates, c.name+" = "+value)
 	}
 	return fmt.Sprintf(`
 		WITH term AS (SELECT $1::uuid IS NULL OR EXISTS (SELECT FROM tandem_term WHERE id = $1 FOR KEY SHARE) AS lasts),

@@ -59,7 +59,13 @@ func (s *Store) foundGroup(v *view) error {
 // operator releases it. If the other file is from release 0.4, gather returns the last round of voting on the queue
 // that it recorded.
 func (s *Store) gather(self, other hello) (lastRound, error) {
-	mayHaveRemoved := func(h hello, id identity.UUID) bool { return h.IsTrimmed && time.Since(identity.Born(id)) > h.Reach }
+	mayHaveRemoved := func(h hello, id identity.UUID) bool {
+		if !h.IsTrimmed {
+			return false
+		}
+		e := s.file.Head(id)
+		return e != nil && time.Since(identity.Born(e.SortKey())) > h.Reach
+	}
 	err := s.compare(s.life, other, func(page []difference) error {
 		// Copy the entries that this file lacks, or has in an older version.
 		if err := s.fetch(s.life, other, idsWhere(page, difference.isBehind), s.merge); err != nil {

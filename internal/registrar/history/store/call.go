@@ -162,7 +162,7 @@ func (s *Store) Calls(q journal.RunQuery) (calls []journal.Run, more bool) {
 	}
 	is := func(e *Entry) bool { return e.IsCall() && q.Selects(new(e.Call())) }
 	// mayBe picks the candidates among the unwritten entries, which no index has.
-	found, more := s.find(search{in: in, from: within.From, to: within.To, mayBe: (*Entry).IsCall, is: is, limit: q.Limit})
+	found, more := s.find(search{in: in, from: within.From, to: within.To, is: is, limit: q.Limit})
 	for _, e := range found {
 		calls = append(calls, e.Call())
 	}

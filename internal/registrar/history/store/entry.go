@@ -26,6 +26,8 @@ type Entry struct {
 	Restored bool `cbor:"23,keyasint,omitempty"`
 	// Waiting belongs to a Record in the queue, until a node reports it or it ends. No limit removes it.
 	Waiting *queue.Waiting `cbor:"24,keyasint,omitempty"`
+	// SortID belongs to a Record whose id does not tell when it was queued; see [Entry.SortKey].
+	SortID identity.UUID `cbor:"41,keyasint,omitzero"`
 
 	Event *journal.Event  `cbor:"4,keyasint,omitempty"`
 	Node  identity.NodeID `cbor:"5,keyasint,omitzero"` // Of Event, whose encoding leaves it out.
@@ -88,7 +90,7 @@ func (e *Entry) IsValid() bool {
 	return kinds == 1
 }
 
-// ID returns the id of e, which begins with its time and is the same at all registrars. An event has no id of its own,
+// ID returns the id of e, which is the same at all registrars. An event has no id of its own,
 // so one is derived from its time, node and sequence number.
 func (e *Entry) ID() (id identity.UUID) {
 	switch {
@@ -200,7 +202,7 @@ func (e *Entry) Outcome() *queue.Outcome {
 // touched returns the Unix milliseconds, by the clock of a node, from which release 0.3 has counted the age of e. That
 // is the creation of e, or the end of its run if that is later.
 func (e *Entry) touched() int64 {
-	born := identity.Born(e.ID()).UnixMilli()
+	born := identity.Born(e.SortKey()).UnixMilli()
 	if e.Record == nil {
 		return born
 	}
@@ -232,7 +234,7 @@ func Merge(old, next *Entry) *Entry {
 	case old == nil || next == nil:
 		return cmp.Or(old, next)
 	case old.Record != nil && next.Record != nil:
-		return mergeRuns(old, next)
+		return mergeRuns(old, next).withSortID(cmp.Or(old.SortID, next.SortID))
 	// Reservations of idempotency keys, cancels, and other data such as schedules are replaced whole by a higher
 	// version of the same kind. Events never change.
 	case isRevisionOf(old, next) && next.Version() > old.Version():

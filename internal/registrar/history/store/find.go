@@ -21,26 +21,36 @@ var maxID = identity.UUID(bytes.Repeat([]byte{0xff}, len(identity.UUID{})))
 // A seeker returns the newest id of a set that is older than before, and false if there is none.
 type seeker func(before identity.UUID) (identity.UUID, bool)
 
-// seeker returns a function that steps through the ids indexed under a keyword, from new to old. bbolt seeks only
-// forward, so each step seeks its bound and goes back by one row.
+// seeker returns a function that steps through the ids indexed under a keyword, from new to old.
 func (t *txn) seeker(of keyword) seeker {
 	// Without a file, the set is empty.
 	if t.Tx == nil {
 		return anyOf()
 	}
-	c := t.index(of).Cursor()
+	rowBefore := t.rowsOf(of)
 	return func(before identity.UUID) (identity.UUID, bool) {
+		if id := rowBefore(before); id != nil {
+			return identity.UUID(id), true
+		}
+		return identity.UUID{}, false
+	}
+}
+
+// rowsOf returns a function that finds the last row of a keyword before an id, and returns what follows the keyword, or
+// nil. bbolt seeks only forward, so it seeks the bound and goes back by one row.
+func (t *txn) rowsOf(of keyword) func(before identity.UUID) []byte {
+	c := t.index(of).Cursor()
+	return func(before identity.UUID) []byte {
 		k, _ := c.Seek(indexRow(of, before))
 		if k == nil {
 			k, _ = c.Last()
 		} else {
 			k, _ = c.Prev()
 		}
-		// A row is the keyword followed by the id. The empty keyword would match even the nil that ends the bucket.
-		if id, ok := bytes.CutPrefix(k, []byte(of)); ok && k != nil {
-			return identity.UUID(id), true
+		if rest, ok := bytes.CutPrefix(k, []byte(of)); ok {
+			return rest
 		}
-		return identity.UUID{}, false
+		return nil
 	}
 }
 
@@ -109,19 +119,14 @@ type search struct {
 	in       func(*txn) seeker // The candidates in the file.
 	from, to identity.UUID     // Their range, without to. If to is zero, the range has no end.
 	is       func(*Entry) bool // Checks each candidate.
-	mayBe    func(*Entry) bool // Checks an entry that waits, before it is merged with the file's. If nil, is does.
 	limit    int
 }
 
 // find returns the newest entries of a search, without the bodies of records, and whether there are more. It merges the
 // file with the entries that still wait in memory, so readers see a write at once.
 func (s *Store) find(q search) (found []*Entry, more bool) {
-	// q.is decides whether an entry matches. q.mayBe preselects unwritten entries, which may lack fields until merged.
-	if q.mayBe == nil {
-		q.mayBe = q.is
-	}
 	waiting := s.unwritten()
-	ids := slices.DeleteFunc(slices.Collect(maps.Keys(waiting)), func(id identity.UUID) bool { return !q.mayBe(waiting[id]) })
+	ids := slices.DeleteFunc(slices.Collect(maps.Keys(waiting)), func(id identity.UUID) bool { return !q.is(waiting[id]) })
 	s.file.Load().view(func(t *txn) {
 		// view calls this function again if the file fails.
 		found, more = nil, false
@@ -224,30 +229,57 @@ func (s *Store) Runs(q journal.RunQuery, selects func(*Entry) bool) (found []*En
 
 // RunsOfTrees returns the newest runs for which selects is true, at most q.Limit, and whether there are more. q and
 // roots only narrow the candidates, the latter to these runs and their descendants. selects must apply all filters
-// itself, because the indexes use short hashes, and entries in memory are not indexed.
+// itself, because the indexes use short hashes, and entries in memory are not indexed. q.Before is a sort key.
 func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects func(*Entry) bool) (found []*Entry, more bool) {
-	// in yields the candidates in the file, mayBe picks those in memory, and is decides on each.
-	within := search{
-		in: func(t *txn) seeker { return t.runs(&q, roots...) }, from: FirstID(q.Since), to: cmp.Or(q.Before, maxID), limit: q.Limit,
-		mayBe: func(e *Entry) bool { return e.Record != nil && (q.ID == "" || idtext.EndsWith(e.ID(), q.ID)) },
-		is:    func(e *Entry) bool { return e.Record != nil && selects(e) },
-	}
-	// Ids begin with their time, so q.Until is another upper bound, rounded up to a millisecond. The lower of the
+	// Sort keys begin with their time, so q.Until is another upper bound, rounded up to a millisecond. The lower of the
 	// two applies.
-	if until := FirstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, within.to) {
-		within.to = successor(until)
+	from, to := FirstID(q.Since), cmp.Or(q.Before, maxID)
+	if until := FirstID(q.Until.Add(time.Millisecond)); !q.Until.IsZero() && isOlder(until, to) {
+		to = successor(until)
 	}
-	return s.find(within)
+	waiting := s.unwritten()
+	maps.DeleteFunc(waiting, func(id identity.UUID, e *Entry) bool {
+		return e.Record == nil || q.ID != "" && !idtext.EndsWith(id, q.ID)
+	})
+	s.file.Load().view(func(t *txn) {
+		// view calls this function again if the file fails.
+		found, more = nil, false
+		x, inMemory := t.runIndex(), make(map[identity.UUID]*Entry, len(waiting))
+		for id, e := range waiting {
+			inMemory[cmp.Or(e.SortID, t.sortKeyOf(id))] = e
+		}
+		seek := anyOf(among(slices.Collect(maps.Keys(inMemory))), x.runs(&q, roots...))
+		for key, ok := seek(to); ok && !isOlder(key, from); key, ok = seek(key) {
+			e := inMemory[key]
+			if e != nil {
+				e = Merge(t.get(e.ID(), headOnly), e.withoutBody())
+			} else if waiting[key] == nil {
+				e = x.read(key)
+			}
+			if e == nil || e.Record == nil || !selects(e) {
+				continue
+			}
+			if more = len(found) == q.Limit; more {
+				return
+			}
+			found = append(found, e)
+		}
+	})
+	return found, more
 }
 
-// runs returns the ids of the runs that may match q, judged only by those of its filters that have an index. If there
+// runs returns the keys of the runs that may match q, judged only by those of its filters that have an index. If there
 // are roots, only these runs and their descendants count. An unfinished run is shown as unknown while its node is
 // silent. The index cannot tell that, so a query for that state includes all unfinished runs on nodes. Without another
 // filter, the index of states serves to list all runs.
-func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
+func (x runIndex) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
+	// All ids of version 1 from one machine have the same end, so a whole id must not depend on that index.
+	if whole := new(identity.UUID); whole.UnmarshalText([]byte(idtext.Digits(q.ID))) == nil {
+		return x.sorted(among([]identity.UUID{*whole}))
+	}
 	// q.ID has the last digits of an id. So few runs match these that no other index is needed.
 	if q.ID != "" {
-		return t.ending(q.ID)
+		return x.sorted(x.ending(q.ID))
 	}
 	states := journal.RunStates
 	if q.States != "" {
@@ -259,30 +291,30 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 		isOpen := state == journal.RunQueued || state == journal.RunRunning
 		switch mayBeUnknown := slices.Contains(states, journal.RunUnknown); {
 		case slices.Contains(states, state) && (isOpen || !q.Active), state == journal.RunRunning && mayBeUnknown:
-			inState = append(inState, t.seeker(hashedKeyword(byState, state)))
+			inState = append(inState, x.listed(hashedKeyword(byState, state)))
 		case state == journal.RunQueued && mayBeUnknown:
 			// Only a queued run that a node has can be unknown. The index by node omits those that wait at the
 			// registrars, so all of its rows are read.
-			inState = append(inState, t.startingWith(byNode, math.MaxInt))
+			inState = append(inState, x.sorted(x.startingWith(byNode, math.MaxInt)))
 		}
 	}
 	var sets []seeker
 	if q.By != "" {
 		// A run of alice/bob is indexed under both alice and alice/bob. The last keyword is the most specific.
 		owners := ownerKeywords(q.By)
-		sets = append(sets, t.seeker(owners[len(owners)-1]))
+		sets = append(sets, x.listed(owners[len(owners)-1]))
 	}
 	if q.Label != "" {
-		sets = append(sets, t.seeker(hashedKeyword(byLabel, q.Label)))
+		sets = append(sets, x.listed(hashedKeyword(byLabel, q.Label)))
 	}
 	if q.Batch != (identity.UUID{}) {
-		sets = append(sets, t.seeker(hashedKeyword(byBatch, string(q.Batch[:]))))
+		sets = append(sets, x.listed(hashedKeyword(byBatch, string(q.Batch[:]))))
 	}
 	if q.Tree != (identity.UUID{}) {
-		sets = append(sets, t.trees(q.Tree))
+		sets = append(sets, x.trees(q.Tree))
 	}
 	if len(roots) > 0 {
-		sets = append(sets, t.trees(roots...))
+		sets = append(sets, x.trees(roots...))
 	}
 	if len(sets) == 0 || q.States != "" || q.Active {
 		sets = append(sets, anyOf(inState...))
@@ -292,10 +324,10 @@ func (t *txn) runs(q *journal.RunQuery, roots ...identity.UUID) seeker {
 
 // trees returns the candidates for roots and their descendants. Runs are indexed only under their ancestors, so the
 // roots themselves are added. They are cloned because among sorts them.
-func (t *txn) trees(roots ...identity.UUID) seeker {
-	sets := []seeker{among(slices.Clone(roots))}
+func (x runIndex) trees(roots ...identity.UUID) seeker {
+	sets := []seeker{x.sorted(among(slices.Clone(roots)))}
 	for _, root := range roots {
-		sets = append(sets, t.seeker(hashedKeyword(byTree, string(root[:]))))
+		sets = append(sets, x.listed(hashedKeyword(byTree, string(root[:]))))
 	}
 	return anyOf(sets...)
 }

@@ -33,6 +33,11 @@ const (
 	byTree   = "a" // The hash of an ancestor of a run.
 	byCall   = "f" // The hash of a word of a failed call, or of nothing.
 	byNote   = "t" // Nothing. Its entries are the notes that are not released.
+
+	// Only runs with a sort id have these; see sorted.go.
+	bySortID = "p" // Another keyword, and the sort id.
+	byChosen = "u" // The id of the run, and its sort id.
+	byOpen   = "w" // The hash of the state of an open run that has no row for byState.
 )
 
 func hashedKeyword(kind, text string) keyword {
@@ -98,7 +103,7 @@ func (e *Entry) keywords() (all []keyword) {
 	switch {
 	case e.Record != nil:
 		r := &e.Record.Run
-		all = append(ownerKeywords(r.By), hashedKeyword(byState, e.State()), endKeyword(r.ID))
+		all = append(ownerKeywords(r.By), hashedKeyword(byState, e.State()))
 		if r.Label != "" {
 			all = append(all, hashedKeyword(byLabel, r.Label))
 		}
@@ -109,6 +114,7 @@ func (e *Entry) keywords() (all []keyword) {
 		for _, id := range r.Ancestors.IDs() {
 			all = append(all, hashedKeyword(byTree, string(id[:])))
 		}
+		all = append(e.sortedKeywords(all), endKeyword(r.ID))
 		// Only an unfinished run on a node has this keyword.
 		if on := e.nodeKeyword(); on != "" {
 			all = append(all, on)

@@ -101,7 +101,7 @@ const idsPerPage = 1024
 // one with a new id, so Unsettled fails unless the current one has the id file. No transaction is open while yield
 // runs.
 func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*Entry)) error {
-	err := s.walk(file, []keyword{hashedKeyword(byState, journal.RunQueued), hashedKeyword(byState, journal.RunRunning)}, func(ids []identity.UUID) error {
+	err := s.walk(file, openKeywords(journal.RunQueued, journal.RunRunning), func(ids []identity.UUID) error {
 		// false leaves out the arguments and the output.
 		entries, err := s.Lookup(file, ids, false)
 		for _, e := range entries {
@@ -132,7 +132,7 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*E
 
 // Queued calls visit with ids that include those of all queued runs, some at a time, until it fails.
 func (s *Store) Queued(visit func([]identity.UUID) error) error {
-	return s.walk(s.File(), []keyword{hashedKeyword(byState, journal.RunQueued)}, visit)
+	return s.walk(s.File(), openKeywords(journal.RunQueued), visit)
 }
 
 // Hold puts the runs with these ids on hold if they are still queued, so that they wait for an operator to release

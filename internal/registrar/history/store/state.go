@@ -119,7 +119,7 @@ func (n *latest) add(e *stored) {
 	if e == nil {
 		return
 	}
-	n.time = max(n.time, identity.Born(e.ID()).UnixMilli())
+	n.time = max(n.time, identity.Born(e.SortKey()).UnixMilli())
 	if !e.IsPinned() {
 		n.time, n.stamp = max(n.time, e.touched()), max(n.stamp, e.Stamp)
 	}
@@ -137,11 +137,19 @@ func (t *txn) latestTimes() (n latest) {
 	return n
 }
 
-// firstBorn returns the time in the lowest id, or zero. It skips the derived ids of notes, which have no time.
+// maxSkipped bounds the work of firstBorn, which each list of runs calls.
+const maxSkipped = 64
+
+// firstBorn returns the time in the lowest id, or zero. It skips the derived ids of notes and the chosen ids of runs, which
+// have no time.
 func (t *txn) firstBorn() time.Time {
-	from := FirstID(time.UnixMilli(1))
-	if k, _ := t.Bucket(bucketEntries).Cursor().Seek(from[:]); len(k) == len(identity.UUID{}) {
-		return identity.Born(identity.UUID(k))
+	from, c := FirstID(time.UnixMilli(1)), t.Bucket(bucketEntries).Cursor()
+	k, _ := c.Seek(from[:])
+	for i := 0; len(k) == len(from) && i < maxSkipped; i++ {
+		if id := identity.UUID(k); t.sortKeyOf(id) == id {
+			return identity.Born(id)
+		}
+		k, _ = c.Next()
 	}
 	return time.Time{}
 }

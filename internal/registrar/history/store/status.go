@@ -185,11 +185,12 @@ func (s *Store) Covers(q journal.RunQuery) (oldest time.Time, isDamaged bool) {
 		// With too many damaged entries to compare, assume that q selects one.
 		isDamaged = len(ids) == maxDamagedCompared
 		for _, id := range ids {
-			// t.runs searches the indexes for the highest match below its argument, and successor(id) is the id just
-			// above id. So found equals id if q may select the entry. get, here without the body, returns nil if the
+			// runs searches the indexes for the highest match below its argument, and successor(key) is the key just
+			// above. So found equals key if q may select the entry. get, here without the body, returns nil if the
 			// entry is still unreadable.
-			found, _ := t.runs(&q)(successor(id))
-			isDamaged = isDamaged || found == id && t.get(id, false) == nil
+			key := t.sortKeyOf(id)
+			found, _ := t.runIndex().runs(&q)(successor(key))
+			isDamaged = isDamaged || found == key && t.get(id, false) == nil
 		}
 	})
 	return oldest, isDamaged

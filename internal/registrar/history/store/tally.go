@@ -22,6 +22,7 @@ func (e *Entry) tally(sign int) (t queue.Tally) {
 	if e.Record.Run.Batch != (identity.UUID{}) || e.Record.Run.Label != "" {
 		t = queue.TallyOf(&e.Record.Run)
 		t.State, t.Runs = e.State(), sign
+		t.Newest = e.SortKey()
 	}
 	return t
 }
@@ -123,11 +124,8 @@ func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error
 		if t.state.Tallied != (identity.UUID{}) && !t.readTallies(&q, yieldSelected) {
 			err = errors.New("it has a damaged count of runs, and counts them again")
 		}
-		// Count the remaining runs one by one, from the highest id down to Tallied. Counting needs no arguments or
-		// output, which the argument false leaves out.
-		seek := t.runs(&journal.RunQuery{Batch: q.Batch, Label: q.Label})
-		for id, ok := seek(maxID); ok && !isOlder(id, t.state.Tallied); id, ok = seek(id) {
-			yieldSelected(t.get(id, false).tally(1))
+		if t.state.Tallied != maxID {
+			t.runIndex().tallyRest(&q, yieldSelected)
 		}
 		for id, e := range unwritten {
 			old := t.get(id, false)
@@ -139,6 +137,16 @@ func (s *Store) Tallies(q queue.TallyQuery, yield func(*queue.Tally)) (err error
 		s.enqueue(nil, write{apply: (*txn).voidTallies})
 	}
 	return err
+}
+
+// tallyRest counts one by one the runs that a recount has yet to reach. That goes by ids, so they may be anywhere in a list.
+func (x runIndex) tallyRest(q *queue.TallyQuery, yield func(queue.Tally)) {
+	seek := x.runs(&journal.RunQuery{Batch: q.Batch, Label: q.Label})
+	for key, ok := seek(maxID); ok; key, ok = seek(key) {
+		if !isOlder(cmp.Or(x.ids[key], key), x.state.Tallied) {
+			yield(x.read(key).tally(1))
+		}
+	}
 }
 
 // selectsBatch reports whether q selects the tallies of batch. Runs without a batch are found only by their label. q

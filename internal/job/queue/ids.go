@@ -1,0 +1,70 @@
+package queue
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+)
+
+// A client may choose any UUID for a run, so an id need not tell when its run was queued. The dispatcher gives such a run
+// a sort id, which does. The queue and all lists order runs by their sort keys: the sort id, or else the id.
+
+// MaxIDSkew is how far the time in an id may be from the arrival of its run, if the id is to be its sort key.
+const MaxIDSkew = time.Minute
+
+// ParseID returns the id that a client has chosen for a run. It refuses those that the cluster derives for its own
+// records, because a run could otherwise take the place of another owner's attempt, output or failed call.
+func ParseID(text string) (id identity.UUID, err error) {
+	if id.UnmarshalText([]byte(text)) != nil || id == (identity.UUID{}) {
+		return id, errors.New("not a UUID, or one of only zeros")
+	}
+	if id.Version() >= 8 {
+		return id, errors.New("the versions from 8 on are reserved: use a UUID of version 1 to 7, such as version 5 for a hash")
+	}
+	// Derived ids have zeros and then a hash. A small number, as in the id of a test, cannot be one of them.
+	if [6]byte(id[:]) == [6]byte{} && [5]byte(id[9:]) != [5]byte{} {
+		return id, errors.New("ids that begin with twelve zeros are reserved: use a random UUID")
+	}
+	return id, nil
+}
+
+// HasPastTime reports whether id begins with a time that is not in the future. A new id stands for the present, because
+// the ids of a process keep rising when its clock goes back, as it does for each test in virtual time.
+func HasPastTime(id identity.UUID) bool { return id.Version() == 7 && !isFarAhead(id, identity.New()) }
+
+func isFarAhead(id, of identity.UUID) bool {
+	return identity.Born(id).Sub(identity.Born(of)) > MaxIDSkew
+}
+
+// isNewKindOfID reports whether a dispatcher of release 0.5.0 would put a run with this id in the wrong position.
+func isNewKindOfID(id identity.UUID) bool { return [6]byte(id[:]) != [6]byte{} && !HasPastTime(id) }
+
+// NewSortID returns the sort id of a run that arrives now, or zero if it needs none.
+func NewSortID(run identity.UUID, now time.Time) identity.UUID {
+	if HasPastTime(run) && now.Sub(identity.Born(run)) <= MaxIDSkew {
+		return identity.UUID{}
+	}
+	return identity.New()
+}
+
+// SortIDs has the sort ids of those runs that have one. It may be nil.
+type SortIDs map[identity.UUID]identity.UUID
+
+// Key returns the sort key of a run.
+func (s SortIDs) Key(run identity.UUID) identity.UUID { return cmp.Or(s[run], run) }
+
+// Compare orders two runs, the older first.
+func (s SortIDs) Compare(a, b identity.UUID) int {
+	a, b = s.Key(a), s.Key(b)
+	return slices.Compare(a[:], b[:])
+}
+
+// IsRetry reports whether the runs of t repeat an earlier run. Only a later run counts, so that runs which name each
+// other cannot hide their failures. Where the id says nothing about that, the dispatcher has checked it.
+func (t *Tally) IsRetry() bool {
+	isLater := slices.Compare(t.Repeats[:], t.Newest[:]) < 0 || isFarAhead(t.Repeats, t.Newest)
+	return t.Repeats != identity.UUID{} && isLater
+}
