@@ -41,7 +41,6 @@ func (e *execution) addPlanFlags(cmd *cobra.Command) {
 	f.BoolVar(&e.job.Options.AfterAny, "after-any", false, "with --after or --after-tree, begin after any end; a program reads it in $TANDEM_AFTER_STATE")
 	f.StringVar(&e.job.Options.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended, use that run and queue nothing (default: none)")
 	f.StringVar(&e.job.Options.UniqueWhile, "unique-while", "", "the `STATE` in which --unique uses a run: open, or waiting, so that one more follows a run that works (default: open)")
-	f.StringVar(&p.id, "id", "", "give the run this `UUID` of version 7; the same command then gets the same run (default: a new one)")
 	f.StringVar(&p.id, "id", "", "give the run this `UUID`; the same command then gets the same run (default: a new one)")
 }
 
