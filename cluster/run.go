@@ -26,20 +26,33 @@ import (
 // parameters. A whole []byte reaches Go unchanged, but other languages as base64. A value that does not fit is a
 // [*BadMessage] or a [*TooLarge].
 //
-// Runs of one owner and priority begin in the order of their ids, which have the time of this machine. For a client, a
-// clock that is more than a minute ahead of the server's is [ErrMisuse].
+// Runs of one owner and priority begin in the order in which they were queued. That is by the clock of this machine,
+// unless it differs from the server's by more than a minute.
 //
 // The run belongs to [Config.Owner], or to the token of a client. With the ctx of a run's handler, a node queues for the
 // owner of that run instead, and the new run joins its tree. For a new root, use another ctx.
 //
 // The error matches [ErrNotFound] if no actor has ever had the name, [ErrNoEndpoint] if it lacks the endpoint, [ErrBusy]
 // if the queue is full, and [ErrDenied] if a right is missing. Queue outlasts an outage of 30 seconds, and never queues
-// twice. After that, or at the deadline of ctx, the error matches [ErrUnreachable], and says whether the run may exist.
+// twice. After that, or at the deadline of ctx, the error matches [ErrUnreachable].
+// So give ctx a short timeout in a web request. The run may exist only if the error is an [*UnconfirmedError].
 func (f Func[Arg, Ret]) Queue(ctx context.Context, p *Portal, arg Arg, o RunOptions) (*Run[Ret], error) {
 	r := f.request(ctx, p, runapi.Queue).withOptions(&o).withArg(&arg)
-	r.Run = identity.New()
-	return runOf[Ret](ctx, r)
+	return runOf[Ret](ctx, r.withID(o.ID))
 }
+
+// An UnconfirmedError says that [Func.Queue] has got no answer, so the run may exist, or may still appear. To make sure
+// that it exists once, repeat Queue with the same ID in its [RunOptions].
+type UnconfirmedError struct {
+	ID  string
+	Err error
+}
+
+// Error returns the text of Err, which names the run.
+func (e *UnconfirmedError) Error() string { return fmt.Sprint(e.Err) }
+
+// Unwrap returns Err.
+func (e *UnconfirmedError) Unwrap() error { return e.Err }
 
 // FindRun returns the run with that whole id, which another process may have queued. The error matches [ErrNotFound] if
 // the history has no such run, or if the run is of another owner, name or endpoint. So id may come from a user.

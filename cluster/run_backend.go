@@ -115,7 +115,7 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 		if r.Op == runapi.Call {
 			p = p.WithCancelGrace(runapi.CancelGrace)
 		}
-		answer, err := askBackend.Call(ctx, p, r)
+		answer, err := n.askAt(ctx, p, r)
 		if err == nil {
 			n.choose(node, &answer)
 			return answer
@@ -137,6 +137,27 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 		}
 	}
 	return a
+}
+
+// askAt sends r to the backend at p. A canceled call waits for its end, which a frozen node never confirms. Queue must
+// return at its deadline, so it leaves that wait to a goroutine of the node. ctx must end when the node closes.
+func (n nodeBackend) askAt(ctx context.Context, p *Portal, r runapi.Request) (runapi.Answer, error) {
+	if _, hasDeadline := ctx.Deadline(); r.Op != runapi.Queue || !hasDeadline {
+		return askBackend.Call(ctx, p, r)
+	}
+	var a runapi.Answer
+	done := make(chan error, 1)
+	n.engine.Go(func(context.Context) {
+		var err error
+		a, err = askBackend.Call(ctx, p, r)
+		done <- err
+	})
+	select {
+	case err := <-done:
+		return a, err
+	case <-ctx.Done():
+		return runapi.Answer{}, context.Cause(ctx)
+	}
 }
 
 // choose sends the next requests to node, unless its answer shows that another one may do better.

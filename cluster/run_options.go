@@ -49,12 +49,16 @@ type RunOptions struct {
 	// Label is a text by which commands and the dashboard find the run.
 	Label string
 
+	// ID is the id that the run gets: any UUID of version 1 to 7, with or without dashes. A repeat of Queue returns that
+	// run while the history has it, by default for 30 days after its end. The same ID with another argument, other
+	// options or another owner is [ErrMisuse].
+	ID string
 	// Unique is any text. While a run of the owner with this text has not ended, Queue returns that run.
 	Unique string
 	// UniqueWhile is "open", which is the default, or "waiting". With "waiting", Queue does not return a run that works. It
 	// queues one more, which begins when that run has ended.
 	UniqueWhile string
-	// IdempotencyKey makes a repeat of Queue return the first run, also after its end. The same key with another
+	// IdempotencyKey makes a repeat of Queue return the first run, until a day after its end. The same key with another
 	// argument is [ErrMisuse].
 	IdempotencyKey string
 

@@ -91,6 +91,19 @@ func (r *runRequest) withOptions(o *RunOptions) *runRequest {
 	return r
 }
 
+// withID gives the run of r the id that the caller has chosen, or else a new one.
+func (r *runRequest) withID(chosen string) *runRequest {
+	if chosen == "" {
+		r.Run = identity.New()
+		return r
+	}
+	r.Run = parseRunID(chosen)
+	if r.err == nil && r.Run == (identity.UUID{}) {
+		r.err = fmt.Errorf("%w: ID: %.40q is not a UUID, or has only zeros", ErrMisuse, chosen)
+	}
+	return r
+}
+
 // withArg gives r the argument that pointer points to.
 func (r *runRequest) withArg(pointer any) *runRequest {
 	r.argType = reflect.TypeOf(pointer).Elem()
@@ -128,6 +141,9 @@ func (r *runRequest) send(ctx context.Context) (runapi.Answer, error) {
 	a, err := runapi.Do(ctx, b, r.Request)
 	if bad, ok := errors.AsType[*BadMessage](err); ok && bad.Want == "" && r.argType != nil {
 		bad.Want = r.argType.String()
+	}
+	if r.Op == runapi.Queue && a.Failure != nil && a.Failure.MayHaveActed {
+		return a, &UnconfirmedError{ID: r.Run.String(), Err: err}
 	}
 	// An endpoint that returned a plain ErrBusy would say that it has done nothing, and its work would begin again.
 	if endpoint := driver.Running(ctx); endpoint != nil && errors.Is(err, ErrBusy) {

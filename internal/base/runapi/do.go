@@ -26,7 +26,7 @@ const (
 )
 
 // Do has b carry out r, and returns the last answer and its error. It tries again after a temporary failure, unless
-// work could then be done twice.
+// work could then be done twice. The MayHaveActed of the failure covers all tries.
 func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 	if ctx.Err() != nil {
 		return Answer{}, context.Cause(ctx)
@@ -41,13 +41,19 @@ func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 		if f == nil {
 			return a, nil
 		}
+		isInterrupted := ctx.Err() != nil && (f.Kind == Canceled || f.Kind == Deadline)
+		mayHaveActed = mayHaveActed || f.MayHaveActed
+		if isInterrupted && r.Op == Queue { // The start of a run goes on without its client.
+			mayHaveActed = true
+		}
+		a.Failure = new(*f)
+		a.Failure.MayHaveActed = mayHaveActed
 		if !f.IsTemporary {
 			return a, finalError(ctx, &r, f, mayHaveActed)
 		}
 		if pause == firstPause && (r.Op == Call || r.Op == Cancel) { // That try may have waited for the work, which is no outage.
 			begun = time.Now()
 		}
-		mayHaveActed = mayHaveActed || f.MayHaveActed
 		couldActTwice := mayHaveActed && (r.Op == Call || r.Op == RunSchedule)
 		if couldActTwice || time.Since(begun) >= MaxOutage || sleep.For(ctx, pause) != nil {
 			return a, outageError(ctx, &r, f, mayHaveActed)
@@ -79,14 +85,14 @@ func await(ctx context.Context, b Backend, r Request) (Answer, error) {
 // finalError returns the error for a failure that is not temporary. mayHaveActed is about the earlier tries.
 func finalError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool) error {
 	switch {
+	case mayHaveActed && r.Op == Queue: // The caller must not take this refusal for proof that there is no run.
+		return outageError(ctx, r, f, true)
 	case ctx.Err() != nil && (f.Kind == Canceled || f.Kind == Deadline):
 		return context.Cause(ctx)
 	case f.Kind == TooSlow:
 		return errors.Join(context.Cause(ctx), f.err(r))
 	case mayHaveActed && r.Op == RemoveSchedule && f.Kind == NotFound: // An earlier try has removed it.
 		return nil
-	case mayHaveActed && r.Op == Queue: // The caller must not take this refusal for proof that there is no run.
-		return outageError(ctx, r, f, true)
 	}
 	return f.err(r)
 }
@@ -108,7 +114,7 @@ func outageError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool)
 	case r.Op == Call:
 		text += "; the work has not begun"
 	case r.Op == Queue && mayHaveActed:
-		text += fmt.Sprintf("; the run %v may exist: ask FindRun, or use an IdempotencyKey to repeat Queue safely", r.Run)
+		text += fmt.Sprintf("; the run %v may exist: Queue with this ID returns it, or queues it", r.Run)
 	case r.Op == Queue:
 		text += "; nothing was queued"
 	case r.Op == Cancel && mayHaveActed:

@@ -1,0 +1,46 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+)
+
+// An awayBackend refuses all requests. If it is true, it first loses one answer.
+type awayBackend bool
+
+func (b *awayBackend) Try(context.Context, runapi.Request) runapi.Answer {
+	a := runapi.Outage(bool(*b), "away")
+	*b = false
+	return a
+}
+
+func TestQueue_saysAtItsDeadlineWhetherTheRunMayExist(t *testing.T) {
+	t.Parallel()
+	const send, id = cluster.Func[int, int]("send"), "3f2a91c4-0000-4000-8000-00000000000a"
+	synctest.Test(t, func(t *testing.T) {
+		for _, mayExist := range []bool{false, true} {
+			p := runapi.Named(new(awayBackend(mayExist)), "mailer").(*cluster.Portal)
+			if _, err := send.Queue(t.Context(), p, 1, cluster.RunOptions{ID: id[1:]}); !errors.Is(err, cluster.ErrMisuse) {
+				t.Errorf("with a part of an id: got %v, want ErrMisuse", err)
+			}
+			begun := time.Now()
+			ctx, stop := context.WithTimeout(t.Context(), time.Second)
+			_, err := send.Queue(ctx, p, 1, cluster.RunOptions{ID: strings.ToUpper(strings.ReplaceAll(id, "-", ""))})
+			stop()
+			if !errors.Is(err, cluster.ErrUnreachable) || time.Since(begun) != time.Second {
+				t.Fatalf("got %v after %v, want ErrUnreachable after a second", err, time.Since(begun))
+			}
+			unconfirmed, ok := errors.AsType[*cluster.UnconfirmedError](err)
+			if ok != mayExist || ok && unconfirmed.ID != id {
+				t.Errorf("got %#v; the run may exist: %v", err, mayExist)
+			}
+		}
+	})
+}
