@@ -100,8 +100,16 @@ func (c *call) queueRun() (a *answer, isFinal bool) {
 		ctx = watched
 	}
 	run, end := runs.Starter{Node: c.node, Gateway: c.node.ID().Node.Name}.QueueJob(ctx, c.work)
-	return c.answerStart(ctx, id, &run, &end)
+	a, isFinal = c.answerStart(ctx, id, &run, &end)
+	if a.problem != nil && end.Code == job.CodeBusy && !c.work.BypassesQueue(c.in.Name) {
+		a.problem.ErrorType = typeQueueFull
+	}
+	return a, isFinal
 }
+
+// typeQueueFull tells a full queue from a busy gateway, which has the same code. Clients wait only for the latter,
+// because a queue can stay full for hours.
+const typeQueueFull = "queue_full"
 
 // answerStart returns the answer to the start of the run id. If the start has failed and the run may exist, the answer
 // names it and says how to repeat the request. Unless the answer is final, a repeat must ask the cluster again.

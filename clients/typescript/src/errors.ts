@@ -28,6 +28,10 @@ export class TandemError extends Error {
   readonly link: string;
   /** False only if it is certain that the work has not begun. */
   readonly begun: boolean;
+  /** After a start: whether the run may exist all the same, or may still appear. */
+  declare mayExist?: boolean;
+  /** If this is set, the start of a run can be repeated with it as the option `runId`, or as `id` if it was that. */
+  declare runId?: string;
 
   constructor(problem: Problem, options?: ErrorOptions) {
     const causes = problem.errors?.map((e) => `; ${e.location}: ${e.message}`).join("") ?? "";
@@ -91,14 +95,14 @@ export class Denied extends TandemError {
   override name = "Denied";
 }
 
-/** The work has not begun, and may succeed later. The client has already tried for its `retry` time. */
+/** The work has not begun, and may succeed later. The client has already tried for its `retry` time, unless the queue is full. */
 export class Unavailable extends TandemError {
   override name = "Unavailable";
   /** After how many milliseconds the gateway suggests another try. */
   readonly retryAfter: number;
   /** With the code `no-storage`: the pool that had no room for the files, as `name@node`. */
   readonly source: string;
-  /** With that code: `storage_in_use` if the files of other jobs took the room. */
+  /** With that code: `storage_in_use` if the files of other jobs took the room. A full queue has `queue_full`. */
   readonly type: string;
 
   constructor(problem: Problem, options?: ErrorOptions) {
@@ -112,8 +116,6 @@ export class Unavailable extends TandemError {
 /** A connection was lost, to the gateway or behind it. The work may have run in part or in full. */
 export class ConnectionLost extends TandemError {
   override name = "ConnectionLost";
-  /** If this is set, the start of a run can be repeated with it as the option `runId`. */
-  declare runId?: string;
 }
 
 /** How a program has ended. */

@@ -73,6 +73,15 @@ export class Gateway {
     return { traceparent, tracestate };
   }
 
+  /** Returns when the start of a queued run must end if it begins now, by performance.now. */
+  queueDeadline(): number {
+    const { queueTimeout = Infinity } = this.#route.options;
+    if (typeof queueTimeout !== "number" || !(queueTimeout > 0)) {
+      throw new RangeError(`queueTimeout is ${queueTimeout}, but must be a number of milliseconds above 0`);
+    }
+    return performance.now() + queueTimeout;
+  }
+
   get clock(): Route["clock"] {
     return this.#route.clock;
   }
@@ -94,6 +103,8 @@ export class Gateway {
       } catch (error) {
         connection.close();
         if (request.isSentOnce) throw error;
+        const isFull = error instanceof Unavailable && error.type === "queue_full";
+        if (isFull && !request.headers?.["X-Tandem-Batch"]) throw error; // A batch may be larger than the queue.
         await pause(error, request.method !== "POST" || isSafe?.(error, connection.isSilent));
       } finally {
         connection.close();

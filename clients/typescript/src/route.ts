@@ -41,6 +41,8 @@ export interface ClientOptions {
    * gateway has never answered. If it is given, it also limits how long `wait` and `attach` bear an outage.
    */
   retry?: number;
+  /** How many milliseconds the whole start of a queued run may take, whatever holds it up. Set it in a web app. */
+  queueTimeout?: number;
   /**
    * Is called when `wait` or `attach` has not reached its run for 3 seconds, and then every 5 minutes. By default, the
    * client writes a warning to the console.

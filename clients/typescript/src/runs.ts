@@ -252,7 +252,7 @@ export async function start(gateway: Gateway, plain: Request, parent: Parent, op
     signal?.throwIfAborted();
     return await recorder(request, options) as Run;
   }
-  if (queue) return enqueue(gateway, { ...request, query, headers, signal }, options);
+  if (queue) return enqueue(gateway, { ...request, query, headers, signal, deadline: gateway.queueDeadline() }, options);
   const countsFrom = performance.now(); // Each attempt has the whole timeout, because the run needs that.
   const limits = { signal, silence: Infinity, countsFrom, deadline: countsFrom + (timeout ?? Infinity) };
   const free = await gateway.reserve(1, limits);

@@ -1,6 +1,6 @@
 // Gives a run its id, so that its start can be repeated.
 
-import { ConnectionLost, TandemError } from "./errors.js";
+import { ConnectionLost, TandemError, Timeout, Unavailable } from "./errors.js";
 import type { Gateway, Request } from "./gateway.js";
 
 let lastTicks = 0n;
@@ -14,11 +14,29 @@ export function newRunId(): string {
   return digits.replace(/(.{8})(.{4})(.{3})(.{4})/, "$1-$2-7$3-$4-");
 }
 
+const isUnanswered = (error: TandemError): boolean => error.begun && (error instanceof ConnectionLost || error instanceof Timeout);
+
+/** Starts a run. Its error says whether the run may exist. */
+export async function sendStart<T>(gateway: Gateway, request: Request, chosen: string | undefined): Promise<T> {
+  try {
+    return await sendWithId(gateway, request, chosen);
+  } catch (error) {
+    if (!(error instanceof TandemError)) throw error;
+    error.mayExist = error.runId !== undefined || isUnanswered(error) || error.code === "key-running";
+    const mayPass = error instanceof Unavailable || error instanceof Timeout;
+    const before = error.message;
+    if (error.mayExist) error.message += `; the run ${error.runId ? error.runId + " " : ""}may exist`;
+    else if (mayPass && request.headers?.["X-Tandem-Queue"]) error.message += "; nothing was queued";
+    error.stack &&= error.stack.replace(before, () => error.message); // Logs show the stack, which has a copy.
+    throw error;
+  }
+}
+
 /**
  * Sends the request that starts a run. If the run has an id, it also repeats the request while that is in doubt.
  * A run without a queue or a key gets only an id that the caller has chosen, because that needs the registrars.
  */
-export async function sendStart<T>(gateway: Gateway, request: Request, chosen: string | undefined): Promise<T> {
+async function sendWithId<T>(gateway: Gateway, request: Request, chosen: string | undefined): Promise<T> {
   if (chosen === "") throw new TypeError("runId is empty; leave it out, or pass the result of newRunId()");
   const id = request.headers?.["X-Tandem-Run"];
   if (id && chosen) throw new TypeError("pass id or runId, not both");
@@ -43,6 +61,7 @@ export async function sendStart<T>(gateway: Gateway, request: Request, chosen: s
     if (!(error instanceof TandemError)) throw error;
     const doubt = doubts.at(-1);
     if (!doubt && !chosen && !id && error.code === "run-id") return gateway.json(request); // An earlier gateway, or a wrong clock.
+    if (doubt || (error instanceof Timeout && error.begun)) error.runId = run;
     if (!doubt || (error.begun && error !== doubt)) throw error;
     const how = hasKey ? "the same key" : `${id ? "id" : "runId"}: "${run}"`;
     const hint = doubt.status === 0 && doubt.hint ? doubt.hint : `a start with ${how} returns the run, or starts it`;

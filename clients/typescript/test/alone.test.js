@@ -28,6 +28,20 @@ describe("a start in doubt", () => {
     assert.deepEqual(requests.map(({ url }) => url), [`${path}&fresh=true`, path, path, path]);
   });
 
+  test("ends at a full queue, unless it is of a batch", async (t) => {
+    const full = problem({ status: 429, code: "busy", error_type: "queue_full", begun: false });
+    const { client } = await serving(t, [full, lost, full, full, queued]);
+    await assert.rejects(client.start("a/b", 1, { queue: true }), { name: "Unavailable", mayExist: false, message: /nothing was queued/ });
+    await assert.rejects(client.start("a/b", 1, { queue: true }), { name: "ConnectionLost", mayExist: true });
+    await client.start("a/b", 1, { queue: true, batch: "b" });
+  });
+
+  test("ends at queueTimeout, and names its run", async (t) => {
+    const pass = stopClock(t);
+    const { client } = await serving(t, [() => pass(3000).then(() => pass(250))], { queueTimeout: 3000 });
+    await assert.rejects(client.start("a/b", 1, { id: "x" }), { name: "Timeout", mayExist: true, runId: "x", message: /run x may exist/ });
+  });
+
   test("has an id only if the clock is right", async (t) => {
     const { client, requests } = await serving(t, [problem({ status: 422, code: "run-id" }), queued, queued, queued]);
     for (let i = 0; i < 3; i++) await client.start("a/b", 1, { queue: true });

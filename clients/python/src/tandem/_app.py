@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iter
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, overload
 
 from . import _around, _entity, _signature
-from ._background import list_text, time_text
+from ._background import list_text, queue_seconds, time_text
 from ._connection import Connection
 from ._definition import _AppState
 from ._endpoint import Endpoint
@@ -60,6 +60,8 @@ class App(_AppState):
     With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
     The import must then leave no thread, process, connection or open GPU; start those in setup.
     deploy_wait and requeue_on_drain are the defaults of these options for all functions of the app.
+    queue_timeout limits each call of queue, whatever holds it up. Give it a few seconds in a web app.
+    It does not apply in workers, so that a job outlasts the restart of a server.
     Further arguments are settings of the pool, like start_timeout="5m".
     The default of queue is 1024.
     """
@@ -76,6 +78,7 @@ class App(_AppState):
         fork: bool = False,
         deploy_wait: Seconds | None = None,
         requeue_on_drain: bool = False,
+        queue_timeout: Seconds | None = None,
         **pool: Any,
     ) -> None:
         if not isinstance(name, str) or not re.fullmatch(r"[\w.-]+", name):
@@ -91,6 +94,7 @@ class App(_AppState):
         given["lost_after"] = time_text(pool.pop("lost_after", None))
         pool.update((key, value) for key, value in given.items() if value is not None)
         super().__init__(name, pool, Connection())
+        self._queue_timeout = queue_seconds(queue_timeout)
         _import_client()
         self._module = _running_module()
         self._modules = {self._module: None}  # All that have added something, in order.

@@ -42,7 +42,7 @@ class RunOptions(TypedDict, total=False):
     unique_while: Literal["open", "waiting"] | None
     """With "waiting", a start does not return a unique run that works. It queues one more, which follows that run."""
     id: str | uuid.UUID | None
-    """The id of the run, from `new_id`. A second start with it returns the first one's run."""
+    """The id of the run: any UUID of version 1 to 7. The same start returns that run while the history has it."""
     after: HasId | str | uuid.UUID | None
     """A run or a batch that must end first. If that does not succeed, the new run is canceled."""
     after_tree: HasId | str | uuid.UUID | None
@@ -54,6 +54,13 @@ class RunOptions(TypedDict, total=False):
 def time_text(time: Seconds | None) -> str | None:
     """Returns a span of time as the cluster takes it."""
     return time if time is None or isinstance(time, str) else _wire.duration(_wire.seconds(time))
+
+
+def queue_seconds(timeout: Seconds | None) -> float:
+    """Returns the option queue_timeout in seconds."""
+    if not (limit := _wire.seconds(timeout)):
+        raise ValueError("with a queue_timeout of 0, nothing could be queued; pass a few seconds, or None")
+    return limit
 
 
 def list_text(words: str | Collection[str] | None) -> str | None:
@@ -97,7 +104,19 @@ ID_HEADER = "X-Tandem-Run"
 # The headers that gateways of release 0.5 know. They would ignore any other.
 OLD_HEADERS = {
     f"X-Tandem-{name}"
-    for name in "Retries Retry-On Retry-Delay Delay At Expires Unique Run After After-Tree After-Any".split()
+    for name in [
+        "Retries",
+        "Retry-On",
+        "Retry-Delay",
+        "Delay",
+        "At",
+        "Expires",
+        "Unique",
+        "Run",
+        "After",
+        "After-Tree",
+        "After-Any",
+    ]
 }
 
 _HEADERS: dict[str, tuple[str, Callable[[Any], object]]] = {

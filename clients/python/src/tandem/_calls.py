@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextvars
+import copy
 import math
 import os
 import random
@@ -87,17 +88,38 @@ class Caller:
 
     async def start(self, message: Any, queue: bool) -> str:
         """Starts a run, and returns its id."""
+        # The run of a nested start gets the seat of its caller only while that waits.
+        if queue or self._is_nested or self._is_queued:
+            return await self._queue(message)
         deadline = time.monotonic() + LONGEST_WAIT
 
         async def start() -> str:
             while True:
                 try:
-                    queues = queue or self._is_nested  # The run gets the seat of the caller only while that waits.
-                    return (await self._start_run(self.client, message, queues)).id
+                    return (await self._start_run(self.client, message, False)).id
                 except Unavailable as error:
                     await self._pause(error, deadline)
 
         return await self._in_room(math.inf, start)
+
+    async def _queue(self, message: Any) -> str:
+        """Queues a run within queue_timeout. Only a batch waits for room, because it may be larger than the queue."""
+        client, began = self.client, time.monotonic()
+        of_app = math.inf if Connection.is_worker else self.endpoint.app._queue_timeout
+        if (deadline := began + min(of_app, client._queue_timeout)) < math.inf:
+            client = copy.copy(client)
+
+        async def queue() -> str:
+            while True:
+                client._queue_timeout = deadline - time.monotonic()
+                try:
+                    return (await self._start_run(client, message, True)).id
+                except Unavailable as error:
+                    if self.options.batch is None or deadline < time.monotonic() + 2 * error.retry_after:
+                        raise
+                    await self._pause(error, min(deadline, began + LONGEST_WAIT))
+
+        return await self._in_room(deadline, queue, to_queue=True)
 
     async def _start_run(self, client: AsyncClient, message: Any, queue: bool) -> Run:
         arguments = self.options._replace(on_behalf_of=None, replace=bool(self.options.replace))._asdict()
@@ -105,11 +127,13 @@ class Caller:
         del arguments["logs"]  # A run keeps them.
         return await client.start(self.endpoint.target, as_argument(message), queue=queue, **arguments)
 
-    async def _in_room(self, deadline: float, work: Callable[..., Awaitable[T]], *args: Any) -> T:
+    async def _in_room(
+        self, deadline: float, work: Callable[..., Awaitable[T]], *args: Any, to_queue: bool = False
+    ) -> T:
         """Awaits work(*args) when fewer than max_calls calls of this event loop, or of this job, are in the cluster."""
         if not self._loop:  # Threads are few.
             return await work(*args)
-        room = self._loop.room
+        room = self._loop.room_to_queue if to_queue else self._loop.room
         if Connection.is_worker and current_job():  # The calls that other functions have made may wait for this one.
             room = vars(current_job()).setdefault("_rooms", {}).setdefault(room, Room(room.size))
         scope = _scope.current.get()

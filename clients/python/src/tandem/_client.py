@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import math
 import time
 import uuid
 from collections.abc import AsyncIterable, Callable, Iterable, Mapping
@@ -13,7 +12,7 @@ from typing import TYPE_CHECKING, Any, cast
 from . import _job, _offline, _outage, _parent, _saved, _trace, _wire
 from ._address import Verify
 from ._attach import Attachment
-from ._background import HasId, RunOptions, id_of
+from ._background import HasId, RunOptions, id_of, queue_seconds
 from ._cancel import cancel, reason_of
 from ._data import Batch, Completed, Output, Retried, Run, Stopped, parse_batch, parse_retried, parse_run
 from ._errors import NotFound, Timeout
@@ -55,6 +54,7 @@ class AsyncClient(_Schedules):
     authorities of the system, and that of the cluster which has made its token.
     retry is for how many seconds a request is tried again while its work has certainly not begun; by default 30.
     If it is given, it also limits how long wait and attach bear an outage.
+    queue_timeout limits the whole start of a queued run, whatever holds it up. Give it a few seconds in a web app.
     With parent=False, work that a job starts does not inherit that job's cancel, deadline and trace.
     headers are added to each request.
     max_submitted is how many calls that a thread has submitted may be unfinished. Each needs a connection.
@@ -79,6 +79,7 @@ class AsyncClient(_Schedules):
         on_behalf_of: str | None = None,
         verify: Verify = True,
         retry: Seconds = DEFAULT_RETRY,
+        queue_timeout: Seconds | None = None,
         parent: bool = True,
         headers: Mapping[str, str] | None = None,
         max_submitted: int = 64,
@@ -92,6 +93,7 @@ class AsyncClient(_Schedules):
             self._gateway = JobGateway(io, for_jobs, seconds, headers)
         else:
             self._gateway = Gateway(io, _saved.choose(url, use, token is not None), token, verify, seconds, headers)
+        self._queue_timeout = queue_seconds(queue_timeout)
         self._program_job = _parent.of_program() if parent else None
         self._submitter = Submitter(self._gateway.io, max_submitted)
 
@@ -340,6 +342,7 @@ class AsyncClient(_Schedules):
         at_once is how many runs of that batch may work at once. It implies queue, as do priority and group.
         A repeated start with the same key, or the same run_id from new_run_id, returns the first one's run.
         With either, or with queue, the client itself repeats a start whose answer is lost.
+        A full queue raises Unavailable at once, except for a batch. Error.may_exist says whether a run may exist.
         The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
         With lost_after, it is killed and counts as lost when its machine has been cut off for so many seconds.
         "never" turns that off. The default is that of its function or machine, or else 15 minutes in a group.
@@ -400,20 +403,20 @@ class AsyncClient(_Schedules):
         parent = _trace.join(_parent.find_parent(self._program_job), gateway.headers)
         request.headers.update(parent.headers())
         seconds = _wire.seconds(timeout)
-        deadline = math.inf if queue else time.monotonic() + seconds
+        deadline = time.monotonic() + (self._queue_timeout if queue else seconds)
         retry = StartRetry(gateway, request, run_id, deadline)
         if recorder := _offline.recorder():
             given = dict(order._asdict(), label=label, batch=batch, key=key, unattended=unattended, timeout=timeout)
             given.update(given.pop("background"))
             return cast(Run, recorder._add_run(request, gateway.headers, retry.id, given))
         if queue:  # Its time begins with its work, and may be too short for a request.
-            run = parse_run(await gateway.ask(request, probes=True, attempt=seconds + _job.LATE, retry=retry))
+            run = parse_run(await retry.send(attempt=seconds + _job.LATE))
             if error := order.error_for(run):
                 await cancel(gateway, parent, "runs", run.id, error.args[0], False)
                 raise error
             return run
         request.on_time = time.monotonic() + MAX_LAG  # Each attempt has the whole timeout, because the run needs that.
-        return parse_run(await gateway.ask(request, probes=True, deadline=deadline, late=_job.LATE, retry=retry))
+        return parse_run(await retry.send(late=_job.LATE))
 
     async def runs(
         self,

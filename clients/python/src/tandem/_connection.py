@@ -78,6 +78,7 @@ class OnLoop:
 
     def __init__(self, client: AsyncClient, max_calls: int) -> None:
         self.client, self.room = client, Room(max_calls)
+        self.room_to_queue = Room(max_calls)  # Calls may take hours, and queue must not wait for them.
         self._closer = _close_with_loop(client)
         complete(_begin(self._closer))
 

@@ -20,6 +20,7 @@ class _AppState:
     """The part of an App that its functions and entities share."""
 
     _is_loaded = False  # Whether this process is a worker of the app, or of one of its entities.
+    _queue_timeout = float("inf")
     _is_served = False  # Whether it runs the functions.
 
     def __init__(self, name: str, pool: dict[str, Any], connection: Connection) -> None:

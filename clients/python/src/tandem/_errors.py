@@ -26,6 +26,8 @@ class Error(Exception):
     """The id of the actor, if the work was for an entity and has reached one."""
     begun = True
     """False only if it is certain that the work has not begun."""
+    may_exist = False
+    """After queue or start: whether the run may exist all the same, or may still appear. id then names it, if known."""
     traceback = ""
     """Where the remote work was when it failed or was canceled."""
     retry_after = 0.0
@@ -55,7 +57,7 @@ class Canceled(Error):
 
 
 class Timeout(Error, TimeoutError):
-    """The time was up. Unless the timeout was that of `wait`, the work was canceled.
+    """The time was up. Unless the timeout was that of `wait`, or may_exist is set, the work was canceled.
 
     If the time was up before the request was sent, the error is also an Unavailable.
     """
@@ -134,7 +136,7 @@ class Unavailable(Error):
     source = ""
     """With the code "no-storage": the pool that had no room for the files, as name@node."""
     type = ""
-    """With that code: "storage_in_use" if the files of other jobs took the room."""
+    """With that code: "storage_in_use" if the files of other jobs took the room. A full queue has "queue_full"."""
 
 
 class NotSentInTime(Timeout, Unavailable):
@@ -185,6 +187,8 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     elif code == "no-storage" and not begun:  # And this one.
         kind, more = Unavailable, {"hint": "send less, or add a node with more room"}
         more.update(source=get("source", ""), type=get("error_type", ""))
+    elif code == "busy" and not begun:
+        kind, more = Unavailable, {"type": get("error_type", "")}
     elif code == "no-operation":
         kind, more = NotFound, {"hint": "the URL is not that of a gateway, or the gateway is of an earlier release"}
     elif any(_is_new_parameter(e) for e in get("errors") or ()):

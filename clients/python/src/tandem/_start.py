@@ -6,14 +6,17 @@ import math
 import os
 import time
 import uuid
+from typing import Any
 from urllib.parse import quote
 
 from ._background import ID_HEADER
-from ._errors import ConnectionLost, Error
+from ._errors import ConnectionLost, Error, Timeout, Unavailable
 from ._gateway import Gateway, Retry
 from ._wire import Request
 
 _FRESH = "&fresh=true"  # The gateway refuses the id if our clock would put the run in the wrong position.
+
+_NOT_QUEUED = "nothing was queued"
 
 _last_ticks = 0
 
@@ -59,6 +62,16 @@ class StartRetry(Retry):
             if not self._is_chosen and not gateway.shared.has_right_clock:
                 request.path += _FRESH
 
+    async def send(self, *, attempt: float = math.inf, late: float = 0) -> dict[str, Any]:
+        """Returns the answer to the request. Gateway.ask explains the limits."""
+        try:
+            return await self._gateway.ask(
+                self._request, probes=True, deadline=self._deadline, attempt=attempt, late=late, retry=self
+            )
+        except Error as error:
+            self._explain(error)
+            raise
+
     def accepted(self) -> None:
         if self._request.path.endswith(_FRESH):
             self._gateway.shared.has_right_clock = True
@@ -71,6 +84,9 @@ class StartRetry(Retry):
         if self.id and error.code == "run-id" and not self._is_chosen and not self.is_in_doubt:
             self.id, self._request.path = "", self._path  # An earlier gateway, a wrong clock, or the token of a job.
             return 0
+        is_full = isinstance(error, Unavailable) and error.type == "queue_full"
+        if is_full and "X-Tandem-Batch" not in self._request.headers:  # A batch may be larger than the queue.
+            self._deadline = -math.inf
         is_lost = bool(self.id) and isinstance(error, ConnectionLost) and error.code != "key-in-doubt"
         self.is_in_doubt = self.is_in_doubt or is_lost
         if is_lost:
@@ -80,6 +96,16 @@ class StartRetry(Retry):
         except Error:
             if not self.is_in_doubt or (error.begun and not is_lost):
                 raise
-        how = "the same key" if "Idempotency-Key" in self._request.headers else f"{self._option}={self.id!r}"
-        hint = f"the run may exist; a start with {how} returns it, or starts it"
-        raise ConnectionLost(error.args[0], code=error.code, http_status=error.http_status, hint=hint, id=self.id)
+        raise ConnectionLost(error.args[0], code=error.code, http_status=error.http_status, id=self.id)
+
+    def _explain(self, error: Error) -> None:
+        """Makes the last error of the start say whether the run may exist."""
+        is_queued = "X-Tandem-Queue" in self._request.headers
+        is_lost = error.begun and isinstance(error, (ConnectionLost, Timeout))
+        error.may_exist = self.is_in_doubt or is_lost or error.code == "key-running"
+        if error.may_exist and error.code != "key-in-doubt":
+            error.id = error.id if error.code == "key-running" else self.id or error.id
+            how = "the same key" if "Idempotency-Key" in self._request.headers else f"{self._option}={self.id!r}"
+            error.hint = "the run may exist" + (f"; a start with {how} returns it, or starts it" if self.id else "")
+        elif isinstance(error, Unavailable) and is_queued and _NOT_QUEUED not in error.hint:
+            error.hint = f"{_NOT_QUEUED}; {error.hint or 'try again later'}"

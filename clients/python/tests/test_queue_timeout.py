@@ -1,0 +1,90 @@
+"""queue never holds a web request. Where a limit must pass, the other side never answers."""
+
+import asyncio
+import socket
+import threading
+import uuid
+
+import pytest
+from test_timeouts import BUSY, RUN, answer, server  # noqa: F401
+
+import tandem
+
+PROBLEM = b"application/problem+json"
+FULL = answer({"status": 429, "code": "busy", "error_type": "queue_full", "begun": False}, 429, PROBLEM)
+NO_MAJORITY = answer({"status": 503, "code": "no-dispatcher", "begun": False}, 503, PROBLEM)
+LOST = answer({"status": 502, "code": "link-lost"}, 502, PROBLEM)
+
+
+@pytest.fixture(params=["client", "function", "aio"])
+def queue(request):
+    """Queues a run through one entrance."""
+
+    def queue(url, limit=None, **options):
+        if request.param == "client":
+            with tandem.Client(url, retry=6000, queue_timeout=limit) as client:
+                return client.start("mail/send", queue=True, **options)
+        app = tandem.App("mail", queue_timeout=limit)
+        app.connect(url, retry=6000)
+
+        @app.function
+        def send() -> None: ...
+
+        method = send.options(**options).queue
+        return asyncio.run(method.aio()) if request.param == "aio" else method()
+
+    return queue
+
+
+@pytest.fixture
+def answering(server):  # noqa: F811
+    """Starts a server that gives the answers in turn, and repeats the last."""
+
+    def start(*answers):
+        left = list(answers)
+
+        def handle(peer):
+            while peer.request():
+                peer.socket.sendall(left.pop(0) if len(left) > 1 else left[0])
+
+        return server(handle)
+
+    return start
+
+
+def test_a_full_queue_is_an_error_at_once_except_for_a_batch(queue, answering):
+    url = answering(BUSY, FULL, LOST, FULL, FULL, answer(RUN))
+    with pytest.raises(tandem.Unavailable, match="nothing was queued") as caught:
+        queue(url)
+    assert (caught.value.type, caught.value.may_exist) == ("queue_full", False)
+    with pytest.raises(tandem.ConnectionLost, match="may exist") as caught:
+        queue(url)
+    assert caught.value.may_exist
+    assert queue(url, batch=uuid.uuid4()).id == "x"
+
+
+def test_a_frozen_server_may_have_the_run(queue, answering):
+    url, id, limit = answering(b""), str(uuid.uuid4()), 0.05
+    while True:  # On a busy machine, the time may be up before the request is sent.
+        with pytest.raises(tandem.Timeout) as caught:
+            queue(url, limit := 2 * limit, id=id)
+        if caught.value.begun:
+            break
+    assert (caught.value.may_exist, caught.value.id) == (True, id)
+    assert id in str(caught.value)
+
+
+@pytest.mark.parametrize("refusal", [FULL, NO_MAJORITY], ids=["full", "no majority"])
+def test_the_limit_ends_all_retries(queue, answering, refusal):
+    with pytest.raises((tandem.Unavailable, tandem.Timeout)):
+        queue(answering(refusal), 0.1, batch=uuid.uuid4())
+
+
+def test_the_limit_ends_a_lookup(queue, monkeypatch):
+    over = threading.Event()
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **kwargs: over.wait() and [])
+    monkeypatch.setattr("tandem._dial.LOOKUP_TIMEOUT", 6000)
+    with pytest.raises(tandem.Unavailable, match="nothing was queued") as caught:
+        queue("http://localhost:1", 0.05)
+    over.set()
+    assert not caught.value.may_exist
