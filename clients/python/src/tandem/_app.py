@@ -170,7 +170,8 @@ class App(_AppState):
         if lease := time_text(lost_after):
             marks.append(helper().lost_after(lease))
         wait = time_text(self._deploy_wait if deploy_wait is None else deploy_wait)
-        if any(option is not None for option in (retries, retry_on, retry_delay, timeout, wait)):
+        requeue = self._requeue_on_drain if requeue_on_drain is None else requeue_on_drain
+        if requeue or any(option is not None for option in (retries, retry_on, retry_delay, timeout, wait)):
             times = {"retry_delay": time_text(retry_delay), "timeout": time_text(timeout), "deploy_wait": wait}
             ends = list_text(retry_on)
             marks.append(helper().defaults(retries=retries, retry_on=ends, requeue_on_drain=requeue, **times))
