@@ -224,4 +224,15 @@
 //
 //	hello    defaults: {ENDPOINT: {requeue_on_drain: true}}
 //	error    snooze: true, with the delay in retry_ms; see [Snooze]
+//
+// # Deploys
+//
+//	hello    defaults: {ENDPOINT: {deploy_wait}}
+//	call     strict: true                              if the run has a deploy wait
+//	error    mismatch: true
+//
+// With mismatch, a worker says that the job does not fit its code, and promises that the work
+// has not begun. A queued run then goes to other machines, and at last once more to one that has
+// said so, where the error counts. With strict, a worker that would ignore unknown members of the
+// argument should report a mismatch instead.
 package worker

@@ -1,12 +1,15 @@
 package worker
 
 import (
+	"bytes"
 	"context"
 	"encoding"
 	"encoding/json"
 	"fmt"
 	"os"
+	"reflect"
 	"strconv"
+	"sync/atomic"
 	"time"
 )
 
@@ -35,6 +38,8 @@ func (e Endpoint) WithLostAfter(d time.Duration) Endpoint {
 // Arguments and results travel as JSON, except that a []byte travels as it is. If the
 // caller sends bytes, Arg may also be an [encoding.BinaryUnmarshaler]; other types get
 // base64 text. An argument that does not fit Arg fails the job as a [BadRequest].
+// A queued run first tries the other machines. Members that Arg lacks are ignored, and the
+// first such run prints a warning. If a run has a deploy wait, they do not fit either.
 func Func[Arg, Ret any](name string, run func(ctx context.Context, arg Arg) (Ret, error)) Endpoint {
 	return endpoint(name, false, func(ctx context.Context, _ *Job, arg Arg) (Ret, error) { return run(ctx, arg) })
 }
@@ -46,17 +51,19 @@ func Stream[Arg, Ret any](name string, run func(ctx context.Context, job *Job, a
 }
 
 func endpoint[Arg, Ret any](name string, streams bool, run func(context.Context, *Job, Arg) (Ret, error)) Endpoint {
+	var hasWarned atomic.Bool
 	return Endpoint{Declared: Declared{name, streams}, run: func(ctx context.Context, job *Job, call *Frame) (any, error) {
 		var arg Arg
-		if err := parseArg(call, &arg); err != nil {
-			return nil, BadRequest(fmt.Errorf("argument of %q: %w", name, err))
+		if err := parseArg(call, &arg, &hasWarned); err != nil {
+			return nil, &badRequest{error: fmt.Errorf("argument of %q: %w", name, err), mismatchOf: job}
 		}
 		return run(ctx, job, arg)
 	}}
 }
 
-// parseArg stores the argument of call in the value that arg points to.
-func parseArg(call *Frame, arg any) error {
+// parseArg stores the argument of call in the value that arg points to. hasWarned says
+// that the endpoint has reported an unknown member.
+func parseArg(call *Frame, arg any, hasWarned *atomic.Bool) error {
 	if call.Bytes != nil {
 		switch arg := arg.(type) {
 		case *[]byte:
@@ -66,7 +73,23 @@ func parseArg(call *Frame, arg any) error {
 			return arg.UnmarshalBinary(call.Bytes)
 		}
 	}
-	return json.Unmarshal(asJSON(call.Arg, call.Bytes), arg)
+	text := asJSON(call.Arg, call.Bytes)
+	mayWarn := call.Attempt > 0 && !hasWarned.Load()
+	if !call.Strict && !mayWarn {
+		return json.Unmarshal(text, arg)
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	unknown := d.Decode(arg)
+	if unknown == nil || call.Strict {
+		return unknown
+	}
+	reflect.ValueOf(arg).Elem().SetZero()
+	err := json.Unmarshal(text, arg)
+	if err == nil && !hasWarned.Swap(true) {
+		fmt.Fprintf(os.Stderr, "worker: %s ignores a part of its argument (%.200v); with a deploy wait, the run would go to a worker that knows it\n", call.Endpoint, unknown)
+	}
+	return err
 }
 
 // asJSON returns the argument or value of a frame as JSON: raw bytes become base64 text.
@@ -84,10 +107,13 @@ func BadRequest(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &badRequest{err}
+	return &badRequest{error: err}
 }
 
-type badRequest struct{ error }
+type badRequest struct {
+	error
+	mismatchOf *Job // The job whose handler has not begun because of it, or nil.
+}
 
 // Unwrap returns the error that was given to [BadRequest].
 func (e *badRequest) Unwrap() error { return e.error }

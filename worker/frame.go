@@ -136,7 +136,10 @@ type Frame struct {
 
 	NoRetry bool  `json:"no_retry,omitempty"` // see [NoRetry]
 	RetryMS int64 `json:"retry_ms,omitempty"` // see [Retry]
-	Snooze  bool  `json:"snooze,omitempty"`   // see [Snooze]; RetryMS has the delay
+
+	Mismatch bool `json:"mismatch,omitempty"` // the job does not fit the code of the worker, and has not begun
+	Strict   bool `json:"strict,omitempty"`   // in a call: an unknown member of the argument is a mismatch
+	Snooze   bool `json:"snooze,omitempty"`   // see [Snooze]; RetryMS has the delay
 
 	Clean  bool  `json:"clean,omitempty"`  // the job has left no thread or task running
 	Others []int `json:"others,omitempty"` // the ids of child processes that belong to other jobs

@@ -252,8 +252,8 @@ func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
 // err, without the wrappers of fmt.Errorf and of this package.
 func (j *Job) failure(err error) *Frame {
 	f := &Frame{Kind: KindError, ID: j.id, Message: err.Error()}
-	if _, ok := errors.AsType[*badRequest](err); ok {
-		f.Code = CodeBadRequest
+	if bad, ok := errors.AsType[*badRequest](err); ok {
+		f.Code, f.Mismatch = CodeBadRequest, bad.mismatchOf == j
 	}
 	if hint, ok := errors.AsType[*retryHint](err); ok {
 		f.NoRetry, f.RetryMS = hint.isFinal, hint.delayMS

@@ -98,6 +98,8 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addJSON("value", f.Value)
 	o.addBool("end", f.End)
 	o.addInt("credit", int64(f.Credit))
+	o.addBool("mismatch", f.Mismatch)
+	o.addBool("strict", f.Strict)
 	o.addBool("clean", f.Clean)
 	if h.Size != nil {
 		o.text = strconv.AppendInt(o.begin("bytes"), int64(*h.Size), 10)

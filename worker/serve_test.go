@@ -240,3 +240,18 @@ func TestServe_aJobWithoutCreditStallsNoOther(t *testing.T) {
 		h.want(KindCanceled)
 	})
 }
+
+func TestServe_reportsAMismatchOnlyBeforeTheHandler(t *testing.T) {
+	t.Parallel()
+	h := serveHere(t, Func("scan", func(context.Context, struct{ Page int }) (any, error) { return nil, BadRequest(io.EOF) }))
+	h.want(KindHello)
+	for i, c := range []struct {
+		arg            string
+		isStrict, want bool
+	}{{`{"Page":1}`, true, false}, {`{"Page":"one"}`, false, true}, {`{"DPI":1}`, true, true}, {`{"DPI":1}`, false, false}} {
+		h.say(Frame{Kind: KindCall, ID: uint64(i + 1), Endpoint: "scan", Arg: json.RawMessage(c.arg), Attempt: 1, Strict: c.isStrict})
+		if f := h.want(KindError); f.Mismatch != c.want || f.Code != CodeBadRequest {
+			t.Errorf("%+v: got %+v", c, f)
+		}
+	}
+}

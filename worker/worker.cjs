@@ -81,6 +81,12 @@ const slot = Number(process.env.TANDEM_WORKER_SLOT ?? 0);
 /** Throw it if the caller is at fault. A gateway answers with status 422 and the message. */
 class BadRequest extends Error {}
 
+/**
+ * Throw it before any work, if the argument may be meant for another version of the endpoint.
+ * A queued run then goes to other machines, and uses no retry. If none takes it, it fails as a BadRequest.
+ */
+class Mismatch extends BadRequest {}
+
 /** Throw it to fail a run for good, even if the run has retries left. */
 class NoRetry extends Error {}
 
@@ -230,9 +236,10 @@ function failure(e) {
     ? [e.name === "Error" ? e.constructor.name : e.name, e.message, inspect(e).slice(0, maxText)]
     : [typeof e, typeof e === "string" ? e : inspect(e)];
   const code = e instanceof BadRequest ? "bad_request" : undefined;
+  const mismatch = e instanceof Mismatch || undefined;
   const members = { type: String(type), message: String(message).slice(0, maxText), trace, snooze: e instanceof Snooze || undefined, code };
   const delay = (e instanceof Retry || e instanceof Snooze) && e.delay !== undefined ? Math.max(1, Math.ceil(e.delay)) : undefined;
-  return "," + JSON.stringify({ ...members, no_retry: e instanceof NoRetry || undefined, retry_ms: delay }).slice(1, -1);
+  return "," + JSON.stringify({ ...members, mismatch, no_retry: e instanceof NoRetry || undefined, retry_ms: delay }).slice(1, -1);
 }
 
 /** The two descriptors of a worker. */
@@ -1130,4 +1137,4 @@ function serve(endpoints, { binary = false } = {}) {
   }));
 }
 
-module.exports = { serve, stream, lostAfter, defaults, schedule, slot, BadRequest, NoRetry, Retry, Snooze };
+module.exports = { serve, stream, lostAfter, defaults, schedule, slot, BadRequest, Mismatch, NoRetry, Retry, Snooze };

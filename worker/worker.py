@@ -92,6 +92,15 @@ class BadRequest(ValueError):
     """Raise it if the caller is at fault. A gateway answers with status 422 and the text of the error."""
 
 
+class Mismatch(BadRequest):
+    """Raise it before any work, if the argument may be meant for another version of the handler.
+
+    A queued run then goes to other machines, and uses no retry. If none takes it, it fails as a BadRequest.
+    """
+
+    _tandem_mismatch = True
+
+
 class NoRetry(Exception):
     """Raise it to fail a run for good, even if the run has retries left."""
 
@@ -2371,7 +2380,9 @@ def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
 
 def _failure(job: Job, error: BaseException) -> str:
     """Returns the members of the frame that ends a job with the error that is being handled."""
-    code = {"code": "bad_request"} if isinstance(error, BadRequest) else _retry_members(error)
+    code: dict[str, Any] = {"code": "bad_request"} if isinstance(error, BadRequest) else _retry_members(error)
+    if inspect.getattr_static(error, "_tandem_mismatch", False):
+        code["mismatch"] = True
     with contextlib.suppress(Exception):  # The package tandem describes the errors of its functions itself.
         return _members(**{**getattr(error, "_tandem_members"), **code})
     trace, kind = traceback.format_exc()[-_PIECE:], type(error).__name__

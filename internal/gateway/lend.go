@@ -45,7 +45,7 @@ func lendToRun(n *cluster.Node, reader *job.Job, run journal.Run) (stop func()) 
 	}
 	wg.Go(func() {
 		lendToPredecessors(ctx, n, run)
-		// A wait ends its loan when the run begins, so each retry or snooze needs a new one.
+		// A wait ends its loan when the run begins, so each retry, snooze or mismatch needs a new one.
 		for run.Stored && !run.IsOver() && sleep.For(ctx, lendRound) == nil {
 			if !w.HasBegun() {
 				continue
@@ -53,7 +53,7 @@ func lendToRun(n *cluster.Node, reader *job.Job, run journal.Run) (stop func()) 
 			if now, err := (runs.Client{Node: n}).Find(ctx, run.ID.String()); err == nil {
 				run = now
 			}
-			if run.State == journal.RunQueued && run.Attempt > 1 {
+			if run.State == journal.RunQueued && run.Attempt > 1 || runs.IsInQueue(&run) {
 				w.Close()
 				w = waitFor(n, granted, run, reader.Cancel)
 			}

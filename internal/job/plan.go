@@ -215,6 +215,9 @@ func (s *Spec) Plan() *queue.Plan {
 	return new(p)
 }
 
+// AwaitsEndpoint reports whether s may be queued for a function that no actor has yet.
+func (s *Spec) AwaitsEndpoint() bool { return s.DeployWait > 0 && s.Program == nil }
+
 // Relate sets the fields by which a new run of s refers to others.
 func (s *Spec) Relate(r *journal.Run) {
 	r.Unique, r.After = s.Unique, s.After

@@ -37,6 +37,15 @@ class BadRequest(ValueError):
     """Raise it if the caller is at fault. A gateway answers with status 422 and the text of the error."""
 
 
+class Mismatch(BadRequest):
+    """Raise it before any work, if the argument may be meant for another version of the handler.
+
+    A queued run then goes to other machines, and uses no retry. If none takes it, it fails as a BadRequest.
+    """
+
+    _tandem_mismatch = True
+
+
 class NoRetry(Exception):
     """Raise it to fail a run for good, even if the run has retries left."""
 

@@ -6,6 +6,7 @@ import base64
 import contextlib
 import contextvars
 import functools
+import inspect
 import os
 import sys
 import threading
@@ -208,7 +209,9 @@ def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
 
 def _failure(job: Job, error: BaseException) -> str:
     """Returns the members of the frame that ends a job with the error that is being handled."""
-    code = {"code": "bad_request"} if isinstance(error, BadRequest) else _retry_members(error)
+    code: dict[str, Any] = {"code": "bad_request"} if isinstance(error, BadRequest) else _retry_members(error)
+    if inspect.getattr_static(error, "_tandem_mismatch", False):
+        code["mismatch"] = True
     with contextlib.suppress(Exception):  # The package tandem describes the errors of its functions itself.
         return _members(**{**getattr(error, "_tandem_members"), **code})
     trace, kind = traceback.format_exc()[-_PIECE:], type(error).__name__

@@ -5,7 +5,7 @@ import os
 from pathlib import Path
 
 from django.conf import settings
-from django.db import connection
+from django.db import connection, transaction
 from django.tasks import task
 
 import tandem.django
@@ -51,3 +51,9 @@ def lose_connection():
 async def wait(file):
     Path(file).write_text("begun\n")
     await asyncio.sleep(600)
+
+
+@task
+@transaction.atomic
+def decorated(recurses=False):
+    return recurses and decorated.func(unknown=1)

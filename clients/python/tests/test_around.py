@@ -77,3 +77,18 @@ def test_an_async_hook_covers_the_arguments_and_needs_async_functions():
         _serve.settings([app])
     with pytest.raises(TypeError, match="yields once"):
         app.around(contextlib.nullcontext())
+
+
+@pytest.mark.parametrize(("message", "want"), [({"m": 1}, []), ({"n": "one"}, ["hook"]), ({"n": 1}, ["hook", "job"])])
+def test_only_a_function_that_has_not_begun_is_a_mismatch(message, want):
+    app, seen = tandem.App("hooked"), []
+    app.around(lambda: seen.append("hook") or contextlib.nullcontext())
+
+    @app.function
+    def refuse(n: int):
+        seen.append("job")
+        raise tandem.BadRequest("no")
+
+    with pytest.raises(tandem.worker.BadRequest) as raised:
+        run(app, message)
+    assert (seen, hasattr(raised.value, "_tandem_mismatch")) == (want, "job" not in want)

@@ -71,3 +71,16 @@ def test_a_lost_connection_fails_no_later_job(site):
 def test_a_caller_can_run_only_tasks(site, path, why):
     with pytest.raises(tandem.RemoteError, match=why):
         site.client.call("site/django_task", {"task": path})
+
+
+def test_a_task_that_does_not_fit_waits_for_a_deploy(site):
+    def queue(name, **kwargs):
+        task = {"task": f"django_site.{name}", "kwargs": kwargs}
+        return site.client.start("site/django_task", task, deploy_wait="1h")
+
+    for run in queue("added"), queue("lose_connection", added=1), queue("decorated", added=1):
+        eventually(lambda run=run: "waits for a deploy" in str(site.client.get_run(run.id).waits))
+        site.client.cancel(run.id, "no deploy comes")
+    begun = tandem.django.options(site.decorated, deploy_wait="1h").enqueue(recurses=True)
+    for result in begun, site.lose_connection.enqueue(added=1):
+        assert finished(result).errors[0].exception_class is TypeError

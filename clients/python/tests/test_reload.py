@@ -238,3 +238,30 @@ def test_workers_in_node_js_are_reloaded_too(monkeypatch):
         assert count(client) == "b 1"
         assert [folder.stat().st_mode & 0o777 for folder in Path().glob("tandem-code-*")] == [0o700]
     assert not list(Path().glob("tandem-code-*"))
+
+
+SLOW_HOOK = """
+import time, tandem
+app = tandem.App("edited", workers=1, deploy_wait="1h")
+
+@app.around
+def slow():
+    print("hook")
+    time.sleep(0.3)  # The run counts as running before its values are read.
+    yield
+
+@app.function
+def scan(page: int):
+    return tandem.current_job().attempt
+"""
+
+
+def test_runs_wait_for_a_reload_that_can_take_them():
+    save("edited.py", SLOW_HOOK)
+    with Terminal("local", "--app", "edited:app", "--reload") as local, local.connect() as client:
+        args = {"page": 1, "dpi": 300}, {"page": "iv"}, {"page": "i" * 50_000}
+        runs = [client.start("edited/scan", arg, queue=True).id for arg in args]
+        eventually(lambda: all("waits for a deploy" in str(client.get_run(id).waits) for id in runs))
+        save("edited.py", SLOW_HOOK.replace("page: int", "page, dpi=0"))
+        eventually(lambda: all(client.get_run(id).state == "ok" for id in runs))
+        assert not any(client.get_run(id).attempts for id in runs)

@@ -277,6 +277,7 @@ func (c *runContext) end(err error) {
 		}
 		s.report.HasEnded, s.report.Took = true, time.Since(c.began)
 		s.report.IsLate = !c.deadline.IsZero() && !time.Now().Before(c.deadline)
+		s.report.IsMismatch = c.attempt.IsMismatch
 		if hasHint {
 			s.report.NoRetry, s.report.RetryIn = hint.RetryHint()
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// An Attempt is one try of a run. It does not change.
+// An Attempt is one try of a run. It does not change once its handler has begun.
 type Attempt struct {
 	Run     [16]byte // The id of the run.
 	By      string   // Who has started it: OWNER or OWNER/user.
@@ -16,6 +16,8 @@ type Attempt struct {
 	Tick    time.Time      // Zero unless a tick of a schedule has queued the run.
 	After   *After         // Nil unless the run has waited for other work.
 	Report  func(Progress) // It does not block.
+
+	IsMismatch bool // Its argument could not be decoded, so its handler never begins.
 
 	TestCall *Call // In a unit test, it stands in for the call, because no endpoint runs.
 }

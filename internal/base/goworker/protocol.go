@@ -81,4 +81,6 @@ type Report struct {
 	NoRetry  bool
 	RetryIn  time.Duration
 	Took     time.Duration // From the begin of the handler to its return.
+
+	IsMismatch bool // The argument could not be decoded, so the code of the program has not run.
 }

@@ -20,6 +20,7 @@ const (
 type poll struct {
 	stop    context.CancelFunc
 	askedAt time.Time // When the job last asked.
+	wait    *Wait     // Nil until it is recorded.
 }
 
 // Poll records that the job keeps polling a run, which counts as waiting for the run. The wait closes after pollLasts,
@@ -27,12 +28,13 @@ type poll struct {
 // many. A recorded wait lets the run borrow the job's place in its pool; without a Table, the job cannot lend that.
 func (j *Waiter) Poll(life context.Context, work Work, c Client) *Wait {
 	ctx, stop := context.WithTimeout(life, pollLasts)
-	if j.Table == nil || !j.addPoll(work.ID, stop) {
+	if j.Table == nil || !j.addPoll(work.ID, work.QueuedBy != "", stop) {
 		stop()
 		return nil
 	}
 	work.IsPolled = true
 	w := j.Wait(work, c)
+	w.change(func() { j.polls[work.ID].wait = w })
 	context.AfterFunc(ctx, func() {
 		w.Close()
 		w.change(func() { delete(j.polls, work.ID) })
@@ -43,11 +45,14 @@ func (j *Waiter) Poll(life context.Context, work Work, c Client) *Wait {
 // addPoll records that the job polls a run, which counts as waiting for it when deadlocks are detected. It reports
 // whether the run is new and within the limit of maxPolls. stop ends the recorded wait. A job may never poll a run
 // again, so at the limit, addPoll makes room by ending the waits for runs that were not polled for pollYields.
-func (j *Waiter) addPoll(run identity.UUID, stop context.CancelFunc) bool {
+func (j *Waiter) addPoll(run identity.UUID, isQueued bool, stop context.CancelFunc) bool {
 	j.Table.mu.Lock()
 	defer j.Table.mu.Unlock()
 	if p := j.polls[run]; p != nil {
 		p.askedAt = time.Now()
+		if isQueued && p.wait != nil && p.wait.workHasBegun { // The run has returned, so the next poll lends anew.
+			p.stop()
+		}
 		return false
 	}
 	if len(j.polls) >= maxPolls {

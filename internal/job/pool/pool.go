@@ -18,19 +18,20 @@ import (
 
 // A Pool runs jobs in processes. It is safe for concurrent use.
 type Pool struct {
-	cfg      atomic.Pointer[settings] // See config.
-	log      *slog.Logger
-	group    *process.Group
-	meter    *meter
-	killAll  context.CancelFunc // Kills all processes at once.
-	killCtx  context.Context    // Done after killAll. It belongs to the pool, not to a call.
-	closing  chan struct{}      // Closed when Close is called.
-	wg       sync.WaitGroup     // For the goroutines of all workers.
-	parents  sync.WaitGroup     // For those of the processes from which workers are forked.
-	storage  storage
-	guards   sync.Map   // Maps the UUID of a caller to its [*Guard].
-	trackers sync.Map   // Maps a [sender] to its [*Tracker].
-	entity   *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
+	cfg         atomic.Pointer[settings] // See config.
+	isReloading atomic.Bool              // See [Pool.Reloads].
+	log         *slog.Logger
+	group       *process.Group
+	meter       *meter
+	killAll     context.CancelFunc // Kills all processes at once.
+	killCtx     context.Context    // Done after killAll. It belongs to the pool, not to a call.
+	closing     chan struct{}      // Closed when Close is called.
+	wg          sync.WaitGroup     // For the goroutines of all workers.
+	parents     sync.WaitGroup     // For those of the processes from which workers are forked.
+	storage     storage
+	guards      sync.Map   // Maps the UUID of a caller to its [*Guard].
+	trackers    sync.Map   // Maps a [sender] to its [*Tracker].
+	entity      *keyWorker // nil unless the pool runs one key of a [Keyed], which then owns group and meter.
 
 	fetchLimit atomic.Int64 // See FetchLimit.
 	isCordoned atomic.Bool  // As in the scheduler, for those who do not hold mu.

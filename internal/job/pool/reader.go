@@ -109,6 +109,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
 		// An error that the handler declared, or gave a retry hint for, does not count against the worker's health.
 		a.isExpected = f.Code == worker.CodeExpected || f.NoRetry || f.RetryMS > 0
+		a.isExpected = a.isExpected || f.Mismatch
 		j.tracker.readRetryHint(f)
 		if f.Code == worker.CodeBadRequest { // The message is for the caller, to whom a traceback says nothing.
 			a.err = &JobError{Type: f.Type, Message: f.Message, BadRequest: true}

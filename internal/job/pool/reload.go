@@ -30,6 +30,7 @@ type settings struct {
 	gateway string                // The URL of the gateway for jobs, or "". apply sets it.
 	release func()                // Ends their hold of that gateway, and their parents. It may be called twice.
 	forker  *forker               // nil without Fork.
+	reloads int                   // How many settings have applied before them.
 
 	// The pool's mu guards what follows.
 	serves       []worker.Declared    // The endpoints that the first worker, or the Config, has declared.
@@ -98,6 +99,15 @@ func (p *Pool) Reload(ctx context.Context, cfg Config) (old *Entrance, err error
 	return p.ReloadAt(ctx, cfg, nil)
 }
 
+// Reloads returns how many reloads have succeeded, and whether another is in progress. p may be nil.
+func (p *Pool) Reloads() (n int, isReloading bool) {
+	if p == nil {
+		return 0, false
+	}
+	isReloading = p.isReloading.Load() // First, so that a reload that ends just now shows in one of the results.
+	return p.config().reloads, isReloading
+}
+
 // A Barrier lets several pools change their settings together, or not at all.
 type Barrier struct {
 	Arrive func()          // Called at least once when the pool is ready for the change.
@@ -163,6 +173,10 @@ func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err 
 		return nil, errors.New("pool: another reload is in progress")
 	}
 	p.trialSettings = s
+	if old := p.config(); old != s {
+		s.reloads = old.reloads + 1
+		p.isReloading.Store(true)
+	}
 	p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Configured, Rules: new(s.rules())})
 	p.mu.Unlock()
 	select {
@@ -189,6 +203,7 @@ func (p *Pool) apply(ctx context.Context, s *settings) (replaced *Entrance, err 
 func (p *Pool) decide(commit bool) {
 	s := p.trialSettings
 	p.trialSettings = nil
+	defer p.isReloading.Store(false)
 	if !commit {
 		s.release()
 		// Wake the new workers that wait for other pools to finish the same reload.

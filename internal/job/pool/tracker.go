@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -20,11 +21,12 @@ import (
 
 // An Attempt is what a job learns about its run.
 type Attempt struct {
-	Number  int          // From 1.
-	Retries int          // How often the run may be repeated.
-	Tick    time.Time    // Zero unless a tick of a schedule has queued the run.
-	Due     time.Time    // Since when the attempt has waited.
-	After   worker.After // Zero unless the run has waited for other work.
+	Number   int          // From 1.
+	Retries  int          // How often the run may be repeated.
+	Tick     time.Time    // Zero unless a tick of a schedule has queued the run.
+	Due      time.Time    // Since when the attempt has waited.
+	IsStrict bool         // See [worker.Frame].
+	After    worker.After // Zero unless the run has waited for other work.
 	// OnProgress gets each report of the job. It must not block, and may be nil.
 	OnProgress func(journal.Progress)
 	// OnOutput gets what a function prints, like To of a job of package output. It may be nil.
@@ -36,6 +38,8 @@ type Tracker struct {
 	pool    *Pool
 	caller  sender
 	attempt Attempt
+
+	isMismatch atomic.Bool
 
 	mu       sync.Mutex      // Guards what follows.
 	ctx      context.Context // That of the job; nil until it has arrived.
@@ -102,6 +106,9 @@ func (t *Tracker) Hint() (noRetry bool, delay time.Duration) {
 	return t.noRetry || t.isCanceledByID(), t.delay
 }
 
+// IsMismatch reports whether the worker has said that the job does not fit its code, and has not begun.
+func (t *Tracker) IsMismatch() bool { return t.isMismatch.Load() }
+
 // watch records the ctx of the job.
 func (t *Tracker) watch(ctx context.Context) {
 	t.mu.Lock()
@@ -138,6 +145,7 @@ func (t *Tracker) addAttempt(call *worker.Frame) {
 		call.TickMS = t.attempt.Tick.UnixMilli()
 	}
 	call.Attempt, call.Retries = t.attempt.Number, t.attempt.Retries
+	call.Strict = t.attempt.IsStrict
 	if t.attempt.After != (worker.After{}) {
 		call.After = &t.attempt.After
 	}
@@ -158,6 +166,9 @@ func (t *Tracker) setRetryHint(noRetry bool, delay time.Duration) {
 // readRetryHint takes the hint about a retry from an error frame. A declared error wants no retry, unless it names a
 // pause.
 func (t *Tracker) readRetryHint(f *worker.Frame) {
+	if t != nil {
+		t.isMismatch.Store(f.Mismatch)
+	}
 	delay := time.Duration(min(max(0, f.RetryMS), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 	t.setRetryHint(f.NoRetry || f.Code == worker.CodeExpected && delay == 0, delay)
 	if f.Snooze {

@@ -144,6 +144,7 @@ type Waiting struct {
 	AfterEnd     *Outcome      `cbor:"16,keyasint,omitempty"` // How its After has ended. It waits while this is nil.
 	Due          time.Time     `cbor:"17,keyasint,omitzero"`  // MaxWait counts from here. If zero, it counts from the time in its id.
 	Avoid        string        `cbor:"18,keyasint,omitempty"` // The name of a node that does not get it yet.
+	Deploy       Deploy        `cbor:"60,keyasint,omitzero"`
 
 	Requeues int           `cbor:"50,keyasint,omitempty"` // How many of its attempts have used up no retry.
 	Follows  identity.UUID `cbor:"51,keyasint,omitzero"`  // The run with the same unique text that must end first.
@@ -246,6 +247,9 @@ type Want struct {
 	IsCordoned bool `cbor:"12,keyasint,omitempty"`
 	// Entities says that Actor is the host of a kind, and that the node finds the entity of each run itself.
 	Entities bool `cbor:"13,keyasint,omitempty"`
+	// Reloads is that of the actor's [Code]. IsReloading says that new workers are starting.
+	Reloads     int  `cbor:"60,keyasint,omitempty"`
+	IsReloading bool `cbor:"61,keyasint,omitempty"`
 }
 
 // A Waiter describes a run that is due and waits, so that the dispatcher need not read its entry.
@@ -254,12 +258,16 @@ type Waiter struct {
 	Subqueue Subqueue      `cbor:"2,keyasint"`
 	Batch    identity.UUID `cbor:"3,keyasint,omitzero"`
 	Wanted   string        `cbor:"4,keyasint"` // Its endpoint, and what else it needs of a node.
+
+	DeployUntil time.Time `cbor:"60,keyasint,omitzero"` // Zero unless it waits for a deploy.
 }
 
 // A Return says that a node has not begun a run, and never will with this assignment.
 type Return struct {
 	Run     identity.UUID `cbor:"1,keyasint"`
 	Version int           `cbor:"2,keyasint"` // Of the run in its Assignment.
+
+	Mismatch *Mismatch `cbor:"60,keyasint,omitempty"` // Nil if the same actor may take it later.
 }
 
 // An Assignment gives a run to the node that has asked for it. No other node gets it, unless this one returns it.
@@ -267,6 +275,8 @@ type Assignment struct {
 	Want    int         `cbor:"1,keyasint"` // The index in Exchange.Wants.
 	Run     journal.Run `cbor:"2,keyasint"`
 	Waiting Waiting     `cbor:"3,keyasint"`
+	// MayMismatch lets the node return the run with a [Mismatch]. Without it, such a run fails.
+	MayMismatch bool `cbor:"60,keyasint,omitempty"`
 }
 
 // A Selection selects the runs for which all of its fields hold that are not zero.

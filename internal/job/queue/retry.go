@@ -57,6 +57,7 @@ type Policy struct {
 	RetryOn    RetryOn       `cbor:"2,keyasint,omitempty"`
 	RetryDelay time.Duration `cbor:"3,keyasint,omitempty"`
 	Timeout    time.Duration `cbor:"4,keyasint,omitempty"` // Of each attempt.
+	DeployWait time.Duration `cbor:"-"`                    // Only nodes need it.
 
 	RequeueOnDrain bool `cbor:"50,keyasint,omitempty"`
 }

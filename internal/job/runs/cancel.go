@@ -166,11 +166,17 @@ func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) 
 		return run, err
 	}
 	for { // The manager learns of the end a moment after the work's node.
-		if now, err := c.Find(ctx, run.ID.String()); err != nil || now.IsOver() || now.Attempt > max(run.Attempt, 1) {
+		if now, err := c.Find(ctx, run.ID.String()); err != nil || hasLeftWork(&run, &now) {
 			return now, err
 		}
 		if sleep.For(ctx, findPause) != nil {
 			return run, context.Cause(ctx)
 		}
 	}
+}
+
+// hasLeftWork reports whether a run that was at work has ended or has gone back to the queue by now.
+func hasLeftWork(was, now *journal.Run) bool {
+	hasReturned := IsInQueue(now) || now.Moves > was.Moves+queue.ReportVersionStep
+	return now.IsOver() || now.Attempt > max(was.Attempt, 1) || hasReturned
 }

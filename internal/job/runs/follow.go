@@ -147,6 +147,9 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 func (f *follower) moveTo(ctx context.Context, now journal.Run) {
 	f.run = now
 	if attemptOf(&now) <= f.attempt {
+		if IsInQueue(&now) && f.view.Logs { // What a worker has printed before it returned the run is dropped.
+			f.view.After = min(f.view.After, FramesBefore(&now))
+		}
 		return
 	}
 	// Without an answer, the node's state has to do.

@@ -105,7 +105,7 @@ func (c Client) Put(ctx context.Context, name string, d *Definition) (state queu
 			return err
 		}
 		if !lease.IsEntity(d.Actor) {
-			state, err = c.put(ctx, s)
+			state, err = c.put(ctx, s, spec.AwaitsEndpoint())
 			return err
 		}
 		return runs.AddForEntity(ctx, c.Node, d.Actor, &spec, func(isChecked bool) (err error) {
@@ -123,7 +123,7 @@ func (c Client) Put(ctx context.Context, name string, d *Definition) (state queu
 
 // put stores s. If the dispatcher does not know the actor or cannot validate the endpoint, put probes the live actors
 // of that name. As soon as one has the endpoint, put sends s again, marked as checked.
-func (c Client) put(ctx context.Context, s *queue.Schedule) (queue.ScheduleState, error) {
+func (c Client) put(ctx context.Context, s *queue.Schedule, awaitsEndpoint bool) (queue.ScheduleState, error) {
 	r := queue.ScheduleRequest{Action: queue.PutSchedule, Put: s}
 	state, err := c.askOne(ctx, r)
 	if !queue.IsRefused(err, queue.AskNode) && !queue.IsRefused(err, queue.Unknown) {
@@ -136,7 +136,7 @@ func (c Client) put(ctx context.Context, s *queue.Schedule) (queue.ScheduleState
 		if !ok {
 			continue
 		}
-		if err = endpoints.Check(name, s.Template.Waiting.Endpoint); err == nil {
+		if err = endpoints.Check(name, s.Template.Waiting.Endpoint); err == nil || awaitsEndpoint {
 			s.Template.Checked = true
 			return c.askOne(ctx, r)
 		}

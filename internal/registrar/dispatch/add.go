@@ -62,8 +62,9 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	}
 	// Record whether the endpoint is known to exist, which later tells a mistyped name from a pool that is merely down.
 	// Checked says that the client verified it, but is also set if no node answered. So it counts only for actors whose
-	// pools never declared their endpoints (Variants is nil).
-	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || a.Checked && known.Variants == nil)
+	// pools never declared their endpoints (Variants is nil). With a deploy wait, no node has checked the endpoint.
+	isVerified := a.Checked && known.Variants == nil && extrasOf(&a.Waiting).DeployWait <= 0
+	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || isVerified)
 	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
 	return s.accept(a)
 }
@@ -166,7 +167,7 @@ func (s *queueState) check(a *queue.Add, pool *queue.Pool, isDeclared bool) (ref
 		return s.keys.refuseKey()
 	case lease.IsEntity(r.Actor.Name):
 		refused = s.pools.checkKind(a)
-	case !a.Checked && !isDeclared:
+	case !a.Checked && !isDeclared && !s.pools.mayAwaitEndpoint(a):
 		// Nothing vouches for the run. Refuse it if the actor is unknown, or if its last declaration rules the run out.
 		// If the actor is alive, the refusal tells the client to ask its node.
 		refused = s.pools.checkName(subqueueOf(r), a.Waiting.Endpoint)

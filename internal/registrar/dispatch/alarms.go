@@ -107,6 +107,9 @@ func (at *alarmTable) set(e *store.Entry) {
 	case w.Avoid != "":
 		when = at.round.now.Add(avoidFor)
 	}
+	if w.Deploy.IsWaiting && (when.IsZero() || w.Deploy.Until.Before(when)) {
+		when = w.Deploy.Until
+	}
 	if !when.IsZero() {
 		at.pending.Add(r.ID, when)
 	}

@@ -177,6 +177,9 @@ func isFailure(state string) bool { return state == journal.RunFailed || state =
 // counts only if the stored version is that of its assignment, or has only gained a cancel since.
 func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	e := s.round.runAt(r.Run)
+	if r.Mismatch != nil && e != nil {
+		e = s.undoBegin(e, r)
+	}
 	// Only a run that is neither over nor started can return. Starting clears Waiting.
 	if e == nil || !e.IsOpen() || e.Waiting == nil {
 		return
@@ -194,6 +197,9 @@ func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	// asking each other.
 	e = revise(e, queue.ReturnVersionStep-gained)
 	s.round.delayReturned(e)
+	if r.Mismatch != nil {
+		s.noteMismatch(e, r.Mismatch)
+	}
 	s.requeue(e)
 }
 

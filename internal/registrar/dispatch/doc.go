@@ -90,6 +90,10 @@
 //	    their positions, or have had some seconds to do so.
 //	Q25 The runs of entities share the queue of their kind, and keep their own names. They
 //	    go only to a node that finds the entity itself.
+//	Q28 A run that does not fit the code of an actor returns without an attempt. That code
+//	    gets it again only when no live actor is left that may take it, and then fails it.
+//	Q29 A deploy wait puts off that failure, and admits an unknown function. It counts from
+//	    the first mismatch, or from when all actors have refused the endpoint.
 //	Q30 A run whose job snoozes waits again, and so does a drained one that has asked for
 //	    that. Neither uses up a retry or prolongs later pauses, and a cancel prevents both.
 //	Q31 A start that is unique while it waits gets only a run that no node has. Otherwise
@@ -125,6 +129,7 @@
 // gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them.
 // hold_begin.go puts them on hold, and hold.go releases them. status.go and why.go describe the queue.
 // entities.go has what differs for the runs of entities.
+// deploy.go finds code that fits a run.
 // Each other subject has a type that owns its state:
 //
 //	keyTable         keys.go        idempotency keys, and repeats of a start

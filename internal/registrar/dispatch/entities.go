@@ -20,6 +20,8 @@ const returnPause = time.Second
 func (pt *poolTable) checkKind(a *queue.Add) queue.Answer {
 	subqueue := subqueueOf(&a.Record.Run)
 	switch last := pt.lookup(subqueue.Actor).Pool; {
+	case extrasOf(&a.Waiting).DeployWait > 0:
+		return refusal(queue.Invalid, "the run of an entity cannot wait for a deploy, because its key decides where it works; leave out deploy-wait")
 	case a.Checked:
 		return queue.Answer{}
 	case !pt.isKnown(subqueue.Actor):

@@ -32,6 +32,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 		for i, w := range x.Wants {
 			subqueue := order.Subqueue(w.Subqueue)
 			withholdEntities(&w)
+			s.offers.noteCode(&w)
 			// Include the runs with special requirements, such as a lease, that this actor meets.
 			s.addNeeds(&w)
 			n, isFree := 0, false
@@ -85,6 +86,9 @@ func (s *queueState) addNeeds(w *queue.Want) {
 		case needs.Lease && (w.Enforces == nil || !w.Enforces.Leases):
 			w.Lacks = append(w.Lacks, name)
 			w.Why = cmp.Or(w.Why, "only Go actors of this release and pools on Linux enforce lost-after")
+		case s.offers.hasMismatched(w.Actor.UUID, needs) && s.offers.awaitsOtherCode(need{order.Subqueue(w.Subqueue), name}, needs):
+			w.Lacks = append(w.Lacks, name)
+			w.Why = cmp.Or(w.Why, whyMismatched)
 		case needs.Avoid == "" || needs.Avoid != w.Actor.Node.Name || w.Run != identity.UUID{}:
 			// w.Run is set if the node asks for one particular run, because a job there waits for it.
 			w.Endpoints = append(w.Endpoints, name)
@@ -162,7 +166,8 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		// Watch the run, so that it is given up if its node stays silent.
 		s.track(e)
 		picked.call.answer.Position = s.timeline.advance(x.Node.UUID)
+		isLastTry := slices.Contains(waiting.Deploy.Mismatched, queue.Code{Actor: taker.UUID, Reloads: x.Wants[picked.want].Reloads})
 		// publicRun omits the summary of the arguments, which only the owner may read.
-		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{Want: picked.want, Run: *publicRun(e), Waiting: waiting})
+		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{Want: picked.want, Run: *publicRun(e), Waiting: waiting, MayMismatch: !isLastTry})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -169,7 +170,7 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 		}
 	}
 	for _, x := range callsOf[*queue.Exchange](calls) {
-		if len(x.Requeues) == 0 && !hasSnooze(x.Ended) {
+		if len(x.Requeues) == 0 && !hasSnooze(x.Ended) && !slices.ContainsFunc(x.Returned, isLateMismatch) {
 			continue
 		}
 		if err := s.readKeptCancels(ctx, x.Node.UUID); err != nil {
@@ -299,6 +300,7 @@ func (s *queueState) handle(c *call) {
 		// A node announces which endpoints and owners its pools accept.
 		for _, p := range r.Pools {
 			s.pools.declare(p)
+			s.offers.offerMismatched(p.Name)
 		}
 	}
 }

@@ -83,6 +83,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 	// Recheck the dependencies of waiting runs.
 	s.waits.poll()
 	s.offers.checkRefusals(s.endAll)
+	s.checkDeployWaits()
 	s.cancelUnattended()
 	// Drop the failure statistics of nodes that no longer host the actor.
 	s.health.Retain(func(actor string, node identity.NodeID) bool {
@@ -93,6 +94,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 		s.parts.expire()
 		s.batches.expire()
 		s.pools.expire()
+		s.offers.expireCodes()
 		// Markers are stored cancels that forbid new runs.
 		s.markers.expire()
 		if hasLeftParts := s.retries.expire(); hasLeftParts {

@@ -37,6 +37,7 @@ type offerTable struct {
 	refused      map[need]*refusals
 	backlogSince map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
 	full         map[recipient]fullReport
+	codes        map[identity.UUID]poolCode // By actor, for the pools that have ever reloaded.
 }
 
 // A fullReport is the latest word of a node that it takes no further run.
@@ -55,6 +56,7 @@ func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poo
 		refused:      make(map[need]*refusals),
 		backlogSince: make(map[order.Subqueue]time.Time),
 		full:         make(map[recipient]fullReport),
+		codes:        make(map[identity.UUID]poolCode),
 	}
 }
 
@@ -225,7 +227,8 @@ func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkCh
 		case ot.round.now.Sub(refused.since) >= refusalTimeout && ot.pools.mayBeTypo(n.Actor, n.endpoint):
 			ids := ot.order.Extract(func(k *order.Kind) bool {
 				hasNeed := k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner
-				return hasNeed && !k.Held && !k.Later
+				isDue := !k.Held && !k.Later
+				return hasNeed && isDue && k.Needs.Deploy == ""
 			})
 			endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + refused.why})
 			delete(ot.refused, n)

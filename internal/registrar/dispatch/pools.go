@@ -289,7 +289,7 @@ func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	switch {
 	case !pool.Allows(subqueue.Owner):
 		return refuseOwner(subqueue.Owner)
-	case !a.Checked:
+	case !a.Checked && !pt.mayAwaitEndpoint(a):
 		// Nobody has confirmed the endpoint. If an actor is alive, the client is told to ask it. Otherwise the pool's
 		// last declaration decides.
 		return pt.checkName(subqueue, a.Waiting.Endpoint)

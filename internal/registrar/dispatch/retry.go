@@ -228,6 +228,7 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 // processes to die. Its version (Moves) exceeds that of any report about the old attempt.
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
 	r, w := t.Run, *t.request()
+	w.Deploy = queue.Deploy{} // Each attempt may meet a deploy of its own.
 	// A retry needs a plan (the scheduling options) for its delay. Dispatchers of release 0.4 ignore plans, and the
 	// suffix keeps them from finding an actor for the run.
 	markPlan(&w)

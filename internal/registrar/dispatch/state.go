@@ -309,6 +309,7 @@ func orderOf(e *store.Entry) *order.Run {
 		// The run may need a node that stops work when cut off from the registrars (Lease). Plan says that it has
 		// options such as retries. Avoid names a node that must not get it.
 		o.Needs = order.Needs{Lease: w.Limits.NeedsLease(), Plan: w.Plan != nil, Avoid: w.Avoid}
+		o.Needs.Mismatched, o.Needs.Deploy = deployNeeds(w)
 		// Later means not due, as during a delay or an unfinished dependency.
 		o.Later = isLater(e)
 		// Ids begin with a timestamp, so the time is given as an id. Runs with equal facts share one list (lane), and

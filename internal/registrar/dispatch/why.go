@@ -39,7 +39,11 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	case o.Later:
 		return nil, nil
 	}
-	return nil, &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted()}
+	waiter := &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted()}
+	if d := e.Waiting.Deploy; d.IsWaiting {
+		waiter.DeployUntil = d.Until
+	}
+	return nil, waiter
 }
 
 // delayOf returns the explanation for users that the run r, or its retry, is delayed.
@@ -99,7 +103,7 @@ func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	case o.Group != "":
 		return nil
 	}
-	return s.wait(run.Subqueue.Actor)
+	return withDeployWait(s.wait(run.Subqueue.Actor), run.DeployUntil)
 }
 
 // wait explains why a run that needs only a worker of pool does not get one. It returns nil rather than guess: a
@@ -169,6 +173,9 @@ func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
 		switch {
 		case !ot.pools.isAnswering(a.Node):
 			result.silent++
+		case ot.hasMismatched(a.UUID, needs):
+			result.refusing++
+			result.refusal = whyMismatched
 		case refused != nil && !refused.actors[a.UUID].IsZero():
 			result.refusing++
 			result.refusal = refused.why

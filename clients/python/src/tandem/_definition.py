@@ -37,6 +37,7 @@ class Definition:
 
     defaults: Mapping[str, Any] = {}  # The options that it declares.
     named_by = ""  # The parameter that has the value of job.function, if this function only runs others.
+    check: Callable[..., None] | None = None  # It gets the arguments before the hooks, and raises if they do not fit.
 
     def __init__(self, app: _AppState, function: Callable[..., Any], tool: bool | Mapping[str, Any]) -> None:
         self.app, self.function, self.name, self.tool = app, function, function.__name__, tool

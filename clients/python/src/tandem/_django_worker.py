@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
+import inspect
 import sys
 import traceback
 from collections.abc import Iterator
@@ -22,7 +24,7 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
 from ._app import App
-from ._handler import current_job, helper
+from ._handler import current_job, helper, mismatch
 
 PLAIN, ASYNC = "django_task", "django_async_task"
 
@@ -53,6 +55,48 @@ def add_to(app: App) -> None:
 
     for name in PLAIN, ASYNC:
         app._endpoints[name].named_by = "task"
+        app._endpoints[name].check = functools.partial(_check_task, name == ASYNC)
+
+
+def _check_task(is_async: bool, task: str, args: Any = (), kwargs: Any = None, using: Any = None) -> None:
+    """Raises an error unless this version of the project has the task, and that takes the arguments."""
+    found = find_task(task).using(**using or {})
+    why = _unbound(found.func, [None] * bool(found.takes_context) + [*args], kwargs or {})
+    if inspect.iscoroutinefunction(found.func) and not is_async:
+        why = "is async, but was queued as a plain task"
+    if why:
+        error = TypeError(f"{found.func.__qualname__}() {why}")
+        vars(error)["_tandem_type"] = "builtins.TypeError"
+        raise error
+
+
+def _unbound(function: Any, args: Any, kwargs: Any) -> str:
+    """Returns why function does not take the arguments, or "". A decorator may change them, so only it counts."""
+    try:
+        _signature_of(function).bind(*args, **kwargs)
+    except TypeError as error:
+        return str(error)
+    return ""
+
+
+@functools.lru_cache(1024)
+def _signature_of(function: Any) -> inspect.Signature:
+    options: dict[str, Any] = {}
+    if sys.version_info >= (3, 14):  # It would evaluate annotations, whose names only a type checker may know.
+        import annotationlib
+
+        options["annotation_format"] = annotationlib.Format.STRING
+    return inspect.signature(function, follow_wrapped=False, **options)
+
+
+def _is_refused_behind_decorator(error: BaseException, function: Any, args: Any, kwargs: Any) -> bool:
+    """Reports whether error is Python's refusal to enter the function that a decorator wraps."""
+    inner = inspect.unwrap(function)
+    if type(error) is not TypeError or not inspect.isfunction(inner):
+        return False
+    if any(frame.f_code is inner.__code__ for frame, _ in traceback.walk_tb(error.__traceback__)):
+        return False
+    return str(error).startswith(f"{inner.__qualname__}() ") and bool(_unbound(inner, args, kwargs))
 
 
 class _Connections:
@@ -90,9 +134,11 @@ class _Attempt:
             signal.send(type(self._result.task.get_backend()), task_result=self._result)
 
     def call(self) -> Any:
+        return self._result.task.func(*self._args(), **self._result.kwargs)
+
+    def _args(self) -> list[Any]:
         result = self._result
-        context = [TaskContext(task_result=result)] if result.task.takes_context else []
-        return result.task.func(*context, *result.args, **result.kwargs)
+        return [TaskContext(task_result=result), *result.args] if result.task.takes_context else [*result.args]
 
     def succeed(self, value: Any) -> Any:
         value = normalize_json(value)
@@ -108,6 +154,8 @@ class _Attempt:
             self._result = dataclasses.replace(self._result, status=TaskResultStatus.READY)
             raise
         except BaseException as error:
+            if _is_refused_behind_decorator(error, self._result.task.func, self._args(), self._result.kwargs):
+                mismatch(error)
             path = vars(error)["_tandem_type"] = f"{type(error).__module__}.{type(error).__qualname__}"
             self._end(TaskResultStatus.FAILED, TaskError(exception_class_path=path, traceback=traceback.format_exc()))
             raise

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import inspect
 import sys
-from collections.abc import AsyncGenerator, AsyncIterable, Callable, Generator, Iterator
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Generator, Iterator, Sequence
 from typing import Any
 
 from . import _raised
@@ -26,10 +26,17 @@ def current_job() -> Any:
     return helper().current()
 
 
+def mismatch(error: BaseException) -> BaseException:
+    """Marks error as proof that the function has not begun, so that a queued run may go to other code."""
+    vars(error)["_tandem_mismatch"] = True
+    return error
+
+
 class Invocation:
     """One run of a function. As a context manager, it describes the function's exception for the caller."""
 
-    _refusal: Exception | None = None  # Why the arguments are wrong.
+    _refusal: BaseException | None = None  # Why the arguments are wrong.
+    _arguments: tuple[Sequence[Any], dict[str, Any], bool] | None = None  # If they were read before the hooks.
 
     def __init__(self, endpoint: Definition, job: Any, message: Any) -> None:
         self._endpoint, self._signature = endpoint, endpoint.signature
@@ -40,6 +47,19 @@ class Invocation:
             job.function = str(message.get(endpoint.named_by, endpoint.name))
 
     def __enter__(self) -> Invocation:
+        """Checks what it can before the hooks, so that they do not run for a job that goes to another machine."""
+        try:
+            self._unread = self._signature.check_names(self._message, self._is_plain)
+            if check := self._endpoint.check:
+                self._arguments = self._signature.read_values(*self._unread)
+        except BadValue as error:
+            raise mismatch(helper().BadRequest(str(error))) from None
+        if check and self._arguments:
+            try:
+                check(*self._arguments[0], **self._arguments[1])
+            except Exception as error:
+                self.__exit__(type(error), mismatch(error), None)
+                raise
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
@@ -51,9 +71,9 @@ class Invocation:
     def call(self) -> Any:
         """Reads the arguments, and calls the function. It runs inside the hooks, which validators may need."""
         try:
-            args, kwargs, self._is_exact = self._signature.read_arguments(self._message, self._is_plain)
+            args, kwargs, self._is_exact = self._arguments or self._signature.read_values(*self._unread)
         except BadValue as error:
-            refusal = self._refusal = helper().BadRequest(str(error))
+            refusal = self._refusal = mismatch(helper().BadRequest(str(error)))
             raise refusal from None
         return self._endpoint.function(*args, **kwargs)
 

@@ -128,6 +128,10 @@ class Signature:
 
         With is_plain, message is not packed, however it begins.
         """
+        return self.read_values(*self.check_names(message, is_plain))
+
+    def check_names(self, message: Any, is_plain: bool) -> tuple[dict[str, Any], Sequence[Any], bool]:
+        """Checks that message has the parameters, and returns what read_values takes. It runs no code of the app."""
         data, parts = (message, ()) if is_plain else _unpack(message)
         if isinstance(data, (bytes, memoryview)) and self._parameters:  # The body of the request is the first argument.
             data, parts = {next(iter(self._parameters)): {"$bytes": 0}}, [data]
@@ -139,6 +143,11 @@ class Signature:
             if unknown := data.keys() - self._codecs.keys():
                 raise BadValue(f"{min(unknown)!r:.80} is no parameter of {function}")
             raise BadValue(f"{min(self._required - data.keys())} is missing: it is a parameter of {function}")
+        return data, parts, is_exact
+
+    def read_values(
+        self, data: dict[str, Any], parts: Sequence[Any], is_exact: bool
+    ) -> tuple[Sequence[Any], dict[str, Any], bool]:
         if is_exact or parts:
             given = {name: self._codecs[name].read(value, parts) for name, value in data.items()}
         else:

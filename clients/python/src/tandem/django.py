@@ -114,6 +114,7 @@ class Backend(BaseTaskBackend):
     The option app is the path of an App, or a dict with such a path for each of the QUEUES.
     The option requeue_on_drain is the default of that option for its tasks.
     A task that raises tandem.Snooze is READY again, and sends no task_finished.
+    The option deploy_wait, like "10m", lets a task wait that long for a machine that has it and takes its arguments.
     A canceled task has the status FAILED, and the error tandem.Canceled.
     """
 
@@ -139,6 +140,7 @@ class Backend(BaseTaskBackend):
         function = function.options(label=task.module_path, priority=int(task.priority), at=at)
         if "requeue_on_drain" in self.options:
             function = function.options(requeue_on_drain=self.options["requeue_on_drain"])
+        function = function.options(deploy_wait=self.options.get("deploy_wait"))
         function = function.options(**getattr(task, "tandem_options", {}))
         using = {name: getattr(task, name) for name in ("priority", "queue_name", "run_after")}
         using["backend"] = self.alias

@@ -33,6 +33,10 @@ type assignment struct {
 	entity     string            // The address of its entity, or empty.
 	waitParent trace.SpanContext // The parent of the span of its wait; zero unless that is recorded.
 
+	code        queue.Code // That of its actor when the node asked for it.
+	mayMismatch bool
+	mismatch    *queue.Mismatch // Nil unless it returns for that reason.
+
 	timeout                time.Duration   // Zero if the store has none.
 	lostAfter, killedAfter time.Duration   // As the store has them.
 	confirmed              process.Instant // When the last request was sent that has confirmed the run.
@@ -60,7 +64,8 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	taken := &assignment{
 		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
-		client: clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
+		client:      clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
+		mayMismatch: a.MayMismatch, code: queue.Code{Actor: req.Wants[a.Want].Actor.UUID, Reloads: req.Wants[a.Want].Reloads},
 	}
 	// Entries that release 0.4 stored have no limits.
 	if limits := a.Waiting.Limits; limits != nil {
@@ -139,10 +144,12 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	// This node no longer answers for the run, so it deletes its record on disk and stops telling the registrars that
 	// it has the run.
 	c.outbox.release(id)
-	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version})
+	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version, Mismatch: taken.mismatch})
 	// The run no longer counts among those that this node has taken for the pool.
 	c.decrementBusy(taken.reserver.pool)
-	taken.reserver.pause = true
+	if taken.mismatch == nil { // After a mismatch, the dispatcher withholds the run, and others need not wait.
+		taken.reserver.pause = true
+	}
 	chans.Signal(c.wake)
 }
 

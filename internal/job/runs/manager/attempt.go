@@ -29,7 +29,7 @@ func policyOf(local enforcer, endpoint string) queue.Policy {
 		return queue.Policy{}
 	}
 	p := local.RunPolicy(endpoint)
-	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, Timeout: p.Timeout, RequeueOnDrain: p.RequeueOnDrain}
+	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.DeployWait, Timeout: p.Timeout, RequeueOnDrain: p.RequeueOnDrain}
 }
 
 // prepareAttempt completes the new run r and its spec with its state from the queue and the defaults of its endpoint.
@@ -58,6 +58,7 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 		policy.Timeout = cmp.Or(t.timeout, policy.Timeout)
 	}
 	spec.Timeout = cmp.Or(spec.Timeout, policy.Timeout)
+	r.deployWait = cmp.Or(spec.DeployWait, policy.DeployWait)
 	// Under applies the client's retry options over those of the endpoint.
 	r.refusesInput = r.retries() > 0 && policy.Under(spec.Plan()).RetryOn&queue.OnLost != 0 && !spec.NoInput
 	// The client may have closed the input of the lost attempt, so this one must not wait for that.

@@ -267,7 +267,7 @@ func (c *consumer) nextRequest(room int) *request {
 		}
 	}
 	clear(c.unbegun)
-	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: slices.Clone(c.returned), IsUnsure: c.hasLostAnswer}}
+	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: c.nextReturns(room / 2), IsUnsure: c.hasLostAnswer}}
 	// busy counts the runs that each pool will have once this request has delivered its ends.
 	busy := maps.Clone(c.busy)
 	for _, e := range c.ended {
@@ -331,6 +331,7 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Enforces: enforces,
 				Plans: true, Defaults: defaults, Entities: s.isForEntities(),
 			})
+			req.Wants[i].Reloads, req.Wants[i].IsReloading = s.pool.Reloads()
 			// The number of offers so far later shows whether another offer overtook the answer.
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offerCount)
 		}

@@ -33,7 +33,7 @@
 // for which [Manager.Wait] waits. attempt.go has what retries need, and enforce.go gives deadlines to the pools.
 // attach.go serves readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
 // goactor.go does the runs of Go endpoints, each in a slot (slot.go) that the actor's node grants.
-// entity.go finds or starts the entity of a queued run.
+// entity.go finds or starts the entity of a queued run. mismatch.go returns a run that needs other code.
 // snooze.go prepares a run whose job wants to run again later.
 //
 // Five parts change together with the state of a run, and so share the manager's lock:

@@ -39,7 +39,13 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 		// The run never began, so its record gets the present as its start time (Since).
 		r.err, r.Run.Since = err, time.Now().UTC()
 	}
+	if r.mayGoToOtherCode() {
+		e = mismatched
+	}
 	if r.transition(e) { // Otherwise the stop of the node has ended the run already.
+		if e == mismatched {
+			m.prepareMismatch(r)
+		}
 		m.enterFinalState(r, end, err)
 	}
 	// A run that left no record or went back to the queue is not over, and has no end to log.

@@ -71,7 +71,7 @@ func (c *actorCatalog) goEndpointOf(ctx context.Context, s *runs.StartRequest, t
 func goPolicy(e *goworker.Endpoint) queue.Policy {
 	o := &e.Defaults
 	on, _ := queue.ParseRetryOn(o.RetryOn) // The actor's node has checked it, so it fails only if it is unset.
-	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout), RequeueOnDrain: o.RequeueOnDrain}
+	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout), DeployWait: o.DeployWait, RequeueOnDrain: o.RequeueOnDrain}
 }
 
 // slotFor returns the slot that was reserved for r. If there is none, it asks for a new one.
@@ -127,6 +127,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end run
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.noRetry, r.retryIn = last.NoRetry, max(0, last.RetryIn)
+	r.isMismatch = last.IsMismatch
 	// The report of the begin may have been slower than that of the end.
 	if begun := time.Now().Add(-last.Took).UTC(); begun.Before(r.Run.Begun) && !r.state.isFinal() {
 		r.Run.Begun = begun

@@ -246,6 +246,7 @@ func (m *Manager) findArriving(ctx context.Context, id identity.UUID) (*run, err
 	if r, err := m.find(id); err == nil {
 		return r, nil
 	}
+	m.consumer.awaitMismatch(ctx, id)
 	m.consumer.awaitRequest(ctx)
 	return m.find(id)
 }

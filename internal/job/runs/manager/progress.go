@@ -28,6 +28,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	a.OnOutput = func(o job.Output) { m.print(r, o) }
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
 	a.After = r.after()
+	a.IsStrict = r.deployWait > 0
 	return p.Track(r.Run.By, r.id, a)
 }
 
@@ -52,6 +53,7 @@ func (m *Manager) untrack(r *run, t *pool.Tracker) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.noRetry, r.retryIn = noRetry, delay
+	r.isMismatch = t.IsMismatch()
 }
 
 // setProgress records the progress of r. Lists show it at once. Readers get only the latest value after a pause, so

@@ -105,7 +105,7 @@ func (m *Manager) reportBegin(r *run) {
 	time.AfterFunc(briefRun, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if r.state != over {
+		if r.state == running {
 			m.report(r)
 		}
 	})

@@ -52,6 +52,9 @@ type run struct {
 	hadInput     atomic.Bool
 	refusesInput bool // It is retried after a loss, which would lose its input.
 
+	isMismatch bool // Its worker says that it does not fit the code, and has not begun.
+	deployWait time.Duration
+
 	private     bool               // Arguments, result and output stay out of the history.
 	record      *journal.RunRecord // What all of its records have in common; nil after the last one.
 	firstRecord *journal.RunRecord // Gets its first record, if announce will need that.

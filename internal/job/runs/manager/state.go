@@ -24,14 +24,15 @@ const (
 	workEnded                // The work has ended in any other way.
 	keyUsed                  // It has ended without a begin, but may have done something. A repeat must find the run.
 	nodeStopped              // The node no longer waits for the end of the work.
+	mismatched               // Its worker has not begun it, and other code may.
 	numEvents
 )
 
 // transitions gives the state of a run after an event.
 var transitions = [numStates][numEvents]state{
 	starting: {workBegun: running, workRefused: dropped, workEnded: dropped, keyUsed: over},
-	assigned: {workBegun: running, workRefused: returned, workEnded: over, nodeStopped: over},
-	running:  {workRefused: over, workEnded: over, nodeStopped: over},
+	assigned: {workBegun: running, workRefused: returned, workEnded: over, nodeStopped: over, mismatched: returned},
+	running:  {workRefused: over, workEnded: over, nodeStopped: over, mismatched: returned},
 }
 
 // isFinal reports whether no event changes s.

@@ -10,8 +10,9 @@ func TestTransitions_returnNoRunThatMayHaveBegun(t *testing.T) {
 	for from := starting; from < numStates; from++ {
 		for e := range numEvents {
 			to := transitions[from][e]
-			if (to == returned) != (from == assigned && e == workRefused) {
-				t.Errorf("event %d leads from %d to %d, but exactly the refusal of an assigned run returns it", e, from, to)
+			isMismatch := e == mismatched && (from == assigned || from == running)
+			if (to == returned) != (from == assigned && e == workRefused || isMismatch) {
+				t.Errorf("event %d leads from %d to %d, but exactly a mismatch or the refusal of an assigned run returns it", e, from, to)
 			}
 			if to != unchanged && (to <= from || to == assigned || from >= over || to == dropped && from != starting) {
 				t.Errorf("event %d leads from %d to %d, which undoes what clients have seen", e, from, to)

@@ -28,7 +28,7 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 		}
 	}
 	// Refuse an endpoint that the actor lacks now, before the run has waited in the queue.
-	if err := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil {
+	if err := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil && !s.Spec.AwaitsEndpoint() {
 		return run, err
 	}
 	// A run may ask to be killed after some time without contact to the registrars. Refuse that if this actor cannot

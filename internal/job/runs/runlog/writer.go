@@ -118,3 +118,23 @@ func (d *Dir) Rename(from, to identity.UUID) {
 		}
 	}
 }
+
+// Remove deletes the log of the closed writer w, which may be nil.
+func (w *Writer) Remove() {
+	if w == nil {
+		return
+	}
+	d, l := w.dir, w.log
+	var files []file
+	d.update(func() {
+		files = l.files
+		d.used, d.files = d.used-l.used, d.files-len(files)
+		d.closed = slices.DeleteFunc(d.closed, func(other *runLog) bool { return other == l })
+		delete(d.logs, l.id)
+	})
+	for _, f := range files {
+		if err := os.Remove(d.name(l.id, f.first)); err != nil {
+			d.warn(err)
+		}
+	}
+}

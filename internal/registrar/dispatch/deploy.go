@@ -1,0 +1,203 @@
+package dispatch
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// During a deploy, the actors of one name run different code, and only a worker can tell whether a run fits. A run that
+// does not fit returns with a mismatch, and remembers that code. Runs with the same mismatches wait in one list, which
+// those actors skip. When no other actor is left, and the deploy wait is over, one of them gets the run a last time.
+// So it fails with the error of a worker, and the dispatcher need not store an error that may be private.
+
+// A poolCode is what a pool has last said about its code.
+type poolCode struct {
+	name        string
+	reloads     int
+	isReloading bool
+}
+
+// codeKey returns the text for c in [order.Needs].
+func codeKey(c queue.Code) string { return fmt.Sprintf("[%x %d]", c.Actor[:], c.Reloads) }
+
+// deployNeeds returns the fields Mismatched and Deploy of the needs of a waiting run.
+func deployNeeds(w *queue.Waiting) (mismatched string, wait order.DeployWait) {
+	var keys []string
+	for _, c := range w.Deploy.Mismatched {
+		keys = append(keys, codeKey(c))
+	}
+	slices.Sort(keys)
+	switch {
+	case w.Deploy.IsWaiting:
+		wait = order.Waits
+	case !w.Deploy.Until.IsZero():
+		wait = order.HasWaited
+	case extrasOf(w).DeployWait > 0:
+		wait = order.MayWait
+	}
+	return strings.Join(keys, ""), wait
+}
+
+// undoBegin returns e as it was assigned, if its node has reported it as running before the mismatch in r. Otherwise it
+// returns e itself. It writes nothing.
+func (s *queueState) undoBegin(e *store.Entry, r queue.Return) *store.Entry {
+	a, t := s.assigned.of(r.Run), s.retries.of(r.Run)
+	w := cmp.Or(t.request(), r.Mismatch.Waiting)
+	isReported := e.IsOpen() && e.Record.Run.Stored && e.Record.Run.Moves == r.Version+queue.ReportVersionStep
+	if !isReported || a == nil || w == nil {
+		return e
+	}
+	e = revise(e, -queue.ReportVersionStep)
+	run := &e.Record.Run
+	run.State, run.Begun = journal.RunQueued, time.Time{}
+	run.Kept, run.Attached = false, 0
+	run.Progress = nil
+	e.Waiting = new(*w)
+	e.Waiting.HasSpare, e.Waiting.Cancel = false, s.cancelOfSnoozed(a, run)
+	if t.request() == nil { // A node must not name the parts of another request.
+		e.Waiting.Parts = nil
+	} else if t.IsHeld {
+		e.Restored = true
+	}
+	if w.Plan != nil {
+		markPlan(e.Waiting)
+	}
+	return e
+}
+
+// isLateMismatch reports whether clients may have seen the run of r as running, and so have left its cancel for its node.
+func isLateMismatch(r queue.Return) bool { return r.Mismatch != nil && r.Mismatch.Waiting != nil }
+
+// noteMismatch records m in the returned run e, and begins its deploy wait.
+func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
+	s.pools.invalidateActors() // An actor with other code may just have started.
+	isOther := make(map[identity.UUID]bool)
+	for _, a := range s.pools.actorsOf(subqueueOf(&e.Record.Run).Actor) {
+		isOther[a.UUID] = a.UUID != m.Code.Actor
+	}
+	d := &e.Waiting.Deploy
+	d.Mismatched = append(slices.DeleteFunc(slices.Clone(d.Mismatched), func(c queue.Code) bool { return !isOther[c.Actor] }), m.Code)
+	s.round.beginDeployWait(e.Waiting, m.Wait)
+}
+
+// beginDeployWait lets w wait for that long, unless its wait has begun earlier.
+func (rd *round) beginDeployWait(w *queue.Waiting, wait time.Duration) {
+	if wait > 0 && w.Deploy.Until.IsZero() {
+		markPlan(w) // Only runs with a plan have alarms.
+		w.Deploy.Until, w.Deploy.IsWaiting = rd.timeAfter(wait), true
+	}
+}
+
+// checkDeployWaits handles the runs with a deploy wait whose endpoint all live actors refuse. No node ever gets these
+// runs, so their wait begins here, and they fail here after it.
+func (s *queueState) checkDeployWaits() {
+	for n, refused := range s.offers.refused {
+		_, needs := order.Split(n.endpoint)
+		if refused.since.IsZero() || needs.Deploy == "" {
+			continue
+		}
+		hasNeed := func(k *order.Kind) bool {
+			isDue := !k.Held && !k.Later
+			return isDue && n == need{order.Subqueue{Actor: k.Actor, Owner: k.Owner()}, k.Wanted()}
+		}
+		getsLastTry := func(a identity.ActorID) bool { return s.offers.hasMismatched(a.UUID, needs) }
+		switch {
+		case needs.Deploy == order.MayWait:
+			s.beginDeployWaits(s.order.List(hasNeed))
+		case needs.Deploy == order.HasWaited && !slices.ContainsFunc(s.pools.actorsOf(n.Actor), getsLastTry):
+			s.endAll(s.order.Extract(hasNeed), ending{state: journal.RunFailed, reason: "never begun, and its wait for a deploy is over: " + refused.why})
+		}
+	}
+}
+
+// beginDeployWaits begins the deploy waits of the runs ids, a portion in each round.
+func (s *queueState) beginDeployWaits(ids []identity.UUID) {
+	if len(ids) == 0 || s.bulk.hasWork() { // The last change may still be under way. Maintenance tries again.
+		return
+	}
+	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
+		if s.stillWaits(e) {
+			s.advance(e, func(w *queue.Waiting) { s.round.beginDeployWait(w, extrasOf(w).DeployWait) })
+		}
+		return true
+	}})
+}
+
+// mayAwaitEndpoint reports whether a is accepted without a check of its endpoint, because a deploy may bring that.
+// Clients find out by refusals whether a name is a program or a function, so that holds only for functions.
+func (pt *poolTable) mayAwaitEndpoint(a *queue.Add) bool {
+	if extrasOf(&a.Waiting).DeployWait <= 0 || strings.HasSuffix(a.Waiting.Endpoint, spread.ProgramSuffix) {
+		return false
+	}
+	subqueue := subqueueOf(&a.Record.Run)
+	last := pt.lookup(subqueue.Actor).Pool
+	return last.NoPrograms && last.Allows(subqueue.Owner)
+}
+
+// noteCode records which code the actor of w runs.
+func (ot *offerTable) noteCode(w *queue.Want) {
+	if w.Workers == 0 { // It only says why runs are not taken.
+		return
+	}
+	if old := ot.codes[w.Actor.UUID]; old.reloads != w.Reloads || old.isReloading != w.IsReloading {
+		ot.codes[w.Actor.UUID] = poolCode{w.Subqueue.Actor, w.Reloads, w.IsReloading}
+		ot.offerMismatched(w.Subqueue.Actor)
+	}
+}
+
+// expireCodes forgets the code of actors that are gone.
+func (ot *offerTable) expireCodes() {
+	maps.DeleteFunc(ot.codes, func(id identity.UUID, c poolCode) bool {
+		return !slices.ContainsFunc(ot.pools.actorsOf(c.name), func(a identity.ActorID) bool { return a.UUID == id })
+	})
+}
+
+// offerMismatched offers the runs with mismatches again to the actors of a name, because their code may have changed.
+func (ot *offerTable) offerMismatched(name string) {
+	maps.DeleteFunc(ot.refused, func(n need, _ *refusals) bool {
+		_, needs := order.Split(n.endpoint)
+		return n.Actor == name && needs.Mismatched != ""
+	})
+}
+
+// hasMismatched reports whether the present code of an actor has returned the runs with these needs.
+func (ot *offerTable) hasMismatched(actor identity.UUID, needs order.Needs) bool {
+	return needs.Mismatched != "" && strings.Contains(needs.Mismatched, codeKey(queue.Code{Actor: actor, Reloads: ot.codes[actor].reloads}))
+}
+
+// awaitsOtherCode reports whether the runs of n must not get their last try yet: their deploy wait lasts, or an actor
+// may still take them, however busy it is.
+func (ot *offerTable) awaitsOtherCode(n need, needs order.Needs) bool {
+	refused := ot.refused[n]
+	return needs.Deploy == order.Waits || slices.ContainsFunc(ot.pools.actorsOf(n.Actor), func(a identity.ActorID) bool {
+		if ot.full[recipient{n.Subqueue, a.UUID}].isCordoned {
+			return false
+		}
+		if ot.hasMismatched(a.UUID, needs) {
+			return ot.codes[a.UUID].isReloading
+		}
+		return refused == nil || refused.actors[a.UUID].IsZero()
+	})
+}
+
+// whyMismatched is shown to observers, so it cannot quote the worker's error, which may have arguments.
+const whyMismatched = "the code there does not fit its arguments, or lacks its task"
+
+// withDeployWait adds to w until when its run waits for a deploy, if no machine takes it. w may be nil.
+func withDeployWait(w *journal.Wait, until time.Time) *journal.Wait {
+	if w != nil && w.Cause == journal.WaitNoPool && !until.IsZero() {
+		w.Text = fmt.Sprintf("it waits for a deploy until %s, because %s", until.UTC().Format(time.RFC3339), w.Text)
+	}
+	return w
+}
