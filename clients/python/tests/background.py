@@ -33,6 +33,13 @@ def flaky(failures: int, how: str = "") -> int:
     return hooked.get()
 
 
+@app.function
+def doze(times: int) -> int:
+    if hooked.get() <= times:
+        raise tandem.Snooze(0)
+    return hooked.get()
+
+
 @app.function(timeout="50ms")
 def slow(seconds: float) -> float:
     time.sleep(seconds)

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 import test_network
-from background import Declared, delegate, flaky, learn, poll, rarely, remind, slow, split
+from background import Declared, delegate, doze, flaky, learn, poll, rarely, remind, slow, split
 from support import eventually, written
 from test_network import frames, refusal
 
@@ -67,6 +67,25 @@ def test_a_job_decides_about_its_retry(local):
     assert run.status().not_before - first.ended > timedelta(minutes=30)
     run.cancel("enough")
     assert run.status().state == "canceled"
+
+
+def test_only_a_queued_run_snoozes(local):
+    run = doze.options(unique="doze", unique_while="waiting", requeue_on_drain=True).queue(2)
+    assert run.result() == doze.queue(2).result() == 3
+    assert [attempt.state for attempt in run.status().attempts] == ["snoozed", "snoozed"]
+    for call in doze.remote, lambda times: doze.start(times).result():
+        with pytest.raises(tandem.RemoteError, match="only a queued run"):
+            call(1)
+    with pytest.raises(tandem.BadRequest, match="open or waiting"):
+        doze.options(unique="doze", unique_while="ever").queue(0)
+
+
+def test_a_program_snoozes_and_each_attempt_has_its_output(client):
+    script = 'echo $TANDEM_ATTEMPT; [ $TANDEM_ATTEMPT = 2 ] || { echo "$TANDEM_JOB_REPORT snooze 1ms" >&2; exit 1; }'
+    run = client.wait(client.start_exec("sh", [script], retries=0))
+    assert (run.state, run.attempts[0].state) == ("ok", "snoozed")
+    with client.attach(run, attempt=1) as job:
+        assert b"1\n" in [output.data for output in job]
 
 
 def test_each_attempt_has_its_output_and_an_ended_run_can_be_repeated(client):

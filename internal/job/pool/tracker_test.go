@@ -19,6 +19,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
@@ -35,10 +36,13 @@ func serveBackground() {
 		if how == "wait" {
 			<-ctx.Done()
 		}
+		if how == "snooze" {
+			return nil, worker.Snooze(time.Minute)
+		}
 		err := errors.New("no luck")
 		return nil, map[string]error{"fail": err, "final": worker.NoRetry(err), "later": worker.Retry(err, 90*time.Second), "bad": worker.BadRequest(err)}[how]
 	})
-	work = work.WithDefaults(worker.Defaults{Retries: 3, RetryOn: "lost", RetryDelay: "5s", Timeout: "10m"})
+	work = work.WithDefaults(worker.Defaults{Retries: 3, RequeueOnDrain: true, RetryOn: "lost", RetryDelay: "5s", Timeout: "10m"})
 	if err := worker.Serve(work.WithSchedule(worker.Schedule{Cron: "0 3 * * *", Timezone: "Europe/Berlin"})); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
@@ -47,7 +51,7 @@ func serveBackground() {
 const backgroundPython = `
 import time, worker
 
-@worker.defaults(retries=3, retry_on="lost", retry_delay="5s", timeout="10m")
+@worker.defaults(retries=3, requeue_on_drain=True, retry_on="lost", retry_delay="5s", timeout="10m")
 @worker.schedule("0 3 * * *", "Europe/Berlin")
 def work(job, how):
     assert (job.function, job.tick.timestamp()) == ("work", 1e9)
@@ -56,23 +60,23 @@ def work(job, how):
     job.progress(job.attempt, job.retries, job.after.reason)
     if how == "wait":
         time.sleep(600)
-    raise {"final": worker.NoRetry(), "later": worker.Retry("1m30s"), "bad": worker.BadRequest()}[how]
+    raise {"snooze": worker.Snooze("1m"), "final": worker.NoRetry(), "later": worker.Retry("1m30s"), "bad": worker.BadRequest()}[how]
 
 worker.serve(work)
 `
 
 const backgroundNodeJS = `
-const { serve, defaults, schedule, NoRetry, Retry, BadRequest } = require("./worker.cjs");
+const { serve, defaults, schedule, NoRetry, Retry, Snooze, BadRequest } = require("./worker.cjs");
 
 async function work(how, job) {
   require("node:assert").deepEqual([job.function, job.tick.getTime()], ["work", 1e12]);
   for (let i = 0; i < 100; i++) job.progress(i);
   job.progress(job.attempt, job.retries, job.after.reason);
   if (how === "wait") await require("node:events").once(job.signal, "abort");
-  throw { final: new NoRetry(), later: new Retry(90000), bad: new BadRequest() }[how];
+  throw { snooze: new Snooze(60000), final: new NoRetry(), later: new Retry(90000), bad: new BadRequest() }[how];
 }
 const nightly = schedule({ cron: "0 3 * * *", timezone: "Europe/Berlin" }, work);
-serve({ work: defaults({ retries: 3, retryOn: ["lost"], retryDelay: 5000, timeout: "10m" }, nightly) });
+serve({ work: defaults({ retries: 3, requeueOnDrain: true, retryOn: ["lost"], retryDelay: 5000, timeout: "10m" }, nightly) });
 `
 
 // eachBackgroundWorker runs test with the same worker in each language.
@@ -137,6 +141,7 @@ func TestTracker_connectsAWorkerWithItsRun(t *testing.T) {
 				t.Errorf("%s: %v, and it has reported %q", how, err, reported(tracker))
 			}
 		}
+		s.checkSnooze(to)
 		ctx, tracker := s.track("Stop")
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -150,6 +155,22 @@ func TestTracker_connectsAWorkerWithItsRun(t *testing.T) {
 			t.Errorf("the last report has not arrived during the job: %v", err)
 		}
 	})
+}
+
+// checkSnooze checks that the worker has declared requeue_on_drain, and that its snooze is no failure.
+func (s *fixture) checkSnooze(to *cluster.Portal) {
+	if !s.pool.RunPolicy("work").RequeueOnDrain {
+		s.Error("the policy lacks RequeueOnDrain")
+	}
+	s.pool.meter.tally.reset()
+	ctx, tracker := s.track("Stop")
+	_, err := cluster.Func[string, any]("work").Call(ctx, to, "snooze")
+	if e, ok := errors.AsType[*cluster.RemoteError](err); !ok || e.Type != attempt.SnoozedType || reported(tracker) != "2/3 Stop false 1m0s" {
+		s.Errorf("a snooze ends with %v, and has reported %q", err, reported(tracker))
+	}
+	if got := s.pool.meter.tally.read(nil)[0]; got.Ended != 1 || got.Failed != 0 {
+		s.Errorf("a snooze counts as %+v", got)
+	}
 }
 
 func TestTracker_wantsNoRetryAfterACancelByID(t *testing.T) {

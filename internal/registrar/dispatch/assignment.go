@@ -20,6 +20,7 @@ type assignment struct {
 	parts        []identity.UUID // Of its request, until it has begun.
 	cancel       *queue.Cancel   // The node gets it until the run is over.
 	sendCancelAt time.Time       // Until then, the canceller may reach the node itself, and count the run.
+	lateCancel   *queue.Cancel   // It has come during the last attempt, and counts only if the run is to wait again.
 	freeGroupAt  time.Time       // When the group of a lost run goes on.
 }
 

@@ -56,7 +56,7 @@ func (rt *retryTable) restore(q *queue.Requeue) {
 // client does not tell the queue when it cancels a run without a retry left.
 func (s *queueState) cancelOfSnoozed(a *assignment, r *journal.Run) *queue.Cancel {
 	kept := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
-	return cmp.Or(a.cancel, s.markers.cancelOf(r), cmp.Or(kept...))
+	return cmp.Or(a.cancel, a.lateCancel, s.markers.cancelOf(r), cmp.Or(kept...))
 }
 
 // requeued returns the entry with which the run of a waits again if the attempt end uses up no retry, and otherwise nil.

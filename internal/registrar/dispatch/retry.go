@@ -175,10 +175,13 @@ func setRetries(r *journal.Run, retries int) {
 }
 
 // forbid stores the cancel of a run that a node has in the run's template, the stored copy from which its next attempt
-// would be made. So no retry follows, even if the attempt fails before the cancel reaches it, or the leader changes. It
-// does nothing if the run is not assigned, has no template, or is already canceled.
+// would be made. So no retry follows, even if the attempt fails before the cancel reaches it, or the leader changes. A
+// run without a template keeps the cancel only in memory, in case it snoozes.
 func (rt *retryTable) forbid(run identity.UUID, c *queue.Cancel) {
 	t, a := rt.templates[run], rt.assigned.of(run)
+	if a != nil && t.request() == nil && a.lateCancel == nil {
+		a.lateCancel = cancelFor(run, c)
+	}
 	if a == nil || t.request() == nil || t.Cancel != nil {
 		return
 	}
