@@ -18,11 +18,14 @@ func TestPlan_eachHeaderQueuesAndChangesTheSpecAndTheHash(t *testing.T) {
 	id, noon := identity.New(), time.Date(2100, 1, 1, 12, 0, 0, 0, time.UTC)
 	hashes := map[string]bool{"": true}
 	for plan, want := range map[PlanHeaders]job.Spec{
-		{RetryHeaders: RetryHeaders{Retries: "0"}}:      {Retries: new(0)},
-		{RetryHeaders: RetryHeaders{RetryOn: "error"}}:  {RetryOn: queue.OnError},
-		{RetryHeaders: RetryHeaders{RetryDelay: "0.5"}}: {RetryDelay: time.Second / 2},
-		{RetryHeaders: RetryHeaders{DeployWait: "10m"}}: {DeployWait: 10 * time.Minute},
-		{RetryHeaders: RetryHeaders{DeployWait: "0"}}:   {DeployWait: -1},
+		{RetryHeaders: RetryHeaders{Retries: "0"}}:            {Retries: new(0)},
+		{RetryHeaders: RetryHeaders{RetryOn: "error"}}:        {RetryOn: queue.OnError},
+		{RetryHeaders: RetryHeaders{RequeueOnDrain: "true"}}:  {RequeueOnDrain: new(true)},
+		{RetryHeaders: RetryHeaders{RequeueOnDrain: "false"}}: {RequeueOnDrain: new(false)},
+		{Unique: "a%20b", UniqueWhile: "waiting"}:             {Unique: "a b", UniqueWhile: job.WhileWaiting},
+		{RetryHeaders: RetryHeaders{RetryDelay: "0.5"}}:       {RetryDelay: time.Second / 2},
+		{RetryHeaders: RetryHeaders{DeployWait: "10m"}}:       {DeployWait: 10 * time.Minute},
+		{RetryHeaders: RetryHeaders{DeployWait: "0"}}:         {DeployWait: -1},
 		{Delay: "60"}:                          {Delay: time.Minute},
 		{At: "2100-01-01T13:00:00+01:00"}:      {At: noon},
 		{Expires: "1m"}:                        {ExpiresIn: time.Minute},

@@ -2,12 +2,14 @@ package pool
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/archive"
@@ -63,7 +65,7 @@ func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.
 	// that errors need not quote it.
 	run := &program{args: args, env: environ(arg.Env), dir: arg.Dir, client: c, merge: arg.Merge, sendsStderr: true}
 	err = s.pool.schedule(&job{ctx: ctx, endpoint: s.name, program: run})
-	if c.failure != nil {
+	if c.failure != nil && !errors.As(err, new(*attempt.Snooze)) {
 		cluster.ReportFailure(ctx, c.failure)
 	}
 	return c.exit, err
