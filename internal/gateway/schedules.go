@@ -42,7 +42,7 @@ func (g *Gateway) registerSchedules(routes huma.API) {
 	huma.Register(routes, list, g.listSchedules)
 
 	put := operation("put-schedule", http.MethodPut, pathSchedules+"/{name}", "Add or replace a schedule", 400, 403, 404, 413, 429, 501, 502, 503)
-	put.Description = "This needs the scope call. The schedule and its runs belong to the owner of the token, and outlast that token, but their jobs can then no longer call others. A paused schedule stays paused."
+	put.Description = "This needs the scope call. The schedule and its runs belong to the owner of the token, and outlast that token, but their jobs can then no longer call others, unless their pool names that owner. A paused schedule stays paused."
 	put.MaxBodyBytes = maxScheduleBody
 	huma.Register(routes, put, g.putSchedule)
 
@@ -124,7 +124,7 @@ func (g *Gateway) changeSchedule(ctx context.Context, in *changeScheduleInput, a
 	if refusal != nil && (owner != "" || web.RequireOwner(ctx, c.By, others) != nil) {
 		return nil, refusal
 	}
-	if refusal != nil { // The name is like that of a pool's schedule, but a Go actor may declare it for this client.
+	if refusal != nil { // The name is that of a declared schedule, whose app may name this client as its owner.
 		owner = c.By
 	}
 	state, err := c.Change(ctx, in.Name, owner, action)

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // RedeclareEvery is how often a node repeats a [Declared] that has schedules.
@@ -70,8 +71,9 @@ type ScheduleRequest struct {
 	Only  ScheduleFilter `cbor:"7,keyasint,omitzero"`
 	Limit int            `cbor:"8,keyasint,omitempty"` // The most that a page may have. Zero leaves that to the dispatcher.
 
-	Reach  actorname.Set `cbor:"20,keyasint,omitempty"` // The actors whose schedules the request may use.
-	OnlyBy string        `cbor:"21,keyasint,omitempty"` // For PauseOwner: Key.Owner, or a name like alice/bob.
+	Reach  actorname.Set   `cbor:"20,keyasint,omitempty"` // The actors whose schedules the request may use.
+	OnlyBy string          `cbor:"21,keyasint,omitempty"` // For PauseOwner: Key.Owner, or a name like alice/bob.
+	Job    journal.Lineage `cbor:"22,keyasint,omitempty"` // That of the job which asks, if one does.
 }
 
 // A ScheduleFilter selects the schedules that match all of its fields which are set.

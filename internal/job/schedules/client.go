@@ -208,6 +208,9 @@ func (c Client) askOne(ctx context.Context, r queue.ScheduleRequest) (state queu
 func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer, error) {
 	r.ID, r.By = identity.New(), c.By
 	r.Reach = grant.ReachOf(ctx)
+	if granted := grant.Of(ctx); granted != nil {
+		r.Job = granted.Lineage
+	}
 	if c.Queue == nil {
 		c.Queue = queue.ClientOf(c.Node.Journal())
 	}

@@ -110,13 +110,16 @@
 //	S3  The runs of a schedule form a group. While the last one is open, a tick is
 //	    skipped, or replaces it, or waits unless another does.
 //	S4  The cancel of an owner's work pauses that owner's schedules. No tick of a
-//	    pause is made up.
+//	    pause is made up. The canceled jobs can add, resume or run no schedule.
 //	S5  A declared schedule stays as it is while a live node declares it so, or no
 //	    node has its pool.
 //	S6  The run for a tick from before a hold is on hold. It does not make the next tick
 //	    be skipped.
 //	S7  A schedule counts its failed runs since the last success, each once, also if
 //	    they end between two leader terms. A canceled run changes nothing.
+//	S8  A declared schedule has one owner at a time, and moves to another with its pause
+//	    and its past ticks. Its runs do not overlap meanwhile. It leaves app:POOL as soon
+//	    as a live node names an owner, despite S5.
 //	S9  Between its ticks, a schedule causes no read, no write and no periodic check.
 //	S10 The cancel of an owner's work is confirmed only when all its pauses are stored.
 //

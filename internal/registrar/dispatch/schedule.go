@@ -39,6 +39,8 @@ type scheduleTable struct {
 type runAdder interface {
 	add(*queue.Add) queue.Answer
 	holdRun(identity.UUID)
+	replaceRun(identity.UUID, queue.ScheduleKey)
+	checkScheduler(context.Context, *queue.ScheduleRequest) (queue.Answer, error)
 	awaitsRelease(*store.Entry) bool
 }
 
@@ -341,7 +343,7 @@ func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 	id := identity.New()
 	if c.skipsTick(last) {
 		c.Skipped++
-	} else if refused := st.queueRun(c, id, c.next); refused.Refusal != 0 {
+	} else if refused := st.queueRun(c, last, id, c.next); refused.Refusal != 0 {
 		c.problem = refused.Why
 		st.replan(c)
 		return
@@ -358,8 +360,11 @@ func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 
 // queueRun queues a run of the schedule c under id. tick is the time for which the run is scheduled, or zero for a
 // manual run. The endpoint was validated when the schedule was stored, and is not checked again. On success, queueRun
-// updates c, which the caller must save.
-func (st *scheduleTable) queueRun(c *schedule, id identity.UUID, tick time.Time) queue.Answer {
+// updates c, which the caller must save. last is its previous run, or nil.
+func (st *scheduleTable) queueRun(c *schedule, last *store.Entry, id identity.UUID, tick time.Time) queue.Answer {
+	if refused := st.awaitFormerOwner(c, last); refused.Refusal != 0 {
+		return refused
+	}
 	var a queue.Add
 	_ = queue.Unmarshal(queue.Marshal(c.Template), &a) // A deep copy, which cannot fail.
 	a.Checked = true

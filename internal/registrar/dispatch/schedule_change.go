@@ -38,7 +38,10 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 		st.pools.invalidateActors()
 		st.followDeclarations()
 	}
-	var refused queue.Answer
+	refused, err := st.runs.checkScheduler(ctx, r)
+	if err != nil || refused.Refusal != 0 {
+		return refused, err
+	}
 	c := st.find(r.Key)
 	switch {
 	case r.Action == queue.ListSchedules:
@@ -152,7 +155,7 @@ func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 		return queue.Answer{}
 	}
 	// The zero scheduled time marks the run as manual.
-	answer := st.queueRun(c, id, time.Time{})
+	answer := st.queueRun(c, st.round.runAt(c.LastRun), id, time.Time{})
 	if answer.Refusal == 0 {
 		st.save(c)
 	}

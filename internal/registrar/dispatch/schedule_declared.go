@@ -46,8 +46,8 @@ func (st *scheduleTable) noteActors(d *goworker.Declaration) *goworker.Receipt {
 	return receipt
 }
 
-// find returns the schedule with that key, or nil. A client that names no owner for ACTOR/ENDPOINT asks for that of a
-// pool. It also gets the schedule of a Go actor, unless several owners have one of that name.
+// find returns the schedule with that key, or nil. A client that names no owner for ACTOR/ENDPOINT asks for that of
+// app:ACTOR. It gets the declared schedule of any owner, unless a dispatcher of release 0.5.0 has stored several.
 func (st *scheduleTable) find(key queue.ScheduleKey) (found *schedule) {
 	actor, _, _ := strings.Cut(key.Name, "/")
 	if c := st.all[key]; c != nil || key.Owner != queue.AppOwner(actor) {
@@ -90,10 +90,10 @@ func (st *scheduleTable) followDeclarations() {
 }
 
 // addDeclared stores those of a pool's schedules that do not exist yet, flagged as declared in code. A refusal is
-// logged, because no client waits for it.
+// logged, because no client waits for it. One that exists under another owner is left to updateDeclared (S8).
 func (st *scheduleTable) addDeclared(all []queue.Schedule) {
 	for i := range all {
-		if st.all[all[i].ScheduleKey] != nil {
+		if st.all[all[i].ScheduleKey] != nil || st.isDeclared(all[i].Name) {
 			continue
 		}
 		if refused := st.put(&all[i], true); refused.Refusal != 0 {
@@ -109,6 +109,11 @@ func (st *scheduleTable) addDeclared(all []queue.Schedule) {
 // removed, because a rollback of the code would bring it back without its pause.
 func (st *scheduleTable) updateDeclared(c *schedule) {
 	p := st.compareDeclarations(c)
+	// New code may need the rights of its owner in a tick, and old code loses nothing. So this move does not wait.
+	if p.firstOwner != nil {
+		st.move(c, p.firstOwner)
+		return
+	}
 	if !p.isUp || p.isConfirmed {
 		c.unconfirmedSince = time.Time{}
 		return
@@ -121,6 +126,8 @@ func (st *scheduleTable) updateDeclared(c *schedule) {
 		return
 	}
 	switch {
+	case p.changed != nil && p.changed.Owner != c.Owner:
+		st.move(c, p.changed)
 	// A node declares the schedule with another timing. The new version stays flagged as declared in code.
 	case p.changed != nil:
 		st.put(p.changed, true)
@@ -135,6 +142,7 @@ type declarationCheck struct {
 	isConfirmed bool            // One declares it as it is.
 	isUnsure    bool            // One has said nothing yet.
 	changed     *queue.Schedule // What one declares in its place.
+	firstOwner  *queue.Schedule // What one declares for a named owner, while the schedule belongs to app:POOL.
 }
 
 func (p declarationCheck) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
@@ -142,7 +150,7 @@ func (p declarationCheck) mayDeclare() bool { return p.isConfirmed || p.isUnsure
 // compareDeclarations compares the stored schedule c with the schedules that its pool's code defines, as each live node
 // last reported them. One node with the same timing confirms c, so a rolling update does not flip it back and forth. A
 // node that declared nothing yet makes the result unsure, but only until c has been unconfirmed for declareWithin.
-// p.isUp says that some node runs the pool. p.changed is a definition of c with another timing, or nil.
+// p.isUp says that some node runs the pool. p.changed is a definition of c with another timing or owner, or nil.
 func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 	pool := c.Template.Record.Run.Actor.Name
 	for _, a := range st.pools.actorsOf(pool) {
@@ -155,17 +163,27 @@ func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 		if !hasSaid {
 			p.isUnsure = c.unconfirmedSince.IsZero() || st.round.now.Sub(c.unconfirmedSince) < declareWithin
 		}
+		// Once c is confirmed, only a node with another owner matters. All schedules of a node's pool have the same.
+		if p.isConfirmed && len(all) > 0 && all[0].Owner == c.Owner {
+			continue
+		}
 		for i := range all {
-			if all[i].ScheduleKey != c.ScheduleKey {
+			if all[i].Name != c.Name {
 				continue
 			}
 			// Only the schedules of Go actors have options.
 			hasSameOptions := c.Owner == queue.AppOwner(pool) || bytes.Equal(all[i].Template.Waiting.Request, c.Template.Waiting.Request)
-			if withDefaults(all[i].Timing) == c.Timing && hasSameOptions {
+			if all[i].Owner == c.Owner && withDefaults(all[i].Timing) == c.Timing && hasSameOptions {
 				p.isConfirmed = true
-				return p
+				continue
 			}
-			p.changed = &all[i]
+			// The schedule stays with its owner while a node names that.
+			if p.changed == nil || all[i].Owner == c.Owner {
+				p.changed = &all[i]
+			}
+			if c.Owner == queue.AppOwner(pool) && all[i].Owner != c.Owner {
+				p.firstOwner = &all[i]
+			}
 		}
 	}
 	return p

@@ -186,7 +186,7 @@ func declaresInGo(a identity.ActorID, owner string) queue.DeclareActors {
 	return queue.DeclareActors{Declaration: &goworker.Declaration{Node: a.Node, Owner: owner, Schedules: all}}
 }
 
-func TestSchedule_ofAGoActorNeedsItsOwnerOnlyIfThereAreSeveral(t *testing.T) {
+func TestSchedule_ofAGoActorIsFoundWithoutItsOwner(t *testing.T) {
 	inWorld(t, func(w *world) {
 		pauses := func(owner string) *queue.ScheduleRequest {
 			return &queue.ScheduleRequest{Action: queue.PauseSchedule, ID: identity.New(), Key: queue.ScheduleKey{Owner: owner, Name: "farm/job"}}
@@ -195,8 +195,8 @@ func TestSchedule_ofAGoActorNeedsItsOwnerOnlyIfThereAreSeveral(t *testing.T) {
 		w.expect(queue.Unknown, pauses("bob"))
 		w.expect(0, pauses(queue.AppOwner("farm")))
 		w.expect(0, declaresInGo(w.join("b", "job"), "bob"))
-		w.expect(0, pauses("bob"))
-		w.expect(queue.Unknown, pauses(queue.AppOwner("farm")))
+		w.expect(queue.Unknown, pauses("bob")) // It has one owner at a time.
+		w.expect(0, pauses(queue.AppOwner("farm")))
 	})
 }
 
