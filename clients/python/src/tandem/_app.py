@@ -340,7 +340,7 @@ def _check_owner(owner: object) -> None:
     if owner is None:
         return
     if not isinstance(owner, str):
-        raise TypeError(f"owner is the name in a token, not a {type(owner).__name__}")
+        raise TypeError(f"owner is the name in a token, so it must be str, not {type(owner).__name__}")
     if "~" in owner:
         raise ValueError(f"owner looks like a whole token: give only the name before ~, {owner.partition('~')[0]!r}")
     if not re.fullmatch(r"(?!token-)[\w.-]{1,64}", owner, re.ASCII):
