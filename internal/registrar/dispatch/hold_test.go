@@ -251,7 +251,9 @@ func TestSchedule_S6HoldsADeclaredTickAfterARollback(t *testing.T) {
 		seen := w.works(a)
 		for _, ticksFirst := range []bool{false, true} {
 			revert()
-			w.step(nil, ticksFirst)
+			if ticksFirst {
+				w.step(nil, true)
+			}
 			w.shows(a, seen)
 			w.declaresCron(a, "@hourly")
 			w.pass(lostPause)

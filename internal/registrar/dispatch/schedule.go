@@ -33,6 +33,9 @@ type scheduleTable struct {
 	hasNewDeclarations bool            // A node has declared schedules since the last maintenance.
 	removals           []identity.UUID // The ids of the latest requests that have removed one.
 	replaced           []*store.Note   // Older notes of the same schedules. There are some only after stores were merged.
+	// compared has the actors of each pool when its schedules were last compared with the declarations. It is nil if
+	// either of these has changed since.
+	compared map[string][]identity.ActorID
 }
 
 // A runAdder queues the runs of schedules, and puts them on hold. [queueState] implements it.
@@ -116,6 +119,9 @@ func (st *scheduleTable) adopt(n *store.Note) {
 	c.scheduleData, c.note = d, new(*n)
 	c.size, c.note.Data = int64(len(n.Data)), nil
 	c.next = time.Time{}
+	if c.Declared {
+		st.compared = nil
+	}
 	st.insert(c)
 	st.replan(c)
 }

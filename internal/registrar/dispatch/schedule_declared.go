@@ -30,7 +30,7 @@ func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
 	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, receivedAt: st.round.now}
-	st.hasNewDeclarations = true
+	st.hasNewDeclarations, st.compared = true, nil
 }
 
 // noteActors remembers which schedules the Go actors of a node declare. Such a node has no pools.
@@ -54,7 +54,7 @@ func (st *scheduleTable) find(key queue.ScheduleKey) (found *schedule) {
 		return c
 	}
 	for _, c := range st.inCode {
-		if !c.Declared || c.Name != key.Name {
+		if c.Name != key.Name {
 			continue
 		}
 		if found != nil {
@@ -73,6 +73,7 @@ func (st *scheduleTable) followDeclarations() {
 	for node, d := range st.declared {
 		if st.round.now.Sub(d.receivedAt) > declareWithin {
 			delete(st.declared, node)
+			st.compared = nil
 		}
 		// A declaration may arrive before its pool is known to run on that node. It stays pending until then.
 		for pool, all := range d.pending {
@@ -82,9 +83,37 @@ func (st *scheduleTable) followDeclarations() {
 			}
 		}
 	}
+	if st.needsComparison() {
+		st.updateAllDeclared()
+	}
+}
+
+// needsComparison reports whether updateAllDeclared could have another result than the last time.
+func (st *scheduleTable) needsComparison() bool {
+	for pool, actors := range st.compared {
+		now := st.pools.actorsOf(pool)
+		if len(now) != len(actors) || slices.ContainsFunc(now, func(a identity.ActorID) bool { return !slices.Contains(actors, a) }) {
+			return true
+		}
+	}
+	return st.compared == nil
+}
+
+// updateAllDeclared updates each declared schedule. Unless one changes or waits for a node, it sets st.compared.
+func (st *scheduleTable) updateAllDeclared() {
+	compared := make(map[string][]identity.ActorID)
+	st.compared = compared
 	for _, c := range st.inCode {
-		if c.Declared && st.round.writtenBytes < roundBytes {
-			st.updateDeclared(c)
+		if st.round.writtenBytes >= roundBytes {
+			st.compared = nil
+			return
+		}
+		st.updateDeclared(c)
+		if st.round.now.Sub(c.unconfirmedSince) < declareWithin {
+			st.compared = nil
+		}
+		if pool := c.Template.Record.Run.Actor.Name; compared[pool] == nil {
+			compared[pool] = slices.Clone(st.pools.actorsOf(pool))
 		}
 	}
 }

@@ -205,6 +205,9 @@ func TestSchedule_S5OutlastsAllNodes(t *testing.T) {
 		a := w.join("a", "job")
 		w.declaresCron(a, "@hourly")
 		w.pass(time.Second)
+		if w.queueState.schedules.needsComparison() {
+			w.Error("maintenance keeps comparing a schedule whose declaration has not changed")
+		}
 		w.leave(a)
 		w.pass(time.Hour)
 		w.hasTicks(1)
