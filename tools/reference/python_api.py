@@ -21,7 +21,7 @@ like `"1m30s"`.
 """
 # The sections of the page, by the modules that they show. The client has all other modules.
 SECTIONS = {
-    "Apps": ["_app", "_function", "_handler", "_entity", "_handle", "_local", "_asgi", "_executor"],
+    "Apps": ["_app", "_function", "_cron", "_handler", "_entity", "_handle", "_local", "_asgi", "_executor"],
     "The client": [],
     "Results": ["_data"],
     "Exceptions": ["_errors", "_retry"],
