@@ -42,7 +42,7 @@ func TestRuns_anIDStartsOneRunOfOneOwner(t *testing.T) {
 	}
 }
 
-func TestRuns_anIDMustBeRecent(t *testing.T) {
+func TestRuns_anIDMustBeRecentOnlyInTheQuery(t *testing.T) {
 	t.Parallel()
 	w := newRegistered(t, Config{Insecure: true})
 	in := func(d time.Duration) string {
@@ -129,4 +129,15 @@ func TestRuns_aRepeatedKeyAddsItsRunToTheTreeOfTheJob(t *testing.T) {
 		w.detach("repeat", "0", as("alice"), mode, "Idempotency-Key: "+key, m.header)
 		w.expect(200, path.Base(run), "GET /v1/runs?tree="+m.request, "", as("alice"))
 	}
+}
+
+func TestRuns_aFullQueueHasItsOwnType(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Insecure: true})
+	small := queue.Pool{Name: "small", Node: "near", Endpoints: []string{"job"}, MaxQueued: 1}
+	if _, err := queue.ClientOf(w.near.Journal()).Ask(t.Context(), queue.Declare{Pools: []queue.Pool{small}}); err != nil {
+		t.Fatal(err)
+	}
+	w.expect(202, "queued", "POST /v1/actors/small/job", "1", queued)
+	w.expect(429, `"error_type":"queue_full"`, "POST /v1/actors/small/job", "1", queued)
 }
