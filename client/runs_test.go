@@ -123,6 +123,7 @@ func (p path) badOptions(t *testing.T) {
 		{AfterAny: true},
 		{After: []string{""}},
 		{After: []string{id, id}},
+		{After: []string{id, id}, AfterTree: true},
 		{After: []string{id}},
 	} {
 		if _, err := double.Queue(testkit.Soon(t), p.named("jobs"), 1, o); !errors.Is(err, cluster.ErrMisuse) {

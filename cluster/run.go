@@ -146,6 +146,15 @@ func (r *Run[Ret]) Cancel(ctx context.Context, cause error) error {
 	return err
 }
 
+// CancelChain is like [Run.Cancel] for each step of the run's chain: the runs that wait for it by [RunOptions.After], all
+// that these still wait for, and so on. It also cancels the steps with AfterAny, which Cancel would let begin.
+func (r *Run[Ret]) CancelChain(ctx context.Context, cause error) error {
+	request := r.request(ctx, runapi.Cancel).withCause(cause)
+	request.IsChain = true
+	_, err := request.send(ctx)
+	return err
+}
+
 // request returns a request about r, in the name of its owner.
 func (r *Run[Ret]) request(ctx context.Context, op runapi.Op) *runRequest {
 	if r == nil || r.portal == nil {

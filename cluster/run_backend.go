@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/identity"
+	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/journal"
@@ -26,6 +27,7 @@ const (
 // init sets the functions of package runapi.
 func init() {
 	runapi.Attach = attachBackends
+	runattempt.Decode = decodeResult
 	runapi.ReasonOf = reasonOf
 	runapi.Named = func(b runapi.Backend, name string) any { return clientPortal(b, &entity.Route{Name: name}) }
 	runapi.Entity = func(b runapi.Backend, kind, key string) any { return clientPortal(b, entity.To(kind, key)) }

@@ -62,9 +62,10 @@ type RunOptions struct {
 	// argument is [ErrMisuse].
 	IdempotencyKey string
 
-	// After has the id of a run that must succeed first. More than one id is [ErrMisuse].
+	// After has the ids of the runs that must succeed first, or that of one batch. The handler reads what they have
+	// returned with [worker.Results].
 	After []string
-	// AfterTree also waits for the descendants of that run. With AfterAny, any end will do.
+	// AfterTree also waits for the descendants of the one run in After. With AfterAny, any end will do.
 	AfterTree, AfterAny bool
 
 	_ [0]func()
@@ -100,15 +101,20 @@ func (o *RunOptions) plain() (runapi.Options, error) {
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
 		Delay: max(0, o.Delay), At: o.At.UTC(), ExpiresIn: o.ExpiresIn,
 		Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
-		Unique: o.Unique, IdempotencyKey: o.IdempotencyKey, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
+		Unique: o.Unique, IdempotencyKey: o.IdempotencyKey, AfterTree: o.AfterTree,
 		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain,
 	}
 	if plain.At.Unix() <= 0 { // The queue refuses such a time, and it is due anyway.
 		plain.At = time.Time{}
 	}
-	if len(o.After) > 0 {
-		plain.After = parseRunID(o.After[0])
+	for _, text := range o.After {
+		id := parseRunID(text)
+		if id == (identity.UUID{}) {
+			return plain, fmt.Errorf("%w: After: %.40q is not the whole id of a run", ErrMisuse, text)
+		}
+		plain.After = append(plain.After, id)
 	}
+	plain.AfterAny = o.AfterAny && len(o.After) > 0
 	switch {
 	case o.Delay != 0 && !o.At.IsZero():
 		return plain, fmt.Errorf("%w: Delay and At both say when the run is due: set only one", ErrMisuse)
@@ -116,12 +122,10 @@ func (o *RunOptions) plain() (runapi.Options, error) {
 		return plain, fmt.Errorf("%w: Timeout, RetryDelay and ExpiresIn cannot be negative", ErrMisuse)
 	case !utf8.ValidString(strings.Join([]string{o.RetryOn, o.Group, o.Label, o.Unique, o.IdempotencyKey}, " ")):
 		return plain, fmt.Errorf("%w: the texts in RunOptions must be UTF-8: encode bytes as hex", ErrMisuse)
-	case len(o.After) > 1:
-		return plain, fmt.Errorf("%w: After takes one id: let one run queue the others, and wait for it with AfterTree", ErrMisuse)
-	case len(o.After) == 0 && (o.AfterTree || o.AfterAny):
-		return plain, fmt.Errorf("%w: AfterTree and AfterAny need an id in After", ErrMisuse)
-	case len(o.After) == 1 && plain.After == identity.UUID{}:
-		return plain, fmt.Errorf("%w: After: %.40q is not the whole id of a run", ErrMisuse, o.After[0])
+	case o.AfterTree && len(o.After) != 1:
+		return plain, fmt.Errorf("%w: AfterTree needs one id in After: let that run queue the others", ErrMisuse)
+	case o.AfterAny && o.After == nil:
+		return plain, fmt.Errorf("%w: AfterAny needs a list in After, which may be empty but not nil", ErrMisuse)
 	}
 	ranged := goworker.Options{Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, LostAfter: o.LostAfter}
 	if err := ranged.Check(); err != nil {

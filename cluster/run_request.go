@@ -162,13 +162,26 @@ func (r *runRequest) sendForResult(ctx context.Context, into any) error {
 	if _, isNone := into.(*None); isNone || err != nil {
 		return err
 	}
-	payload, err := value.JSON(a.Result).Encode(false)
-	if err == nil {
-		err = value.Decode(payload, into, false, nil)
-	}
-	if err != nil {
+	if err := decodeResult(a.Result, into); err != nil {
 		return badMessage(into, result, r.Endpoint, err)
 	}
 	portals.Each(into, func(p *Portal) { p.node = r.portal.node })
 	return nil
+}
+
+// decodeResult decodes the stored result of a run into a pointer.
+func decodeResult(stored []byte, into any) error {
+	payload, err := value.JSON(stored).Encode(false)
+	if err != nil {
+		return err
+	}
+	return value.Decode(payload, into, false, nil)
+}
+
+// readAfter implements [runattempt.ReadAfter] for the handlers of n.
+func (n *Node) readAfter(ctx context.Context, part string, from int) ([]byte, error) {
+	run := runattempt.Of(ctx)
+	r := runapi.Request{Op: runapi.ReadAfter, Sender: n.sender(ctx, runapi.ReadAfter), Run: run.Run, Awaited: run.Awaited, Part: part, From: from}
+	a, err := runapi.Do(ctx, nodeBackend{n, n.backends.own.Load()}, r)
+	return a.Result, err
 }

@@ -48,7 +48,8 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 
 var errOldNode = errors.New("worker: the node is of an earlier release, which would ignore the defaults and schedules of endpoints: upgrade the node")
 
-// After says how the run, batch or tree has ended for which a run has waited.
+// After says how the run, list, batch or tree has ended for which a run has waited.
+// [Result], [Results] and [AfterErr] read more.
 type After struct {
 	ID        string `json:"id"`
 	State     string `json:"state"` // like "ok", "error" or "canceled"

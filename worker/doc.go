@@ -235,4 +235,16 @@
 // has not begun. A queued run then goes to other machines, and at last once more to one that has
 // said so, where the error counts. With strict, a worker that would ignore unknown members of the
 // argument should report a mismatch instead.
+//
+// # Results of earlier work
+//
+// A call with after also has after_url and after_token. While the job runs, a GET of that URL
+// with the header "Authorization: Bearer TOKEN" answers with lines of JSON:
+//
+//	{id, actor, endpoint, state, result}   a run that has succeeded
+//	{id, actor, endpoint, state, problem}  the first error, as a problem of the HTTP API
+//	{end: true, problem}                   the last line; with a problem if reading has failed
+//
+// The query parameter part is "results", which is the default, "result" or "error"; see
+// [Results], [Result] and [AfterErr]. It may also be the id of one of those runs.
 package worker

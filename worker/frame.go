@@ -120,6 +120,9 @@ type Frame struct {
 	After   *After `json:"after,omitempty"`
 	TickMS  int64  `json:"tick_ms,omitempty"` // the Unix time of Job.Tick, in milliseconds
 
+	AfterURL   string `json:"after_url,omitempty"` // where the job reads the results of After
+	AfterToken string `json:"after_token,omitempty"`
+
 	Value json.RawMessage `json:"value,omitempty"`
 	End   bool            `json:"end,omitempty"` // no more messages come
 

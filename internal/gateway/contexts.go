@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -23,12 +24,14 @@ type Why struct {
 	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. For a context or a run, this also works after another cancel."`
 	Wave   string `query:"wave" format:"uuid" doc:"An id for the cancel, chosen by the client. Cancels of requests with the same id are one cancel for tandem explain."`
 	Claim
-	Tree bool // Also cancel all descendants. Only the routes that have a [TreeParam] set it.
+	Tree  bool // Also cancel all descendants. Only the routes that have a [TreeParam] set it.
+	Chain bool // Likewise for all steps of the chain.
 }
 
 // A TreeParam extends the cancel of an id.
 type TreeParam struct {
-	WithTree bool `query:"tree" doc:"Also cancel all runs that descend from the run or job, even if the run has ended. The tree then takes no new run."`
+	WithTree  bool `query:"tree" doc:"Also cancel all runs that descend from the run or job, even if the run has ended. The tree then takes no new run."`
+	WithChain bool `query:"chain" doc:"Cancel the whole chain of the run: all that waits for it, all that these runs still wait for, and their descendants. That includes the steps that would begin after any end."`
 }
 
 // reason returns Reason as an error, or nil if it is empty.
@@ -141,7 +144,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	}
 	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
-	in.Tree = in.WithTree
+	in.Tree, in.Chain = in.WithTree, in.WithChain
 	c, err := g.newCancel(ctx, in.ID, in.Why)
 	if err != nil {
 		return nil, err
@@ -161,7 +164,11 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 // newCancel returns the cancel of id with the rights of the client of ctx. It also reaches the jobs of this gateway
 // while no registrar answers. The error is a problem.
 func (g *Gateway) newCancel(ctx context.Context, id string, why Why) (*lookup.Cancel, error) {
-	c := &lookup.Cancel{ID: id, Reason: why.Reason, Tree: why.Tree, Kill: why.Kill, Wave: why.WaveID()}
+	if why.Chain && grant.Narrow(ctx) != nil {
+		return nil, web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot cancel a chain, because that reaches runs which it has not started").
+			WithHint("cancel each of its own runs, or " + grant.HintOwner)
+	}
+	c := &lookup.Cancel{ID: id, Reason: why.Reason, Tree: why.Tree, Chain: why.Chain, Kill: why.Kill, Wave: why.WaveID()}
 	c.Local = func(id identity.UUID) *runs.LocalJob { return g.localJob(id, why) }
 	return c, c.Authorize(ctx)
 }

@@ -14,10 +14,12 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 )
@@ -89,6 +91,9 @@ func (f *ForJobs) handler() http.Handler {
 		"/":                                       refuseRoute,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			if f.serveAwaited(all, w, r) {
+				return
+			}
 			// The job of an owner needs no check here if the handler asks whose work it is.
 			var refusal *web.Problem
 			if grant.Narrow(r.Context()) != nil || !checksOwner(r) {
@@ -101,6 +106,7 @@ func (f *ForJobs) handler() http.Handler {
 			serveAsChild(all, w, r)
 		})
 	}
+	mux.Handle("GET "+attempt.AfterPath, handler(f.g.serveAfter))
 	guard := &web.Guard{Where: "node", Delegates: f.admit, WatchDelegate: f.watch, Count: countResponses(f.g.cfg.Meters, mux)}
 	return guard.Protect(web.WhileValid(web.Traced(mux)), f.g.cfg.Logger)
 }
@@ -208,17 +214,21 @@ func checkRun(ctx context.Context, mode *api.Mode) error {
 	case mode.Group != "": // The run could hold up or cancel any run of its owner.
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot put runs into a group, because that reaches runs which it has not started").
 			WithHint("leave out the group, or " + grant.HintOwner)
-	case !mayAwait(granted, mode.Spec().After):
+	case !mayAwait(granted, mode.Spec()):
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job's run can wait only for a run that this job has started, or for the job's own run").
 			WithHint("give the id of such a run, or " + grant.HintOwner)
 	}
 	return nil
 }
 
-// mayAwait reports whether a run of the job may wait for after, which may be zero. That must be a run of the job, the job
-// itself, or an ancestor, because the waiting run learns how after has ended.
-func mayAwait(granted *grant.Grant, after identity.UUID) bool {
-	return after == identity.UUID{} || granted.HasRun(after) || granted.Lineage.Has(after)
+// mayAwait reports whether a run of the job may wait for what spec says. Each id must be a run of the job, the job
+// itself, or an ancestor, because the waiting run can read their results.
+func mayAwait(granted *grant.Grant, spec job.Spec) bool {
+	isForeign := func(id identity.UUID) bool { return !granted.HasRun(id) && !granted.Lineage.Has(id) }
+	if spec.After == queue.ListID(spec.AfterList) {
+		return !slices.ContainsFunc(spec.AfterList, isForeign)
+	}
+	return spec.After == identity.UUID{} || !isForeign(spec.After)
 }
 
 // checkFoundRun keeps a job from taking over a run that it has not started, but has found by its id or its unique text.

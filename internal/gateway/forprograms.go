@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -43,6 +44,7 @@ func ForPrograms(mayWait context.Context, n *cluster.Node) http.RoundTripper {
 		g.jobs.Draining = mayWait
 		mux := http.NewServeMux()
 		g.register(web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version, ""))
+		mux.Handle("GET "+attempt.AfterPath, handler(g.serveAfter))
 		mux.HandleFunc("/", web.NotFound(mux))
 		guard := &web.Guard{Where: "node", Delegates: admitSender}
 		return guard.Protect(web.Traced(mux), g.cfg.Logger)

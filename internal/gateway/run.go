@@ -135,6 +135,9 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 		in.Input = inputBody
 	}
 	var err error
+	if err := g.readAfterList(to.w, r, in); err != nil {
+		return refusal(err)
+	}
 	if in.mode, err = in.Mode(r.Header, !isBinary(in.Type)); err != nil {
 		return refusal(err)
 	}

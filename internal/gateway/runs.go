@@ -154,6 +154,9 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 	}
 	state := api.Describe(ctx, n, end)
 	state.Tree = tree
+	if ctx.Value(awaitedKey{}) != nil {
+		state.Arguments, state.Summary = nil, ""
+	}
 	// This counts the arguments, too, and a result that a node of an earlier release has sent without asking.
 	if size := len(state.Result) + len(state.Arguments); size > runs.Large {
 		if err := room.Reserve(ctx, size); err != nil {
@@ -196,7 +199,7 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 			g.watchCaller(ctx, n, in.Caller, run, in.Kill)()
 		}
 	}
-	in.Tree = in.WithTree
+	in.Tree, in.Chain = in.WithTree, in.WithChain
 	stopped, err := g.stopRun(ctx, n, in.ID, in.Why)
 	if p, ok := errors.AsType[*web.Problem](err); ok && isInconclusive(p) {
 		p.Errors = append(p.Errors, &webcore.ErrorDetail{Location: "path.id", Message: anyKind})

@@ -172,6 +172,10 @@ func (s *Spec) CheckPlan() error {
 		return errors.New("after-any needs something to wait for; give an id with after or after-tree")
 	case s.UniqueWhile != "" && s.Unique == "":
 		return errors.New("unique-while needs a text; give unique, too")
+	case s.AfterTree && queue.IsList(s.After):
+		return errors.New("after-tree takes one run; let one run queue the others, or give the list to after")
+	case len(s.AfterList) > queue.MaxList:
+		return ErrLongList
 	// RetryOn is a bit set, and OnAny has all valid bits.
 	case s.RetryOn&^queue.OnAny != 0:
 		return errors.New("retry-on: want error, timeout, drained or lost")
@@ -208,6 +212,7 @@ func (s *Spec) Plan() *queue.Plan {
 	if on := s.RequeueOnDrain; on != nil {
 		p.Extras.RequeueOnDrain, p.Extras.NoRequeueOnDrain = *on, !*on
 	}
+	p.Extras.IsAfterList = queue.IsList(s.After)
 	// Unique and After are stored with the run instead, but count as options, so they yield an empty plan.
 	if p == (queue.Plan{}) && s.Unique == "" && s.After == (identity.UUID{}) {
 		return nil
@@ -217,6 +222,18 @@ func (s *Spec) Plan() *queue.Plan {
 
 // AwaitsEndpoint reports whether s may be queued for a function that no actor has yet.
 func (s *Spec) AwaitsEndpoint() bool { return s.DeployWait > 0 && s.Program == nil }
+
+// ErrLongList refuses a run that would wait for too many others.
+var ErrLongList = fmt.Errorf("after takes at most %d runs; put them into a batch or a tree, and wait for that", queue.MaxList)
+
+// SetAfter makes s wait for all of ids, which may be none. One id may also be that of a batch.
+func (s *Spec) SetAfter(ids []identity.UUID) {
+	if len(ids) == 1 {
+		s.After, s.AfterList = ids[0], nil
+		return
+	}
+	s.After, s.AfterList = queue.ListID(ids), ids
+}
 
 // Relate sets the fields by which a new run of s refers to others.
 func (s *Spec) Relate(r *journal.Run) {

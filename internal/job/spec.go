@@ -67,6 +67,8 @@ type Spec struct {
 	AfterTree  bool          `cbor:",omitempty"` // It also waits for the descendants of that run.
 	AfterAny   bool          `cbor:",omitempty"` // Any end will do.
 
+	AfterList []identity.UUID `cbor:",omitempty"` // The members, if After is a list; see [Spec.SetAfter].
+
 	Reach actorname.Set `cbor:",omitempty"` // Replace leaves the runs of other actors alone.
 
 	// UniqueWhile is empty or [WhileWaiting].

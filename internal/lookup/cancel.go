@@ -23,6 +23,7 @@ type Cancel struct {
 	Actor identity.ActorID
 
 	Tree   bool // With ID: also cancel its descendants.
+	Chain  bool // With ID: cancel all steps of its chain, with their descendants.
 	All    bool // With Actor: cancel all actors with its name.
 	Kill   bool // Give the work no time to clean up.
 	Reason string
@@ -70,7 +71,7 @@ func (c *Cancel) check(name string) error {
 // ended before is no error. The result has only what the client may see, because callers quote it in texts.
 func (c *Cancel) Stop(ctx context.Context, n *cluster.Node) (runs.Stopped, error) {
 	stopped, err := runs.Client{Node: n, Kill: c.Kill, Me: c.me, Wave: c.Wave}.Stop(ctx, runs.Order{
-		ID: c.ID, Reason: c.Reason, Tree: c.Tree, Local: c.Local,
+		ID: c.ID, Reason: c.Reason, Tree: c.Tree, Chain: c.Chain, Local: c.Local,
 		May: c.check, Owner: c.Rights.Only, SeesAll: c.findsAll,
 	})
 	if isNotOwn(err) && c.Rights.Sees != "" {
@@ -83,7 +84,8 @@ func (c *Cancel) Stop(ctx context.Context, n *cluster.Node) (runs.Stopped, error
 // exception, because its descendants may still run.
 func (c *Cancel) StopRunning(ctx context.Context, n *cluster.Node) (runs.Stopped, error) {
 	stopped, err := c.Stop(ctx, n)
-	if err == nil && stopped.HadEnded && !c.Tree {
+	isAlone := !c.Tree && !c.Chain
+	if err == nil && stopped.HadEnded && isAlone {
 		err = stopped.NotFound()
 	}
 	return stopped, err

@@ -179,6 +179,7 @@ func inSlot[P driver.Peer](s *Slot, endpoint func(context.Context, P, []byte) ([
 		a := s.attempt
 		run := &runContext{Context: ctx, slot: s, attempt: attempt.Attempt{
 			Run: a.Run, By: s.call.Peer().Name, Number: a.Number, Retries: a.Retries, Tick: a.Tick, After: a.After, Report: s.setProgress,
+			Awaited: a.Awaited, ReadAfter: s.table.ReadAfter,
 		}}
 		// The gate of a term may still hold the call back or refuse it, so its guard begins the run.
 		if s.key.actor.term == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/spread"
@@ -72,6 +73,8 @@ func (a *Actor) laneOf(e *driver.Endpoint) (name string, size int) {
 
 // A SlotTable has the slots that managers of runs hold or wait for on a node; see package goworker.
 type SlotTable struct {
+	ReadAfter attempt.ReadAfter // It is set before the first actor starts.
+
 	node *Node
 	// expecting is the length of expected. While it is zero, a call pays for runs with one load.
 	expecting atomic.Int32

@@ -17,6 +17,9 @@ type Attempt struct {
 	After   *After         // Nil unless the run has waited for other work.
 	Report  func(Progress) // It does not block.
 
+	Awaited   *Awaited // Nil if After is.
+	ReadAfter ReadAfter
+
 	IsMismatch bool // Its argument could not be decoded, so its handler never begins.
 
 	TestCall *Call // In a unit test, it stands in for the call, because no endpoint runs.

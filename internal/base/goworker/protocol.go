@@ -63,6 +63,7 @@ type Attempt struct {
 	Number, Retries int
 	Tick            time.Time `cbor:",omitzero"`
 	After           *attempt.After
+	Awaited         *attempt.Awaited `cbor:",omitempty"`
 	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.
 	Timeout time.Duration
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 )
 
 // DefaultOwner owns the work of nodes that name no owner. Every machine may use its schedules.
@@ -49,6 +50,8 @@ const (
 	WaitTree Op = "wait-tree"
 	Tree     Op = "tree"
 	Cancel   Op = "cancel"
+	// ReadAfter answers with some lines of [attempt.AfterPath] as its Result.
+	ReadAfter Op = "read-after"
 )
 
 // The operations on schedules.
@@ -91,6 +94,13 @@ type Request struct {
 	Schedule string // Its name.
 	Cursor   string // From the previous page of ListSchedules.
 	Timing   Timing
+
+	IsChain bool `cbor:",omitempty"` // A cancel covers the chain of Run.
+
+	// These are for ReadAfter.
+	Awaited *attempt.Awaited `cbor:",omitempty"`
+	Part    string           `cbor:",omitempty"`
+	From    int              `cbor:",omitempty"`
 }
 
 // A Sender says in whose name a request acts. Over HTTPS only User counts, because the token names the owner.
@@ -121,7 +131,7 @@ type Options struct {
 	Unique, IdempotencyKey         string
 	UniqueWhile                    string
 	RequeueOnDrain                 bool
-	After                          identity.UUID
+	After                          []identity.UUID
 	AfterTree, AfterAny            bool
 }
 

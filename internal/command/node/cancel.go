@@ -44,6 +44,9 @@ and takes effect when that node is back.
 Runs that the work has started go on, and the command says how many. --tree cancels these,
 too, with all of their descendants, also if ID itself has ended. The tree then takes no new run.
 
+--chain cancels a whole chain from any of its steps: the runs that wait for ID by --after, all that
+these still wait for, and their descendants. That includes the steps with --after-any.
+
 A canceled job gets time to clean up. --kill kills its processes at once, also if the job
 is cleaning up after an earlier cancel.
 
@@ -79,6 +82,7 @@ proves.`,
 	c.connection = addConnection(cmd)
 	cmd.Flags().BoolVar(&c.all, "all", false, "cancel all actors of that name, on all nodes")
 	cmd.Flags().BoolVar(&c.why.Tree, "tree", false, "also cancel all runs that the job or run with that ID has started, and theirs")
+	cmd.Flags().BoolVar(&c.why.Chain, "chain", false, "cancel all steps of the chain that has the run with that ID, and their descendants")
 	cmd.Flags().StringVar(&c.by, "by", "", "cancel all work of this `OWNER`, such as the name of a token (default: none)")
 	cmd.Flags().StringVar(&c.label, "label", "", "cancel your runs with this `TEXT` as their label (default: none)")
 	cmd.Flags().BoolVar(&c.why.Kill, "kill", false, "kill the processes of the work at once, without time to clean up")
@@ -89,7 +93,10 @@ proves.`,
 func (c *cancellation) run(cmd *cobra.Command, targets []string) error {
 	what := "NAME"
 	isByID := len(targets) > 0 && !c.all && journal.IsID(targets[0])
+	c.why.Tree = c.why.Tree || c.why.Chain
 	switch {
+	case c.why.Chain && !isByID:
+		return cli.Errorf(cli.Usage, "give an id, without --all, --by and --label; tandem ps lists the ids", "--chain is only for the id of a run")
 	case c.why.Tree && !isByID:
 		return cli.Errorf(cli.Usage, "give an id, without --all, --by and --label; tandem ps lists the ids", "--tree is only for the id of a job or a run")
 	case cmd.Flags().Changed("label"):

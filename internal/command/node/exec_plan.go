@@ -25,8 +25,8 @@ var (
 type planFlags struct {
 	retry              *retryFlags
 	delay, at, expires string
-	after, afterTree   []string // They are lists, so that a second value is not dropped.
-	afterDigits        string   // Their value, unless it is a whole id.
+	after, afterTree   []string
+	afterIDs           []identity.UUID // Their values; zero where that is no whole id.
 	id                 string
 }
 
@@ -36,7 +36,7 @@ func (e *execution) addPlanFlags(cmd *cobra.Command) {
 	f.StringVar(&p.delay, "delay", "", "let the run wait for this `TIME`, like 30s or 2d (default: 0)")
 	f.StringVar(&p.at, "at", "", "let the run wait until this `TIME`, like '2030-01-31 18:00' here, or 2030-01-31T18:00:00Z (default: now)")
 	f.StringVar(&p.expires, "expires", "", "end the run if it has not begun by this `TIME`: a duration from now, or a time as for --at (default: none)")
-	f.StringArrayVar(&p.after, "after", nil, "begin when the run or batch with this `ID` has succeeded; any other end cancels the run (default: none)")
+	f.StringArrayVar(&p.after, "after", nil, "begin when the run or batch with this `ID` has succeeded; any other end cancels the run; repeat it for several runs (default: none)")
 	f.StringArrayVar(&p.afterTree, "after-tree", nil, "as --after, but also wait for all descendants of the run with this `ID` (default: none)")
 	f.BoolVar(&e.job.Options.AfterAny, "after-any", false, "with --after or --after-tree, begin after any end; a program reads it in $TANDEM_AFTER_STATE")
 	f.StringVar(&e.job.Options.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended, use that run and queue nothing (default: none)")
@@ -105,27 +105,37 @@ func (p *planFlags) parseAfter(cmd *cobra.Command, plan *job.Spec) error {
 		return cli.Errorf(cli.Usage, "add --after ID or --after-tree ID", "--after-any needs something to wait for")
 	case n == 0:
 		return nil
-	case n > 1:
-		return cli.Errorf(cli.Usage, "to wait for many runs, give the id of their batch or their tree", "a run takes only one --after or --after-tree")
+	case n > 1 && plan.AfterTree:
+		return cli.Errorf(cli.Usage, "to wait for many runs, repeat --after", "a run takes only one --after-tree, and then no --after")
 	}
-	id := slices.Concat(p.after, p.afterTree)[0]
-	if !journal.IsID(id) {
-		return notARun(id)
+	for _, text := range slices.Concat(p.after, p.afterTree) {
+		if !journal.IsID(text) {
+			return notARun(text)
+		}
+		var id identity.UUID
+		if id.UnmarshalText([]byte(text)) != nil {
+			id = identity.UUID{}
+		}
+		p.afterIDs = append(p.afterIDs, id)
 	}
-	if plan.After.UnmarshalText([]byte(id)) != nil || plan.After == (identity.UUID{}) {
-		p.afterDigits = id
-	}
+	plan.SetAfter(p.afterIDs)
 	return nil
 }
 
-// findAfter asks the cluster for the whole id of --after or --after-tree, if the user has given only its last digits.
+// findAfter asks the cluster for the whole ids of --after or --after-tree, where the user has given only the last digits.
 func (e *execution) findAfter(cmd *cobra.Command) error {
-	if e.plan.afterDigits == "" || e.each.dryRun {
+	p := &e.plan
+	if !slices.Contains(p.afterIDs, identity.UUID{}) || e.each.dryRun {
 		return nil
 	}
 	return e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
-		e.job.Options.After, err = remote.WholeID(ctx, to, e.plan.afterDigits)
-		e.each.Job.Options.After = e.job.Options.After
+		for i, text := range slices.Concat(p.after, p.afterTree) {
+			if err == nil && p.afterIDs[i] == (identity.UUID{}) {
+				p.afterIDs[i], err = remote.WholeID(ctx, to, text)
+			}
+		}
+		e.job.Options.SetAfter(p.afterIDs)
+		e.each.Job.Options.SetAfter(p.afterIDs)
 		return err
 	})
 }

@@ -72,7 +72,9 @@ func (c *joined) CancelActor(ctx context.Context, name string, all bool, why gat
 
 func (c viaGateway) CancelID(ctx context.Context, id string, why gateway.Why) (runs.Stopped, error) {
 	hintKill := "end it at once with: tandem cancel " + id
-	if why.Tree {
+	if why.Chain {
+		hintKill += " --chain"
+	} else if why.Tree {
 		hintKill += " --tree"
 	}
 	hintKill += " --kill"
@@ -98,7 +100,7 @@ func explainCancelID(id string, isTree bool, err error) error {
 	isWrongKind := hasCode(err, job.CodeArgument) || job.CodeOf(err, identity.ActorID{}) == job.CodeArgument
 	switch {
 	case isTree && isWrongKind: // A batch or an actor has no tree.
-		return cli.Errorf(cli.Usage, "leave out --tree", "%w", err)
+		return cli.Errorf(cli.Usage, "leave out --tree and --chain", "%w", err)
 	case errors.As(err, new(gateway.FoundError)), errors.As(err, new(*journal.AmbiguousError)):
 		return ExplainRun(err)
 	case GatewayCode(err) == cli.NotFound, errors.Is(err, cluster.ErrNotFound):

@@ -129,7 +129,7 @@ func (e *execution) work() job.Work {
 		Priority: e.Priority, Group: e.Group, Replace: e.Replace, AtOnce: e.AtOnce, LostAfter: e.LostAfter,
 		Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.DeployWait, Unique: p.Unique,
 		UniqueWhile: p.UniqueWhile, RequeueOnDrain: p.RequeueOnDrain,
-		Delay: p.Delay, At: p.At, ExpiresIn: p.ExpiresIn, ExpiresAt: p.ExpiresAt, After: p.After, AfterTree: p.AfterTree, AfterAny: p.AfterAny,
+		Delay: p.Delay, At: p.At, ExpiresIn: p.ExpiresIn, ExpiresAt: p.ExpiresAt, After: p.After, AfterList: p.AfterList, AfterTree: p.AfterTree, AfterAny: p.AfterAny,
 	}}
 	if e.Logs {
 		w.Logs = e.writeLog

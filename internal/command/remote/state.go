@@ -58,6 +58,9 @@ func waitText(run *journal.Run) (text string, ok bool) {
 			return oneLine(w.Text), true
 		}
 	}
+	if queue.IsList(run.After) && run.Attempt <= 1 {
+		return "after a list of runs", true
+	}
 	if run.After != (identity.UUID{}) && run.Attempt <= 1 {
 		return "after " + journal.Short(run.After), true
 	}

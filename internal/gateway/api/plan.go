@@ -39,7 +39,8 @@ type PlanHeaders struct {
 	At         string `header:"X-Tandem-At" doc:"The run is due at this time (RFC 3339). It implies X-Tandem-Queue."`
 	Expires    string `header:"X-Tandem-Expires" doc:"A duration from now, or a time. If the run has not begun by then, it ends in the state deadline. It implies X-Tandem-Queue."`
 	Unique     string `header:"X-Tandem-Unique" doc:"A text in UTF-8, percent-encoded. While a run of the owner with this text is open, the request gets that run, with Idempotency-Replayed. It implies X-Tandem-Queue."`
-	After      string `header:"X-Tandem-After" doc:"The whole id of a run or a batch of the same owner. The run begins when that has succeeded, and is canceled otherwise. It implies X-Tandem-Queue."`
+	After      string `header:"X-Tandem-After" doc:"The whole id of a run or a batch of the same owner, or those of several runs with commas between them. The run begins when that has succeeded, and is canceled otherwise. It implies X-Tandem-Queue."`
+	AfterCount string `header:"X-Tandem-After-Count" doc:"In place of X-Tandem-After, for a list that is empty or too long for a header: the body begins with so many whole ids of runs, each followed by a line feed."`
 	AfterTree  string `header:"X-Tandem-After-Tree" doc:"In place of X-Tandem-After: the whole id of a run, whose descendants count, too."`
 	AfterAny   string `header:"X-Tandem-After-Any" doc:"With true, the run begins after any end of the work for which it waits."`
 	ID         string `header:"X-Tandem-Run" doc:"The id that the run is to have: any UUID of version 1 to 7. While the history has that run, the same request starts nothing more and gets it. It implies X-Tandem-Queue."`
@@ -52,7 +53,7 @@ type PlanHeaders struct {
 // planNames are the names of [PlanHeaders].
 var planNames = []string{
 	"X-Tandem-Retries", "X-Tandem-Retry-On", "X-Tandem-Retry-Delay", "X-Tandem-Delay", "X-Tandem-At", "X-Tandem-Expires",
-	"X-Tandem-Unique", "X-Tandem-After", "X-Tandem-After-Tree", "X-Tandem-After-Any", "X-Tandem-Run", "X-Tandem-Deploy-Wait",
+	"X-Tandem-Unique", "X-Tandem-After", "X-Tandem-After-Count", "X-Tandem-After-Tree", "X-Tandem-After-Any", "X-Tandem-Run", "X-Tandem-Deploy-Wait",
 	"X-Tandem-Unique-While", "X-Tandem-Requeue-On-Drain",
 }
 
@@ -82,8 +83,8 @@ func (h *PlanHeaders) parsePlan(all http.Header) (*job.Spec, error) {
 	if err != nil || !isAny && *h == (PlanHeaders{AfterAny: h.AfterAny, Background: h.Background, Extras: h.Extras}) {
 		return nil, err
 	}
-	if h.After != "" && h.AfterTree != "" {
-		return nil, web.Problemf(http.StatusBadRequest, "invalid", "a run waits for only one run, batch or tree").
+	if h.After+h.AfterCount != "" && h.AfterTree != "" {
+		return nil, web.Problemf(http.StatusBadRequest, "invalid", "a run waits for only one run, list, batch or tree").
 			WithHint("leave out X-Tandem-After or X-Tandem-After-Tree")
 	}
 	spec := &job.Spec{AfterAny: isAny, AfterTree: h.AfterTree != ""}
@@ -97,7 +98,7 @@ func (h *PlanHeaders) parsePlan(all http.Header) (*job.Spec, error) {
 		parseOption("X-Tandem-At", h.At, &spec.At, job.ParseAt),
 		parseOption("X-Tandem-Unique", h.Unique, &spec.Unique, parsePercentEncoded),
 		parseOption("X-Tandem-Unique-While", h.UniqueWhile, &spec.UniqueWhile, job.ParseUniqueWhile),
-		parseOption("X-Tandem-After", h.After, &spec.After, parseWholeID),
+		inHeader("X-Tandem-After", h.After, h.parseAfter(spec)),
 		parseOption("X-Tandem-After-Tree", h.AfterTree, &spec.After, parseWholeID),
 	} {
 		if err != nil {

@@ -130,8 +130,11 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 		return t.waitTree(ctx)
 	case runapi.Tree:
 		return t.tree(ctx)
+	case runapi.ReadAfter:
+		page, err := t.gw.ReadAfter(ctx, t.Awaited, t.Part, t.From)
+		return runapi.Answer{Result: page}, err
 	case runapi.Cancel:
-		_, err := t.gw.CancelRun(ctx, t.Run.String(), gateway.Why{Reason: t.Reason, Kill: t.Kill, Tree: true})
+		_, err := t.gw.CancelRun(ctx, t.Run.String(), gateway.Why{Reason: t.Reason, Kill: t.Kill, Tree: true, Chain: t.IsChain})
 		return runapi.Answer{}, err
 	default:
 		return runapi.Fail(runapi.Misuse, "this release does not know the request %.40q: upgrade the servers", t.Op), nil

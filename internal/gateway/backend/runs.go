@@ -46,13 +46,16 @@ func (t *try) runSpec() (spec job.Spec, err error) {
 		Endpoint: work.Endpoint, Arg: work.Arg, Program: work.Program, NoInput: true, Unattended: runs.Forever,
 		Retries: retriesOf(o), RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
 		Delay: o.Delay, At: o.At, ExpiresIn: o.ExpiresIn, Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
-		Unique: o.Unique, After: o.After, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
+		Unique: o.Unique, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
 	}
 	spec.RequeueOnDrain = trueOrNil(o.RequeueOnDrain)
 	if o.UniqueWhile != "" {
 		if spec.UniqueWhile, err = job.ParseUniqueWhile(o.UniqueWhile); err != nil {
 			return spec, fmt.Errorf("UniqueWhile %.40q: %w", o.UniqueWhile, err)
 		}
+	}
+	if len(o.After) > 0 {
+		spec.SetAfter(o.After)
 	}
 	if o.RetryOn != "" {
 		if spec.RetryOn, err = job.ParseRetryOn(o.RetryOn); err != nil {

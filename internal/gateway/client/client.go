@@ -207,6 +207,9 @@ func (c *Client) queryOf(why gateway.Why) url.Values {
 	if why.Kill {
 		query.Set("kill", "true")
 	}
+	if why.Chain {
+		query.Set("chain", "true")
+	}
 	if why.Tree {
 		query.Set("tree", "true")
 	}

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"bufio"
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -9,6 +11,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/gateway"
 )
 
@@ -31,4 +35,30 @@ func (c *Client) Await(ctx context.Context, run identity.UUID, wait time.Duratio
 	query := url.Values{"wait": {seconds(wait.Seconds())}, "tree": {strconv.FormatBool(withTree)}}
 	err = c.call(ctx, request{method: http.MethodGet, path: "/v1/runs/" + run.String(), query: query}, &state)
 	return state, err
+}
+
+// A page of [Client.ReadAfter] ends before it exceeds afterPage bytes, or after afterPageTime. It has at least one line.
+const (
+	afterPage     = 512 << 10
+	afterPageTime = 5 * time.Second
+)
+
+// ReadAfter returns the next lines of what a run has waited for. Only a client from [ForPrograms] can do that.
+func (c *Client) ReadAfter(ctx context.Context, a *attempt.Awaited, part string, from int) (page []byte, _ error) {
+	query := url.Values{"awaited": {string(must.Get(json.Marshal(a)))}, "part": {part}, "from": {strconv.Itoa(from)}}
+	resp, _, err := c.send(ctx, request{method: http.MethodGet, path: attempt.AfterPath, query: query})
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close() //nolint:errcheck // Nothing was written.
+	lines, begun := bufio.NewReader(resp.Body), time.Now()
+	page, err = lines.ReadBytes('\n')
+	for err == nil && len(page) < afterPage && time.Since(begun) < afterPageTime {
+		line, cut := lines.ReadBytes('\n')
+		if cut != nil || len(page)+len(line) > afterPage {
+			break
+		}
+		page = append(page, line...)
+	}
+	return page, err
 }

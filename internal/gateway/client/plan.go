@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -49,9 +51,28 @@ func (r *request) addPlan(spec *job.Spec) {
 	set("X-Tandem-Expires", spec.ExpiresAt.Format(time.RFC3339Nano), !spec.ExpiresAt.IsZero())
 	set("X-Tandem-Unique", url.PathEscape(spec.Unique), spec.Unique != "")
 	set("X-Tandem-Unique-While", spec.UniqueWhile, spec.UniqueWhile != "")
-	set("X-Tandem-After", spec.After.String(), spec.After != identity.UUID{} && !spec.AfterTree)
+	if spec.After != (identity.UUID{}) && !spec.AfterTree {
+		r.addAfter(spec)
+	}
 	set("X-Tandem-After-Tree", spec.After.String(), spec.AfterTree)
 	set("X-Tandem-After-Any", "true", spec.AfterAny)
+}
+
+// maxHeaderIDs is how many ids fit into a header that proxies accept.
+const maxHeaderIDs = 100
+
+// addAfter adds the run, batch or list for which spec waits.
+func (r *request) addAfter(spec *job.Spec) {
+	var ids []string
+	for _, id := range spec.AfterList {
+		ids = append(ids, id.String())
+	}
+	if len(ids) <= maxHeaderIDs { // The id of the empty list needs no members.
+		r.header.Set("X-Tandem-After", cmp.Or(strings.Join(ids, ","), spec.After.String()))
+		return
+	}
+	r.header.Set("X-Tandem-After-Count", strconv.Itoa(len(ids)))
+	r.body = append([]byte(strings.Join(ids, "\n")+"\n"), r.body...)
 }
 
 // Tree returns the state of a run and its descendants. It does not wait for their end.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -57,6 +58,8 @@ type Grant struct {
 	// IsOwner says that the job works for the owner which its pool names. It may then do to Calls all that a token of
 	// that owner with the scope call may, and it has no Origin.
 	IsOwner bool
+	// Awaited is the work whose results the job may read, or nil.
+	Awaited *attempt.Awaited
 
 	table *Table
 	token string
@@ -66,6 +69,7 @@ type Grant struct {
 	end             context.CancelCauseFunc
 	runs            map[identity.UUID]bool // True for those that it has polled.
 	startedByOthers map[identity.UUID]bool // Those of runs that others have started.
+	awaitedRuns     map[identity.UUID]bool // The runs of Awaited.
 }
 
 // Life returns a context that is done when the job has ended. Its cause is then a [*cluster.Canceled] that says so.
@@ -155,6 +159,25 @@ func (g *Grant) HasRun(id identity.UUID) bool {
 	defer g.table.mu.Unlock()
 	_, ok := g.runs[id]
 	return ok
+}
+
+// AwaitedRuns returns the result of [Grant.SetAwaitedRuns], or nil.
+func (g *Grant) AwaitedRuns() map[identity.UUID]bool {
+	g.table.mu.Lock()
+	defer g.table.mu.Unlock()
+	return g.awaitedRuns
+}
+
+// SetAwaitedRuns remembers the runs of g.Awaited, and returns them as a set that must not be changed.
+func (g *Grant) SetAwaitedRuns(ids []identity.UUID) map[identity.UUID]bool {
+	set := make(map[identity.UUID]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	g.table.mu.Lock()
+	defer g.table.mu.Unlock()
+	g.awaitedRuns = set
+	return set
 }
 
 // minDigits is how many of its last digits name a run.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -94,5 +95,33 @@ func (s *settings) issueToken(j *job) string {
 // revokeToken invalidates the token with which j calls other actors, and cancels its open requests. They learn that j
 // failed if it was not canceled, and ended with an error or without an answer. It may be called twice.
 func (j *job) revokeToken() {
-	j.grant.Revoke(j.ctx.Err() == nil && (j.answer == nil || j.answer.err != nil))
+	j.revoke(j.ctx.Err() == nil && (j.answer == nil || j.answer.err != nil))
+}
+
+// revoke ends all tokens of j.
+func (j *job) revoke(hasFailed bool) {
+	j.grant.Revoke(hasFailed)
+	if j.endAfter != nil {
+		j.endAfter()
+	}
+}
+
+// issueAfterToken lets j read the work for which its run has waited, if there is any. The token allows nothing else, so it
+// needs no Calls, and outlasts the token that has started the run. It must precede issueToken.
+func (s *settings) issueAfterToken(j *job) (url, token string) {
+	if j.tracker == nil || j.tracker.attempt.Awaited == nil || s.Grants == nil {
+		return "", ""
+	}
+	url, release, err := s.Grants.Hold()
+	if err != nil { // Only a job that reads the results fails for that.
+		return "", ""
+	}
+	j.grant.Awaited = j.tracker.attempt.Awaited
+	reader := &grant.Grant{Job: j.grant.Job, Pool: j.grant.Pool, Caller: j.grant.Caller, Awaited: j.grant.Awaited}
+	token = s.Grants.Issue(reader)
+	j.endAfter = func() {
+		reader.Revoke(false)
+		release()
+	}
+	return url + attempt.AfterPath, token
 }

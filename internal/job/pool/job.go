@@ -35,6 +35,7 @@ type job struct {
 	owner    string
 	info     worker.Info // What the job learns about itself.
 	grant    grant.Grant // What it may call. It is issued when a process gets the job.
+	endAfter func()      // Ends its right to read what it has waited for. It may be nil.
 	arg      payload
 	guard    *Guard   // nil unless the job is that of a run.
 	tracker  *Tracker // nil unless it is that of a run, or its caller watches its output.
@@ -301,6 +302,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		return
 	}
 	// The token lets the job call other actors until it ends.
+	call.AfterURL, call.AfterToken = w.cfg.issueAfterToken(j)
 	call.Token = w.cfg.issueToken(j)
 	w.beginJob(j)
 	w.beginOutput(j)

@@ -111,7 +111,7 @@ func isFinalStartError(err error) bool {
 func (p *Pool) execProgram(ctx context.Context, w *proc, j *job) error {
 	// At the end, invalidate the token with which the program calls the cluster, and cancel its unfinished calls. Their
 	// cause says that the job failed if the exit status is nonzero and the job was not canceled.
-	defer func() { j.grant.Revoke(j.ctx.Err() == nil && w.exit.Code != 0) }()
+	defer func() { j.revoke(j.ctx.Err() == nil && w.exit.Code != 0) }()
 	s, err := p.startProgram(ctx, w, j)
 	if err == nil {
 		j.fail(p.superviseProgram(ctx, w, j, s))
@@ -132,6 +132,9 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 	c.Linger = true
 	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller, "TANDEM_JOB_CALLER_ID="+j.info.CallerID)
 	c.Env = append(c.Env, j.attemptEnv()...)
+	if url, token := w.cfg.issueAfterToken(j); url != "" {
+		c.Env = append(c.Env, "TANDEM_AFTER_URL="+url, "TANDEM_AFTER_TOKEN="+token)
+	}
 	if token := w.cfg.issueToken(j); token != "" {
 		c.Env = append(c.Env, grant.EnvToken+"="+token)
 	}

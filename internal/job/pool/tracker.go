@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
@@ -27,6 +28,8 @@ type Attempt struct {
 	Due      time.Time    // Since when the attempt has waited.
 	IsStrict bool         // See [worker.Frame].
 	After    worker.After // Zero unless the run has waited for other work.
+	// Awaited names that work, or is nil.
+	Awaited *attempt.Awaited
 	// OnProgress gets each report of the job. It must not block, and may be nil.
 	OnProgress func(journal.Progress)
 	// OnOutput gets what a function prints, like To of a job of package output. It may be nil.

@@ -34,6 +34,8 @@ var errOldDispatcher = &RefusedError{Invalid, "a server of release 0.5.0 serves 
 func levelOf(r Request) int {
 	isNew := false
 	switch r := r.(type) {
+	case *Tree:
+		isNew = r.IsChain()
 	case *Add:
 		isNew = isNewKindOfID(r.Record.Run.ID) || r.Waiting.Plan.HasExtras()
 	case *ScheduleRequest:

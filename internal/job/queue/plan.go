@@ -35,6 +35,7 @@ type Outcome struct {
 	State     string           `cbor:"1,keyasint"`
 	Canceller identity.ActorID `cbor:"2,keyasint,omitzero"`
 	Reason    string           `cbor:"3,keyasint,omitempty"`
+	Jobs      int              `cbor:"4,keyasint,omitempty"` // Of a batch that has succeeded. Release 0.5.0 leaves it zero.
 
 	// Only the dispatcher uses the following fields.
 

@@ -69,6 +69,7 @@ type Answer struct {
 	Retried []identity.UUID `cbor:"23,keyasint,omitempty"` // The runs of Exchange.Ended for which that was not the last attempt.
 	Tree    TreeState       `cbor:"24,keyasint,omitzero"`
 	Waits   []*journal.Wait `cbor:"25,keyasint,omitempty"` // For each of the Waiters. Nil if it is not known.
+	Members []identity.UUID `cbor:"26,keyasint,omitempty"` // Some open runs of the list that is the Root of a Tree.
 
 	Schedules []ScheduleState   `cbor:"40,keyasint,omitempty"`
 	Receipt   *goworker.Receipt `cbor:"42,keyasint,omitempty"` // After DeclareActors.
@@ -113,6 +114,9 @@ type Add struct {
 	// Abandoned is the attempt of a claim whose node may have begun the run. The run is only listed, as one of that
 	// node.
 	Abandoned identity.UUID `cbor:"6,keyasint,omitzero"`
+
+	// AfterList has the members of the list for which the run waits. A retry may leave them to the store.
+	AfterList []identity.UUID `cbor:"26,keyasint,omitempty"`
 }
 
 // Waiting is what a store keeps of a run only until that begins or ends.

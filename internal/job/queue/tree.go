@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -19,7 +20,15 @@ type Tree struct {
 	// Waiter is the lineage of the job that asks, if a job does. Shared runs that wait for that job in turn do not
 	// count.
 	Waiter journal.Lineage `cbor:"5,keyasint,omitempty"`
+	// Chain, unless it is zero, is the id of a cancel that covers the trees of all steps in the chain of Root. The other
+	// steps then count as descendants.
+	Chain identity.UUID `cbor:"26,keyasint,omitzero"`
+	// Reach has the actors whose steps the sender may cancel.
+	Reach actorname.Set `cbor:"27,keyasint,omitempty"`
 }
+
+// IsChain reports whether t is about a whole chain.
+func (t *Tree) IsChain() bool { return t.Chain != identity.UUID{} }
 
 // A TreeState counts the runs of a tree that are not over.
 type TreeState struct {

@@ -126,12 +126,9 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
 		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain,
 	}
-	// After is the work that the original waited for. The new run normally starts without it. But a job with AfterAny
-	// starts whether that work succeeded or failed, and expects to be told which, so it keeps the dependency.
-	if o.AfterAny {
-		spec.After = run.After
-		spec.AfterTree, spec.AfterAny = o.AfterTree, true
-	}
+	// The job may read the results or the error of the work that the original has waited for.
+	spec.After = run.After
+	spec.AfterTree, spec.AfterAny = o.AfterTree, o.AfterAny
 	if !o.IsProgram {
 		spec.Arg = record.Args
 		// The history has a placeholder for the argument "stdin". The new run gets empty input instead.

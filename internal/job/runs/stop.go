@@ -23,6 +23,7 @@ type Order struct {
 	ID     string // The whole id, or at least its last six digits.
 	Reason string // It may be empty.
 	Tree   bool   // Also cancel the descendants of the run or job, and wait for their ends.
+	Chain  bool   // Do that for each step of its chain.
 
 	// May returns an error unless the canceller may cancel work that was started under name. For an actor and the work
 	// that it has opened, name is empty. If May is nil, everything may be canceled.
@@ -70,7 +71,7 @@ func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
 	ctx, end := c.BeginCancel(ctx, o.Reason, "")
 	defer end()
 	// Tree also cancels all descendants. Otherwise the result only counts those that go on.
-	if o.Tree {
+	if o.Tree || o.Chain {
 		return c.stopTree(ctx, &o)
 	}
 	s, err := c.stopOne(ctx, &o)

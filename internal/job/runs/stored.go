@@ -77,6 +77,7 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 	if name != r.Actor {
 		request.Entity = r.Actor
 	}
+	request.Spec.AfterList = nil // The dispatcher stores that once for all runs.
 	data := queue.Marshal(request)
 	// Checked says that the run was validated against a live actor, which Pool describes. Wanted returns the endpoint
 	// that the actor must declare, and Plan the scheduling options, such as retries and delays.
@@ -90,6 +91,7 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 			Plan:   r.Spec.Plan(),
 		},
 	}
+	add.AfterList = r.Spec.AfterList
 	add.Record.Run.Since = time.Now().UTC()
 	SetTrace(&add.Record, trace.SpanContextFromContext(ctx))
 	if r.Spec.Replace {

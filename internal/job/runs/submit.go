@@ -160,6 +160,9 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.
 			return false
+		// A manager of release 0.5.0 cannot read the newer options. Another one can check the run.
+		case spec.Plan().HasExtras() && errors.As(err, new(*cluster.BadMessage)):
+			return false
 		// The manager is busy or draining. That may pass, so it overrides earlier refusals.
 		case errors.As(own, new(*refusalError)):
 			refusal = own

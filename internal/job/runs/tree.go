@@ -121,7 +121,13 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 		return failed, err
 	}
 	tree.Cancel = new(c.stamp(ctx, queue.Cancel{Reason: o.Reason, Kill: c.Kill}, telemetry.ScopeTree))
+	if o.Chain {
+		tree.Chain, tree.Reach = tree.Cancel.ID, grant.ReachOf(ctx)
+	}
 	_, canceled, err := c.queueClient().Tree(ctx, tree)
+	if queue.IsRefused(err, queue.NotAllowed) {
+		return failed, job.Refuse(job.CodeNotAllowed, err)
+	}
 	if err != nil {
 		return failed, incompleteCancelError(root.ID, err)
 	}
@@ -152,7 +158,7 @@ func incompleteCancelError(root identity.UUID, err error) error {
 }
 
 // errNoRoot refuses the cancel of a tree.
-var errNoRoot = job.Refuse(job.CodeArgument, errors.New("only a run or a job has a tree; give the id of one, or cancel without tree"))
+var errNoRoot = job.Refuse(job.CodeArgument, errors.New("only a run or a job has a tree or a chain; give the id of one, or cancel without tree and chain"))
 
 // findRoot returns the run or job at the root of the tree that o cancels. A job that no reachable node has may have
 // ended and left descendants, so it is then searched through these. A batch, an actor and a single attempt of a job

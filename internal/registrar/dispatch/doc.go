@@ -90,6 +90,10 @@
 //	    their positions, or have had some seconds to do so.
 //	Q25 The runs of entities share the queue of their kind, and keep their own names. They
 //	    go only to a node that finds the entity itself.
+//	Q26 A list ends when all of its runs have. The first in it that has not succeeded
+//	    decides its outcome.
+//	Q27 The cancel of a chain reaches all that follows a step or descends from it, and all
+//	    that a step still waits for. No step begins after it, even if any end would do.
 //	Q28 A run that does not fit the code of an actor returns without an attempt. That code
 //	    gets it again only when no live actor is left that may take it, and then fails it.
 //	Q29 A deploy wait puts off that failure, and admits an unknown function. It counts from
@@ -131,7 +135,7 @@
 // queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go
 // gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them.
 // hold_begin.go puts them on hold, and hold.go releases them. status.go and why.go describe the queue.
-// entities.go has what differs for the runs of entities.
+// chain.go finds the steps of a chain. entities.go has what differs for the runs of entities.
 // deploy.go finds code that fits a run.
 // Each other subject has a type that owns its state:
 //

@@ -138,6 +138,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	// Trees are described last, so that their counts include this round's changes.
 	for c, t := range callsOf[*queue.Tree](calls) {
 		c.answer.Tree = s.describeTree(t, c.roots, c.shared)
+		c.answer.Members = s.waits.lists.someOpen(target{ofList, t.Root, s.trees.ownerOf(t)})
 	}
 	// The store needs its id before a snapshot can have work. Otherwise that would pass for another store.
 	if s.timeline.isEmpty() && s.hasWork() {
@@ -162,6 +163,12 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 		return err
 	}
 	if err := s.readRelatives(ctx, calls); err != nil {
+		return err
+	}
+	if err := s.waits.readLists(ctx, calls); err != nil {
+		return err
+	}
+	if err := s.findChains(ctx, calls); err != nil {
 		return err
 	}
 	for _, l := range callsOf[*queue.Loss](calls) {

@@ -68,10 +68,8 @@ func (m *cancelMarker) keys() (keys []markerKey) {
 	if !m.IsTree {
 		kind, keys = ofRun, []markerKey{{ofBatch, m.Cancel.Batch}}
 	}
-	for piece := range slices.Chunk(m.IDs, len(identity.UUID{})) {
-		key := markerKey{kind: kind}
-		copy(key.id[:], piece)
-		keys = append(keys, key)
+	for _, id := range queue.SplitIDs(m.IDs) {
+		keys = append(keys, markerKey{kind, id})
 	}
 	return keys
 }
@@ -114,10 +112,7 @@ func (mt *markerTable) add(c *queue.Cancel, isTree bool, ids []identity.UUID) {
 	}
 	// Jobs from before At count as canceled. It is a time that both this registrar's clock and that of a request's
 	// sender have reached, so that one fast clock cannot make later jobs look canceled.
-	m := cancelMarker{Cancel: *c, IsTree: isTree, At: mt.round.confirmedTime()}
-	for _, id := range ids {
-		m.IDs = append(m.IDs, id[:]...)
-	}
+	m := cancelMarker{Cancel: *c, IsTree: isTree, At: mt.round.confirmedTime(), IDs: queue.JoinIDs(ids)}
 	// Store the marker as a new record (nil means that it replaces none), and index it.
 	mt.adopt(mt.round.writeNote(nil, store.NoteCancelMarker, queue.Marshal(m)))
 }

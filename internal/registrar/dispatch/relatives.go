@@ -18,6 +18,8 @@ type Past interface {
 	Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error)
 	// HasBatch reports whether owner has a run in that batch.
 	HasBatch(ctx context.Context, batch identity.UUID, owner string) (bool, error)
+	// BatchRuns returns the ids of up to limit runs of owner in that batch.
+	BatchRuns(ctx context.Context, batch identity.UUID, owner string, limit int) ([]identity.UUID, error)
 	// BatchEnd and TreeEnd return how the runs have ended, or nil if some have not. root is over.
 	BatchEnd(ctx context.Context, batch identity.UUID, owner string) (*queue.Outcome, error)
 	TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error)

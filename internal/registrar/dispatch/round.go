@@ -149,14 +149,19 @@ func (rd *round) deleteNote(n *store.Note) {
 // batch. The round must have read id. The revision is above that of the old note, and otherwise comes from the clock.
 // So the new note also wins on a replica that still has a revision which already expired here.
 func (rd *round) writeAging(id identity.UUID, owner string, data []byte) {
-	// The version of a note is twice its revision, and has 32 bits. Whole seconds would overflow that in 2038.
-	const secondsPerRevision = 4
 	// All such notes have the kind NoteSize, whatever their data is.
-	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: owner, Data: data, Revision: uint32(rd.now.Unix() / secondsPerRevision)}
+	n := &store.Note{ID: id, Kind: store.NoteSize, Owner: owner, Data: data, Revision: rd.clockRevision()}
 	if old := rd.entries[id]; old != nil && old.Note != nil {
 		n.Revision = max(n.Revision, old.Note.Revision+1)
 	}
 	rd.write(&store.Entry{Note: n})
+}
+
+// clockRevision returns a revision for a note that rises with the time.
+func (rd *round) clockRevision() uint32 {
+	// The version of a note is twice its revision, and has 32 bits. Whole seconds would overflow that in 2038.
+	const secondsPerRevision = 4
+	return uint32(rd.now.Unix() / secondsPerRevision)
 }
 
 // hasCome reports whether t is set, and not in the future.

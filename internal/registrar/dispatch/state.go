@@ -260,6 +260,9 @@ func (s *queueState) discover(e *store.Entry) {
 func (s *queueState) indexOpenRun(r *journal.Run) {
 	s.uniques.add(r)
 	s.ancestry.Add(r.ID, spread.OwnerOf(r.By), r.Ancestors)
+	if r.After != (identity.UUID{}) {
+		s.waits.steps[r.ID] = step{r.After, spread.OwnerOf(r.By)}
+	}
 }
 
 // unindexEndedRun frees the unique text of the ended run r, and removes r from its trees. Runs that wait for it are

@@ -59,7 +59,7 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	// A bulk change works through its runs over several transactions, and reports their count to the client. That count
 	// leaves out runs on nodes that were canceled before.
 	change := &bulkChange{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
-	for _, id := range s.trees.below(roots, owner) {
+	for _, id := range s.othersOf(t, roots) {
 		if given := s.assigned.of(id); given == nil {
 			change.ids = append(change.ids, id)
 		} else if s.assigned.cancelNow(given, c) {
@@ -77,6 +77,11 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 // maintenance instead.
 func (s *queueState) resumeTrees() {
 	ids := s.ancestry.Below(func(r tree.Root) bool { return s.markers.findTree(r.Owner, r.ID) != nil })
+	for _, m := range s.markers.byCancel {
+		if roots := queue.SplitIDs(m.IDs); m.IsTree && len(roots) > 1 { // The steps of a chain may still wait themselves.
+			ids = append(ids, roots...)
+		}
+	}
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool { return s.assigned.has(id) })
 	s.bulk.extractAndStart(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		c := s.markers.cancelOf(&e.Record.Run)
@@ -94,6 +99,9 @@ func (s *queueState) resumeTrees() {
 // unless shared is nil. Through such runs, jobs can wait for each other, so the wait of an asking job is recorded to
 // detect that.
 func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *Shared) (state queue.TreeState) {
+	if t.IsChain() {
+		return s.describeChain(t, roots)
+	}
 	owner := s.trees.ownerOf(t)
 	state.IsRootOpen = s.round.ownRun(t.Root, owner) != nil && s.round.runAt(t.Root).IsOpen()
 	state.Descendants = s.ancestry.Open(tree.Root{ID: t.Root, Owner: owner})

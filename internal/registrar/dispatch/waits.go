@@ -22,7 +22,7 @@ const (
 	reviewFor = 50 * time.Millisecond
 )
 
-// A target is a run, a batch or a tree for whose end other runs wait.
+// A target is a run, a list, a batch or a tree for whose end other runs wait.
 type target struct {
 	kind  string
 	id    identity.UUID
@@ -32,6 +32,7 @@ type target struct {
 // The kinds of targets.
 const (
 	ofRun   = "run"
+	ofList  = "list"
 	ofBatch = "batch"
 	ofTree  = "tree"
 )
@@ -63,6 +64,8 @@ type waitTable struct {
 	polled     map[target]bool // These may end without a word to the dispatcher. They are due with the next maintenance.
 	shared     sharedWaits
 	jobs       jobWaits
+	lists      listWaits
+	steps      map[identity.UUID]step // The open runs that wait for other work, or have done so.
 }
 
 // newWaitTable returns an empty table of the runs that wait for other work to end. It hands them to q when that work
@@ -78,6 +81,8 @@ func newWaitTable(
 		polled:  make(map[target]bool),
 		shared:  newSharedWaits(),
 		jobs:    make(jobWaits),
+		lists:   newListWaits(),
+		steps:   make(map[identity.UUID]step),
 	}
 }
 
@@ -86,13 +91,16 @@ func hasOpenDependency(e *store.Entry) bool {
 	return e.Waiting.Plan != nil && e.Record.Run.After != identity.UUID{} && e.Waiting.AfterEnd == nil
 }
 
-// targetOf returns what the run r depends on: the batch with the id r.After, the run with that id and all its
+// targetOf returns what the run r depends on: the list or batch with the id r.After, the run with that id and all its
 // descendants (ofTree), or that run alone. w.Plan is nil if r has no scheduling options.
 func targetOf(r *journal.Run, w *queue.Waiting) target {
 	t := target{ofRun, r.After, spread.OwnerOf(r.By)}
-	if w.IsAfterBatch {
+	switch {
+	case queue.IsList(r.After):
+		t.kind = ofList
+	case w.IsAfterBatch:
 		t.kind = ofBatch
-	} else if w.Plan != nil && w.Plan.AfterTree {
+	case w.Plan != nil && w.Plan.AfterTree:
 		t.kind = ofTree
 	}
 	return t
@@ -111,6 +119,9 @@ func (wt *waitTable) add(e *store.Entry) {
 	// The search for cycles needs the batch, which cannot end before this run.
 	wt.waiting[t][e.ID()] = e.Record.Run.Batch
 	wt.dependents++
+	if t.kind == ofList {
+		wt.keepList(t)
+	}
 }
 
 // remove stops tracking the dependency of the run e, if it has an unfinished one.
@@ -151,7 +162,9 @@ func (wt *waitTable) markDue(t target) {
 func (wt *waitTable) hasDue() bool { return len(wt.due) > 0 }
 
 // memory returns roughly how many bytes the table takes.
-func (wt *waitTable) memory() int { return afterCost * (wt.dependents + wt.shared.count) }
+func (wt *waitTable) memory() int {
+	return afterCost*(wt.dependents+wt.shared.count) + memberCost*wt.lists.members
+}
 
 // poll is called periodically. It schedules a check of the dependencies in wt.polled, which can end without the
 // dispatcher noticing. A job that waits for a run and its descendants asks about them repeatedly, so poll also forgets
@@ -161,6 +174,7 @@ func (wt *waitTable) poll() {
 		wt.markDue(t)
 	}
 	clear(wt.polled)
+	wt.pollLists()
 	wt.jobs.expire(wt.round.now)
 }
 
@@ -168,7 +182,7 @@ func (wt *waitTable) poll() {
 // takes precedence. The run's own batch and open batches are known in memory, so only other ids need the history.
 func (wt *waitTable) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error) {
 	switch owner := spread.OwnerOf(r.By); {
-	case wt.round.ownRun(r.After, owner) != nil:
+	case queue.IsList(r.After), wt.round.ownRun(r.After, owner) != nil:
 		return false, nil
 	case r.After == r.Batch || wt.order.IsOpen(order.BatchKey{ID: r.After, Owner: owner}):
 		return true, nil
@@ -185,6 +199,10 @@ func (wt *waitTable) check(r *journal.Run, w *queue.Waiting) (refused queue.Answ
 		// The plan has the scheduling options. Without one, the dependency would be ignored.
 		case w.Plan == nil:
 			return refusal(queue.Invalid, "a run that waits for others needs a plan")
+		case queue.IsList(r.After):
+			if refused := wt.checkList(r, targetOf(r, w)); refused.Refusal != 0 {
+				return refused
+			}
 		// AfterTree asks to wait for a run and all its descendants.
 		case w.IsAfterBatch && w.Plan.AfterTree:
 			return refusal(queue.Invalid, "after-tree needs a run, and %v is a batch; use after", r.After)
@@ -245,6 +263,13 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 			delete(wt.due, t)
 			continue
 		}
+		if t.kind == ofList {
+			delete(wt.due, t)
+			if err := wt.resolveList(ctx, t); err != nil {
+				return err
+			}
+			continue
+		}
 		// A job that starts a run may get an existing one instead. The target must wait for that run too, although it
 		// is no descendant, so it is checked again periodically.
 		if _, mustWait := wt.checkShared(t); mustWait {
@@ -285,6 +310,9 @@ func (wt *waitTable) resolveDue(ctx context.Context) error {
 // unfinished run. That saves a read of the store.
 func (wt *waitTable) isOpen(t target) bool {
 	switch t.kind {
+	case ofList:
+		l := wt.lists.all[t]
+		return l != nil && len(l.open) > 0
 	case ofBatch:
 		return wt.order.IsOpen(order.BatchKey{ID: t.id, Owner: t.owner})
 	case ofTree:
@@ -341,6 +369,8 @@ func (wt *waitTable) noteEnd(r *journal.Run, emptied []tree.Root) {
 	// Other trees may wait for r as a shared run, one that their jobs got in place of a new run. They must no longer
 	// count it as open.
 	delete(wt.shared.isRootOpen, r.ID)
+	delete(wt.steps, r.ID)
+	wt.noteMemberEnd(r.ID)
 	for _, root := range emptied {
 		wt.markDue(target{ofTree, root.ID, root.Owner})
 	}

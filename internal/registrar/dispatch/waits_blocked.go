@@ -26,10 +26,13 @@ func (b *blockedSearch) add(kind string, ids ...identity.UUID) {
 	}
 }
 
-// addRun adds run to the search for blocked work, along with all that cannot end before it: its batch, its own tree,
+// addRun adds run to the search for blocked work, along with all that cannot end before it: its lists, batch and tree,
 // and the tree of each ancestor. A tree is a run with all its descendants.
 func (b *blockedSearch) addRun(run, batch identity.UUID) {
 	b.add(ofRun, run)
+	for _, list := range b.waits.lists.with[run] {
+		b.add(ofList, list.id)
+	}
 	b.add(ofBatch, batch)
 	b.add(ofTree, run)
 	b.add(ofTree, b.waits.ancestry.Ancestors(run, b.owner)...)

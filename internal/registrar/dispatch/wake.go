@@ -67,9 +67,12 @@ func (s *queueState) wake(e *store.Entry) {
 // succeeded or the run accepts any outcome. Otherwise it is canceled in the name of whoever canceled t, or else of t
 // itself. Runs that stop waiting before their turn are skipped.
 func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome) {
+	if t.kind == ofList && end.Run != (identity.UUID{}) { // Users do not know the id of a list.
+		t.kind, t.id = ofRun, end.Run
+	}
 	how := canceledBy(&queue.Cancel{
 		By:     cmp.Or(end.Canceller, identity.ActorID{Name: t.owner, UUID: t.id}),
-		Reason: fmt.Sprintf("it has waited for %s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State),
+		Reason: fmt.Sprintf(queue.WaitedFor+"%s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State),
 		Wave:   end.Cancel.Wave,
 		Span:   end.Cancel.Span,
 	})

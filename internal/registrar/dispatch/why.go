@@ -63,6 +63,8 @@ func delayOf(r *journal.Run) *journal.Wait {
 func (t target) wait() *journal.Wait {
 	w := &journal.Wait{Cause: journal.WaitAfter, Run: t.id, Text: fmt.Sprintf("it begins after %s %s", t.kind, journal.Short(t.id))}
 	switch t.kind {
+	case ofList:
+		w.Run, w.Text = identity.UUID{}, "it begins after a list of runs"
 	case ofBatch:
 		w.Run, w.Batch = identity.UUID{}, t.id
 	case ofTree:

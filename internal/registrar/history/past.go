@@ -166,6 +166,18 @@ func (p past) HasBatch(ctx context.Context, batch identity.UUID, owner string) (
 	return e != nil, err
 }
 
+func (p past) BatchRuns(ctx context.Context, batch identity.UUID, owner string, limit int) (ids []identity.UUID, err error) {
+	q := journal.RunQuery{Batch: batch, By: owner}
+	// The query's limit is zero, so the first true ends the scan.
+	_, _, err = p.entries.Runs(ctx, q, func(e *store.Entry) bool {
+		if q.Selects(&e.Record.Run) {
+			ids = append(ids, e.ID())
+		}
+		return len(ids) >= limit
+	})
+	return ids, err
+}
+
 // BatchEnd returns the outcome of owner's batch, or nil while a run is open or more are being added. The newest failure
 // decides, unless a later run repeated that job. Without one, the batch succeeded, or is lost if the history lacks some
 // of its runs.
@@ -206,11 +218,13 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	case missing > 0:
 		return &queue.Outcome{State: journal.RunLost, Reason: fmt.Sprintf("%d of its %d jobs have no run in the history", missing, size.Jobs)}, nil
 	case size.Jobs > 0:
-		return &queue.Outcome{State: journal.RunOK}, nil
+		return &queue.Outcome{State: journal.RunOK, Jobs: jobs.Runs}, nil
 	}
 	// Without an announced size, missing runs cannot be counted. The batch is lost if the history has removed runs of
 	// owner from the time since it began, because one of those may have failed.
-	return p.successUnlessTrimmed(ctx, owner, jobs.Since)
+	end, err := p.successUnlessTrimmed(ctx, owner, jobs.Since)
+	end.Jobs = jobs.Runs
+	return end, err
 }
 
 // size returns the number of jobs that owner announced for a batch, and how long ago that was. Both are zero without an

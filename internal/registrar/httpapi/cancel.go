@@ -35,8 +35,9 @@ func cancelOperation() huma.Operation {
 }
 
 type cancelInput struct {
-	ID   string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least its last six hex digits. The first ones are not enough: they are the time, which others share."`
-	Tree bool   `query:"tree" doc:"Also cancel all descendants of the run or job, even if that has ended. The tree then takes no new run."`
+	ID    string `path:"id" minLength:"6" maxLength:"36" doc:"The id, or at least its last six hex digits. The first ones are not enough: they are the time, which others share."`
+	Tree  bool   `query:"tree" doc:"Also cancel all descendants of the run or job, even if that has ended. The tree then takes no new run."`
+	Chain bool   `query:"chain" doc:"Cancel the whole chain of the run: all that waits for it, all that these runs still wait for, and their descendants. That includes the steps that would begin after any end."`
 	Why
 }
 
@@ -58,7 +59,7 @@ func (s *Server) cancel(ctx context.Context, in *cancelInput) (*cancelOutput, er
 	if s.cfg.Cancel == nil || !journal.IsID(in.ID) {
 		return nil, web.Problemf(http.StatusNotFound, "not-found", "nothing that runs has the id %.40q", in.ID)
 	}
-	return s.stopWork(ctx, in.ID, lookup.Cancel{ID: in.ID, Tree: in.Tree, Reason: in.Reason, Kill: in.Kill})
+	return s.stopWork(ctx, in.ID, lookup.Cancel{ID: in.ID, Tree: in.Tree, Chain: in.Chain, Reason: in.Reason, Kill: in.Kill})
 }
 
 // cancelOwnerOperation describes DELETE /v1/contexts for OpenAPI.

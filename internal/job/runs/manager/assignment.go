@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -25,10 +26,11 @@ import (
 // An assignment is what a manager needs for a run that it has taken from the queue.
 type assignment struct {
 	*reservation
-	version    int            // Of its assignment.
-	run        journal.Run    // As the queue has it.
-	after      *queue.Outcome // How the work that the run has waited for ended.
-	isPrivate  bool           // Its arguments and results stay out of the history.
+	version    int              // Of its assignment.
+	run        journal.Run      // As the queue has it.
+	after      *queue.Outcome   // How the work that the run has waited for ended.
+	awaited    *attempt.Awaited // What that work is.
+	isPrivate  bool             // Its arguments and results stay out of the history.
 	client     clientState
 	entity     string            // The address of its entity, or empty.
 	waitParent trace.SpanContext // The parent of the span of its wait; zero unless that is recorded.
@@ -62,7 +64,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	// after is the outcome of the work that the run waited for. confirmed is the last time at which the run was known
 	// to be this node's. promised is how long the run may go without a reader before it is canceled.
 	taken := &assignment{
-		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
+		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, awaited: awaitedBy(&a.Run, &a.Waiting), isPrivate: a.Waiting.Private,
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
 		client:      clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
 		mayMismatch: a.MayMismatch, code: queue.Code{Actor: req.Wants[a.Want].Actor.UUID, Reloads: req.Wants[a.Want].Reloads},

@@ -144,7 +144,7 @@ func (m *Manager) goAttempt(r *run, spec *job.Spec) *goworker.Attempt {
 	defer m.mu.Unlock()
 	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick}
 	if after := r.after(); after != (worker.After{}) {
-		a.After = new(attempt.After(after))
+		a.After, a.Awaited = new(attempt.After(after)), r.awaited()
 	}
 	if r.waitsAtActor() {
 		a.Timeout = timeoutOf(spec)

@@ -3,8 +3,10 @@ package manager
 import (
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -27,7 +29,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	}
 	a.OnOutput = func(o job.Output) { m.print(r, o) }
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
-	a.After = r.after()
+	a.After, a.Awaited = r.after(), r.awaited()
 	a.IsStrict = r.deployWait > 0
 	return p.Track(r.Run.By, r.id, a)
 }
@@ -41,6 +43,23 @@ func (r *run) after() (a worker.After) {
 		}
 	}
 	return a
+}
+
+// awaited names the work for which r has waited, or is nil. The manager's lock is held.
+func (r *run) awaited() *attempt.Awaited {
+	if r.assignment == nil {
+		return nil
+	}
+	return r.assignment.awaited
+}
+
+// awaitedBy names the work for which an assigned run has waited, or returns nil.
+func awaitedBy(r *journal.Run, w *queue.Waiting) *attempt.Awaited {
+	end := w.AfterEnd
+	if end == nil || w.Plan == nil {
+		return nil
+	}
+	return &attempt.Awaited{ID: r.After, Waiter: r.ID, IsTree: w.Plan.AfterTree, IsBatch: w.IsAfterBatch, Jobs: end.Jobs, State: end.State, Reason: end.Reason}
 }
 
 // untrack closes the tracker of r after its work, and records whether the job forbade a retry or asked for a delay.

@@ -1,0 +1,30 @@
+package attempt
+
+import "context"
+
+// AfterPath is the route at which a run reads what it has waited for; see package worker.
+const AfterPath = "/v1/after"
+
+// The parts of that work for which a run can ask.
+const (
+	PartResult  = "result"
+	PartResults = "results"
+	PartError   = "error"
+)
+
+// Awaited names the work for which a run has waited. It does not change.
+type Awaited struct {
+	ID      [16]byte // Of a run, a list or a batch.
+	Waiter  [16]byte // The run that has waited.
+	IsTree  bool
+	IsBatch bool
+	Jobs    int    // How many the batch had at its end, or zero if that is not known.
+	State   string // How the work has ended.
+	Reason  string
+}
+
+// A ReadAfter returns some lines of the answer of [AfterPath], after the first from.
+type ReadAfter func(ctx context.Context, part string, from int) ([]byte, error)
+
+// Decode reads a stored result as package cluster does. It is nil in a program without that package.
+var Decode func(result []byte, into any) error

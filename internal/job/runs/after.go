@@ -1,0 +1,317 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/uncertain"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+const (
+	// Limit (runs): Outage that the reading of `job.after` outlasts: {}. It then fails, and the job may be retried.
+	afterOutage = 30 * time.Second
+	// recordsAtOnce is how many records are asked for at a time.
+	recordsAtOnce = 16
+	// maxCauses is through how many canceled steps the search for the first error goes back.
+	maxCauses = 1000
+)
+
+// ErrDropped says that a run cannot get all results of the work for which it has waited.
+var ErrDropped = errors.New("the history no longer has all that this run has waited for")
+
+// An AfterReader reads the ends of the work for which a run has waited. Client.Me must be the owner of that run.
+type AfterReader struct {
+	Client  Client
+	Awaited *attempt.Awaited
+	Room    Room // It may be nil.
+}
+
+// Read calls yield for the ends that part selects, in order, except for the first from. part is one of those in package
+// attempt, or the id of one run of the work. Unless it is an id, work that has not succeeded yields only its first error.
+func (r AfterReader) Read(ctx context.Context, part string, from int, yield func(End) error) error {
+	if id, isID := wholeID(part); isID {
+		members, err := r.Members(ctx)
+		if err != nil || !slices.Contains(members, id) {
+			return err
+		}
+		return r.results(ctx, []identity.UUID{id}, yield)
+	}
+	if r.Awaited.State != journal.RunOK {
+		end, err := r.firstError(ctx, maxCauses)
+		if err != nil {
+			return err
+		}
+		if end != nil {
+			return yield(*end)
+		}
+	}
+	if part == attempt.PartError {
+		return nil
+	}
+	ids, err := r.selected(ctx, cmp.Or(part, attempt.PartResults))
+	if err != nil {
+		return err
+	}
+	return r.results(ctx, ids[min(from, len(ids)):], yield)
+}
+
+// selected returns the runs whose results part asks for. The result of a tree is that of its root, and its results are
+// those of the descendants, which usually have another type.
+func (r AfterReader) selected(ctx context.Context, part string) ([]identity.UUID, error) {
+	if part == attempt.PartResult && r.Awaited.IsTree {
+		return []identity.UUID{r.Awaited.ID}, nil
+	}
+	if part != attempt.PartResult && part != attempt.PartResults {
+		return nil, job.Refuse(job.CodeArgument, fmt.Errorf("part: %.40q: want result, results, error or a whole id", part))
+	}
+	ids, err := r.members(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Awaited.IsTree:
+		return ids[1:], nil
+	case part == attempt.PartResult && len(ids) != 1:
+		return nil, job.Refuse(job.CodeArgument, fmt.Errorf("this run has waited for %d runs, so read their results instead of one result", len(ids)))
+	}
+	return ids, nil
+}
+
+// Members returns the runs of the work, as far as the history has them.
+func (r AfterReader) Members(ctx context.Context) ([]identity.UUID, error) {
+	ids, err := r.members(ctx)
+	if errors.Is(err, ErrDropped) {
+		return ids, nil
+	}
+	return ids, err
+}
+
+// members returns the runs of the work in order, and a tree's root first. With [ErrDropped], it returns the rest.
+func (r AfterReader) members(ctx context.Context) (ids []identity.UUID, err error) {
+	a := r.Awaited
+	err = outlast(ctx, func() (err error) {
+		if a.IsTree || a.IsBatch {
+			ids, err = r.search(ctx)
+		} else {
+			ids, err = r.Client.MembersOf(ctx, a.ID, r.Client.Me)
+		}
+		return err
+	})
+	return ids, err
+}
+
+// search is members for a batch or a tree.
+func (r AfterReader) search(ctx context.Context) ([]identity.UUID, error) {
+	a, q := r.Awaited, journal.RunQuery{By: r.Client.Me, Limit: math.MaxInt32}
+	if a.IsTree {
+		q.Tree = a.ID
+	} else {
+		q.Batch = a.ID
+	}
+	list, err := r.Client.List(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if list.Doubt != "" && list.Silent == (identity.NodeID{}) { // A silent node hides no run whose end is stored.
+		return nil, uncertain.Errorf("runs may be missing: %s", list.Doubt)
+	}
+	return membersIn(&list, a)
+}
+
+// membersIn returns the runs of the batch or tree a in list, the oldest first. A retry takes the place of the run that it
+// repeats, unless that has succeeded.
+func membersIn(list *journal.RunList, a *attempt.Awaited) (ids []identity.UUID, _ error) {
+	var since time.Time // No run of a has ended before.
+	if a.IsTree {
+		ids = append(ids, a.ID)
+	}
+	place, hasSucceeded := make(map[identity.UUID]int), make(map[identity.UUID]bool)
+	for _, run := range slices.Backward(list.Runs) {
+		if a.IsTree && run.ID == a.ID {
+			since = run.Since
+			if run.Attempts == nil {
+				since = cmp.Or(run.Begun, since)
+			}
+			continue
+		}
+		if run.ID == a.Waiter { // A tree may share the run that waits for it.
+			continue
+		}
+		if a.IsBatch && since.IsZero() {
+			since = run.Since
+		}
+		i, isRetry := place[run.Repeats]
+		if !isRetry {
+			i, ids = len(ids), append(ids, run.ID)
+		} else if !hasSucceeded[ids[i]] {
+			ids[i] = run.ID
+		}
+		place[run.ID], hasSucceeded[run.ID] = i, run.State == journal.RunOK
+	}
+	switch {
+	case len(ids) < a.Jobs:
+		return ids, fmt.Errorf("%w: %d of %d runs are missing", ErrDropped, a.Jobs-len(ids), a.Jobs)
+	case a.Jobs > 0: // Further ones were added after the wait.
+		return ids[:a.Jobs], nil
+	case since.IsZero(), list.Trimmed && since.Before(list.Oldest):
+		return ids, fmt.Errorf("%w: it reaches back to %s", ErrDropped, list.Oldest.Format(time.RFC3339))
+	}
+	return ids, nil
+}
+
+// results yields the ends of ids, up to the first that is no success.
+func (r AfterReader) results(ctx context.Context, ids []identity.UUID, yield func(End) error) error {
+	for some := range slices.Chunk(ids, recordsAtOnce) {
+		records, err := r.records(ctx, some)
+		if err != nil {
+			return err
+		}
+		for i := range records {
+			end, err := r.endOf(ctx, &records[i])
+			if err == nil {
+				err = yield(end)
+			}
+			if err != nil || end.Run.State != journal.RunOK {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// records reads the records of ids at once. That of an unknown run has only its id.
+func (r AfterReader) records(ctx context.Context, ids []identity.UUID) ([]journal.RunRecord, error) {
+	records := make([]journal.RunRecord, len(ids))
+	var group errgroup.Group
+	for i, id := range ids {
+		group.Go(func() error {
+			return outlast(ctx, func() (err error) {
+				records[i], err = r.Client.Record(ctx, journal.Run{ID: id})
+				if !journal.IsOwnedBy(records[i].Run.By, r.Client.Me) {
+					records[i] = journal.RunRecord{Run: journal.Run{ID: id}}
+				}
+				return err
+			})
+		})
+	}
+	return records, group.Wait()
+}
+
+// endOf returns the end of the run of record. What the history lacks, such as a large result, may still be on a node.
+func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end End, err error) {
+	id := record.Run.ID
+	if record.Run.By == "" {
+		return end, fmt.Errorf("%w: run %v is missing", ErrDropped, id)
+	}
+	if run, hasEnd := recordedRun(record.Run, *record); hasEnd && !record.NoResult && run.State == journal.RunOK {
+		return End{Run: run, Result: record.Result}, nil
+	}
+	err = outlast(ctx, func() error {
+		run, err := r.Client.Find(ctx, id.String())
+		if err != nil {
+			return err
+		}
+		if !run.IsOver() { // Or else this registrar is behind.
+			return uncertain.Errorf("run %v has not ended; it may have joined the batch or the tree after the wait", id)
+		}
+		end, err = Attacher{Node: r.Client.Node, Me: r.Client.Me, Room: r.Room}.Await(ctx, run, 0)
+		return err
+	})
+	if err == nil && end.Run.State == journal.RunOK && end.NoResult {
+		err = fmt.Errorf("%w: run %v has succeeded, but its result is no longer kept", ErrDropped, id)
+	}
+	return end, err
+}
+
+// firstError returns the end of the first run that has not succeeded, or nil if retries have replaced all of those. If that
+// run was canceled because of the work for which it waited in turn, the search goes back by up to depth such steps.
+func (r AfterReader) firstError(ctx context.Context, depth int) (*End, error) {
+	ids, incomplete := r.members(ctx)
+	if incomplete != nil && !errors.Is(incomplete, ErrDropped) {
+		return nil, incomplete
+	}
+	for some := range slices.Chunk(ids, recordsAtOnce) {
+		records, err := r.records(ctx, some)
+		if err != nil {
+			return nil, err
+		}
+		for i := range records {
+			if records[i].Run.State == journal.RunOK {
+				continue
+			}
+			end, err := r.endOf(ctx, &records[i])
+			if errors.Is(err, ErrDropped) {
+				incomplete = err
+			} else if err != nil || end.Run.State != journal.RunOK {
+				return r.causeOf(ctx, &end, depth), err
+			}
+		}
+	}
+	if a := r.Awaited; incomplete != nil || a.State == journal.RunLost { // The dispatcher's summary is all that is left.
+		return &End{Run: journal.Run{ID: a.ID, State: a.State, Reason: a.Reason}}, nil
+	}
+	return nil, nil
+}
+
+// causeOf returns the error for which the run of end was canceled while it waited, and otherwise end itself.
+func (r AfterReader) causeOf(ctx context.Context, end *End, depth int) *End {
+	run := &end.Run
+	kind, hasWaited := strings.CutPrefix(run.Reason, queue.WaitedFor)
+	if !hasWaited || !run.Begun.IsZero() || depth == 0 {
+		return end
+	}
+	r.Awaited = &attempt.Awaited{ID: run.After, Waiter: run.ID, IsTree: strings.HasPrefix(kind, "tree"), IsBatch: strings.HasPrefix(kind, "batch")}
+	if cause, err := r.firstError(ctx, depth-1); err == nil && cause != nil && cause.Run.State != "" {
+		return cause
+	}
+	return end
+}
+
+// outlast repeats try for a while, as long as the cluster cannot answer.
+func outlast(ctx context.Context, try func() error) error {
+	for begun := time.Now(); ; {
+		err := try()
+		mayPass := errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, cluster.ErrBusy) || errors.As(err, new(*cluster.LinkLost))
+		if !mayPass || time.Since(begun) > afterOutage || sleep.For(ctx, findPause) != nil {
+			return err
+		}
+	}
+}
+
+// MembersOf returns the runs in a list of the owner of by. Any other id stands for itself.
+func (c Client) MembersOf(ctx context.Context, id identity.UUID, by string) ([]identity.UUID, error) {
+	if !queue.IsList(id) {
+		return []identity.UUID{id}, nil
+	}
+	record, err := c.recordAt(ctx, queue.ListRecordID(id, by), journal.Run{})
+	members := queue.SplitIDs(record.Result)
+	if err == nil && queue.ListID(members) != id {
+		return nil, fmt.Errorf("%w: the list of those runs is missing", ErrDropped)
+	}
+	return members, err
+}
+
+// SomeOpen returns a few runs of an awaited list that have not ended, the first last. After an error it returns fewer.
+func (c Client) SomeOpen(ctx context.Context, list identity.UUID, by string) (open []journal.Run) {
+	a, _ := c.queueClient().Try(ctx, &queue.Tree{Root: list, By: by})
+	for _, id := range slices.Backward(a.Members) {
+		if run, err := c.Find(ctx, id.String()); err == nil && !run.IsOver() {
+			open = append(open, run)
+		}
+	}
+	return open
+}

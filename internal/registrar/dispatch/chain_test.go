@@ -1,0 +1,145 @@
+package dispatch
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func (goodPast) BatchRuns(context.Context, identity.UUID, string, int) ([]identity.UUID, error) {
+	return nil, nil
+}
+
+func afterAll(isAny bool, members ...identity.UUID) option {
+	return func(a *queue.Add) {
+		after(queue.ListID(members), queue.Plan{AfterAny: isAny, Extras: queue.Extras{IsAfterList: true}})(a)
+		a.AfterList = members
+	}
+}
+
+func cancelsChain(run identity.UUID) *queue.Tree {
+	c := &queue.Cancel{ID: identity.New(), By: identity.ActorID{Name: "ann", UUID: identity.New()}}
+	return &queue.Tree{Root: run, Cancel: c, Chain: c.ID}
+}
+
+func TestExtras_Q20OutlastAnOlderRegistrar(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		stored := w.entries[w.add(afterAll(false))].Waiting
+		if stored.Endpoint == "job"+planSuffix {
+			w.Error("a dispatcher that knows no extras would offer the run")
+		}
+		stored.Plan.Extras = queue.Extras{}
+		w.newTerm()
+		w.pass(0)
+		if got := w.ask(wants(a, 1)).Assigned[0].Waiting; got.Endpoint != "job" || !got.Plan.HasExtras() {
+			w.Errorf("the node gets %q with %+v, want job with its extras", got.Endpoint, got.Plan)
+		}
+	})
+}
+
+func TestList_Q26EndsWithItsLastRunAndItsFirstFailure(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		done := w.begins(a, w.add())
+		w.ask(w.ends(done, journal.RunOK))
+		early, late := w.begins(a, w.add()), w.begins(a, w.add())
+		members := []identity.UUID{done.ID, late.ID, early.ID, late.ID}
+		picky := w.add(afterAll(false, members...))
+		w.add(afterAll(true, members...))
+		w.ask(w.ends(early, journal.RunFailed))
+		w.newTerm()
+		w.pass(0)
+		w.takes(a)
+		w.is(journal.RunQueued, picky)
+		w.ask(w.ends(late, journal.RunDeadline))
+		w.live(2 * maintainEvery)
+		w.is(journal.RunCanceled, picky)
+		if got := w.ask(wants(a, 1)).Assigned[0].Waiting.AfterEnd.State; got != journal.RunDeadline || w.queueState.memory() != 0 {
+			w.Errorf("the list has ended as %s, want deadline; %d bytes are left", got, w.queueState.memory())
+		}
+	})
+}
+
+func TestList_Q26RefusesStrangersAndCycles(t *testing.T) {
+	inWorld(t, func(w *world) {
+		batch, self := identity.New(), identity.New()
+		first := w.add(inBatch(batch))
+		ofBatch := w.add(after(batch, queue.Plan{}))
+		for _, member := range []identity.UUID{identity.New(), w.add(by("bob")), batch, self, ofBatch, w.add(afterAll(false, first, ofBatch))} {
+			w.expect(queue.Invalid, start(withID(self), inBatch(batch), afterAll(false, first, member)))
+		}
+	})
+}
+
+func TestList_Q26IsLostWithAMember(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		first, second := w.begins(a, w.add()), w.begins(a, w.add())
+		w.add(afterAll(true, first.ID, second.ID))
+		w.ask(w.ends(first, journal.RunOK))
+		delete(w.entries, first.ID)
+		w.ask(w.ends(second, journal.RunOK))
+		w.pass(0)
+		if got := w.ask(wants(a, 1)).Assigned[0].Waiting.AfterEnd.State; got != journal.RunLost {
+			w.Errorf("the list has ended as %s, want lost", got)
+		}
+	})
+}
+
+func TestChain_Q27StopsFromEachStep(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.Past = goodPast{}
+		a := w.join("a", "job")
+		for from := range 8 {
+			first := w.begins(a, w.add())
+			second := w.add(after(first.ID, queue.Plan{}))
+			w.ask(w.ends(first, journal.RunOK))
+			w.pass(0)
+			w.ask(w.ends(w.begins(a, second), journal.RunOK))
+			left, right := w.add(after(second, queue.Plan{})), w.add()
+			child := w.add(under(right))
+			ofTree := w.add(after(right, queue.Plan{AfterTree: true}))
+			join := w.add(afterAll(false, left, ofTree))
+			open := []identity.UUID{left, right, child, ofTree, join, w.add(after(join, queue.Plan{AfterAny: true}))}
+			other := w.add(after(first.ID, queue.Plan{}))
+			w.newTerm()
+			w.expect(0, cancelsChain(slices.Concat([]identity.UUID{first.ID, second}, open)[from]))
+			for _, id := range open {
+				if r := w.entries[id].Record.Run; r.State != journal.RunCanceled || r.Canceller.Name != "ann" {
+					w.Fatalf("from step %d, a step is %q, want canceled by ann", from, r.Verdict())
+				}
+			}
+			if isSpared := w.ask(cancels(other)).Count == 1; isSpared != (from > 0) {
+				w.Errorf("from step %d, another chain after the first step is spared: %t", from, isSpared)
+			}
+		}
+	})
+}
+
+func TestChain_Q27OutlastsItsDispatcher(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		first := w.begins(a, w.add())
+		steps := []identity.UUID{first.ID}
+		for i := range roundRuns + 2 {
+			steps = append(steps, w.add(after(steps[i], queue.Plan{AfterAny: true})))
+		}
+		request := cancelsChain(steps[1])
+		request.Reach = actorname.SetOf("other")
+		w.expect(queue.NotAllowed, request)
+		if got := w.ask(cancelsChain(steps[1])); !got.More || got.Tree.Descendants != 1 {
+			w.Errorf("the answer is %+v, want more to cancel, and one run on a node", got)
+		}
+		w.newTerm()
+		for range 3 {
+			w.takes(a)
+		}
+		w.is(journal.RunCanceled, steps[1:]...)
+	})
+}
