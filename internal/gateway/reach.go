@@ -31,21 +31,29 @@ func (c *call) limitToReach(ctx context.Context) error {
 	if c.work.Replace {
 		c.work.Reach = reach
 	}
-	named := []identity.UUID{c.work.After, c.work.Repeats}
-	if c.work.AtOnce > 0 { // The limit applies to all runs of the batch.
-		named = append(named, c.work.Batch)
-	}
-	granted := grant.Of(ctx)
-	for _, id := range named {
-		if mayAwait(granted, id) {
-			continue
+	granted, spec := grant.Of(ctx), &c.work.Spec
+	check := func(id identity.UUID, withTree bool) error {
+		if id == (identity.UUID{}) || granted.HasRun(id) || granted.Lineage.Has(id) {
+			return nil
 		}
-		if err := (runs.Client{Node: c.node}).CheckReachOfID(ctx, id); err != nil {
+		return runs.Client{Node: c.node}.CheckReachOfID(ctx, id, withTree)
+	}
+	awaited := []identity.UUID{spec.After}
+	if spec.After == queue.ListID(spec.AfterList) {
+		awaited = spec.AfterList
+	}
+	for _, id := range awaited {
+		if err := check(id, spec.AfterTree); err != nil {
 			return err
 		}
-		granted.AddRun(id) // Otherwise each run of a batch would list all earlier ones.
 	}
-	return nil
+	if spec.AtOnce > 0 { // The limit applies to all runs of the batch.
+		if err := check(spec.Batch, true); err != nil {
+			return err
+		}
+		granted.AddRun(spec.Batch) // Otherwise each run of a batch would list all earlier ones.
+	}
+	return check(spec.Repeats, false)
 }
 
 // limitExplanation refuses x if its subject is beyond the reach of ctx. If only its cancel has gone beyond, it removes

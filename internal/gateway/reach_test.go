@@ -28,7 +28,12 @@ func TestQ33_aJobOfTheOwnerSharesItsWorkOnlyAtTheActorsThatItCalls(t *testing.T)
 	far := path.Base(w.detach("double", "1", as("alice"), forWeb, inAnHour, inBatch, inGroup, "X-Tandem-Unique: far"))
 	b.expect(200, near, "GET /v1/runs?limit=1", "", b.auth) // The first page has only far.
 	for _, headers := range [][]string{
-		{"X-Tandem-After: " + far}, {"X-Tandem-After: " + batch}, {"X-Tandem-Unique: far"}, {inBatch, "X-Tandem-At-Once: 1"}, {inBatch, "X-Tandem-Repeats: " + far},
+		{"X-Tandem-After: " + far},
+		{"X-Tandem-After: " + near + "," + far},
+		{"X-Tandem-After: " + batch},
+		{"X-Tandem-Unique: far"},
+		{inBatch, "X-Tandem-At-Once: 1"},
+		{inBatch, "X-Tandem-Repeats: " + far},
 	} {
 		b.expect(403, "may not call", echo, "1", append(headers, b.auth, queued)...)
 	}

@@ -54,15 +54,18 @@ func (c Client) CheckReach(ctx context.Context, q journal.RunQuery) error {
 	return err
 }
 
-// CheckReachOfID returns [queue.ErrOutOfReach] if the run or the batch with that id is beyond the reach of ctx. A job that
-// is no run has no record, so its descendants decide.
-func (c Client) CheckReachOfID(ctx context.Context, id identity.UUID) error {
+// CheckReachOfID returns [queue.ErrOutOfReach] if the run or the batch with that id is beyond the reach of ctx. Descendants
+// count with withTree, and for a job that is no run, since that has no record.
+func (c Client) CheckReachOfID(ctx context.Context, id identity.UUID, withTree bool) error {
+	if queue.IsList(id) { // Its id does not tell its members.
+		return queue.ErrOutOfReach
+	}
 	asRun, err := c.countReached(ctx, journal.RunQuery{ID: id.String()})
 	if err != nil {
 		return err
 	}
 	asBatch, err := c.countReached(ctx, journal.RunQuery{Batch: id})
-	if err != nil || asRun+asBatch > 0 {
+	if err != nil || asRun+asBatch > 0 && !withTree {
 		return err
 	}
 	return c.CheckReach(ctx, journal.RunQuery{Tree: id})

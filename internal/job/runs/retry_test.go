@@ -22,7 +22,7 @@ func failedRecord(spec *job.Spec) journal.RunRecord {
 
 func TestSpecOf_givesTheSameRequest(t *testing.T) {
 	t.Parallel()
-	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 38 {
+	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 42 {
 		t.Errorf("a request has %d fields now; see to it that a repeated run gets the new ones", n)
 	}
 	env := map[string]string{"KEY": "hunter2", "EMPTY": ""}
