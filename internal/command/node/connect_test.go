@@ -80,7 +80,7 @@ func TestCommands_refuseFlagsThatDoNotFit(t *testing.T) {
 		"exec a --unique x --each -":         "both --each and --unique",
 		"exec a --id 3f2a91c4":               "not a UUID",
 		"exec a --after=":                    "not the id",
-		"exec a --after x --after y":         "only one --after",
+		"exec a --after x --after-tree y":    "only one --after",
 		"exec a --after-any":                 "needs something",
 		"cancel --tree echo":                 "only for the id",
 		"cancel --tree --by ann":             "only for the id",
