@@ -48,7 +48,7 @@ func TestRuns_behaveAlikeOnEveryPath(t *testing.T) {
 	} {
 		for name, test := range map[string]func(*testing.T){
 			"values": p.values, "ends": p.ends, "refusals": p.refusals, "bad options": p.badOptions, "duplicates": p.duplicates,
-			"order": p.order, "tree": p.tree, "schedules": p.schedules, "programs": p.programs, "python": p.python,
+			"order": p.order, "chains": p.chains, "tree": p.tree, "schedules": p.schedules, "programs": p.programs, "python": p.python,
 		} {
 			t.Run(p.name+"/"+name, func(t *testing.T) {
 				t.Parallel()

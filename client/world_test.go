@@ -21,9 +21,10 @@ const (
 	echo    = cluster.Func[any, any]("echo")
 	raw     = cluster.Func[[]byte, []byte]("raw")
 	double  = cluster.Func[int, int]("double")
-	attempt = cluster.Func[int, int]("attempt")          // Fails until the attempt of that number.
-	hang    = cluster.Func[string, cluster.None]("hang") // See [world.hanging].
-	fan     = cluster.Func[string, cluster.None]("fan")  // Queues hang, or a failing run for "".
+	attempt = cluster.Func[int, int]("attempt")           // Fails until the attempt of that number.
+	hang    = cluster.Func[string, cluster.None]("hang")  // See [world.hanging].
+	fan     = cluster.Func[string, cluster.None]("fan")   // Queues hang, or a failing run for "".
+	gather  = cluster.Func[cluster.None, []int]("gather") // Returns the sizes of the results that it has waited for.
 	keyOf   = cluster.Func[cluster.None, string]("key")
 	stream  = cluster.Task[cluster.None, int, int, int, int]("stream")
 )
@@ -93,6 +94,13 @@ func (w *world) endpoints() []cluster.Endpoint {
 				return 0, errors.New("not yet")
 			}
 			return good, nil
+		}),
+		gather.Serve(func(ctx context.Context, _ cluster.None) (sizes []int, _ error) {
+			results, err := worker.Results[[]byte](ctx)
+			for _, data := range results {
+				sizes = append(sizes, len(data))
+			}
+			return sizes, err
 		}),
 		hang.Serve(func(ctx context.Context, key string) (none cluster.None, _ error) {
 			worker.Report(ctx, worker.Progress{Done: 1, Total: 2})

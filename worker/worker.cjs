@@ -49,8 +49,7 @@ const { Worker } = require("node:worker_threads");
  * @property {Date} [tick] The time for which a schedule has queued the run. A run by hand has none.
  * @property {number} attempt Counts the attempts of a run, from 1.
  * @property {number} retries How often the run may be repeated. The last attempt is retries + 1.
- * @property {{id: string, state: string, canceller?: string, reason?: string}} [after] How the run, batch or tree has
- *   ended for which the run has waited.
+ * @property {After} [after] The run, list, batch or tree for which the run has waited.
  * @property {number} slot The number of this worker in its pool, from 0.
  * @property {string} [traceparent] The W3C header of that name.
  * @property {string} [tracestate] The W3C header of that name.
@@ -62,6 +61,18 @@ const { Worker } = require("node:worker_threads");
  * @property {string} [token] Lets the job call others at $TANDEM_JOB_GATEWAY, if its pool has the setting `calls`.
  * @property {string} [callerId] The id of the request or run that the job belongs to, or of the calling actor.
  */
+/**
+ * @typedef {object} After
+ * @property {string} id
+ * @property {string} state How it has ended, like "ok", "error" or "canceled".
+ * @property {string} [canceller]
+ * @property {string} [reason]
+ * @property {<T = any>() => Promise<T>} result That of the one run, or of the tree's root. It throws the first error.
+ * @property {<T = any>() => Promise<T[]>} results Those of a list in its order, or of a batch or the descendants in a
+ *   tree, the oldest first. It throws the first error.
+ * @property {() => Promise<AfterError | undefined>} error That of the first run which has not succeeded.
+ */
+/** @typedef {Error & {id: string, state: string, type?: string, canceller?: string}} AfterError */
 /**
  * A generator function streams what it yields, and returns the result. Other functions only return it, unless they
  * are marked with `stream`.
@@ -77,6 +88,55 @@ const isNodeOld = !process.env.TANDEM_WORKER_FEATURES?.split(",").includes("back
 
 /** The number of this worker in its pool, from 0. No two live workers of a pool have the same slot. */
 const slot = Number(process.env.TANDEM_WORKER_SLOT ?? 0);
+
+/** Returns `job.after`. @param {any} call @param {() => AbortSignal} signal @returns {After} */
+function afterOf(call, signal) {
+  /** @param {any} line */
+  const errorOf = ({ id, state, problem }) => {
+    const error = new Error(`the earlier run ${id} has ended as ${state}: ${problem.detail}`);
+    return Object.assign(error, { id, state, type: problem.error_type, canceller: problem.canceller });
+  };
+  /** @param {string} part */
+  const values = async (part) => {
+    const lines = await readAfter(call, part, signal());
+    if (lines.at(-1)?.problem) throw errorOf(lines.at(-1));
+    return lines.map((line) => line.result ?? null);
+  };
+  return Object.defineProperties(call.after, {
+    result: { value: async () => (await values("result"))[0] },
+    results: { value: () => values("results") },
+    error: { value: async () => (call.after.state === "ok" ? [] : await readAfter(call, "error", signal())).map(errorOf)[0] },
+  });
+}
+
+/** Asks the node about the work for which a run has waited. @param {any} call @param {string} part @param {AbortSignal} signal */
+async function readAfter(call, part, signal) {
+  if (!call.after_url) throw new Error("the node does not offer the results of earlier work: upgrade the node");
+  const options = { agent: false, signal, headers: { Authorization: `Bearer ${call.after_token}` } };
+  const request = require("node:http").get(`${call.after_url}?part=${part}`, options);
+  const closed = new Promise((resolve) => request.on("close", resolve));
+  const lines = [];
+  let rest = "";
+  try {
+    const answer = await new Promise((resolve, reject) => request.on("response", resolve).on("error", reject));
+    for await (const chunk of answer.setEncoding("utf8")) {
+      if (answer.statusCode !== 200) throw new Error(`read the results of earlier work: ${chunk}`);
+      const texts = chunk.split("\n");
+      texts[0] = rest + texts[0];
+      rest = texts.pop();
+      for (const text of texts) lines.push(JSON.parse(text));
+    }
+  } catch (error) {
+    throw signal.aborted ? signal.reason : error;
+  } finally {
+    request.destroy();
+    await closed; // An open socket would be a leftover of the job.
+  }
+  const { end, problem } = lines.pop() ?? {};
+  if (!end) throw new Error("read the results of earlier work: the answer of the node was cut off");
+  if (problem) throw new Error([problem.detail, problem.hint].filter(Boolean).join("; "));
+  return lines;
+}
 
 /** Throw it if the caller is at fault. A gateway answers with status 422 and the message. */
 class BadRequest extends Error {}
@@ -694,7 +754,7 @@ class Run {
         connection.write(JSON.stringify({ frame: "retire", reason: String(reason).slice(0, maxText) }));
       },
       progress: (done, total, text) => this.report(done, total ?? 0, text ?? ""),
-      attempt: call.attempt ?? 1, retries: call.retries ?? 0, after: call.after,
+      attempt: call.attempt ?? 1, retries: call.retries ?? 0, after: call.after && afterOf(call, () => this.job.signal),
       slot, traceparent: call.traceparent, tracestate: call.tracestate, baggage: call.baggage, deadlineMs: call.deadline_ms,
       function: call.endpoint, tick: call.tick_ms ? new Date(call.tick_ms) : undefined,
       jobId: call.job_id, node: call.node, caller: call.caller, callerId: call.caller_id,

@@ -1139,6 +1139,92 @@ def _thread_tracer() -> Callable[[Any], Any] | None:
     return functools.partial(set_trace, state, trampoline)
 
 
+# ---- after.py: The work for which a run has waited: how it has ended, and its results.
+
+_AFTER_SILENCE = 600  # Seconds. The node gives up on an outage much sooner.
+
+
+class _Ended(NamedTuple):
+    id: str
+    state: str  # Like "ok", "error" or "canceled".
+    canceller: str = ""
+    reason: str = ""
+
+
+class After(_Ended):
+    """How the run, list, batch or tree has ended for which a run has waited.
+
+    The first use of result, results or error asks the node, and blocks meanwhile.
+    """
+
+    _url = _token = ""
+    _parse: Callable[[bytes], Any] | None = None  # An app sets it, to give results and errors their types.
+
+    @functools.cached_property
+    def result(self) -> Any:
+        """The result of the one run, or of the root of the tree. It raises error, if there is one."""
+        return self._values("result")[0]
+
+    @functools.cached_property
+    def results(self) -> list[Any]:
+        """The results of a list in its order, or of a batch or the descendants in a tree, the oldest first.
+
+        It raises error, if there is one.
+        """
+        return self._values("results")
+
+    @functools.cached_property
+    def error(self) -> Exception | None:
+        """The error of the first run that has not succeeded, or None."""
+        lines = self._lines("error") if self.state != "ok" else []
+        return lines[0]["error"] if lines else None
+
+    def _values(self, part: str) -> list[Any]:
+        lines = self._lines(part)
+        if lines and "error" in lines[-1]:
+            raise lines[-1]["error"]
+        return [line.get("result") for line in lines]
+
+    def _lines(self, part: str) -> list[Any]:
+        """Returns the node's answer without its last line. A line with a problem gets the member error."""
+        from http.client import HTTPConnection
+
+        if not self._url:
+            raise RuntimeError("the node does not offer the results of earlier work: upgrade the node")
+        _, _, host, path = self._url.split("/", 3)
+        connection = HTTPConnection(host, timeout=_AFTER_SILENCE)
+        try:
+            connection.request("GET", f"/{path}?part={part}", headers={"Authorization": "Bearer " + self._token})
+            with connection.getresponse() as answer:
+                if answer.status != 200:
+                    raise RuntimeError(f"read the results of earlier work: {json.load(answer).get('detail')}")
+                lines = [(After._parse or _parse_after)(text) for text in answer]
+        finally:
+            connection.close()
+        if not lines or not lines[-1].get("end"):
+            raise ConnectionError("read the results of earlier work: the answer of the node was cut off")
+        if "error" in lines[-1]:
+            raise lines[-1]["error"]
+        return lines[:-1]
+
+
+def _parse_after(text: bytes) -> Any:
+    line = json.loads(text)
+    problem = line.get("problem")
+    if problem and line.get("end"):
+        line["error"] = RuntimeError("; ".join(filter(None, (problem["detail"], problem.get("hint")))))
+    elif problem:
+        why = problem.get("detail", "")
+        line["error"] = RuntimeError(f"the earlier run {line['id']} has ended as {line['state']}: {why}")
+    return line
+
+
+def _after_of(call: dict[str, Any]) -> After:
+    after = After._make(call["after"].get(name, "") for name in After._fields)
+    after._url, after._token = call.get("after_url", ""), call.get("after_token", "")
+    return after
+
+
 # ---- job.py: A job as its handler sees it: messages, progress and flow control.
 
 slot = int(os.environ.get("TANDEM_WORKER_SLOT", 0))
@@ -1150,15 +1236,6 @@ In a pool with `fork` and without `slots`, it exists only from setup on.
 _MAX_UNREAD = 16 << 20  # Bytes of messages that wait for a handler, if the node has no flow control.
 _MAX_UNSENT = 4 << 20  # Bytes of messages that wait for the caller, if an async handler does not await job.send.
 _BURST = 10  # So many reports of progress in a tenth of a second are sent at once. Of further ones, only the last is.
-
-
-class After(NamedTuple):
-    """How the run, batch or tree has ended for which a run has waited."""
-
-    id: str
-    state: str  # Like "ok", "error" or "canceled".
-    canceller: str = ""
-    reason: str = ""
 
 
 class Job:
@@ -1199,8 +1276,7 @@ class Job:
         self.deadline_ms: int | None = get("deadline_ms")  # How long the caller will wait.
         self.attempt: int = get("attempt", 1)  # Counts the attempts of a run, from 1.
         self.retries: int = get("retries", 0)  # How often the run may be repeated. The last attempt is retries + 1.
-        after = get("after")
-        self.after: After | None = After._make(after.get(name, "") for name in After._fields) if after else None
+        self.after: After | None = _after_of(call) if call and get("after") else None
         self.id: int = get("id", 0)  # Matches frames to the job.
         self.mark: str | None = get("mark")  # The line of standard error at which the job's output begins.
         self._window: int = get("window", 0)  # 0 if the node has no flow control.

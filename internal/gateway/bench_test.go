@@ -22,6 +22,7 @@ import (
 func serveWorker() error {
 	return worker.Serve(
 		worker.Stream("lend", lendToken),
+		worker.Func("gather", func(ctx context.Context, _ any) ([]int, error) { return worker.Results[int](ctx) }),
 		worker.Func("leave", leaveToken),
 		worker.Func("echo", func(_ context.Context, n int) (int, error) { return n, nil }),
 		worker.Func("flaky", failSlowly),

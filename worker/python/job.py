@@ -14,8 +14,9 @@ import signal
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Callable, Generator, Iterator, NamedTuple
+from typing import TYPE_CHECKING, Any, Callable, Generator, Iterator
 
+from .after import After, _after_of
 from .errors import BadRequest, Canceled, _Interrupt
 from .frames import _MAX_FRAME, _PIECE, _at_most, _Frame, _frame, _members, _NoValue, _Raw, _size, _to_json
 from .stacks import _raw_threads
@@ -35,15 +36,6 @@ In a pool with `fork` and without `slots`, it exists only from setup on.
 _MAX_UNREAD = 16 << 20  # Bytes of messages that wait for a handler, if the node has no flow control.
 _MAX_UNSENT = 4 << 20  # Bytes of messages that wait for the caller, if an async handler does not await job.send.
 _BURST = 10  # So many reports of progress in a tenth of a second are sent at once. Of further ones, only the last is.
-
-
-class After(NamedTuple):
-    """How the run, batch or tree has ended for which a run has waited."""
-
-    id: str
-    state: str  # Like "ok", "error" or "canceled".
-    canceller: str = ""
-    reason: str = ""
 
 
 class Job:
@@ -84,8 +76,7 @@ class Job:
         self.deadline_ms: int | None = get("deadline_ms")  # How long the caller will wait.
         self.attempt: int = get("attempt", 1)  # Counts the attempts of a run, from 1.
         self.retries: int = get("retries", 0)  # How often the run may be repeated. The last attempt is retries + 1.
-        after = get("after")
-        self.after: After | None = After._make(after.get(name, "") for name in After._fields) if after else None
+        self.after: After | None = _after_of(call) if call and get("after") else None
         self.id: int = get("id", 0)  # Matches frames to the job.
         self.mark: str | None = get("mark")  # The line of standard error at which the job's output begins.
         self._window: int = get("window", 0)  # 0 if the node has no flow control.

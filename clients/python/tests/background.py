@@ -64,6 +64,30 @@ def learn() -> tuple[str, str]:
 
 
 @app.function
+def span(n: int) -> tuple[Path, bytes]:
+    return Path(str(n)), bytes(n)
+
+
+@app.function
+def spread(n: int) -> list[str]:
+    return [span.queue(i).id for i in range(n)]
+
+
+@app.function
+def gather(by_id: bool = False) -> list[str]:
+    after = tandem.current_job().after
+    if after.error:
+        return [type(after.error).__name__]
+    results = [span.attach(id).result() for id in after.result] if by_id else after.results
+    return [f"{path.stem}:{len(data)}" for path, data in results]
+
+
+@app.function
+def fan_in() -> list[str]:
+    return gather.options(after=[span.queue(2), span.queue(1)]).queue().result()
+
+
+@app.function
 def split(file: Path) -> list[str]:
     return [shop.wait.queue(file).id, flaky.options(delay="1h").queue(0).id]
 

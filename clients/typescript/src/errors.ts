@@ -194,7 +194,7 @@ export class OutputLost extends TandemError {
 /** These codes mean that the work has not begun, also from older gateways, which do not say so. */
 const refusals = new Set(["busy", "starting", "draining", "not-ready"]);
 
-const isAboutBackgroundParameter = ({ location = "" }): boolean => /^query\.(background|extras|call|tree|attempt)$/.test(location);
+const isAboutBackgroundParameter = ({ location = "" }): boolean => /^query\.(background|extras|call|tree|chain|attempt)$/.test(location);
 
 /** Returns the error of the class that fits a problem. */
 export function errorOf(problem: Problem): TandemError {

@@ -25,6 +25,8 @@ export interface CancelOptions {
   kill?: boolean;
   /** Also cancels all runs that the work has started, and theirs, even if the work itself has ended. */
   tree?: boolean;
+  /** Does that for each step of the run's chain: what waits for it by `after`, also with `afterAny`, and what these still wait for. */
+  chain?: boolean;
 }
 
 /** How a job gets its frames, and what ends it. */
@@ -197,7 +199,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
 
   /** Cancels the work, and waits for its end. A loop over the job, and result, then throw Canceled. */
   async cancel(options: CancelOptions = {}): Promise<void> {
-    if (this.#outcome && !this.#spec.isRun && !options.tree) return;
+    if (this.#outcome && !this.#spec.isRun && !(options.tree || options.chain)) return;
     await this.#cancel(options);
   }
 
@@ -312,7 +314,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
     const stopTimer = after(hangUpTimeout, hangUp);
     try {
       await this.#changes.until(() => this.id || this.#outcome);
-      if (this.#outcome && !this.#spec.isRun && !options.tree) return;
+      if (this.#outcome && !this.#spec.isRun && !(options.tree || options.chain)) return;
       const { canceller } = await this.#spec.cancel(this.id, options, signal);
       const error: unknown = this.#stopped.signal.reason;
       if (error instanceof Canceled && canceller) Object.assign(error, { canceller });

@@ -33,8 +33,8 @@ export interface QueueOptions extends AttemptOptions {
   at?: Date;
   /** The run ends as `deadline` if it has not begun after so many milliseconds, or at this time. */
   expires?: number | Date;
-  /** The run waits for the end of this run or batch. It is canceled unless that has succeeded. */
-  after?: RunID;
+  /** The run waits for the end of this run, list of runs or batch. It is canceled unless that has succeeded. */
+  after?: RunID | readonly RunID[];
   /** Is like `after`, for a run with all its descendants. */
   afterTree?: RunID;
   /** Lets the run begin after any end of `after` or `afterTree`. Its job learns which. */
@@ -57,6 +57,16 @@ export function idOf(run: RunID): string {
   const id: unknown = typeof run === "string" ? run : run?.id;
   if (typeof id !== "string" || id === "") throw new TypeError("pass a run or its id");
   return id;
+}
+
+const idsOf = (runs: RunID | readonly RunID[]): string[] => ([] as RunID[]).concat(runs).map(idOf);
+
+/** So many ids fit into a header that proxies accept. A longer list goes to the start of the body. */
+const maxHeaderIDs = 100;
+
+function afterHeader(ids: string[]): Record<string, string> {
+  const fits = ids.length > 0 && ids.length <= maxHeaderIDs;
+  return fits ? { "X-Tandem-After": ids.join(",") } : { "X-Tandem-After-Count": String(ids.length) };
 }
 
 /** Returns the headers that say in which order queued runs begin. Defaults need none. */
@@ -87,7 +97,7 @@ function backgroundHeaders(options: QueuedRunOptions): Record<string, string> {
     ...(options.uniqueWhile !== undefined && { "X-Tandem-Unique-While": encoded(options.uniqueWhile, "uniqueWhile") }),
     ...(options.requeueOnDrain !== undefined && { "X-Tandem-Requeue-On-Drain": String(options.requeueOnDrain) }),
     ...(id !== undefined && { "X-Tandem-Run": encoded(id, "id") }),
-    ...(after !== undefined && { "X-Tandem-After": idOf(after) }),
+    ...(after !== undefined && afterHeader(idsOf(after))),
     ...(afterTree !== undefined && { "X-Tandem-After-Tree": idOf(afterTree) }),
     ...(afterAny && { "X-Tandem-After-Any": "true" }),
   };
@@ -100,7 +110,12 @@ const OLD_HEADER = /^X-Tandem-(Retries|Retry-On|Retry-Delay|Delay|At|Expires|Uni
 export function withQueueOptions(request: Request, options: QueuedRunOptions): Request {
   const [order, background] = [orderHeaders(options), backgroundHeaders(options)];
   const hasAny = (headers: object): true | undefined => Object.keys(headers).length > 0 || undefined;
-  const extras = Object.keys(background).some((name) => !OLD_HEADER.test(name)) || undefined;
+  const ids = idsOf(options.after ?? []);
+  if (ids.length > maxHeaderIDs) {
+    if (typeof request.body === "object") throw new TypeError("the argument of a queued run must be JSON");
+    request = { ...request, body: `${ids.join("\n")}\n${request.body ?? ""}` };
+  }
+  const extras = ids.length > 1 || Object.keys(background).some((name) => !OLD_HEADER.test(name)) || undefined;
   const query = { ...request.query, ordered: hasAny(order), background: hasAny(background), extras };
   return { ...request, query, headers: { ...request.headers, ...order, ...background } };
 }

@@ -93,10 +93,10 @@ export interface CancelAnswer {
 export async function sendCancel(
   gateway: Gateway,
   request: Pick<Request, "path" | "signal">,
-  { reason, kill, tree }: CancelOptions,
+  { reason, kill, tree, chain }: CancelOptions,
 ): Promise<CancelAnswer> {
   // The gateway refuses a longer reason.
-  const query = { reason: reason?.slice(0, 1024), kill: kill || undefined, tree: tree || undefined };
+  const query = { reason: reason?.slice(0, 1024), kill: kill || undefined, tree: tree || undefined, chain: chain || undefined };
   const headers = gateway.traceHeaders();
   const ask = (): Promise<CancelAnswer> => gateway.json({ ...request, method: "DELETE", query, headers, silence: Infinity });
   const first = await ask();

@@ -357,6 +357,17 @@ describe("background work", { concurrency: true }, () => {
     assert.equal((await client.retry(failed)).repeats, failed.id);
   });
 
+  test("a run reads the list for which it has waited, and one cancel stops a chain", async () => {
+    const [a, b] = await Promise.all(["a", "b"].map((text) => client.start("probe/same", text, { queue: true })));
+    const gather = (after) => client.start("probe/gather", null, { after, afterAny: true });
+    for (const [after, want] of [[[], ""], [[b, a.id, b], "bab"], [Array(101).fill(a), "a".repeat(101)]]) {
+      assert.equal((await client.wait(await gather(after))).result.join(""), want);
+    }
+    const first = await client.start("probe/same", null, { delay: 3_600_000 });
+    await client.cancel(await gather([a, first]), { chain: true });
+    assert.equal((await client.wait(await gather(first))).result, "canceled");
+  });
+
   test("the cancel of a tree reaches what an ended run has queued", async () => {
     const root = await client.wait(await client.start("probe/fork", null, { queue: true }));
     const last = await client.start("probe/flaky", null, { after: root.result, afterAny: true });

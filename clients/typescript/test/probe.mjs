@@ -37,6 +37,7 @@ serve({
     if (job.attempt === 1) throw new Retry(1);
     return job.after?.state ?? job.attempt;
   }),
+  gather: async (_, job) => (await job.after.error())?.state ?? job.after.results(),
   fork: async () => (await client.start("probe/same", null, { delay: 3_600_000 })).id,
   isHeld: (name) => held.has(name),
   reason: (name) => reasons.get(name) ?? null,

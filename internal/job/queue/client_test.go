@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -68,4 +69,17 @@ func TestStart_afterALostTryTrustsOnlyAFinalRefusal(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAsk_sendsNoExtrasToAnOlderDispatcher(t *testing.T) {
+	t.Parallel()
+	add := &queue.Add{Waiting: queue.Waiting{Plan: &queue.Plan{Extras: queue.Extras{IsAfterList: true}}}}
+	c := &queue.Client{Bus: &script{answers: []*queue.Answer{{Level: 3}}}}
+	if _, err := c.Ask(t.Context(), add); !queue.IsRefused(err, queue.Invalid) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	var fields map[int]any
+	if err := queue.Unmarshal(queue.EncodeRequest(add, time.Now()), &fields); err != nil || fields[2] != nil {
+		t.Errorf("the message is %v, %v; want one in which release 0.5.0 finds no start", fields, err)
+	}
 }

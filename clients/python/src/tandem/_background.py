@@ -43,10 +43,10 @@ class RunOptions(TypedDict, total=False):
     """With "waiting", a start does not return a unique run that works. It queues one more, which follows that run."""
     id: str | uuid.UUID | None
     """The id of the run: any UUID of version 1 to 7. The same start returns that run while the history has it."""
-    after: HasId | str | uuid.UUID | None
-    """A run or a batch that must end first. If that does not succeed, the new run is canceled."""
+    after: HasId | str | uuid.UUID | Collection[HasId | str | uuid.UUID] | None
+    """A run, a list of runs or a batch that must succeed first. `current_job().after` then has the results."""
     after_tree: HasId | str | uuid.UUID | None
-    """Is like after, but also waits for all descendants of that run."""
+    """Is like after for one run, but also waits for all of its descendants."""
     after_any: bool | None
     """Whether the run begins after any end. Its job learns which from `current_job().after`."""
 
@@ -87,6 +87,18 @@ def _id(work: Any) -> str:
     return id_of(work)
 
 
+def _ids(work: Any) -> str:
+    """Returns the ids of a list with commas between them, or that of one run or batch."""
+    if isinstance(work, (str, uuid.UUID)) or hasattr(work, "id"):
+        return _id(work)
+    if not isinstance(work, Collection):  # Options are read more than once, which would exhaust a generator.
+        raise TypeError(f"want a run, an id or a list of them, not {work!r:.80}")
+    ids = [_id(run) for run in work]
+    if wrong := [id for id in ids if len(id) != 36]:
+        raise ValueError(f"want the whole id of a run, not {wrong[0]!r:.80}")
+    return ",".join(ids) or NO_RUNS
+
+
 def _unique(text: str) -> str:
     if not isinstance(text, str):
         raise TypeError(f"want a text, not {text!r:.80}")
@@ -100,6 +112,7 @@ def _flag(is_set: bool) -> str:
 
 
 ID_HEADER = "X-Tandem-Run"
+NO_RUNS = ","  # An empty list for after.
 
 # The headers that gateways of release 0.5 know. They would ignore any other.
 OLD_HEADERS = {
@@ -131,7 +144,7 @@ _HEADERS: dict[str, tuple[str, Callable[[Any], object]]] = {
     "unique": ("X-Tandem-Unique", _unique),
     "unique_while": ("X-Tandem-Unique-While", _unique),
     "id": (ID_HEADER, _id),
-    "after": ("X-Tandem-After", _id),
+    "after": ("X-Tandem-After", _ids),
     "after_tree": ("X-Tandem-After-Tree", _id),
     "after_any": ("X-Tandem-After-Any", lambda is_set: "true" if is_set else None),
 }

@@ -17,10 +17,17 @@ if TYPE_CHECKING:
 
 
 async def cancel(
-    gateway: Gateway, parent: Parent, kind: str, id: str, reason: str, kill: bool, tree: bool = False
+    gateway: Gateway,
+    parent: Parent,
+    kind: str,
+    id: str,
+    reason: str,
+    kill: bool,
+    tree: bool = False,
+    chain: bool = False,
 ) -> tuple[int, int]:
     """Cancels a context or a run, and waits for its end. It returns how many descendants are canceled, and go on."""
-    path = _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill, tree=tree)
+    path = _wire.path(kind, id, reason=reason[: _wire.MAX_REASON] or None, kill=kill, tree=tree, chain=chain)
     request = Request("DELETE", path, _trace.headers_of(parent, gateway.headers))
     answer = await gateway.ask(request, probes=True)
     canceled = answer.get("descendants", 0)

@@ -512,17 +512,25 @@ class AsyncClient(_Schedules):
         return Attachment(self._gateway.for_caller(), id_of(run), after, tail, follow, attempt)._showing(logs)
 
     async def cancel(
-        self, work: HasId | str | uuid.UUID, reason: str = "", *, kill: bool = False, tree: bool = False
+        self,
+        work: HasId | str | uuid.UUID,
+        reason: str = "",
+        *,
+        kill: bool = False,
+        tree: bool = False,
+        chain: bool = False,
     ) -> Stopped:
         """Cancels a run, a batch or a job by its id, and waits for its end. kill leaves it no time to clean up.
 
         With tree, it also cancels the runs that the work has queued, and theirs, even if the work itself has ended.
+        With chain, it does so for each step of the run's chain: the runs that wait for it by after, and all that these
+        still wait for. That includes the steps with after_any.
         """
         gateway, parent = self._gateway.for_caller(), _parent.find_parent(self._program_job)
         try:
-            return Stopped(*await cancel(gateway, parent, "runs", id_of(work), reason, kill, tree))
+            return Stopped(*await cancel(gateway, parent, "runs", id_of(work), reason, kill, tree, chain))
         except NotFound:
-            return Stopped(*await cancel(gateway, parent, "contexts", id_of(work), reason, kill, tree))
+            return Stopped(*await cancel(gateway, parent, "contexts", id_of(work), reason, kill, tree, chain))
 
     async def retry(self, run: HasId | str, *, env: Mapping[str, str] | None = None, no_input: bool = False) -> Run:
         """Queues the job of an ended run again, as a new run. A second call returns the same one.

@@ -107,7 +107,7 @@ class Stopped(NamedTuple):
     """What a cancel has done about the descendants of its work."""
 
     descendants: int
-    """With tree: how many it has canceled."""
+    """With tree or chain: how many it has canceled."""
     go_on: int
     """Without tree: how many are still open."""
 
@@ -168,7 +168,7 @@ class Run:
     parent: str = ""
     """The id of the run or the call that has started it."""
     after: str = ""
-    """The id of the run, batch or tree that must end first."""
+    """The id of the run, list, batch or tree that must end first."""
     schedule: str = ""
     """The name of the schedule that has queued it."""
     tick: datetime | None = None

@@ -191,6 +191,9 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
         kind, more = Unavailable, {"type": get("error_type", "")}
     elif code == "no-operation":
         kind, more = NotFound, {"hint": "the URL is not that of a gateway, or the gateway is of an earlier release"}
+    elif any(e.get("location") in ("query.extras", "query.chain") for e in get("errors") or ()):
+        message = "the gateway is of an earlier release, which does not know an option of this request"
+        kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
     elif any(_is_new_parameter(e) for e in get("errors") or ()):
         message = "the gateway is of an earlier release, which knows no retries, delays, unique runs, trees and after"
         kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
@@ -218,7 +221,7 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
 
 def _is_new_parameter(error: dict[str, Any]) -> bool:
     """Reports whether a gateway of an earlier release has refused a parameter for background work."""
-    is_new = error.get("location") in ("query.background", "query.extras", "query.call", "query.tree", "query.attempt")
+    is_new = error.get("location") in ("query.background", "query.call", "query.tree", "query.attempt")
     return is_new and error.get("message") == "unknown query parameter"
 
 

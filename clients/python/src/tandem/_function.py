@@ -17,6 +17,7 @@ from ._io import Work
 from ._io_blocking import complete
 from ._logs import Logs
 from ._options import Options
+from ._parent import _handler_job
 from ._signature import EXACT
 from ._tagged import is_packed
 from ._wire import LostAfter, Seconds
@@ -231,7 +232,7 @@ class FunctionRun(Generic[R]):
 
     @property
     def cancel(self) -> Method[..., Stopped]:
-        """cancel(reason="", kill=False, tree=False) cancels the run, or its whole tree, and waits for the end."""
+        """cancel(reason="", kill=False, tree=False, chain=False) cancels the run, its tree or its chain, and waits."""
         return Method(lambda is_blocking, *a, **k: self._caller(is_blocking).client.cancel(self.id, *a, **k))
 
     def stream(self) -> Values[R]:
@@ -250,6 +251,8 @@ class FunctionRun(Generic[R]):
         return Values(open)
 
     async def _result(self, is_blocking: bool, timeout: Seconds | None = None) -> Any:
+        if awaited := _awaited_without_calls(self.id):
+            return awaited[0]
         caller = self._caller(is_blocking)
         run = await caller.client.wait(self.id, timeout=timeout)
         is_exact, message = self._is_exact(run), run.result
@@ -267,6 +270,18 @@ class FunctionRun(Generic[R]):
         if run.arguments is None:  # There were none, or they are not kept.
             return None
         return EXACT in run.arguments if isinstance(run.arguments, dict) else is_packed(run.arguments)
+
+
+def _awaited_without_calls(id: str) -> list[Any]:
+    """Returns the result of a run in a list, if the calling job has waited for that run and can reach no gateway."""
+    job = _handler_job()
+    if not getattr(getattr(job, "after", None), "_url", "") or job.token:
+        return []
+    try:
+        whole = uuid.UUID(str(id))
+    except ValueError:
+        return []
+    return list(job.after._values(str(whole)))
 
 
 async def _end_of(job: Any) -> Any:

@@ -7,12 +7,14 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote
 
-from ._background import OLD_HEADERS, headers_of
+from ._background import NO_RUNS, OLD_HEADERS, headers_of
 from ._errors import Error
 from ._wire import Request
 
 if TYPE_CHECKING:
     from ._data import Run
+
+_MAX_HEADER_IDS = 100  # So many fit into a header that proxies accept.
 
 
 class Order(NamedTuple):
@@ -43,9 +45,10 @@ class Order(NamedTuple):
             # A gateway of an earlier release would ignore the headers, but refuses the parameter.
             request.add_query("ordered=true")
         if given := headers_of(self.background):
+            is_list = _place_list(given, request)
             request.headers.update(given)
             request.add_query("background=true")  # Likewise.
-            if given.keys() - OLD_HEADERS:
+            if is_list or given.keys() - OLD_HEADERS:
                 request.add_query("extras=true")
 
     def error_for(self, run: Run) -> Error | None:
@@ -56,6 +59,17 @@ class Order(NamedTuple):
             return None
         hint = "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem"
         return Error("the gateway has ignored the priority or the group", code="old-gateway", hint=hint, id=run.id)
+
+
+def _place_list(headers: dict[str, str], request: Request) -> bool:
+    """Reports whether after is a list. One that is empty or too long for its header moves to the start of the body."""
+    text = headers.get("X-Tandem-After", "")
+    ids = [] if text == NO_RUNS else text.split(",")
+    if not 0 < len(ids) <= _MAX_HEADER_IDS:
+        del headers["X-Tandem-After"]
+        headers["X-Tandem-After-Count"] = str(len(ids))
+        request.body = "".join(f"{id}\n" for id in ids).encode() + bytes(request.body)
+    return len(ids) != 1
 
 
 def _number(n: int | None) -> str:

@@ -218,8 +218,15 @@ def work(part: str, sources: Sequence[str]) -> None:
     if "TANDEM_WORKER_FORK" in os.environ:
         for endpoint in endpoints.values():
             endpoint.signature  # noqa: B018 # Otherwise each forked worker would make it, and import what that takes.
+    helper().After._parse = lambda text: _parse_after(app, text)
     helper()._worker.receive_bytes = receive
     helper().serve(*(endpoint.handler for endpoint in endpoints.values()), setup=setup, teardown=teardown, binary=True)
+
+
+def _parse_after(app: App, text: bytes) -> Any:
+    from ._after import parse_line  # Most workers do without it.
+
+    return parse_line(app, text)
 
 
 def _in_order(hooks: Sequence[Callable[[], Any]]) -> Callable[[], Any]:

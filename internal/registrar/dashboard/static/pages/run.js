@@ -113,7 +113,7 @@ function details({ run, trace, trace_url: traceURL = '', retried_as: retriedAs }
     Repeats: page('runs', run.repeats),
     'Retried as': page('runs', retriedAs),
     'Started by': page('explain', run.parent),
-    After: page('explain', run.after),
+    After: run.after?.startsWith('00000000-0000-f1') ? 'a list of runs' : page('explain', run.after), // A list has no page.
     Schedule: run.schedule && scheduleLink({ name: run.schedule, owner: run.by.split('/')[0] }),
     Unique: run.unique && name(run.unique),
     Group: run.group && filter('group', run.group),
