@@ -207,7 +207,7 @@ export function errorOf(problem: Problem): TandemError {
     return new Unavailable({ ...problem, hint: "send less, or add a node with more room" });
   }
   if (problem.errors?.some((each) => isAboutBackgroundParameter(each) && /unknown/.test(each.message ?? "unknown"))) {
-    const detail = "the gateway is of an earlier release, which knows no retries, delays, unique runs, trees and queued calls";
+    const detail = "the gateway is of an earlier release, which lacks one of these options: retries, delays, unique runs, trees, chains, queued calls or a newer one";
     return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
   }
   if (problem.errors?.some((each) => each.location === "query.lost_after")) {

@@ -250,7 +250,7 @@ export async function start(gateway: Gateway, plain: Request, parent: Parent, op
   const recorder = offline.recorder?.();
   if (recorder) {
     signal?.throwIfAborted();
-    return await recorder(request, options) as Run;
+    return await recorder({ ...request, body: plain.body }, options) as Run;
   }
   if (queue) return enqueue(gateway, { ...request, query, headers, signal, deadline: gateway.queueDeadline() }, options);
   const countsFrom = performance.now(); // Each attempt has the whole timeout, because the run needs that.

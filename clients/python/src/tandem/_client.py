@@ -397,6 +397,7 @@ class AsyncClient(_Schedules):
         on_behalf_of: str | None,
     ) -> Run:
         queue = queue or order.is_given
+        argument = request.body  # A long list for after goes in front of it.
         order.add_to(request)
         request.headers.update(_wire.run_headers(queue, label, batch, key, unattended, timeout))
         gateway = self._gateway_for(on_behalf_of)
@@ -408,6 +409,7 @@ class AsyncClient(_Schedules):
         if recorder := _offline.recorder():
             given = dict(order._asdict(), label=label, batch=batch, key=key, unattended=unattended, timeout=timeout)
             given.update(given.pop("background"))
+            request.body = argument
             return cast(Run, recorder._add_run(request, gateway.headers, retry.id, given))
         if queue:  # Its time begins with its work, and may be too short for a request.
             run = parse_run(await retry.send(attempt=seconds + _job.LATE))
