@@ -42,6 +42,10 @@
 // Heartbeats go on while a test waits, so a virtual hour takes about a second. To reach a nightly tick in milliseconds,
 // sleep before you call [New], as the example Queue does, or fire the tick with [cluster.Func.RunSchedule].
 //
+// # Unit tests
+//
+// [WithJob] lets a test call a handler without any cluster, and a [Recorder] shows what it would have queued.
+//
 // # Replay
 //
 // [Options].Seed decides which messages a random fault hits: say, the third and the

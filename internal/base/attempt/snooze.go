@@ -19,6 +19,12 @@ func (s *Snooze) Error() string {
 	return "the job has asked to snooze, which only a queued run can do: queue the work, or update its node if it was queued"
 }
 
+// Is reports whether target is a snooze with the same delay, so that a unit test can expect one.
+func (s *Snooze) Is(target error) bool {
+	other, ok := target.(*Snooze)
+	return ok && other.Delay == s.Delay
+}
+
 // ErrorType returns the name by which other nodes know the error.
 func (s *Snooze) ErrorType() string {
 	if s.IsInRun {
