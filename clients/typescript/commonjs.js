@@ -18,7 +18,7 @@ for (const source of readdirSync(new URL("src", import.meta.url)).filter((name) 
   write(`cjs/${name}.d.ts`, read(`${name}.d.ts`));
 }
 
-for (const name of ["index", "disk"]) {
+for (const name of ["index", "disk", "testing"]) {
   const names = Object.keys(await import(dist(`${name}.js`))); // With *, the module would also export __esModule.
   write(`${name}.node.js`, `export { ${names.join(", ")} } from "./cjs/${name}.js";\n`);
   write(`${name}.node.d.ts`, `export * from "./cjs/${name}.js";\n`);

@@ -202,6 +202,7 @@ def page() -> Iterator[str]:
                 yield from describe("tandem.", name, MODULES[module])
     for title, prefix, tree in (
         ("Django", "tandem.django.", MODULES["django"]),
+        ("Unit tests", "tandem.testing.", MODULES["testing"]),
         ("Tests", "", MODULES["pytest_plugin"]),
         ("Workers", "tandem.worker.", parse(ROOT / "worker/worker.py")),
     ):
