@@ -27,7 +27,7 @@ func TestDjango_retriesAKilledWorkerAndStopsADocument(t *testing.T) {
 	local, site := startDjango(t, l)
 
 	site.submit("/", "upload", strings.Repeat("\n", 19)+"one two\nthree\n")
-	site.await("/1", `a.txt: ok.*Page 1: ok 2 words.*Page 2: ok 1 word`)
+	site.await("/1", `a.txt: ok.*Total: 3 words.*Page 1: ok 2 words.*Page 2: ok 1 word`)
 
 	// Each of these three pages takes over half an hour, and there are two workers.
 	site.submit("/", "upload", strings.Repeat(strings.Repeat("word ", 1000)+"\n", 60))
@@ -52,8 +52,31 @@ func TestDjango_retriesAKilledWorkerAndStopsADocument(t *testing.T) {
 	site.await("/", `<ul> <li><a href="/1">a.txt</a>: ok</li> </ul>`)
 }
 
+func TestDjango_unitTestsNeedNoCluster(t *testing.T) {
+	t.Parallel()
+	copyDjango(t).manage([]string{"HOME=" + t.TempDir(), "XDG_CONFIG_HOME="}, "test", "library").prints(1, `^Ran [1-9]`)
+}
+
 // startDjango starts a copy of the example: a local cluster with its workers, and its web server.
 func startDjango(t *testing.T, l *loneTandem) (*program, *djangoSite) {
+	t.Helper()
+	project := copyDjango(t)
+	project.manage(l.env, "migrate", "--run-syncdb")
+	local := project.start(l.env, filepath.Join(bin, "tandem"), "local", "--nodes=1", "--python", project.python, "--app", "library.work:app")
+	t.Cleanup(func() { local.stop(syscall.SIGTERM) })
+	local.prints(1, `starting a registrar`) // The command, its node and the workers each import Django, in turn.
+	local.prints(1, `workers are loading|actor registered  library$`)
+	local.prints(1, `actor registered  library$`)
+	return local, project.serve(l.env)
+}
+
+// A djangoProject is a copy of the example, with the package tandem.
+type djangoProject struct {
+	*testing.T
+	dir, python string
+}
+
+func copyDjango(t *testing.T) *djangoProject {
 	t.Helper()
 	pythons := filepath.SplitList(cmp.Or(os.Getenv("TANDEM_TEST_PYTHON"), "python3"))
 	python := pythons[len(pythons)-1]
@@ -65,25 +88,48 @@ func startDjango(t *testing.T, l *loneTandem) (*program, *djangoSite) {
 	succeed(t, os.RemoveAll(filepath.Join(dir, "db.sqlite3"))) // Somebody may have tried the example.
 	succeed(t, os.CopyFS(dir, os.DirFS("../clients/python/src")))
 	writeSettings(t, filepath.Join(dir, "tandem", "worker.py"), workerlib.Python)
-	command := func(name string, args ...string) *program {
-		cmd := exec.Command(name, args...)
-		cmd.Dir = dir
-		// Linux shares the processors between sessions first. In that of all tests, Django can take too long to start.
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		return launch(t, l.env, cmd)
+	p := &djangoProject{t, dir, python}
+	p.edit("work.py", "queue_timeout=5", "queue_timeout=60") // The machine may be busy.
+	return p
+}
+
+// edit replaces the first occurrence of a text in a module.
+func (p *djangoProject) edit(module, from, to string) {
+	p.Helper()
+	path := filepath.Join(p.dir, "library", module)
+	source, err := os.ReadFile(path)
+	if err != nil || !strings.Contains(string(source), from) {
+		p.Fatalf("%s lacks %q: %v", module, from, err)
 	}
-	if code := command(python, "manage.py", "migrate", "--run-syncdb").wait(); code != 0 {
-		t.Fatalf("migrate exits with %d", code)
+	succeed(p.T, os.WriteFile(path, []byte(strings.Replace(string(source), from, to, 1)), 0o600))
+}
+
+func (p *djangoProject) start(env []string, name string, args ...string) *program {
+	p.Helper()
+	cmd := exec.Command(name, args...)
+	cmd.Dir = p.dir
+	// Linux shares the processors between sessions first. In that of all tests, Django can take too long to start.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	return launch(p.T, env, cmd)
+}
+
+// manage runs a command of Django, which must succeed.
+func (p *djangoProject) manage(env []string, args ...string) *program {
+	p.Helper()
+	command := p.start(env, p.python, append([]string{"manage.py"}, args...)...)
+	if code := command.wait(); code != 0 {
+		p.Fatalf("manage.py %q exits with %d", args, code)
 	}
-	local := command(filepath.Join(bin, "tandem"), "local", "--nodes=1", "--python", python, "--app", "library.work:app")
-	t.Cleanup(func() { local.stop(syscall.SIGTERM) })
-	local.prints(1, `starting a registrar`) // The command, its node and the workers each import Django, in turn.
-	local.prints(1, `workers are loading|actor registered  library$`)
-	local.prints(1, `actor registered  library$`)
-	web := command(python, "-u", "manage.py", "runserver", "--noreload", "127.0.0.1:0")
+	return command
+}
+
+// serve starts a web server.
+func (p *djangoProject) serve(env []string) *djangoSite {
+	p.Helper()
+	web := p.start(env, p.python, "-u", "manage.py", "runserver", "--noreload", "127.0.0.1:0")
 	jar, err := cookiejar.New(nil)
-	succeed(t, err)
-	return local, &djangoSite{t, &http.Client{Jar: jar, Timeout: testTimeout}, web.prints(1, `server at (http://\S+)/$`)[1]}
+	succeed(p.T, err)
+	return &djangoSite{p.T, &http.Client{Jar: jar, Timeout: testTimeout}, web.prints(1, `server at (http://\S+)/$`)[1]}
 }
 
 // A djangoSite is the example as a browser sees it.
@@ -100,7 +146,7 @@ func (s *djangoSite) read(resp *http.Response, err error) string {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK {
-		s.Fatalf("%s: %s, %v", resp.Request.URL, resp.Status, err)
+		s.Fatalf("%s: %s, %v: %.500s", resp.Request.URL, resp.Status, err, body)
 	}
 	return strings.Join(strings.Fields(string(body)), " ")
 }

@@ -1,4 +1,4 @@
-"""Documents and their pages. Each row has the id of its run before that run is queued."""
+"""Documents, pages, readers and digests. A document or page has the id of its run before that run is queued."""
 
 from django.db import models
 
@@ -12,6 +12,8 @@ class Document(models.Model):
     run_id = models.CharField(max_length=36, default=tandem.new_id)
     state = models.TextField(default="working")
     reason = models.TextField(default="")
+    error = models.TextField(default="")
+    words = models.IntegerField(null=True)
 
 
 class Page(models.Model):
@@ -20,3 +22,14 @@ class Page(models.Model):
     text = models.TextField()
     run_id = models.CharField(max_length=36, default=tandem.new_id)
     words = models.IntegerField(null=True)
+
+
+class Reader(models.Model):
+    name = models.TextField(unique=True)
+    cron = models.TextField(default="")
+
+
+class Digest(models.Model):
+    reader = models.ForeignKey(Reader, models.CASCADE, related_name="digests")
+    time = models.DateTimeField()
+    words = models.IntegerField()

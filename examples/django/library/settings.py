@@ -2,7 +2,13 @@
 
 from pathlib import Path
 
-TASKS = {"default": {"BACKEND": "tandem.django.Backend", "OPTIONS": {"app": "library.work.app"}}}
+TASKS = {
+    "default": {
+        "BACKEND": "tandem.django.Backend",
+        # During a deploy, a new task or parameter waits for a machine that has the new code.
+        "OPTIONS": {"app": "library.work.app", "deploy_wait": "10m"},
+    }
+}
 
 DEBUG = True
 SECRET_KEY = "only for this example"

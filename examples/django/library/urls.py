@@ -7,6 +7,7 @@ from . import views
 urlpatterns = [
     path("", views.index, name="index"),
     path("upload", views.upload, name="upload"),
+    path("subscribe", views.subscribe, name="subscribe"),
     path("<int:pk>", views.show, name="show"),
     path("<int:pk>/stop", views.stop, name="stop"),
 ]

@@ -1,4 +1,4 @@
-"""The pages that start, show and stop the work."""
+"""The pages that start, show, stop and schedule the work."""
 
 from contextlib import suppress
 
@@ -7,14 +7,15 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.views.decorators.http import require_POST
 
 import tandem
-from tandem.django import options
+from tandem.django import options, schedule, unschedule
 
-from .models import Document
-from .tasks import record_end, split
+from .models import Document, Reader
+from .tasks import record_end, send_digest, split
 
 
 def index(request: HttpRequest) -> HttpResponse:
-    return render(request, "index.html", {"documents": Document.objects.order_by("-uploaded")})
+    rows = {"documents": Document.objects.order_by("-uploaded"), "readers": Reader.objects.order_by("name")}
+    return render(request, "index.html", rows)
 
 
 @require_POST
@@ -52,3 +53,22 @@ def stop(request: HttpRequest, pk: int) -> HttpResponse:
     except tandem.NotFound:  # A local cluster forgets its runs when it stops.
         Document.objects.filter(pk=pk, state="working").update(state="lost")
     return redirect(show, pk)
+
+
+@require_POST
+def subscribe(request: HttpRequest) -> HttpResponse:
+    """Adds or replaces the schedule of a reader. Without times, it removes that."""
+    name, cron = request.POST.get("name"), request.POST.get("cron", "")  # A real site takes the name from its login.
+    if not name:
+        return HttpResponseBadRequest("Give your name.")
+    reader, _ = Reader.objects.get_or_create(name=name)
+    try:
+        if cron:
+            schedule(send_digest, f"digest-{reader.pk}", cron, reader.pk)
+        else:
+            unschedule(send_digest, f"digest-{reader.pk}")
+    except tandem.Error as error:
+        status = 400 if isinstance(error, tandem.BadRequest) else 503
+        return HttpResponse(f"The schedule could not be changed: {error}", "text/plain", status=status)
+    Reader.objects.filter(pk=reader.pk).update(cron=cron)
+    return redirect(index)

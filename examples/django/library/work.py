@@ -7,5 +7,6 @@ import tandem.django
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "library.settings")
 
-app = tandem.App("library", workers=2)
+# The web server has a token with the name library. So its views, the tasks and all schedules have one owner.
+app = tandem.App("library", owner="library", workers=2, queue_timeout=5)
 tandem.django.setup(app)
