@@ -76,8 +76,10 @@ func TestClient_rightsAndFailover(t *testing.T) {
 	stranger := w.machine(t, "token-1") // Machines may not work for that owner.
 	for n, want := range map[*cluster.Node]error{machine: nil, stranger: cluster.ErrDenied} {
 		wantIs(t, errOf(double.Schedules(ctx, n.Named("jobs"))), want)
+		wantIs(t, errOf(double.Runs(ctx, n.Named("jobs"), cluster.RunFilter{})), want)
 		wantIs(t, backend.Attach(n), nil)
 		wantIs(t, errOf(double.Schedules(ctx, n.Named("jobs"))), want)
+		wantIs(t, errOf(double.Runs(ctx, n.Named("jobs"), cluster.RunFilter{})), want)
 	}
 }
 

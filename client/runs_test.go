@@ -48,7 +48,7 @@ func TestRuns_behaveAlikeOnEveryPath(t *testing.T) {
 	} {
 		for name, test := range map[string]func(*testing.T){
 			"values": p.values, "ends": p.ends, "refusals": p.refusals, "bad options": p.badOptions, "duplicates": p.duplicates,
-			"order": p.order, "chains": p.chains, "tree": p.tree, "schedules": p.schedules, "programs": p.programs, "python": p.python,
+			"lists": p.lists, "order": p.order, "chains": p.chains, "tree": p.tree, "schedules": p.schedules, "programs": p.programs, "python": p.python,
 		} {
 			t.Run(p.name+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -107,6 +107,28 @@ func (p path) refusals(t *testing.T) {
 	}
 	wantIs(t, errOf(echo.FindRun(ctx, jobs, own)), cluster.ErrNotFound)
 	wantIs(t, errOf(double.FindRun(ctx, p.named("sh"), own)), cluster.ErrNotFound)
+}
+
+func (p path) lists(t *testing.T) {
+	ctx, jobs := testkit.Soon(t), p.named("jobs")
+	later := options{Label: t.Name(), Delay: time.Hour}
+	older, newer := must(double.Queue(ctx, jobs, 1, later))(t), must(double.Queue(ctx, jobs, 2, later))(t)
+	must(double.Queue(ctx, jobs, 3, options{}))(t)
+	must(echo.Queue(ctx, jobs, 4, later))(t)
+	must(double.Queue(ctx, p.client(t, "beside-"+p.name).Named("jobs"), 5, later))(t)
+	wantIs(t, older.Cancel(ctx, nil), nil)
+	list := func(limit int, states ...string) (ids string) {
+		for _, run := range must(double.Runs(ctx, jobs, cluster.RunFilter{Label: later.Label, States: states, Limit: limit}))(t) {
+			ids += run.ID
+		}
+		return ids
+	}
+	equal(t, list(0), newer.ID()+older.ID())
+	equal(t, list(1), newer.ID())
+	equal(t, list(0, "running", "failed"), older.ID())
+	for _, wrong := range []cluster.RunFilter{{Limit: -1}, {States: []string{"done"}}} {
+		wantIs(t, errOf(double.Runs(ctx, jobs, wrong)), cluster.ErrMisuse)
+	}
 }
 
 func (p path) badOptions(t *testing.T) {

@@ -209,15 +209,19 @@ func (r *runRequest) sendForInfos(ctx context.Context) ([]RunInfo, error) {
 	if len(a.Runs) == 0 {
 		return nil, errors.New("the answer of the cluster lacks the run")
 	}
-	all := make([]RunInfo, len(a.Runs))
-	for i, run := range a.Runs {
+	return runInfos(a.Runs), nil
+}
+
+func runInfos(runs []runapi.Run) []RunInfo {
+	all := make([]RunInfo, len(runs))
+	for i, run := range runs {
 		all[i] = RunInfo{
 			ID: idText(run.ID), Parent: idText(run.Parent), Actor: run.Actor, Endpoint: run.Endpoint, Label: run.Label,
 			State: run.State, Reason: run.Reason, Canceller: run.Canceller, Attempt: run.Attempt,
 			Progress: worker.Progress(run.Progress), Queued: run.Queued, Begun: run.Begun, Ended: run.Ended,
 		}
 	}
-	return all, nil
+	return all
 }
 
 // idText returns the text of id, or "" if it is zero.

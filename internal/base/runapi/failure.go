@@ -64,9 +64,9 @@ func Outage(mayHaveActed bool, format string, args ...any) Answer {
 	return a
 }
 
-// DenySchedules returns the answer for a node that may not use the schedules of owner.
-func DenySchedules(owner string) Answer {
-	return Fail(Denied, "the servers let no joined machine use the schedules of %q: give Config.Owner a name that a token can have, "+
+// DenyOwner returns the answer for a node that may not list the runs or use the schedules of owner.
+func DenyOwner(owner string) Answer {
+	return Fail(Denied, "the servers let no joined machine list the runs or use the schedules of %q: give Config.Owner a name that a token can have, "+
 		"add it to the servers' file keys/owners if they have one, or use package client with a token from: tandem token login", owner)
 }
 

@@ -46,6 +46,7 @@ const (
 	Call     Op = "call"
 	Queue    Op = "queue"
 	Find     Op = "find"
+	List     Op = "list"
 	Wait     Op = "wait"
 	WaitTree Op = "wait-tree"
 	Tree     Op = "tree"
@@ -92,10 +93,11 @@ type Request struct {
 	Reason   string        // Of a cancel.
 	Kill     bool
 	Schedule string // Its name.
-	Cursor   string // From the previous page of ListSchedules.
+	Cursor   string // From the previous page of List or ListSchedules.
 	Timing   Timing
 
-	IsChain bool `cbor:",omitempty"` // A cancel covers the chain of Run.
+	IsChain bool   `cbor:",omitempty"` // A cancel covers the chain of Run.
+	States  string `cbor:",omitempty"` // List selects by these, which commas separate, and by Options.Label.
 
 	// These are for ReadAfter.
 	Awaited *attempt.Awaited `cbor:",omitempty"`
@@ -149,7 +151,7 @@ type Answer struct {
 	Result    []byte // JSON.
 	Output    Output
 	Schedules []Schedule
-	Cursor    string // It is empty unless Schedules has a further page.
+	Cursor    string // It is empty unless Runs or Schedules has a further page.
 }
 
 // An Output is what a program has written, and its exit status.

@@ -43,10 +43,11 @@ type nodeBackend struct {
 	isForMachines bool // The sender may be a machine, which must gain no right by asking a server.
 }
 
-// Try implements [runapi.Backend]. The owner of a request about schedules is the one that its sender names in
+// Try implements [runapi.Backend]. The owner of a list, or of a request about schedules, is the one that its sender names in
 // Config.Owner, so the rule for pools that name their owner applies; see package owners.
 func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
-	if !r.Op.IsAboutSchedules() || r.Owner == runapi.DefaultOwner {
+	needsClaim := r.Op == runapi.List || r.Op.IsAboutSchedules() && r.Owner != runapi.DefaultOwner
+	if !needsClaim {
 		return b.Backend.Try(ctx, r)
 	}
 	if identity.CheckName(r.Owner) != nil { // It becomes part of a subject, whose length is limited.
@@ -56,10 +57,10 @@ func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	if b.isForMachines {
 		isOpen, err := owners.IsOpen(ctx, q.Bus, q.Realm, self, r.Owner)
 		if err != nil {
-			return runapi.Outage(false, "no server says whether this node may use the schedules of %q; they are down, or need an update: %v", r.Owner, err)
+			return runapi.Outage(false, "no server says whether this node may work for %q; they are down, or need an update: %v", r.Owner, err)
 		}
 		if !isOpen {
-			return runapi.DenySchedules(r.Owner)
+			return runapi.DenyOwner(r.Owner)
 		}
 	}
 	release, err := owners.Claim(q.Bus, q.Realm, self, r.Owner)
@@ -113,6 +114,9 @@ func Check(r runapi.Request) *runapi.Failure {
 func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 	if t.Op.IsAboutSchedules() {
 		return t.onSchedules(ctx)
+	}
+	if t.Op == runapi.List {
+		return t.list(ctx)
 	}
 	if t.Op != runapi.Call && t.Run == (identity.UUID{}) { // A list would take that for all runs.
 		return runapi.Fail(runapi.Misuse, "the request %.40q names no run", t.Op), nil

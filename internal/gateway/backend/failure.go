@@ -93,7 +93,7 @@ func (t *try) failureOfRequest(p *web.Problem) *runapi.Failure {
 		if t.Owner == runapi.DefaultOwner { // Only servers of release 0.5.0 refuse that.
 			return runapi.Fail(runapi.Denied, "the servers are of a release that lets no joined machine use schedules: update them").Failure
 		}
-		return runapi.DenySchedules(t.Owner).Failure
+		return runapi.DenyOwner(t.Owner).Failure
 	}
 	return f
 }

@@ -138,9 +138,7 @@ func (t *try) tree(ctx context.Context) (a runapi.Answer, err error) {
 		return a, err
 	}
 	list, err := t.gw.Runs(ctx, journal.RunQuery{Tree: t.Run, Limit: math.MaxInt32})
-	// A silent node hides no queued run. HTTP has only the text of that doubt.
-	isAboutNode := strings.HasPrefix(list.Doubt, "node ") && strings.HasSuffix(list.Doubt, " does not answer")
-	if err == nil && list.Doubt != "" && !isAboutNode {
+	if err == nil && mayLackRuns(&list) {
 		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil
 	}
 	for _, run := range slices.Backward(list.Runs) {
@@ -149,6 +147,43 @@ func (t *try) tree(ctx context.Context) (a runapi.Answer, err error) {
 		}
 	}
 	return a, err
+}
+
+// listPage is how many runs one try of a list reads. They must fit into a message between nodes.
+const listPage = 200
+
+// list returns the endpoint's runs in one page of its owner's runs. That may be none, even if further pages have some.
+// It does not let the gateway select the endpoint, because that search could outlast a try.
+func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
+	q := journal.RunQuery{By: t.Owner, Label: t.Options.Label, States: t.States, Limit: listPage}
+	if t.Cursor != "" && q.Before.UnmarshalText([]byte(t.Cursor)) != nil {
+		return runapi.Fail(runapi.Misuse, "%.40q is no cursor of a list", t.Cursor), nil
+	}
+	list, err := t.gw.Runs(ctx, q)
+	switch {
+	case err != nil:
+		return a, err
+	case strings.Contains(list.Doubt, "key of a machine"):
+		return runapi.DenyOwner(t.Owner), nil
+	case mayLackRuns(&list):
+		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil
+	}
+	for _, run := range list.Runs {
+		if t.isFor(run.By, run.Actor.Name, run.Endpoint) {
+			a.Runs = append(a.Runs, plainRun(&run))
+		}
+	}
+	if list.More && len(list.Runs) > 0 {
+		a.Cursor = list.Runs[len(list.Runs)-1].ID.String()
+	}
+	return a, nil
+}
+
+// mayLackRuns reports whether queued runs may be missing from list. A silent node hides none, and HTTP has only the
+// text of that doubt.
+func mayLackRuns(list *journal.RunList) bool {
+	isAboutNode := strings.HasPrefix(list.Doubt, "node ") && strings.HasSuffix(list.Doubt, " does not answer")
+	return list.Doubt != "" && !isAboutNode
 }
 
 func plainRun(r *journal.Run) runapi.Run {
