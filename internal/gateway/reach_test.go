@@ -27,6 +27,9 @@ func TestQ33_aJobOfTheOwnerSharesItsWorkOnlyAtTheActorsThatItCalls(t *testing.T)
 	near := ofWeb(inBatch, inGroup)
 	far := path.Base(w.detach("double", "1", as("alice"), forWeb, inAnHour, inBatch, inGroup, "X-Tandem-Unique: far"))
 	b.expect(200, near, "GET /v1/runs?limit=1", "", b.auth) // The first page has only far.
+	w.expect(200, near, "GET /v1/runs?limit=1&actor=lender", "", as("alice"))
+	w.expect(200, near, "GET /v1/runs?limit=1&endpoint=echo", "", as("alice"))
+	b.expect(200, `"runs":[]`, "GET /v1/runs?actor=math", "", b.auth)
 	for _, headers := range [][]string{
 		{"X-Tandem-After: " + far},
 		{"X-Tandem-After: " + near + "," + far},

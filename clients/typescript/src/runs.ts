@@ -138,6 +138,10 @@ export interface RunFilter {
   label?: string;
   batch?: string;
   by?: string;
+  /** The name of an app or a pool. Like endpoint, it has no index, so add state, label or since if the history is large. */
+  actor?: string;
+  /** The name of a function. */
+  endpoint?: string;
   /** Only the tree of the run with this id. */
   tree?: string;
   /** A time, or how long ago, like "2h". */

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/failures"
@@ -121,6 +122,9 @@ type Filter struct {
 	Calls  bool   `query:"calls" doc:"Add the failed calls that pass the other filters. They have the member call."`
 	ID     string `query:"id" maxLength:"36" doc:"Only runs with this id, or with at least these last six digits."`
 	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of runs, the newest."`
+
+	Actor    string `query:"actor" maxLength:"4096" doc:"Only runs of the actors with this name, such as an app. entity:KIND selects all keys."`
+	Endpoint string `query:"endpoint" maxLength:"255" doc:"Only runs of the endpoint or function with this name."`
 }
 
 // query returns the query that f stands for.
@@ -166,7 +170,12 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 	if err != nil {
 		return Runs{}, err
 	}
-	list, err := ClientFor(ctx, n).List(ctx, q)
+	client := ClientFor(ctx, n)
+	client.Endpoint = f.Endpoint
+	if f.Actor != "" {
+		client.Actors = actorname.SetOf(f.Actor)
+	}
+	list, err := client.List(ctx, q)
 	answer := RunsOf(list, failures.Client{Node: n}.Retries(ctx, list.Runs))
 	if list.More && len(list.Runs) > 0 {
 		answer.Next = list.Runs[len(list.Runs)-1].ID

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -42,6 +43,9 @@ type Client struct {
 	Waiter journal.Lineage
 	// Wave is the id of its cancels. If it is zero, each gets a new one.
 	Wave identity.UUID
+	// Its lists have only the runs of Actors, and only those of Endpoint unless that is empty.
+	Actors   actorname.Set
+	Endpoint string
 }
 
 // Starter returns a [Starter] with the node and the owner of c.

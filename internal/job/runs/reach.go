@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -23,14 +24,17 @@ import (
 func (c Client) findRuns(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
 	list, err := c.Node.Journal().FindRuns(ctx, q)
 	reach, limit := grant.ReachOf(ctx), q.Limit
-	if reach == "" || q.By == "" {
+	if q.By == "" {
+		reach = ""
+	}
+	if reach == "" && c.Actors == "" && c.Endpoint == "" {
 		return list, err
 	}
 	page := list
 	list.Runs = []journal.Run{}
 	for ; err == nil; page, err = c.Node.Journal().FindRuns(ctx, q) {
 		for _, run := range page.Runs {
-			if reach.Has(run.Actor.Name) {
+			if reach.Has(run.Actor.Name) && c.selects(&run) {
 				list.Runs = append(list.Runs, run)
 			}
 		}
@@ -45,6 +49,12 @@ func (c Client) findRuns(ctx context.Context, q journal.RunQuery) (journal.RunLi
 	list.More = page.More || len(list.Runs) > limit
 	list.Runs = list.Runs[:min(limit, len(list.Runs))]
 	return list, err
+}
+
+// selects reports whether run has the actor and the endpoint that c lists. Users do not type the suffix of a program.
+func (c Client) selects(run *journal.Run) bool {
+	hasEndpoint := c.Endpoint == "" || run.Endpoint == c.Endpoint || run.Endpoint == c.Endpoint+spread.ProgramSuffix
+	return hasEndpoint && c.Actors.Has(run.Actor.Name)
 }
 
 // CheckReach returns [queue.ErrOutOfReach] if q selects a run of the job's owner that is beyond the reach of ctx. It guards

@@ -430,11 +430,14 @@ class AsyncClient(_Schedules):
         since: datetime | timedelta | None = None,
         until: datetime | timedelta | None = None,
         tree: HasId | str | uuid.UUID | None = None,
+        actor: str | None = None,
+        endpoint: str | None = None,
         limit: int | None = 100,
     ) -> list[Run]:
         """Returns the newest runs that match, up to limit; None means all. A timedelta is the time so long ago.
 
-        tree selects a run and its descendants.
+        tree selects a run and its descendants. actor is the name of an app or a pool, and endpoint that of a function.
+        These two have no index, so add state, label or since if the history is large.
         """
         states = state if state is None or isinstance(state, str) else ",".join(state)
         query = {
@@ -443,6 +446,8 @@ class AsyncClient(_Schedules):
             "batch": batch,
             "by": by,
             "tree": None if tree is None else id_of(tree),
+            "actor": actor,
+            "endpoint": endpoint,
         }
         query.update(since=_wire.moment(since), until=_wire.moment(until))
         found: list[Run] = []
