@@ -33,7 +33,9 @@ func (c *call) limitToReach(ctx context.Context) error {
 	}
 	granted, spec := grant.Of(ctx), &c.work.Spec
 	check := func(id identity.UUID, withTree bool) error {
-		if id == (identity.UUID{}) || granted.HasRun(id) || granted.Lineage.Has(id) {
+		// The job may read a run that it has polled, but that says nothing about its descendants.
+		isChecked := granted.HasRun(id) && (!withTree || !granted.IsShared(id))
+		if id == (identity.UUID{}) || isChecked || granted.Lineage.Has(id) {
 			return nil
 		}
 		return runs.Client{Node: c.node}.CheckReachOfID(ctx, id, withTree)

@@ -127,7 +127,7 @@ func (g *Grant) add(id identity.UUID) {
 	}
 }
 
-// IsShared reports whether the job may only read the run id.
+// IsShared reports whether somebody else has started the run id. A job with narrow rights may then only read it.
 func (g *Grant) IsShared(id identity.UUID) bool {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
@@ -144,6 +144,7 @@ func (g *Grant) NotePoll(id identity.UUID) (isRepeat bool) {
 			return true
 		}
 		g.add(id)
+		g.startedByOthers[id] = true
 	}
 	isRepeat, ok := g.runs[id]
 	if ok {
