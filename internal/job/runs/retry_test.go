@@ -16,12 +16,13 @@ import (
 func failedRecord(spec *job.Spec) journal.RunRecord {
 	return journal.RunRecord{Args: argumentsOf(spec), Options: optionsOf(spec), Run: journal.Run{
 		ID: identity.New(), State: journal.RunFailed, Endpoint: spec.Endpoint, Label: spec.Label, Batch: spec.Batch, Priority: spec.Priority, Group: spec.Group,
-		Unique: spec.Unique,
+		Unique: spec.Unique, After: spec.After,
 	}}
 }
 
 func TestSpecOf_givesTheSameRequest(t *testing.T) {
 	t.Parallel()
+	// A repeated run needs no AfterList, which the store has under After, and no Reach, because it replaces nothing.
 	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 42 {
 		t.Errorf("a request has %d fields now; see to it that a repeated run gets the new ones", n)
 	}
@@ -29,6 +30,8 @@ func TestSpecOf_givesTheSameRequest(t *testing.T) {
 	for _, want := range []job.Spec{
 		{Endpoint: "resize", Arg: []byte(`{"w": 1e400}`), Unattended: Forever, LostAfter: job.NeverLost},
 		{Endpoint: "ocr", Retries: new(0), RetryOn: 3, RetryDelay: time.Minute, Unique: "page 1"},
+		{Endpoint: "index", Unique: "all", UniqueWhile: job.WhileWaiting, DeployWait: time.Minute, RequeueOnDrain: new(true)},
+		{Endpoint: "sum", After: identity.New(), AfterTree: true, AfterAny: true, DeployWait: -1, RequeueOnDrain: new(false)},
 		{Endpoint: "ping", NoInput: true, Unattended: time.Minute, Timeout: time.Second, Kill: true, Label: "night", Priority: -3, Group: "main", AtOnce: 2, LostAfter: time.Hour},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("<a b>"), {}}, Merge: true, Dir: "sub", Env: env}},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("a"), {0xff}}, Dir: "\xfe", Env: map[string]string{}}},
