@@ -29,6 +29,7 @@ const npmTimeout = 5 * time.Minute
 const typescriptPools = `
   probe: {command: [nodejs, probe.mjs], dir: ., concurrency: 64, ladder: {ask: 1m}}
   caller: {command: [nodejs, caller.mjs], dir: ., workers: 1, concurrency: 8, calls: [probe]}
+  owned: {command: [nodejs, caller.mjs], dir: ., workers: 1, calls: [probe], owner: admin}
   sh: {command: [sh, -c], protocol: lines, workers: 16, accept: {send: true, fetch: true}}
 `
 
@@ -64,7 +65,7 @@ func TestTypeScript(t *testing.T) {
 		env := []string{"TANDEM_GATEWAY=http://" + gateway, "TANDEM_TOKEN=", "TANDEM_TOKEN_FILE=" + tokenFile}
 		cluster := start(t, env, "node", "local", "--nodes", "1", "--gateway", gateway, "--keys", dir,
 			"--allow-origin", site.URL, "--config", filepath.Join(app, "node.yaml"))
-		cluster.prints(8, `actor registered  \w+$`)
+		cluster.prints(9, `actor registered  \w+$`)
 
 		t.Run("Node.js", func(t *testing.T) {
 			tests, err := filepath.Glob(filepath.Join(app, "*.test.js"))

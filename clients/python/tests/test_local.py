@@ -160,7 +160,7 @@ def test_an_owner_is_the_name_of_a_token(owner):
 
 
 OWNERS = """
-import tandem
+import uuid, tandem
 shop, mail = (tandem.App(name, owner=name, workers=1) for name in ("shop", "mail"))
 
 @shop.function
@@ -169,6 +169,23 @@ def download() -> None: ...
 @shop.function(cron="0 0 29 2 *")
 def request() -> str:
     return download.options(unique="download", delay="1h").queue().id
+
+@shop.function
+def store(name: str) -> str:
+    return name
+
+@shop.function
+def fan_in() -> list[str]:
+    batch = uuid.uuid4()
+    grouped = [store.options(group="index").queue(name) for name in "ab"]
+    for name in "cd":
+        store.options(batch=batch).queue(name)
+    return [run.id for run in (*grouped, store.options(after=batch).queue("all"))]
+
+@shop.function
+def count(actor: str, endpoint: str) -> int:
+    with tandem.Client(use="job") as client:
+        return len(client.runs(actor=actor, endpoint=endpoint))
 
 @mail.function
 def caller() -> str:
@@ -183,6 +200,8 @@ if __name__ == "__main__":
         scheduled = request.attach(client.run_schedule("shop/request").last_run).result()
         assert request() == scheduled
         download.attach(scheduled).cancel("Stop pressed")
+        assert [store.attach(id).result() for id in fan_in.queue().result()] == ["a", "b", "all"]
+        assert (count.remote("shop", "store"), count.remote("mail", "store")) == (5, 0)
     with tandem.local(mail):
         print(tandem.Client().call("mail/caller", {}))
 """

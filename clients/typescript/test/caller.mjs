@@ -21,6 +21,13 @@ serve({
   // The cancel is sent from another job, but needs the token of this one.
   held: (name) => client.call("probe/wait", name, { signal: stop.signal }).catch(String),
   stop: (reason) => stop.abort(reason),
+  // Only a job for the owner of its pool may do this.
+  async manage(batch) {
+    const { runs } = await client.runs({ label: batch, actor: "probe", endpoint: "info" });
+    for (const run of runs) await client.cancel(run);
+    await client.start("probe/info", null, { queue: true, group: batch, batch });
+    return { canceled: runs.map(({ id }) => id), last: await client.start("probe/info", null, { after: batch }) };
+  },
   async refusals(_, job) {
     return [atImport, await client.call("demo/square", 2).catch((error) => error.code), inspect(job).includes(job.token)];
   },

@@ -204,6 +204,16 @@ describe("the token of a job", () => {
     assert.match(await reasonOf(client, "job token"), /from another job/);
   });
 
+  test("a job for the owner of its pool uses lists, cancels, groups and batches", async () => {
+    const label = randomUUID();
+    const run = await client.start("probe/info", null, { label, delay: 3_600_000 });
+    await client.wait(await client.start("probe/pid", null, { label }));
+    await assert.rejects(client.call("caller/manage", label), /the token of a job does not allow/);
+    const { canceled, last } = await client.call("owned/manage", label);
+    assert.deepEqual(canceled, [run.id]);
+    assert.deepEqual([(await client.wait(run)).state, (await client.wait(last)).state], ["canceled", "ok"]);
+  });
+
   test("it is only for jobs and for the actors in calls, and is not printed", async () => {
     const refusals = ["this code runs for no job, or for one that has ended", "not-allowed", false];
     assert.deepEqual(await client.call("caller/refusals"), refusals);
