@@ -90,7 +90,7 @@ type Caller struct {
 // watchCaller cancels run if the job that c names is canceled or fails, until end is called. With kill, the run gets no
 // time to clean up. It does nothing unless c names a job, and the client of ctx may cancel run.
 func (g *Gateway) watchCaller(ctx context.Context, n *cluster.Node, c Caller, run journal.Run, kill bool) (end func()) {
-	if granted := grant.Of(ctx); granted != nil && granted.IsShared(run.ID) {
+	if granted := grant.Narrow(ctx); granted != nil && granted.IsShared(run.ID) {
 		return func() {}
 	}
 	sender, err := parent.Parse(c.Job)
