@@ -15,7 +15,7 @@ type Attempt struct {
 	Node    identity.NodeID `json:"node" cbor:"2,keyasint" doc:"The node that had it."`
 	Begun   time.Time       `json:"begun,omitzero" cbor:"3,keyasint,omitzero"`
 	Ended   time.Time       `json:"ended,omitzero" cbor:"4,keyasint,omitzero"`
-	State   string          `json:"state" cbor:"5,keyasint" enum:"error,canceled,deadline,lost,snoozed"`
+	State   string          `json:"state" cbor:"5,keyasint" enum:"error,canceled,deadline,lost,ok" doc:"It is ok if the job has snoozed."`
 	Reason  string          `json:"reason,omitempty" cbor:"6,keyasint,omitempty" doc:"The start of its error."`
 	Exit    *int            `json:"exit_status,omitempty" cbor:"7,keyasint,omitempty" doc:"The exit status of a program that has ended by itself."`
 	Drained bool            `json:"drained,omitempty" cbor:"8,keyasint,omitempty" doc:"Whether the stop of its node has canceled it."`

@@ -85,9 +85,8 @@ export interface Run<Result = unknown> {
   error?: RunError;
 }
 
-/** An earlier attempt of a run. */
-export interface Attempt extends Pick<Run, "node" | "begun" | "ended" | "reason" | "exit_status" | "drained"> {
-  state: RunState | "snoozed";
+/** An earlier attempt of a run. Its state is `ok` if its job has snoozed. */
+export interface Attempt extends Pick<Run, "node" | "begun" | "ended" | "state" | "reason" | "exit_status" | "drained"> {
   attempt: number;
 }
 
@@ -192,7 +191,7 @@ export interface AttachOptions {
   onLog?: LogOptions["onLog"];
   /** Gets the latest progress when that has changed. */
   onProgress?: (progress: Progress) => void;
-  /** Is called when an attempt has failed and the run goes on. The next attempt yields its values from the start. */
+  /** Is called when an attempt has failed or snoozed, and the run goes on. The next attempt yields its values from the start. */
   onRetry?: () => void;
   /** For whom the job sends and cancels, in place of the client's own option. */
   onBehalfOf?: string | number | bigint;

@@ -78,7 +78,7 @@ func progressText(p *journal.Progress) string {
 
 // DescribeAttempt says on one line where and how an attempt has ended.
 func DescribeAttempt(a *journal.Attempt) string {
-	end := a.State
+	end := queue.StateName(a)
 	if a.Drained {
 		end = "drained"
 	}

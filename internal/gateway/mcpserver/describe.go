@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -38,7 +39,7 @@ func describeRun(run journal.Run) string {
 func describeAttempts(run *journal.Run) string {
 	var lines strings.Builder
 	for _, a := range run.Earlier() {
-		fmt.Fprintf(&lines, "\nAttempt %d on %s: %s: %.200q", a.Number, a.Node.Name, a.State, actorname.InText(a.Reason))
+		fmt.Fprintf(&lines, "\nAttempt %d on %s: %s: %.200q", a.Number, a.Node.Name, queue.StateName(&a), actorname.InText(a.Reason))
 	}
 	return lines.String()
 }

@@ -7,8 +7,17 @@ import "github.com/tandem-actors/tandem/journal"
 // the run.
 const MaxAttempts = 80_000
 
-// Snoozed is the state of an earlier attempt whose job has asked to run again later.
-const Snoozed = "snoozed"
+// Snoozed is the state of an earlier attempt whose job has asked to run again later. Released clients expect one of
+// the states of a run there, and no other earlier attempt has this one.
+const Snoozed = journal.RunOK
+
+// StateName returns the state of the earlier attempt a for people.
+func StateName(a *journal.Attempt) string {
+	if a.State == Snoozed {
+		return "snoozed"
+	}
+	return a.State
+}
 
 // SnoozeFailure is the reason with which a node reports a snooze. The record has the state error, so it is also the
 // right end of the run if the dispatcher does not queue the run again.

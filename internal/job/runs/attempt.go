@@ -70,7 +70,7 @@ func (a Attacher) replayAttempt(ctx context.Context, run journal.Run, n int, v V
 	earlier := &run.Earlier()[i]
 	end, err := a.replay(ctx, queue.AttemptID(run.ID, n), atAttempt(run, earlier), v, r)
 	if err == nil && earlier.State == queue.Snoozed { // The node has logged its end before the run was queued again.
-		end.Run.State, end.Run.Reason = journal.RunOK, earlier.Reason
+		end.Run.State, end.Run.Reason = earlier.State, earlier.Reason
 	}
 	return end, err
 }
@@ -82,9 +82,6 @@ func atAttempt(run journal.Run, a *journal.Attempt) journal.Run {
 	run.Node, run.Actor = a.Node, identity.ActorID{Name: run.Actor.Name}
 	run.Begun, run.Ended = a.Begun, a.Ended
 	run.State, run.Reason = a.State, a.Reason
-	if a.State == queue.Snoozed { // No run has that state.
-		run.State = journal.RunOK
-	}
 	run.Exit, run.Drained = a.Exit, a.Drained
 	run.Canceller = identity.ActorID{}
 	run.Progress = nil

@@ -78,10 +78,8 @@ func (s *queueState) requeued(a *assignment, end *journal.RunRecord) *store.Entr
 		return nil
 	}
 	snoozed := *end
-	snoozed.Run.State, snoozed.Run.Reason = journal.RunOK, "the job has asked to run again after "+end.RetryIn.String()
+	snoozed.Run.State, snoozed.Run.Reason = queue.Snoozed, "the job has asked to run again after "+end.RetryIn.String()
 	next := s.retries.nextFreeAttempt(t, snoozed, end.RetryIn)
-	earlier := next.Record.Run.Earlier()
-	earlier[len(earlier)-1].State = queue.Snoozed
 	next.Waiting.Cancel = cancel
 	return next
 }

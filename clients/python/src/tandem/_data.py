@@ -54,7 +54,7 @@ class RunError:
 
 @dataclass(frozen=True)
 class Attempt:
-    """An earlier attempt of a run, which has failed or has the state "snoozed"."""
+    """An earlier attempt of a run. Its state is "ok" if its job has snoozed."""
 
     number: int
     node: str

@@ -205,7 +205,7 @@ def _time(time: datetime | None) -> Any:
 
 def _errors_of(run: Run) -> list[TaskError]:
     """Returns an error for each failed attempt. Only that of the run's end has its class and its traceback."""
-    ends = [(_ERRORS.get(attempt.state), attempt.reason) for attempt in run.attempts if attempt.state != "snoozed"]
+    ends = [(_ERRORS.get(attempt.state), attempt.reason) for attempt in run.attempts if attempt.state != "ok"]
     if run.error and "." in run.error.type:
         ends.append((run.error.type, run.error.stack))
     elif run.state not in _STATUS:

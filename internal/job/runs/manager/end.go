@@ -65,7 +65,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	}
 	outcome := info.Verdict()
 	if info.Reason == queue.SnoozeFailure {
-		outcome = queue.Snoozed
+		outcome = "snoozed"
 	}
 	// Log: A [run](queue.md) is over, or one of its attempts. `outcome` says how it ended.
 	m.log.InfoContext(r.ctx, "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),

@@ -35,7 +35,7 @@ export function show(main, query, id) {
       warning(answer.doubt, 'A part of this run cannot be shown now. '),
       run.waits ? waiting(run.waits) : outcome(answer),
       attempts(answer, earlier),
-      earlier && earlier.state !== 'snoozed' && failure('attempt-failure', `attempt ${earlier.attempt}`, asRun(run, earlier), answer.attempt_error),
+      earlier && earlier.state !== 'ok' && failure('attempt-failure', `attempt ${earlier.attempt}`, asRun(run, earlier), answer.attempt_error),
     ];
   }, pause);
 }
@@ -89,7 +89,7 @@ function attempts({ run, unreadable }, shown = run) {
     String(a.attempt),
     String(a.attempt),
     a.node?.name && machineLink(a.node.name),
-    [badge(a.state), ' ', name(withoutSource(asRun(run, a), a.reason ?? ''), { className: 'note' })],
+    [badge(a !== run && a.state === 'ok' ? 'snoozed' : a.state), ' ', name(withoutSource(asRun(run, a), a.reason ?? ''), { className: 'note' })],
     took(a),
     !unreadable && [
       a === shown ? el('span', { className: 'note' }, 'Shown') : link(`runs/${run.id}`, a === run ? {} : { attempt: a.attempt }, 'Show'),
