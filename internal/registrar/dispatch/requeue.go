@@ -25,12 +25,13 @@ func (s *queueState) takeRequeues(x *queue.Exchange) {
 		if a == nil || stored == nil || !a.isOf(x.Node, &q.Run) {
 			continue
 		}
-		if stored.Record.Run.Moves > q.Run.Moves+queue.ReportVersionStep { // It is about an earlier assignment.
+		if gained := stored.Record.Run.Moves - q.Run.Moves; gained < 0 || gained > queue.ReportVersionStep { // It is about another assignment.
 			continue
 		}
 		a.cancel = cmp.Or(a.cancel, q.Cancel)
 		// Only a template keeps the parts of a large request.
-		if s.retries.of(q.Run.ID).request() == nil && len(q.Waiting.Parts) == 0 {
+		isSmall := len(q.Waiting.Parts) == 0 && len(q.Waiting.Request) <= queue.MaxInline
+		if isSmall && s.retries.of(q.Run.ID).request() == nil {
 			s.retries.restore(q)
 		}
 	}
@@ -43,11 +44,14 @@ func (a *assignment) isOf(node identity.NodeID, r *journal.Run) bool {
 	return isSameWork && a.run.Stored && a.run.Node == node
 }
 
-// restore makes a template from q. It is not stored, because the same round ends the attempt.
+// restore makes a template from q. It is not stored, because the same round ends the attempt. It does not take the
+// node's word for the fields by which the queue finds and counts its runs.
 func (rt *retryTable) restore(q *queue.Requeue) {
 	rt.remove(q.Run.ID)
 	t := &retryTemplate{Run: q.Run, Kept: &q.Waiting}
+	t.Run.State, t.Run.Stored = journal.RunQueued, true
 	t.Run.Kept, t.Kept.HasSpare = false, false
+	t.Kept.Size, t.Kept.Follows = len(t.Kept.Request), identity.UUID{}
 	rt.templates[q.Run.ID] = t
 	rt.reserved += t.cost()
 }

@@ -116,6 +116,8 @@ func TestSnooze_failsWithoutItsOwnRequest(t *testing.T) {
 		for _, change := range []func(*queue.Exchange){
 			func(x *queue.Exchange) { x.Requeues = nil },
 			func(x *queue.Exchange) { x.Requeues[0].Run.By = "bob" },
+			func(x *queue.Exchange) { x.Requeues[0].Waiting.Request = make([]byte, queue.MaxInline+1) },
+			func(x *queue.Exchange) { x.Requeues[0].Waiting.Parts = []identity.UUID{identity.New()} },
 		} {
 			id := w.add()
 			x := w.snoozing(a)
@@ -158,5 +160,16 @@ func TestDrain_Q30RequeuesOnlyOnRequest(t *testing.T) {
 				w.is(journal.RunFailed, id)
 			}
 		}
+	})
+}
+
+func TestSnooze_countsTheRequestItself(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add()
+		x := w.snoozing(a)
+		x.Requeues[0].Waiting.Size, x.Requeues[0].Run.State = 1<<30, journal.RunOK
+		w.ask(x)
+		w.is(journal.RunQueued, id)
+		w.add() // The queue is not full.
 	})
 }
