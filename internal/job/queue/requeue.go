@@ -21,7 +21,8 @@ func StateName(a *journal.Attempt) string {
 
 // SnoozeFailure is the reason with which a node reports a snooze. The record has the state error, so it is also the
 // right end of the run if the dispatcher does not queue the run again.
-const SnoozeFailure = "the job has snoozed, but the run could not be queued again, because its node was lost or a server is of release 0.5.0"
+const SnoozeFailure = "the job has snoozed, but the run could not be queued again: " +
+	"its node was lost, the queue had no room for its large request (--history-size), or a server is of release 0.5.0"
 
 // IsSnooze reports whether the job of the attempt end has asked to run again after end.RetryIn.
 func IsSnooze(end *journal.RunRecord) bool {

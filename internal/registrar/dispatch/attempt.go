@@ -280,6 +280,7 @@ func (s *queueState) noteBegun(a *assignment) {
 	if s.retries.of(a.run.ID).request() == nil {
 		s.parts.release(a.parts)
 	}
+	s.dropIfCrowded(a.run.ID)
 	a.parts, a.run.State = nil, journal.RunRunning
 	if a.run.Stored {
 		s.health.Works(s.round.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, a.since)

@@ -54,7 +54,8 @@
 //	Q8  The next run of a group begins only when the processes of the last one are
 //	    gone.
 //	Q9  The request of a run is removed when its last attempt begins, or the run ends.
-//	    It stays until the end if it is large, or the run has snoozed, or a drain requeues it.
+//	    It stays until the end if the run has snoozed, or a drain requeues it. So does a
+//	    large one, unless the requests of assigned runs take more than half of the room.
 //	Q10 A run is accepted only for a name that the cluster has had, or that an
 //	    operator has declared. It waits for an actor that takes it, and fails only
 //	    if none has ever had its endpoint.

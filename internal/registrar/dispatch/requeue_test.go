@@ -173,3 +173,20 @@ func TestSnooze_countsTheRequestItself(t *testing.T) {
 		w.add() // The queue is not full.
 	})
 }
+
+func TestRequest_Q9_ofABegunRunLeavesRoomForOthers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		fifth := func(a *queue.Add) { a.Waiting.Size = int(w.room / 5) }
+		for range 6 {
+			w.begins(a, w.add(w.withPart, fifth))
+			w.pass(maintainEvery)
+		}
+		w.hasParts(2)
+		for range 3 {
+			w.begins(a, w.add(w.withPart, fifth, withPlan(queue.Plan{Extras: queue.Extras{RequeueOnDrain: true}})))
+			w.pass(maintainEvery)
+		}
+		w.hasParts(3)
+	})
+}
