@@ -71,6 +71,27 @@ func TestQueue_requeuesAfterEachDrain(t *testing.T) {
 	})
 }
 
+func TestQueue_requeueOnDrainShowsTheJobNoRetry(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		bed := must.Get(c.Node("a").Spawn(t.Context(), "bed", rest.Serve(func(ctx context.Context, _ int) (int, error) {
+			j := worker.JobOf(ctx)
+			if j.Attempt <= j.Retries {
+				return 0, errors.New("a retry follows")
+			}
+			return j.Attempt, nil
+		}).WithDefaults(cluster.RunOptions{RequeueOnDrain: true})))
+		for retries := range 2 {
+			run := must.Get(rest.Queue(ctx, bed, 0, cluster.RunOptions{Retries: retries}))
+			if got, err := run.Wait(ctx); got != retries+1 || err != nil {
+				t.Errorf("with %d retries, the last attempt is %d, %v", retries, got, err)
+			}
+		}
+	})
+}
+
 func TestQueue_aUniqueJobQueuesItsFollower(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {

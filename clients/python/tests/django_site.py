@@ -36,6 +36,12 @@ def flaky(context, failures):
     return context.task_result.id
 
 
+@task(takes_context=True)
+def doze(context):
+    if context.attempt == 1:
+        raise tandem.Snooze(0)
+
+
 @task
 def greet(name):
     return [name, tandem.current_job().function]

@@ -80,6 +80,14 @@ def test_only_a_queued_run_snoozes(local):
         doze.options(unique="doze", unique_while="ever").queue(0)
 
 
+@pytest.mark.parametrize(("given", "want"), [(None, True), (False, None)])
+def test_an_app_has_a_default_for_drains(given, want):
+    @tandem.App("drained", requeue_on_drain=True).function(requeue_on_drain=given)
+    def work() -> None: ...
+
+    assert work.options()._endpoint.defaults.get("requeue_on_drain") is want
+
+
 def test_a_program_snoozes_and_each_attempt_has_its_output(client):
     script = 'echo $TANDEM_ATTEMPT; [ $TANDEM_ATTEMPT = 2 ] || { echo "$TANDEM_JOB_REPORT snooze 1ms" >&2; exit 1; }'
     run = client.wait(client.start_exec("sh", [script], retries=0))

@@ -45,6 +45,19 @@ def test_a_task_has_the_options_of_runs(site):
     assert last.exception_class is site.Broken
 
 
+def test_a_snooze_is_no_error(site):
+    result = finished(site.doze.enqueue())
+    assert (result.status, result.attempts, result.errors) == ("SUCCESSFUL", 2, [])
+
+
+def test_the_back_end_has_a_default_for_drains(site, monkeypatch):
+    backend = site.echo.get_backend()
+    monkeypatch.setitem(backend.options, "requeue_on_drain", True)
+    for task, want in (site.echo, True), (tandem.django.options(site.echo, requeue_on_drain=False), False):
+        function, _ = backend._prepare(task, (), {})
+        assert function._options.background["requeue_on_drain"] is want
+
+
 def test_a_task_can_be_stopped_before_and_after_it_begins(site, tmp_path):
     later = site.echo.using(run_after=datetime.now(timezone.utc) + timedelta(hours=1)).enqueue()
     running = site.wait.enqueue(str(tmp_path / "begun"))

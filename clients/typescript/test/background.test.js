@@ -15,6 +15,7 @@ test("each option implies the queue, and is not dropped for an earlier gateway",
     [{ retryDelay: 5 }, "retry-delay", "5ms"], [{ delay: 5 }, "delay", "5ms"], [{ at: date }, "at", date.toISOString()],
     [{ expires: 5 }, "expires", "5ms"], [{ expires: date }, "expires", date.toISOString()], [{ unique: "é" }, "unique", "%C3%A9"],
     [{ id: "x" }, "run", "x"], [{ after: { id: "x" } }, "after", "x"], [{ afterTree: "x" }, "after-tree", "x"],
+    [{ unique: "x", uniqueWhile: "waiting" }, "unique-while", "waiting"], [{ requeueOnDrain: false }, "requeue-on-drain", "false"],
     [{ afterAny: true }, "after-any", "true"],
   ]) {
     const { client, requests } = await serving(t, [unknown("run", "background")]);
