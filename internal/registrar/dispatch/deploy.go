@@ -65,8 +65,8 @@ func (s *queueState) undoBegin(e *store.Entry, r queue.Return) *store.Entry {
 	run.Progress = nil
 	e.Waiting = new(*w)
 	e.Waiting.HasSpare, e.Waiting.Cancel = false, s.cancelOfSnoozed(a, run)
-	if t.request() == nil { // A node must not name the parts of another request.
-		e.Waiting.Parts = nil
+	if t.request() == nil { // A node must not name the parts of another request, or a wrong size.
+		e.Waiting.Parts, e.Waiting.Size = nil, len(w.Request)
 	} else if t.IsHeld {
 		e.Restored = true
 	}
