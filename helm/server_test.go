@@ -27,8 +27,8 @@ func TestServers_takeTheKeysOfTheSecretAndNodesGetFew(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := enroll.OpenSeeded(t.TempDir(), seed); err != nil {
-		t.Error(err)
+	if state, err := enroll.OpenSeeded(t.TempDir(), seed); err != nil || !state.IsOpenToMachines("shop") {
+		t.Errorf("want a server whose machines may work for all owners; the error is %v", err)
 	}
 	if got, want := read(t, seed+"/node-tokens"), "observe "+read(t, seed+"/metrics-token")+"\n"; got != want {
 		t.Errorf("nodes have the tokens %q, want %q", got, want)

@@ -546,6 +546,11 @@ spec:
                     - {key: tokens, path: tokens}
                     - {key: ca.crt, path: ca.crt}
                     - {key: ca.key, path: ca.key}
+              - secret:
+                  name: "tandem-keys"
+                  optional: true
+                  items:
+                    - {key: owners, path: owners}
   volumeClaimTemplates:
     - metadata:
         name: state
@@ -655,6 +660,7 @@ data:
   metrics-token: FRESH
   node: FRESH
   node-tokens: FRESH
+  owners: Kgo=
   registrar: FRESH
   tokens: FRESH
 

@@ -34,6 +34,8 @@
 //	E16 The removal of a server is never undone. That server stops when it hears of
 //	    it, and cannot change the list of servers.
 //	E17 --forget and a lower --voters act once, and never on a server that answers.
+//	E18 Machines may work only for the owners in the file owners, and servers agree on
+//	    its latest edit. A new cluster allows all, and an upgrade none.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
 // restore of a history must bring back no token and no machine. backup.go saves and restores them on request, and
@@ -49,6 +51,7 @@
 //	self.json      the address of this server
 //	flags.json     --voters and --forget of its last start
 //	names          further names for this server's certificate, one on each line
+//	owners         the owners for which machines may work, one on each line; * is all
 //	front          the address of a load balancer before all servers, if there is one
 //	tokens.logged  the tokens as tokenlog.go has last logged them
 //	tokens.seeded  the tokens that the server has taken from its seed, if it has one
@@ -62,7 +65,7 @@
 // that of a machine that has joined. handler.go and client.go are the two ends of the HTTP routes, and admit.go and
 // ownkey.go those of a machine's key. trust.go verifies a
 // server, and route.go finds the way to it. upkeep.go renews a server's certificate, and sends its ledger to the others.
-// policy.go and ephemeral.go have what operators decide about a machine.
+// policy.go, owners.go and ephemeral.go have what operators decide about machines.
 // ledger_servers.go, servers.go and servers_flags.go keep the list of servers.
 // clone.go gives the clones of a machine their own keys.
 // seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.

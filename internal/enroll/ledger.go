@@ -34,6 +34,8 @@ type Ledger struct {
 	Machines []Machine `json:"machines,omitempty"`
 	// Removals is sorted by the names of the servers. Servers of release 0.5 drop it.
 	Removals []RemovedServer `json:"removals,omitempty"`
+	// Owners lists those for which machines may work. Servers of release 0.5 drop it.
+	Owners OwnerList `json:"owners,omitzero"`
 }
 
 // A Server says where a server listens.
@@ -100,6 +102,7 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 
 		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), untold, tokens, now),
 		Removals: removals,
+		Owners:   l.Owners.mergedWith(other.Owners),
 	}
 }
 

@@ -2,11 +2,7 @@ package enroll
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
@@ -99,15 +95,4 @@ func (s *Service) standingOfKey(text string) Standing {
 		return Standing{}
 	}
 	return s.standingOf(passwordOf(key))
-}
-
-// IsOpenToMachines reports whether a machine that names owner may list and manage its work. An operator can list these
-// owners in a file, one on each line. Without that file, every name of a token counts; if it is unreadable, none does.
-func (s *State) IsOpenToMachines(owner string) bool {
-	if keys.CheckOwner(owner) != nil {
-		return false
-	}
-	text, err := readFile(s.dir, ownersFile, asText)
-	isOwner := func(line string) bool { return strings.TrimSpace(line) == owner }
-	return errors.Is(err, fs.ErrNotExist) || slices.ContainsFunc(strings.Split(text, "\n"), isOwner)
 }

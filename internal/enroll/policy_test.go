@@ -141,16 +141,3 @@ func TestForgetExpired_E15_waitsForAllServers(t *testing.T) {
 		t.Errorf("the servers keep %+v", got)
 	}
 }
-
-func TestState_opensOnlyListedOwnersToMachines(t *testing.T) {
-	t.Parallel()
-	s := &State{dir: t.TempDir()}
-	if !s.IsOpenToMachines("ann") || s.IsOpenToMachines("") || s.IsOpenToMachines("app:shop") {
-		t.Error("without the file, want exactly the names of tokens to be open")
-	}
-	for text, want := range map[string]bool{"": false, "# not shop\nshops\n": false, "ann\r\n shop\r\n": true} {
-		if err := writeFile(s.dir, ownersFile, []byte(text)); err != nil || s.IsOpenToMachines("shop") != want {
-			t.Errorf("with the file %q, want shop to be open: %v; %v", text, want, err)
-		}
-	}
-}

@@ -17,7 +17,7 @@ import (
 )
 
 // This file gives a server the keys of a seed: a directory that somebody else has made for all servers, such as a Secret
-// of Kubernetes. It has node, registrar, tokens, ca.crt and ca.key.
+// of Kubernetes. It has node, registrar, tokens, ca.crt and ca.key, and may have owners.
 
 // seededFile has the tokens that the seed had last, so that the server notices when one of them is removed.
 const seededFile = "tokens.seeded"
@@ -94,7 +94,7 @@ func readSeedKeys(seed string) (map[string]string, error) {
 	return files, nil
 }
 
-// follow gives the server the present keys and tokens of seed. The tokens of the ledger stay. It changes nothing if
+// follow gives the server the present keys, tokens and owners of seed. The tokens of the ledger stay. It changes nothing if
 // seed has another authority.
 func (s *State) follow(seed string) error {
 	files, err := readSeedKeys(seed)
@@ -116,7 +116,7 @@ func (s *State) follow(seed string) error {
 	if err := writeFiles(s.dir, map[string]string{keys.Node: files[keys.Node], keys.Registrar: files[keys.Registrar]}); err != nil {
 		return err
 	}
-	return s.replaceSeededTokens(files[keys.Tokens])
+	return errors.Join(s.replaceSeededTokens(files[keys.Tokens]), s.followOwners(seed))
 }
 
 // replaceSeededTokens puts the lines of next into the file of tokens, in place of those that the seed had before.

@@ -78,6 +78,8 @@ func Create(stateDir string, grant *Grant) (*State, error) {
 			cert, key, err := newAuthority()
 			files[caFile] = string(cert)
 			files[caKeyFile] = string(key)
+			files[ownersFile] = allOwners + "\n"
+			files[ledgerFile] = string(encodeJSON(Ledger{Version: formatVersion, Owners: OwnerList{Lines: files[ownersFile]}}))
 			return errors.Join(err, writeFiles(dir, files))
 		}
 		files[caFile] = grant.Authority
@@ -205,7 +207,7 @@ func parseLedger(text []byte) (l Ledger, err error) {
 	return l, l.check()
 }
 
-// update applies change to the ledger, and makes the file of tokens agree with the result (E5).
+// update applies change to the ledger, and makes the files of tokens and owners agree with the result (E5, E18).
 func (s *State) update(change func(*Ledger) error) (Ledger, error) {
 	lock, err := s.lock()
 	if err != nil {
@@ -232,12 +234,20 @@ func (s *State) update(change func(*Ledger) error) (Ledger, error) {
 			t.revoke(byEdit)
 		}
 	}
+	l.Owners = s.editedOwners(l.Owners)
+	ownersInFile := l.Owners.Lines
 	if err := change(&l); err != nil {
 		return l, err
 	}
 	l = l.merge(new(Ledger), time.Now())
 	if !slices.Equal(l.Machines, roster.Machines) {
 		if err := writeFile(s.dir, rosterFile, encodeJSON(Roster{Version: formatVersion, Machines: l.Machines})); err != nil {
+			return l, err
+		}
+	}
+	// The file comes before the ledger. In the other order, a crash would make the old owners look like an edit.
+	if l.Owners.Lines != ownersInFile {
+		if err := writeFile(s.dir, ownersFile, []byte(l.Owners.Lines)); err != nil {
 			return l, err
 		}
 	}

@@ -371,6 +371,13 @@ Nor does it get the authority's key or the admin's token of servers, with which 
             {{- range $files }}
             - {key: {{ eq . "tokens" | ternary $tokens . }}, path: {{ . }}}
             {{- end }}
+      {{- if has "ca.key" $files }}
+      - secret:
+          name: {{ include "tandem.keys" $root | quote }}
+          optional: true
+          items:
+            - {key: owners, path: owners}
+      {{- end }}
       {{- with include "tandem.tls" $root }}
       - secret:
           name: {{ . | quote }}

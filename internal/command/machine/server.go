@@ -78,7 +78,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 // addFleetFlags adds the flags for f to cmd, and returns their group.
 func addFleetFlags(cmd *cobra.Command, f *server.Fleet) cli.FlagGroup {
 	flags := cmd.Flags()
-	flags.StringVar(&f.KeysFrom, "keys-from", "", "`directory` with the cluster's node, registrar, tokens, ca.crt and ca.key; the server follows changes of the first three")
+	flags.StringVar(&f.KeysFrom, "keys-from", "", "`directory` with the cluster's node, registrar, tokens, owners (optional), ca.crt and ca.key; the server follows changes of the first four")
 	flags.StringVar(&f.Peers, "peers", "", "`name` that resolves to all servers, which have the same ports; it needs --keys-from and --voters")
 	flags.StringVar(&f.Front, "front", "", "`SERVER` address of a load balancer before all servers; machines and people learn only that")
 	flags.StringSliceVar(&f.Names, "certificate-names", nil, "further `names` for the certificate of this server")
