@@ -66,8 +66,14 @@ func Outage(mayHaveActed bool, format string, args ...any) Answer {
 
 // DenyOwner returns the answer for a node that may not list the runs or use the schedules of owner.
 func DenyOwner(owner string) Answer {
-	return Fail(Denied, "the servers let no joined machine list the runs or use the schedules of %q: give Config.Owner a name that a token can have, "+
-		"add it to the servers' file keys/owners if they have one, or use package client with a token from: tandem token login", owner)
+	return Fail(Denied, "the servers let no joined machine list the runs or use the schedules of %q: if a token can have that name, %s; "+
+		"or use package client with a token from: tandem token login", owner, HintOwners(owner))
+}
+
+// HintOwners says how an operator lets joined machines work for owner.
+func HintOwners(owner string) string {
+	return "an operator must add the line " + owner + " to the file keys/owners in the state directory of one server " +
+		"(with --keys-from or Helm, to the file owners in that directory or Secret), which needs no restart"
 }
 
 // Errorf returns an error that matches the error value of kind.

@@ -19,8 +19,8 @@
 //	    were up, and has no open run. That ends no run, and disturbs no other node.
 //	M7  An absent machine has vanished unless its last nodes have announced their stop,
 //	    it is ephemeral, or another has since joined under its name.
-//	M8  A node that names an owner may list and manage that owner's work, unless operators
-//	    exclude the owner. Other nodes, and questions about other owners, gain nothing.
+//	M8  A node that names an owner may list and manage that owner's work, if operators
+//	    allow the owner. Other nodes, and questions about other owners, gain nothing.
 //
 // # Inside
 //

@@ -132,15 +132,18 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 				handle(subject, reply, data)
 				return
 			}
-			isOwn, err := g.worksFor(node, ownerAsked(topic, data))
+			owner := ownerAsked(topic, data)
+			isNamed, err := g.worksFor(node, owner)
 			switch instead := narrowed(topic, data); {
-			case isOwn:
+			case isNamed && g.cfg.IsOpen(owner):
 				handle(subject, reply, data)
 			case instead != nil:
 				handle(subject, reply, instead)
+			case isNamed:
+				_ = g.bus.Publish(reply, "", rule.refusal(whyClosed(owner))) // If it is lost, the sender times out.
 			case err == nil: // Otherwise the node repeats its request.
 				// If the refusal is lost, the sender times out.
-				_ = g.bus.Publish(reply, "", rule.refusal)
+				_ = g.bus.Publish(reply, "", rule.refusal(whyRefused))
 			}
 		})
 	}

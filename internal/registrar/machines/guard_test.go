@@ -83,13 +83,14 @@ func (g *gate) ask(topic, inbox string, question []byte) (handled, answer []byte
 	return handled, answer
 }
 
-// want checks that a question is "handled" as it is, "refused" with the reason, or "dropped".
+// want checks that a question is "handled" as it is, "refused" with the reason, "closed" by operators, or "dropped".
 func (g *gate) want(want, topic, inbox string, question []byte) {
 	g.t.Helper()
 	handled, answer := g.ask(topic, inbox, question)
 	is := map[string]bool{
 		"handled": bytes.Equal(handled, question) && answer == nil,
 		"refused": handled == nil && bytes.Contains(answer, []byte(whyRefused)),
+		"closed":  handled == nil && bytes.Contains(answer, []byte("add the line "+g.excluded+" to the file keys/owners")),
 		"dropped": handled == nil && answer == nil,
 	}
 	if !is[want] {
@@ -234,6 +235,6 @@ func TestGuard_M8_opensOnlyTheOwnersThatANodeNames(t *testing.T) {
 		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Release: &queue.Selection{Owner: "shop"}}))
 		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Cancel: &queue.Cancel{Owner: "shop"}, Status: true}))
 		g.excluded = "shop"
-		wantAll("refused", "shop")
+		wantAll("closed", "shop")
 	})
 }

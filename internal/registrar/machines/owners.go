@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/owners"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/failures"
@@ -24,9 +26,15 @@ type claim struct {
 	owner string
 }
 
-// worksFor reports whether node has named owner, and operators allow that. After an error, that is unknown.
+// whyClosed is what a job hears whose pool names an owner that operators have not allowed.
+func whyClosed(owner string) string {
+	return "the key of a machine does not allow this for the owner " + owner + ": " + runapi.HintOwners(owner)
+}
+
+// worksFor reports whether node has named owner. After an error, that is unknown.
 func (g *Guard) worksFor(node identity.UUID, owner string) (bool, error) {
-	if owner == "" || !g.cfg.IsOpen(owner) {
+	isName := keys.CheckOwner(owner) == nil
+	if !isName {
 		return false, nil
 	}
 	c := claim{node, owner}
@@ -41,7 +49,7 @@ func (g *Guard) worksFor(node identity.UUID, owner string) (bool, error) {
 	if ok, err := owners.IsClaimed(ctx, g.bus, g.cfg.Realm, node, owner); !ok {
 		return false, err
 	}
-	// Log: A node of a joined machine has begun to list or manage the work of an owner that its app names.
+	// Log: A node of a joined machine asks about an owner that its app names. It is refused unless `keys/owners` allows that owner.
 	g.cfg.Logger.Info("machine works for an owner", slog.String("peer", node.String()), slog.String("owner", owner))
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -23,13 +23,12 @@ import (
 // them, too.
 
 // whyRefused is what a program hears that uses the key of its machine for more.
-const whyRefused = "the key of a machine does not allow this, but only questions about work by its whole id, " +
-	"or about an owner that its app names and that the servers' file keys/owners does not exclude; use a token from: tandem token login"
+const whyRefused = "the key of a machine does not allow this, but only questions about work by its whole id; use a token from: tandem token login"
 
 // A rule decides on the questions about one topic.
 type rule struct {
 	allows  func(question []byte) bool // If nil, it allows all.
-	refusal []byte                     // The encoded answer to the others.
+	refusal func(why string) []byte    // Returns the encoded answer to the others.
 }
 
 // rules returns the topics below api on which a machine may publish. The broker denies all others.
@@ -39,20 +38,30 @@ var rules = sync.OnceValue(func() map[string]rule {
 		"dashboard": {}, "token": {},
 
 		// A program learns why it gets nothing, unless it asks about an owner for which it works; see owners.go.
-		"owned":       {never, queue.Marshal(journal.Located{Doubt: whyRefused})},
-		"work":        {never, queue.Marshal(work.List{Doubt: whyRefused})},
-		"batches":     {never, batches.Refusal(whyRefused)},
-		"failures":    {failures.NamesOnlyIDs, failures.Refusal(whyRefused)},
-		"explain":     {never, work.ExplainRefusal(whyRefused)},
-		"explain-for": {never, work.ExplainRefusal(whyRefused)},
+		"owned":       {never, refuseSearch},
+		"work":        {never, refuseWork},
+		"batches":     {never, batches.Refusal},
+		"failures":    {failures.NamesOnlyIDs, failures.Refusal},
+		"explain":     {never, work.ExplainRefusal},
+		"explain-for": {never, work.ExplainRefusal},
 
-		"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, queue.Marshal(journal.Located{Doubt: whyRefused})},
-		"runs":    {decoded(allowsRuns), queue.Marshal(journal.RunList{Doubt: whyRefused})},
-		"history": {decoded(allowsHistory), work.HistoryRefusal(whyRefused)},
-		"ids":     {decoded(allowsID), runs.IDRefusal(whyRefused)},
-		"queue":   {allowsQueue, queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: whyRefused, Level: queue.Level})},
+		"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, refuseSearch},
+		"runs":    {decoded(allowsRuns), refuseRuns},
+		"history": {decoded(allowsHistory), work.HistoryRefusal},
+		"ids":     {decoded(allowsID), runs.IDRefusal},
+		"queue":   {allowsQueue, refuseQueue},
 	}
 })
+
+func refuseSearch(why string) []byte { return queue.Marshal(journal.Located{Doubt: why}) }
+
+func refuseWork(why string) []byte { return queue.Marshal(work.List{Doubt: why}) }
+
+func refuseRuns(why string) []byte { return queue.Marshal(journal.RunList{Doubt: why}) }
+
+func refuseQueue(why string) []byte {
+	return queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: why, Level: queue.Level})
+}
 
 // Topics returns the kinds of requests that a worker machine may send to the registrars, each as the last part of its
 // message subject. Each is also listed with the suffix that addresses all registrars instead of one.
