@@ -1,0 +1,21 @@
+package cluster
+
+import (
+	"context"
+	"testing"
+
+	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/work"
+)
+
+func TestSender_dependsOnATokenOnlyForOtherOwners(t *testing.T) {
+	t.Parallel()
+	n := &Node{cfg: Config{Owner: "shop"}}
+	for by, want := range map[string]string{"shop": "", "shop/ann": "", "ann/shop": "token"} {
+		ctx := context.WithValue(work.WithOrigin(t.Context(), "token"), runattempt.Key{}, &runattempt.Attempt{By: by})
+		if got := n.sender(ctx, runapi.Queue).Origin; got != want {
+			t.Errorf("a run of %s passes on the origin %q, want %q", by, got, want)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+//go:build unix
+
+package e2e_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
+	t.Parallel()
+	s := startSoleServer(t)
+	login := func(name string) *loneTandem {
+		person := s.withHome()
+		person.expect(0, ``, strings.Fields(s.expect(0, `^td login `, "token", "login", name))[1:]...)
+		return person
+	}
+	shop, ann := login("shop"), login("ann")
+	settings := filepath.Join(s.dir, "node.yaml")
+	writeSettings(t, settings, fmt.Sprintf("pools: {app: {command: [sh, -c], protocol: lines, workers: 3, dir: %q, owner: shop}}", s.dir))
+	awaitJoin(s.withHome().start(append(s.joinLine(), "--config", settings)...))
+	job := func(script string) []string { return []string{"exec", "app", "--", script} }
+	shop.await(`up`, job("echo up")...)
+
+	waiting := shop.expect(0, ``, "exec", "app", "-d", "--delay=1h", "--label=of-the-web", "--", "true")
+	shop.expect(0, `of-the-web`, job("./td runs -o json")...)
+	shop.expect(0, ``, job("./td cancel "+waiting+" --reason enough")...)
+	shop.await(`enough`, job("./td explain "+waiting)...)
+	shop.expect(0, ``, job("./td wait $(echo true | ./td exec --each - --queue app)")...)
+	shop.expect(0, ``, job("./td schedule add leap app --cron '0 0 29 2 *' -- true")...)
+	shop.expect(0, `leap`, "schedule", "list")
+	list := job("./td schedule list")
+	ann.expect(7, `the token of a job does not allow`, list...)
+
+	// An upgraded cluster has no such file.
+	owners := filepath.Join(s.state, "keys", "owners")
+	succeed(t, os.Remove(owners))
+	const advice = `add the line shop to the file keys/owners`
+	shop.expect(7, advice, list...)
+	shop.await(advice, job("./td runs 2>&1")...)
+	shop.expect(0, `a-child`, job("./td logs -f $(./td exec app --queue -- 'echo a-child')")...)
+	succeed(t, os.WriteFile(owners, []byte("shop\n"), 0o600))
+	shop.expect(0, `leap`, list...)
+
+	chain := shop.expect(0, ``, "exec", "app", "--queue", "--", "until [ -e revoked ]; do sleep 0.05; done; ./td wait $(./td exec app --queue -- './td schedule list')")
+	s.expect(0, `revoked the login token`, "token", "revoke", "shop")
+	succeed(t, os.WriteFile(filepath.Join(s.dir, "revoked"), nil, 0o600))
+	s.expect(0, ``, "wait", chain)
+}
