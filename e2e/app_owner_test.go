@@ -29,7 +29,8 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	shop.expect(0, `of-the-web`, job("./td runs -o json")...)
 	shop.expect(0, ``, job("./td cancel "+waiting+" --reason enough")...)
 	shop.await(`enough`, job("./td explain "+waiting)...)
-	shop.expect(0, ``, job("./td wait $(echo true | ./td exec --each - --queue app)")...)
+	batch := shop.expect(0, ``, job("echo true | ./td exec --each - --queue app 2>/dev/null")...)
+	shop.expect(0, ``, job("./td wait "+batch)...)
 	shop.expect(0, ``, job("./td schedule add leap app --cron '0 0 29 2 *' -- true")...)
 	shop.expect(0, `leap`, "schedule", "list")
 	list := job("./td schedule list")
@@ -40,6 +41,7 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	succeed(t, os.Remove(owners))
 	const advice = `add the line shop to the file keys/owners`
 	shop.expect(7, advice, list...)
+	shop.await(advice, job("./td batch show "+batch+" 2>&1")...)
 	shop.await(advice, job("./td runs 2>&1")...)
 	shop.expect(0, `a-child`, job("./td logs -f $(./td exec app --queue -- 'echo a-child')")...)
 	succeed(t, os.WriteFile(owners, []byte("shop\n"), 0o600))

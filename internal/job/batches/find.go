@@ -251,6 +251,9 @@ func names(a answer) string {
 // Without an answer, the batch is zero.
 func (f Finder) count(ctx context.Context, c countQuery) (Batch, error) {
 	a, err := f.ask(ctx, question{Count: &c})
+	if a.Batch == nil && a.Doubt != "" { // That is a [Refusal], which must not look like a batch without runs.
+		return Batch{}, &queue.RefusedError{Refusal: queue.NotAllowed, Why: a.Doubt}
+	}
 	b := *cmp.Or(a.Batch, new(Batch))
 	b.Since, b.Ended = b.Since.UTC(), b.Ended.UTC()
 	return b, err
