@@ -41,7 +41,7 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	succeed(t, os.Remove(owners))
 	const advice = `add the line shop to the file keys/owners`
 	shop.expect(7, advice, list...)
-	shop.await(advice, job("./td batch show "+batch+" 2>&1")...)
+	shop.await(advice, job("./td batch "+batch+" 2>&1")...)
 	shop.await(advice, job("./td runs 2>&1")...)
 	shop.expect(0, `a-child`, job("./td logs -f $(./td exec app --queue -- 'echo a-child')")...)
 	succeed(t, os.WriteFile(owners, []byte("shop\n"), 0o600))
