@@ -49,7 +49,7 @@ type RunOptions struct {
 	// Label is a text by which commands and the dashboard find the run.
 	Label string
 
-	// ID is the id that the run gets: any UUID of version 1 to 7, with or without dashes. A repeat of Queue returns that
+	// ID is the id that the run gets: any UUID, with or without dashes. A repeat of Queue returns that
 	// run while the history has it, by default for 30 days after its end. The same ID with another argument, other
 	// options or another owner is [ErrMisuse].
 	ID string

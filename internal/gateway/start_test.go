@@ -66,7 +66,7 @@ func TestRuns_anIDMustBeRecentOnlyInTheQuery(t *testing.T) {
 	// The header takes any UUID in any spelling, and the query takes those without a time.
 	const random = "3f2a91c4-0000-4000-8000-000000000001"
 	w.expect(202, random, "POST /v1/actors/math/double?run="+random, "1")
-	for _, id := range []string{random, "c232ab00-9414-11ec-b3c8-9f6bdeced846", "00000000-0000-0000-0000-000000000001", in(time.Hour), in(-48 * time.Hour)} {
+	for _, id := range []string{random, "d41d8cd9-8f00-b204-e980-0998ecf8427e", "c232ab00-9414-11ec-b3c8-9f6bdeced846", "00000000-0000-0000-0000-000000000001", in(time.Hour), in(-48 * time.Hour)} {
 		w.expect(202, id, postDouble, "1", "X-Tandem-Run: "+id)
 		w.expect(202, id, postDouble, "1", "X-Tandem-Run: "+strings.ToUpper(strings.ReplaceAll(id, "-", "")))
 		w.expect(422, "id-reused", postDouble, "2", "X-Tandem-Run: "+id)

@@ -49,7 +49,7 @@ export interface QueuedRunOptions extends QueueOptions {
   unique?: string;
   /** With `waiting`, a start does not return a unique run that works. It queues one more, which follows that run. */
   uniqueWhile?: "open" | "waiting";
-  /** The id of the run: any UUID of version 1 to 7. The same start returns that run while the history has it. */
+  /** The id of the run: any UUID. The same start returns that run while the history has it. */
   id?: string;
 }
 

@@ -59,7 +59,7 @@ func (h *Headers) parseRun(isRun bool) (id identity.UUID, err error) {
 	case !isRun:
 		return id, refuseID("only a run can have an id of your choice").WithHint("add X-Tandem-Queue: true, Prefer: respond-async or X-Tandem-Unattended")
 	case err != nil || !isVersion7(id):
-		return id, refuseID("run=%.40q is not a UUID of version 1 to 7", h.Run).WithHint("make one for each run, or send any text as Idempotency-Key")
+		return id, refuseID("run=%.40q is not a UUID that a run can have", h.Run).WithHint("make one for each run, or send any text as Idempotency-Key")
 	case h.Fresh && age.Abs() > freshError:
 		return id, refuseID("the time in the new id %v differs from the gateway's clock by %v", id, age.Abs()).WithHint("check both clocks, or leave out the id")
 	case age < -clockError:

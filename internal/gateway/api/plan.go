@@ -43,7 +43,7 @@ type PlanHeaders struct {
 	AfterCount string `header:"X-Tandem-After-Count" doc:"In place of X-Tandem-After, for a list that is empty or too long for a header: the body begins with so many whole ids of runs, each followed by a line feed."`
 	AfterTree  string `header:"X-Tandem-After-Tree" doc:"In place of X-Tandem-After: the whole id of a run, whose descendants count, too."`
 	AfterAny   string `header:"X-Tandem-After-Any" doc:"With true, the run begins after any end of the work for which it waits."`
-	ID         string `header:"X-Tandem-Run" doc:"The id that the run is to have: any UUID of version 1 to 7. While the history has that run, the same request starts nothing more and gets it. It implies X-Tandem-Queue."`
+	ID         string `header:"X-Tandem-Run" doc:"The id that the run is to have: any UUID. While the history has that run, the same request starts nothing more and gets it. It implies X-Tandem-Queue."`
 	Background bool   `query:"background" doc:"It changes nothing here. Gateways up to release 0.4 ignore the headers for retries, times, unique runs, after and the id, but refuse a request with this parameter."`
 	Extras     bool   `query:"extras" doc:"It changes nothing here. Gateways of release 0.5 ignore the headers that are newer, but refuse a request with this parameter."`
 

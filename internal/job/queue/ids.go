@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"slices"
@@ -15,20 +16,27 @@ import (
 // MaxIDSkew is how far the time in an id may be from the arrival of its run, if the id is to be its sort key.
 const MaxIDSkew = time.Minute
 
-// ParseID returns the id that a client has chosen for a run. It refuses those that the cluster derives for its own
-// records, because a run could otherwise take the place of another owner's attempt, output or failed call.
+// ParseID returns the id that a client has chosen for a run. Its version and variant do not matter.
 func ParseID(text string) (id identity.UUID, err error) {
-	if id.UnmarshalText([]byte(text)) != nil || id == (identity.UUID{}) {
-		return id, errors.New("not a UUID, or one of only zeros")
+	if id.UnmarshalText([]byte(text)) != nil {
+		return id, errors.New("not a UUID: write 32 hexadecimal digits, or derive a UUID of version 5 from the text")
 	}
-	if id.Version() >= 8 {
-		return id, errors.New("the versions from 8 on are reserved: use a UUID of version 1 to 7, such as version 5 for a hash")
-	}
-	// Derived ids have zeros and then a hash. A small number, as in the id of a test, cannot be one of them.
-	if [6]byte(id[:]) == [6]byte{} && [5]byte(id[9:]) != [5]byte{} {
-		return id, errors.New("ids that begin with twelve zeros are reserved: use a random UUID")
+	if isReserved(id) {
+		return id, errors.New("the cluster has reserved this id for its own records: derive a UUID of version 5 from it")
 	}
 	return id, nil
+}
+
+// isReserved reports whether id means "none", is the upper bound of searches, or may be that of a derived record. A run
+// with such an id could take the place of another owner's attempt, list or saved output.
+func isReserved(id identity.UUID) bool {
+	zeros := bytes.Count(id[:], []byte{0})
+	if zeros == len(id) || bytes.Count(id[:], []byte{0xff}) == len(id) || IsList(id) {
+		return true
+	}
+	// A derived id has six zero bytes and ten bytes of a hash. Only one in 20 million has four more zeros, as all numbers
+	// below 2^48 do.
+	return [6]byte(id[:]) == [6]byte{} && zeros < 10
 }
 
 // HasPastTime reports whether id begins with a time that is not in the future. A new id stands for the present, because

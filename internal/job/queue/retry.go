@@ -113,7 +113,7 @@ func (p Policy) Pause(attempt int, random float64) time.Duration {
 func AttemptID(run identity.UUID, attempt int) (id identity.UUID) {
 	sum := sha256.Sum256(fmt.Append(nil, "attempt", run, attempt))
 	copy(id[6:], sum[:])
-	// This byte holds the UUID version. No run's id has a version with this bit, so the ids cannot collide.
+	// The leading zeros keep runs from having this id; see ParseID. Earlier releases rely on this bit instead.
 	id[6] |= 0x80
 	return id
 }

@@ -25,19 +25,22 @@ func FramesBefore(run *journal.Run) uint64 { return uint64(max(run.Attempt-1, 0)
 
 // LogID returns the id under which a node keeps the output of the current attempt of run. Without retries, that is the
 // run's id. With retries, each attempt gets a derived id, so that no reader mistakes the end of an attempt for the end
-// of the run.
+// of the run. So does a run whose own id may be that of another run's log.
 func LogID(run *journal.Run) identity.UUID {
 	// Retries is how many are allowed. Attempt counts from 1, and is 0 for a run that never allowed any.
-	if run.Retries == 0 && run.Attempt <= 1 {
+	if run.Retries == 0 && run.Attempt <= 1 && !MayBeLogID(run.ID) {
 		return run.ID
 	}
 	id := queue.AttemptID(run.ID, attemptOf(run))
 	// Keep the timestamp of the run's id, by which old logs are removed.
 	copy(id[:6], run.ID[:])
-	// This byte holds the UUID version. No run's id has a version with this bit, so the ids cannot collide.
-	id[6] |= 0x80
+	id[6] |= 0x80 // See MayBeLogID.
 	return id
 }
+
+// MayBeLogID reports whether id has a UUID version from 8 on, as all derived ids of logs do. A client may choose such an
+// id for a run, too, so a node must never look for that run among its logs.
+func MayBeLogID(id identity.UUID) bool { return id[6]&0x80 != 0 }
 
 // firstAttempt returns the number of the first attempt of run whose output a reader with view v gets.
 func (v View) firstAttempt(run *journal.Run) int {

@@ -161,6 +161,8 @@ type Attachment struct {
 	View View
 	// The reader answers each announcement with a message; see [Large]. Only readers before release 0.4 do not.
 	Paced bool `cbor:",omitempty"`
+	// IsRun says that ID names a run, although it looks like the id of a log; see [MayBeLogID].
+	IsRun bool `cbor:",omitempty"`
 }
 
 // An Update is a message to a reader. It has frames, progress, an announcement, or the End as the last message.

@@ -109,7 +109,7 @@ const answerGrace = 2 * time.Second
 // attachAt streams the output of run from the manager on node to r, and returns the last message. The manager announces
 // large messages, which attachAt accepts when the reader has memory for them. If the node could not store the end of
 // the run, confirmEnd passes it to the registrars first, so that a crash cannot undo an end that the reader has seen.
-func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journal.Run, v View, r Reader) (end Update, err error) {
+func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journal.Run, request Attachment, r Reader) (end Update, err error) {
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
 	}
@@ -126,7 +126,7 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 	})()
 	// A full buffer makes the manager wait. Paced asks it to announce large messages.
 	manager := a.Node.Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
-	request := Attachment{ID: run.ID, View: v, Paced: true}
+	request.ID, request.Paced = run.ID, true
 	began := false
 	read := func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.
@@ -149,7 +149,7 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 	}
 	endpoint := AttachRun
 	// The reader also wants what a function has printed.
-	if v.Logs {
+	if request.View.Logs {
 		endpoint = AttachLog
 	}
 	_, openErr := endpoint.Open(opening, manager, request, read)

@@ -200,7 +200,7 @@ func (a Attacher) readLog(ctx context.Context, node identity.NodeID, run journal
 	attached := r.Attached
 	r.Attached = func(journal.Run) error { return attached(run) }
 	// Each attempt of a run has its own log. LogID names that of the current one.
-	last, err := a.attachAt(ctx, node, journal.Run{ID: LogID(&run), By: run.By}, v, r)
+	last, err := a.attachAt(ctx, node, journal.Run{ID: LogID(&run), By: run.By}, Attachment{View: v}, r)
 	if err != nil {
 		return End{}, fmt.Errorf("read the log on node %v: %w", node, err)
 	}

@@ -42,7 +42,7 @@ class RunOptions(TypedDict, total=False):
     unique_while: Literal["open", "waiting"] | None
     """With "waiting", a start does not return a unique run that works. It queues one more, which follows that run."""
     id: str | uuid.UUID | None
-    """The id of the run: any UUID of version 1 to 7. The same start returns that run while the history has it."""
+    """The id of the run: any UUID. The same start returns that run while the history has it."""
     after: HasId | str | uuid.UUID | Collection[HasId | str | uuid.UUID] | None
     """A run, a list of runs or a batch that must succeed first. `current_job().after` then has the results."""
     after_tree: HasId | str | uuid.UUID | None

@@ -23,17 +23,12 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	if !a.Paced {
 		return none, release.TooOld("the command or gateway " + caller(ctx).Node.Name)
 	}
-	// The reader may learn that the run comes here before this node does, so the lookup may wait for the dispatcher.
-	r, err := m.findArriving(ctx, a.ID)
+	r, err := findOutput(ctx, m, a)
 	if err != nil {
-		// The run is not in memory, but its log file may remain.
-		r = m.logs.loadRun(a.ID)
-	}
-	if r == nil {
 		return none, err
 	}
 	// If r is about to get a worker, wait briefly, so that the reader sees it running.
-	m.awaitBegin(ctx, r)
+	r.awaitBegin(ctx)
 	var broken error // Why the stream from the reader has ended.
 	// Readers are counted, because a run may be canceled after some time without one. The error shows whether the link
 	// to the reader's gateway broke, in which case the reader gets extra time to come back.
@@ -84,8 +79,38 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	return none, context.Cause(ctx)
 }
 
+// findOutput returns the run or the attempt that a reader asks for, from memory or from its log.
+func findOutput(ctx context.Context, m *Manager, a runs.Attachment) (*run, error) {
+	mayBeLog := runs.MayBeLogID(a.ID)
+	if mayBeLog && !a.IsRun { // A run with the same id must not hide the attempt.
+		if r := findAttempt(m, a.ID); r != nil {
+			return r, nil
+		}
+	}
+	// The reader may learn that the run comes here before this node does, so the lookup may wait for the dispatcher.
+	r, err := m.findArriving(ctx, a.ID)
+	if err != nil && !mayBeLog {
+		if logged := m.logs.loadRun(a.ID); logged != nil {
+			return logged, nil
+		}
+	}
+	return r, err
+}
+
+// findAttempt returns the attempt whose log has that id, or nil.
+func findAttempt(m *Manager, id identity.UUID) *run {
+	m.mu.Lock()
+	r := m.attempts[id]
+	isInMemory := r != nil && r.state != starting
+	m.mu.Unlock()
+	if isInMemory {
+		return r
+	}
+	return m.logs.loadRun(id)
+}
+
 // awaitBegin waits for a moment while r is on its way to a worker, so that a reader sees it running.
-func (m *Manager) awaitBegin(ctx context.Context, r *run) {
+func (r *run) awaitBegin(ctx context.Context) {
 	// A run that is not from the queue becomes visible only after it began.
 	if r.assignment == nil {
 		return
@@ -267,12 +292,18 @@ func (r *run) wakeReaders() {
 }
 
 // Output implements [journal.RunKeeper]. It returns the last size bytes of the output and result, as text, or nil if
-// the run is unknown. It builds the text without the lock, which is safe because the bytes of a block never change.
+// the run is unknown.
 func (m *Manager) Output(id identity.UUID, size int) []byte {
 	r, err := m.find(id)
 	if err != nil {
 		return nil
 	}
+	return textOf(m, r, size)
+}
+
+// textOf returns the last size bytes of the output and result of r. It builds the text without the lock, which is safe
+// because the bytes of a block never change.
+func textOf(m *Manager, r *run, size int) []byte {
 	m.mu.Lock()
 	blocks, result := slices.Clone(r.output.blocks), r.output.result
 	m.mu.Unlock()

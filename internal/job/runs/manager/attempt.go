@@ -67,7 +67,7 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	}
 	r.written = runs.FramesBefore(&r.Run)
 	r.output.last = r.written
-	// The log has an id of its own only if the run has retries. Readers find the attempt by that id.
+	// The log has an id of its own if the run has retries, for example. Readers find the attempt by that id.
 	if r.logID = runs.LogID(&r.Run); r.logID != r.id {
 		m.attempts[r.logID] = r
 	}

@@ -178,8 +178,16 @@ func TestAttempt_R15leavesTheNodeWhenItIsRetried(t *testing.T) {
 		if listed := w.manager.Runs(); len(listed) > 0 {
 			w.Errorf("the node lists %+v", listed)
 		}
-		if got := w.manager.Output(runs.LogID(&d.run), 100); string(got) != "1\n2\n" {
+		id := runs.LogID(&d.run)
+		r, err := findOutput(w.Context(), w.manager, runs.Attachment{ID: id})
+		if err != nil {
+			w.Fatal(err)
+		}
+		if got := textOf(w.manager, r, 100); string(got) != "1\n2\n" {
 			w.Errorf("the output of the attempt is %q", got)
+		}
+		if got := w.manager.Output(id, 100); got != nil {
+			w.Errorf("a run with the id of that log gets %q", got)
 		}
 	})
 }

@@ -64,7 +64,7 @@ func (n numbering) logID(main identity.UUID) (id identity.UUID) {
 	sum := sha256.Sum256(main[:])
 	copy(id[:], sum[:])
 	copy(id[:6], main[:]) // The timestamp, by which old logs are removed.
-	id[6] |= 0x80         // A UUID version that no run has.
+	id[6] |= 0x80         // See runs.MayBeLogID.
 	return id
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/simcluster"
@@ -111,6 +112,33 @@ func TestLog_opensVersion1(t *testing.T) {
 		if got, end := w.transcript(w.Context(), run, runs.View{}); got != "last words\n" || end.Run.Verdict() != "lost: its node has died" {
 			w.Errorf("the log of a node that was killed: %q, then %+v", got, end)
 		}
+	})
+}
+
+func TestLog_isNotReadByARunWithTheSameID(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("testdata/logs-v1")); err != nil {
+		t.Fatal(err)
+	}
+	logs, err := runlog.Open(dir, runlog.DefaultSize, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	withoutOwner := identity.UUID{0: 0x01, 1: 0xa0, 6: 0x70, 8: 0x80, 15: 2}
+	run := journal.Run{ID: identity.UUID{0: 0xd4, 6: 0xb2}, By: "alice", State: journal.RunLost}
+	logs.Rename(withoutOwner, runs.LogID(&run))
+	inEmptyWorld(t, func(w *world) {
+		defer w.withLogs(dir, Limits{})()
+		run.Actor = w.actor.ID()
+		if got, _ := w.transcript(w.Context(), run, runs.View{}); got != "last words\n" {
+			w.Errorf("the owner of the log reads %q", got)
+		}
+		other := journal.Run{ID: runs.LogID(&run), Actor: run.Actor, Node: run.Actor.Node, By: "bob", State: journal.RunOK}
+		// Only the frames matter, and not how the search for the other run ends.
+		_, _ = w.Attacher().Attach(w.Context(), other, runs.View{}, runs.Reader{Frame: func(f runs.Frame) error {
+			w.Errorf("another run reads %q", f.Text())
+			return nil
+		}})
 	})
 }
 

@@ -229,18 +229,18 @@ func (m *Manager) canceledByNode(why error) error {
 	return &cluster.Canceled{Canceller: m.node.ID(), Cause: why, Wave: identity.New()}
 }
 
-// find returns the run or the attempt with that id. A run whose client still waits for the actor to accept it counts as
+// find returns the run with that id. A run whose client still waits for the actor to accept it counts as
 // unknown, because the actor may refuse it.
 func (m *Manager) find(id identity.UUID) (*run, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if r := cmp.Or(m.all[id], m.attempts[id]); r != nil && r.state != starting {
+	if r := m.all[id]; r != nil && r.state != starting {
 		return r, nil
 	}
 	return nil, &runs.UnknownError{ID: id.String()}
 }
 
-// findArriving returns the run or the attempt with that id. A client may learn of an assignment before this node does,
+// findArriving returns the run with that id. A client may learn of an assignment before this node does,
 // so for an unknown id it first waits for the dispatcher's pending answer.
 func (m *Manager) findArriving(ctx context.Context, id identity.UUID) (*run, error) {
 	if r, err := m.find(id); err == nil {
