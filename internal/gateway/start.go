@@ -101,14 +101,16 @@ func (c *call) queueRun() (a *answer, isFinal bool) {
 	}
 	run, end := runs.Starter{Node: c.node, Gateway: c.node.ID().Node.Name}.QueueJob(ctx, c.work)
 	a, isFinal = c.answerStart(ctx, id, &run, &end)
-	if a.problem != nil && end.Code == job.CodeBusy && !c.work.BypassesQueue(c.in.Name) {
+	isFull := end.Code == job.CodeBusy && !c.work.BypassesQueue(c.in.Name)
+	if a.problem != nil && isFull && grant.Of(j.Context()) == nil {
 		a.problem.ErrorType = typeQueueFull
 	}
 	return a, isFinal
 }
 
 // typeQueueFull tells a full queue from a busy gateway, which has the same code. Clients wait only for the latter,
-// because a queue can stay full for hours.
+// because a queue can stay full for hours. A job does not get this type: it holds no web request, and would fail in the
+// middle of a fan-out.
 const typeQueueFull = "queue_full"
 
 // answerStart returns the answer to the start of the run id. If the start has failed and the run may exist, the answer

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
@@ -140,4 +141,10 @@ func TestRuns_aFullQueueHasItsOwnType(t *testing.T) {
 	}
 	w.expect(202, "queued", "POST /v1/actors/small/job", "1", queued)
 	w.expect(429, `"error_type":"queue_full"`, "POST /v1/actors/small/job", "1", queued)
+
+	b := w.serveLender(pool.Config{Workers: 1, Calls: []string{"small"}}).borrow("")
+	if got := b.expect(429, "busy", "POST /v1/actors/small/job", "1", queued, b.auth); strings.Contains(got, typeQueueFull) {
+		t.Errorf("a job is told not to wait for room: %s", got)
+	}
+	b.finish("return")
 }

@@ -63,6 +63,17 @@ def test_a_full_queue_is_an_error_at_once_except_for_a_batch(queue, answering):
     assert queue(url, batch=uuid.uuid4()).id == "x"
 
 
+def test_a_job_waits_for_room(answering, monkeypatch):
+    app = tandem.App("mail", queue_timeout=0.001)
+    app.connect(answering(FULL, answer(RUN)), retry=0)
+
+    @app.function
+    def send() -> None: ...
+
+    monkeypatch.setattr("tandem._connection.Connection.is_worker", True)
+    assert send.queue().id == "x"
+
+
 def test_a_frozen_server_may_have_the_run(queue, answering):
     url, id, limit = answering(b""), str(uuid.uuid4()), 0.05
     while True:  # On a busy machine, the time may be up before the request is sent.

@@ -103,8 +103,9 @@ class Caller:
         return await self._in_room(math.inf, start)
 
     async def _queue(self, message: Any) -> str:
-        """Queues a run within queue_timeout. Only a batch waits for room, because it may be larger than the queue."""
+        """Queues a run within queue_timeout. Only jobs and batches wait for room: they may have more runs than fit."""
         client, began = self.client, time.monotonic()
+        waits = Connection.is_worker or self.options.batch is not None
         of_app = math.inf if Connection.is_worker else self.endpoint.app._queue_timeout
         if (deadline := began + min(of_app, client._queue_timeout)) < math.inf:
             client = copy.copy(client)
@@ -115,7 +116,7 @@ class Caller:
                 try:
                     return (await self._start_run(client, message, True)).id
                 except Unavailable as error:
-                    if self.options.batch is None or deadline < time.monotonic() + 2 * error.retry_after:
+                    if not waits or deadline < time.monotonic() + 2 * error.retry_after:
                         raise
                     await self._pause(error, min(deadline, began + LONGEST_WAIT))
 

@@ -342,7 +342,8 @@ class AsyncClient(_Schedules):
         at_once is how many runs of that batch may work at once. It implies queue, as do priority and group.
         A repeated start with the same key, or the same run_id from new_run_id, returns the first one's run.
         With either, or with queue, the client itself repeats a start whose answer is lost.
-        A full queue raises Unavailable at once, except for a batch. Error.may_exist says whether a run may exist.
+        A full queue raises Unavailable at once, except for a batch or in a job.
+        Error.may_exist says whether a run may exist.
         The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
         With lost_after, it is killed and counts as lost when its machine has been cut off for so many seconds.
         "never" turns that off. The default is that of its function or machine, or else 15 minutes in a group.
