@@ -245,8 +245,8 @@ const sortKey = `coalesce(sort_id, id)`
 // sortRanges divides all runs between the indexes by id and those by sort key. Most random ids are higher than any time
 // before the year 2109. The bound saves a list from skipping these in an index by id.
 var sortRanges = [...]struct{ has, key string }{
-	{`sort_id IS NULL AND id < '04000000000000000000000000000000'`, `id`},
-	{`(sort_id IS NOT NULL OR id >= '04000000000000000000000000000000')`, sortKey},
+	{`sort_id IS NULL AND id < ` + firstHighID, `id`},
+	{hasSortIndex, sortKey},
 }
 
 // stateConditions returns a condition for each state that q may select. An index has the runs of each state in order.

@@ -43,12 +43,13 @@ type usage struct {
 }
 
 // keepPruning applies the history's age and size limits, in turns with the other registrars, until the store closes. It
-// skips rounds while the database is down, and shows each result in the status.
+// skips rounds while the database is down, and shows each result in the status. It also builds missing indexes.
 func (s *Store) keepPruning() {
 	for sleep.For(s.life, pruneEvery) == nil {
 		if s.checkUsable(s.life) != nil {
 			continue
 		}
+		s.recordProblem(&s.health.indexErr, s.buildIndexes(s.life))
 		ctx, stop := context.WithTimeout(s.life, maintenanceTimeout)
 		s.recordProblem(&s.health.pruneErr, s.pruneIfDue(ctx))
 		stop()

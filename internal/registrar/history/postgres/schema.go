@@ -51,6 +51,9 @@ func migrate(ctx context.Context, db executor, timeout time.Duration) error {
 				return fmt.Errorf("create or update the tables (%s): %w", name, err)
 			}
 		}
+		if err := indexIfSmall(ctx, tx); err != nil {
+			return fmt.Errorf("create the indexes: %w", err)
+		}
 		// migration counts the applied migrations. version is the last one that a registrar must know, and stays low so
 		// that earlier releases can still use the tables.
 		_, err = tx.Exec(ctx, `UPDATE tandem_meta SET version = greatest(version, 1), migration = $1`, len(names))

@@ -2,8 +2,10 @@ package postgres
 
 import (
 	"os"
+	"slices"
 	"testing"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
@@ -49,6 +51,48 @@ func TestMigrate_P9_changesAllOrNothingOfTheLastRelease(t *testing.T) {
 	}
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET migration = 99`)
 	check(t, s.check(t.Context()))
+}
+
+func TestMigrate_P9_indexesALargeTableAfterwards(t *testing.T) {
+	t.Parallel()
+	url := pgtest.URL(t)
+	loadRelease(t, url)
+	for _, name := range []string{"002_continuity", "003_tallies", "004_trees", "005_calls"} { // Those of release 0.5.0.
+		sql, err := migrations.ReadFile("migrations/" + name + ".sql")
+		check(t, err)
+		pgtest.Exec(t, url, string(sql))
+	}
+	// Deleted rows make the table large.
+	pgtest.Exec(t, url, `UPDATE tandem_meta SET migration = 5;
+		ALTER TABLE tandem_entries SET (autovacuum_enabled = false);
+		INSERT INTO tandem_entries (id, version, kind, account, head, reason)
+		SELECT gen_random_uuid(), 1, 'filler', '', '', repeat('x', 1500) FROM generate_series(1, 1000);
+		DELETE FROM tandem_entries WHERE kind = 'filler'`)
+	check(t, address(t, url).withConnection(t.Context(), testkit.Timeout, func(db executor) error { return needTables(t.Context(), db) }))
+	const indexes = `SELECT count(*) FROM pg_index WHERE indrelid = 'tandem_entries'::regclass AND indisvalid
+		AND indexrelid::regclass::text LIKE 'tandem_sorted_%'`
+	if got := pgtest.Exec(t, url, indexes); got != "0" {
+		t.Errorf("the migration has built %s indexes under its lock", got)
+	}
+	if got := pgtest.Exec(t, url, `SELECT version FROM tandem_meta`); got != "1" {
+		t.Errorf("the version has changed to %s, although earlier releases can use the tables", got)
+	}
+
+	s, chosen, next := open(t, url, Config{}), waiting(), waiting()
+	chosen.SortID, chosen.Record.Run.ID = chosen.ID(), identity.UUID{0: 0xd4, 6: 0xb2}
+	write(t, s, chosen, next)
+	write(t, s, &store.Entry{Record: moved(chosen, 1).Record, Source: store.FromReport}) // Its head lacks the sort id.
+	found, _, err := s.Runs(t.Context(), journal.RunQuery{Limit: 10}, func(*store.Entry) bool { return true })
+	check(t, err)
+	position := func(of *store.Entry) int {
+		return slices.IndexFunc(found, func(e *store.Entry) bool { return e.ID() == of.ID() })
+	}
+	if len(found) != 7 || position(chosen) != position(next)+1 {
+		t.Errorf("of %d runs, the chosen id is at %d and the next run at %d; want 7, the newest first", len(found), position(chosen), position(next))
+	}
+	testkit.Eventually(t, "all indexes are built", func() bool {
+		return s.buildIndexes(t.Context()) == nil && pgtest.Exec(t, url, indexes) == "5"
+	})
 }
 
 func TestLongStore_worksUnderAPublication(t *testing.T) {

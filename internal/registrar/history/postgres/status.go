@@ -37,6 +37,7 @@ type health struct {
 	failure  error      // Of the last check.
 	writeErr error      // Of the last write.
 	pruneErr error      // Of the last round of pruning.
+	indexErr error      // Of the last try to build missing indexes.
 	leadErr  error      // Of the last try to begin a leader term.
 	summary  summary    // Of the last check that has worked.
 	stranger error      // Names a registrar that has the leader term, and is not in this cluster.
@@ -304,6 +305,9 @@ func (s *Store) Status() store.Status {
 		status.Problem = errors.New("the history has no room for more keys, so starts with a new Idempotency-Key are refused; raise --history-size")
 	case sum.isShort:
 		status.AddWarning(fmt.Errorf("the history is full, and reaches back only to %s; raise --history-size, or lower --history-age", status.Oldest.Format(time.RFC3339)))
+	}
+	if h.indexErr != nil {
+		status.AddWarning(fmt.Errorf("lists are slow without an index; if this lasts, run the statement by hand: %w", h.indexErr))
 	}
 	if h.emptied != nil {
 		status.AddWarning(h.emptied)
