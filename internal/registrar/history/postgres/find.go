@@ -244,8 +244,10 @@ const sortKey = `coalesce(sort_id, id)`
 
 // sortRanges divides all runs between the indexes by id and those by sort key. Most random ids are higher than any time
 // before the year 2109. The bound saves a list from skipping these in an index by id.
+//
+// A new column has no statistics. With IS NULL, the planner would then expect few rows, and read all to sort them.
 var sortRanges = [...]struct{ has, key string }{
-	{`sort_id IS NULL AND id < ` + firstHighID, `id`},
+	{`num_nulls(sort_id) <> 0 AND id < ` + firstHighID, `id`},
 	{hasSortIndex, sortKey},
 }
 
