@@ -216,6 +216,8 @@ func (x *Explanation) summary() string {
 	}
 	if why == "" && x.Waits != nil {
 		why = x.Waits.Text
+	} else if x.Waits != nil && x.Waits.Cause == WaitNoPool {
+		why = x.Waits.Text + "; " + why
 	}
 	if !who.IsZero() && x.Outcome != RunLost { // The reason of a lost run names its cancel.
 		text += " by " + who.String()

@@ -227,7 +227,8 @@
 //
 // # Deploys
 //
-//	hello    defaults: {ENDPOINT: {deploy_wait}}
+//	hello    defaults: {ENDPOINT: {deploy_wait}}, code_hash
+//	call     may_move: true                            if a mismatch returns the run to the queue
 //	call     strict: true                              if the run has a deploy wait
 //	error    mismatch: true
 //
@@ -235,6 +236,9 @@
 // has not begun. A queued run then goes to other machines, and at last once more to one that has
 // said so, where the error counts. With strict, a worker that would ignore unknown members of the
 // argument should report a mismatch instead.
+//
+// code_hash is an optional text of up to 64 bytes, which must change whenever the worker may take
+// other arguments. After two machines with one hash have refused a run, the others with it are skipped.
 //
 // # Results of earlier work
 //

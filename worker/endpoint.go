@@ -9,7 +9,6 @@ import (
 	"os"
 	"reflect"
 	"strconv"
-	"sync/atomic"
 	"time"
 )
 
@@ -17,6 +16,7 @@ import (
 type Endpoint struct {
 	Declared
 	run       func(ctx context.Context, job *Job, call *Frame) (any, error)
+	argument  reflect.Type
 	lostAfter time.Duration
 	defaults  Defaults
 	schedule  *Schedule
@@ -38,8 +38,8 @@ func (e Endpoint) WithLostAfter(d time.Duration) Endpoint {
 // Arguments and results travel as JSON, except that a []byte travels as it is. If the
 // caller sends bytes, Arg may also be an [encoding.BinaryUnmarshaler]; other types get
 // base64 text. An argument that does not fit Arg fails the job as a [BadRequest].
-// A queued run first tries the other machines. Members that Arg lacks are ignored, and the
-// first such run prints a warning. If a run has a deploy wait, they do not fit either.
+// A queued run first tries the other machines. Members that Arg lacks are ignored, unless the
+// run has a deploy wait.
 func Func[Arg, Ret any](name string, run func(ctx context.Context, arg Arg) (Ret, error)) Endpoint {
 	return endpoint(name, false, func(ctx context.Context, _ *Job, arg Arg) (Ret, error) { return run(ctx, arg) })
 }
@@ -51,19 +51,17 @@ func Stream[Arg, Ret any](name string, run func(ctx context.Context, job *Job, a
 }
 
 func endpoint[Arg, Ret any](name string, streams bool, run func(context.Context, *Job, Arg) (Ret, error)) Endpoint {
-	var hasWarned atomic.Bool
-	return Endpoint{Declared: Declared{name, streams}, run: func(ctx context.Context, job *Job, call *Frame) (any, error) {
+	return Endpoint{Declared: Declared{name, streams}, argument: reflect.TypeFor[Arg](), run: func(ctx context.Context, job *Job, call *Frame) (any, error) {
 		var arg Arg
-		if err := parseArg(call, &arg, &hasWarned); err != nil {
+		if err := parseArg(call, &arg); err != nil {
 			return nil, &badRequest{error: fmt.Errorf("argument of %q: %w", name, err), mismatchOf: job}
 		}
 		return run(ctx, job, arg)
 	}}
 }
 
-// parseArg stores the argument of call in the value that arg points to. hasWarned says
-// that the endpoint has reported an unknown member.
-func parseArg(call *Frame, arg any, hasWarned *atomic.Bool) error {
+// parseArg stores the argument of call in the value that arg points to.
+func parseArg(call *Frame, arg any) error {
 	if call.Bytes != nil {
 		switch arg := arg.(type) {
 		case *[]byte:
@@ -74,22 +72,12 @@ func parseArg(call *Frame, arg any, hasWarned *atomic.Bool) error {
 		}
 	}
 	text := asJSON(call.Arg, call.Bytes)
-	mayWarn := call.Attempt > 0 && !hasWarned.Load()
-	if !call.Strict && !mayWarn {
+	if !call.Strict {
 		return json.Unmarshal(text, arg)
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
-	unknown := d.Decode(arg)
-	if unknown == nil || call.Strict {
-		return unknown
-	}
-	reflect.ValueOf(arg).Elem().SetZero()
-	err := json.Unmarshal(text, arg)
-	if err == nil && !hasWarned.Swap(true) {
-		fmt.Fprintf(os.Stderr, "worker: %s ignores a part of its argument (%.200v); with a deploy wait, the run would go to a worker that knows it\n", call.Endpoint, unknown)
-	}
-	return err
+	return d.Decode(arg)
 }
 
 // asJSON returns the argument or value of a frame as JSON: raw bytes become base64 text.

@@ -97,6 +97,7 @@ type Frame struct {
 	LostAfter map[string]string   `json:"lost_after,omitempty"`
 	Defaults  map[string]Defaults `json:"defaults,omitempty"` // by the names of endpoints
 	Schedules []Schedule          `json:"schedules,omitempty"`
+	CodeHash  string              `json:"code_hash,omitempty"` // the same for workers that take the same arguments
 
 	Endpoint    string          `json:"endpoint,omitempty"`
 	Arg         json.RawMessage `json:"arg,omitempty"`
@@ -141,6 +142,7 @@ type Frame struct {
 	RetryMS int64 `json:"retry_ms,omitempty"` // see [Retry]
 
 	Mismatch bool `json:"mismatch,omitempty"` // the job does not fit the code of the worker, and has not begun
+	MayMove  bool `json:"may_move,omitempty"` // in a call: a mismatch returns the run to the queue
 	Strict   bool `json:"strict,omitempty"`   // in a call: an unknown member of the argument is a mismatch
 	Snooze   bool `json:"snooze,omitempty"`   // see [Snooze]; RetryMS has the delay
 

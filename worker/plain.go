@@ -99,6 +99,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addBool("end", f.End)
 	o.addInt("credit", int64(f.Credit))
 	o.addBool("mismatch", f.Mismatch)
+	o.addBool("may_move", f.MayMove)
 	o.addBool("strict", f.Strict)
 	o.addBool("clean", f.Clean)
 	if h.Size != nil {
@@ -109,7 +110,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 
 // hasHelloMembers reports whether f has a member with which a worker introduces itself.
 func hasHelloMembers(f *Frame) bool {
-	return f.Version != 0 || len(f.Endpoints)+len(f.Features)+len(f.LostAfter)+len(f.Defaults)+len(f.Schedules) > 0
+	return f.Version != 0 || len(f.Endpoints)+len(f.Features)+len(f.LostAfter)+len(f.Defaults)+len(f.Schedules)+len(f.CodeHash) > 0
 }
 
 // hasRareJobMembers reports whether f describes a failure, a cancel, what else runs in the worker, or the work that a

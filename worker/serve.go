@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 
@@ -115,8 +116,10 @@ func (s *server) serve(concurrency int) error {
 func (s *server) hello() *Frame {
 	hello := &Frame{Kind: KindHello, Version: Version, LostAfter: map[string]string{}, Defaults: map[string]Defaults{}}
 	hello.Features = []Feature{FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing}
+	arguments := make(map[string]uint64)
 	for _, e := range s.endpoints {
 		hello.Endpoints = append(hello.Endpoints, e.Declared)
+		arguments[e.Name] = attempt.TypeHash(e.argument)
 		if e.lostAfter < 0 {
 			hello.LostAfter[e.Name] = "never"
 		} else if e.lostAfter > 0 {
@@ -131,6 +134,7 @@ func (s *server) hello() *Frame {
 			hello.Schedules = append(hello.Schedules, schedule)
 		}
 	}
+	hello.CodeHash = attempt.CodeHash(arguments)
 	return hello
 }
 

@@ -308,6 +308,7 @@ class _Worker:
         self.are_async: set[str] = set()
         self.take_bytes: set[str] = set()
         self.binary = False
+        self.code_hash = ""  # The package tandem sets it, for the member of hello with that name.
         self.receive_bytes: Any = None  # The package tandem sets it, to get large values without a copy; see _Input.
         self.arrivals: dict[int, _Arrival] = {}  # The arguments that come in parts, until their calls.
         self.children: dict[int, int] = {}  # The job of each child process, if concurrency is above 1.
@@ -1281,6 +1282,7 @@ class Job:
         self.mark: str | None = get("mark")  # The line of standard error at which the job's output begins.
         self._window: int = get("window", 0)  # 0 if the node has no flow control.
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
+        self._may_move: bool = get("may_move", False)  # A mismatch returns its run to the queue.
         self._is_plain: bool = get("plain", False)  # The argument only looks like a message of the package tandem.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
         self._borrowed: set[int] = set()  # The threads of executors that run what the job began before any cancel.
@@ -3223,6 +3225,8 @@ def serve(
     _worker.binary = binary
     _worker.can_report = "background" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
     declared = _declarations()
+    if _worker.code_hash:
+        declared["code_hash"] = _worker.code_hash
     os.register_at_fork(after_in_child=_after_fork)
     _watch_signal_handlers()
     _track_work()

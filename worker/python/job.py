@@ -81,6 +81,7 @@ class Job:
         self.mark: str | None = get("mark")  # The line of standard error at which the job's output begins.
         self._window: int = get("window", 0)  # 0 if the node has no flow control.
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
+        self._may_move: bool = get("may_move", False)  # A mismatch returns its run to the queue.
         self._is_plain: bool = get("plain", False)  # The argument only looks like a message of the package tandem.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
         self._borrowed: set[int] = set()  # The threads of executors that run what the job began before any cancel.

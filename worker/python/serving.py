@@ -66,6 +66,8 @@ def serve(
     _worker.binary = binary
     _worker.can_report = "background" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
     declared = _declarations()
+    if _worker.code_hash:
+        declared["code_hash"] = _worker.code_hash
     os.register_at_fork(after_in_child=_after_fork)
     _watch_signal_handlers()
     _track_work()

@@ -34,6 +34,7 @@ class _Worker:
         self.are_async: set[str] = set()
         self.take_bytes: set[str] = set()
         self.binary = False
+        self.code_hash = ""  # The package tandem sets it, for the member of hello with that name.
         self.receive_bytes: Any = None  # The package tandem sets it, to get large values without a copy; see _Input.
         self.arrivals: dict[int, _Arrival] = {}  # The arguments that come in parts, until their calls.
         self.children: dict[int, int] = {}  # The job of each child process, if concurrency is above 1.

@@ -11,10 +11,11 @@ import tandem
 from tandem import _serve
 
 
-def run(app, message=None):
+def run(app, message=None, may_move=False):
     """Runs the only function of app as a worker does."""
     (endpoint,) = app._endpoints.values()
-    result = endpoint.handler(SimpleNamespace(_is_plain=False, send=lambda _: asyncio.sleep(0)), message)
+    job = SimpleNamespace(_is_plain=False, _may_move=may_move, send=lambda _: asyncio.sleep(0))
+    result = endpoint.handler(job, message)
     return asyncio.run(result) if inspect.iscoroutine(result) else list(result or ())
 
 
@@ -90,5 +91,9 @@ def test_only_a_function_that_has_not_begun_is_a_mismatch(message, want):
         raise tandem.BadRequest("no")
 
     with pytest.raises(tandem.worker.BadRequest) as raised:
-        run(app, message)
+        run(app, message, may_move=True)
     assert (seen, hasattr(raised.value, "_tandem_mismatch")) == (want, "job" not in want)
+    seen.clear()
+    with pytest.raises(tandem.worker.BadRequest):
+        run(app, message)
+    assert "hook" in seen  # It sees each error that is final.

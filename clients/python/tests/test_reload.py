@@ -262,6 +262,7 @@ def test_runs_wait_for_a_reload_that_can_take_them():
         args = {"page": 1, "dpi": 300}, {"page": "iv"}, {"page": "i" * 50_000}
         runs = [client.start("edited/scan", arg, queue=True).id for arg in args]
         eventually(lambda: all("waits for a deploy" in str(client.get_run(id).waits) for id in runs))
+        assert "'dpi' is no parameter" in client.get_run(runs[0]).reason
         save("edited.py", SLOW_HOOK.replace("page: int", "page, dpi=0"))
         eventually(lambda: all(client.get_run(id).state == "ok" for id in runs))
         assert not any(client.get_run(id).attempts for id in runs)

@@ -46,6 +46,7 @@ func (a *Actor) Describe() goworker.Description {
 	for i := range a.endpoints {
 		e := &a.endpoints[i]
 		d := &goworker.Endpoint{IsTask: e.Task != nil, HasMailbox: e.Mailbox != nil, Grace: max(e.Grace, a.node.Cfg.CancelGrace)}
+		d.ArgumentHash = attempt.TypeHash(e.Argument)
 		d.Lane, _ = a.laneOf(e)
 		if e.Runs != nil {
 			d.IsDeclared, d.Defaults = true, e.Runs.Defaults

@@ -39,6 +39,8 @@ type Endpoint struct {
 	IsTask     bool
 	HasMailbox bool
 	Grace      time.Duration // How long it may take to end after a cancel.
+
+	ArgumentHash uint64 // It identifies the type of its argument. Zero is unknown.
 }
 
 // An Ask asks for a slot in the lane of an endpoint. Older nodes refuse an unknown field, so a new one must be omitted

@@ -19,7 +19,7 @@ import (
 // A Pool runs jobs in processes. It is safe for concurrent use.
 type Pool struct {
 	cfg         atomic.Pointer[settings] // See config.
-	isReloading atomic.Bool              // See [Pool.Reloads].
+	isReloading atomic.Bool              // See [Pool.Code].
 	log         *slog.Logger
 	group       *process.Group
 	meter       *meter

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/process"
@@ -31,6 +32,8 @@ type settings struct {
 	release func()                // Ends their hold of that gateway, and their parents. It may be called twice.
 	forker  *forker               // nil without Fork.
 	reloads int                   // How many settings have applied before them.
+
+	codeHash atomic.Pointer[string] // See [Pool.Code]. It is nil before the first hello.
 
 	// The pool's mu guards what follows.
 	serves       []worker.Declared    // The endpoints that the first worker, or the Config, has declared.
@@ -99,13 +102,24 @@ func (p *Pool) Reload(ctx context.Context, cfg Config) (old *Entrance, err error
 	return p.ReloadAt(ctx, cfg, nil)
 }
 
-// Reloads returns how many reloads have succeeded, and whether another is in progress. p may be nil.
-func (p *Pool) Reloads() (n int, isReloading bool) {
-	if p == nil {
-		return 0, false
-	}
+// Code describes the code of the workers: its hash, which is empty unless all have declared the same one, how many
+// reloads have succeeded, and whether another is in progress.
+func (p *Pool) Code() (hash string, reloads int, isReloading bool) {
 	isReloading = p.isReloading.Load() // First, so that a reload that ends just now shows in one of the results.
-	return p.config().reloads, isReloading
+	s := p.config()
+	if declared := s.codeHash.Load(); declared != nil {
+		hash = *declared
+	}
+	return hash, s.reloads, isReloading
+}
+
+// noteCodeHash records what a worker has declared. Files may change without a reload, so workers may disagree. The
+// pool's mu is held.
+func (s *settings) noteCodeHash(hash string) {
+	if old := s.codeHash.Load(); old != nil && *old != hash {
+		hash = ""
+	}
+	s.codeHash.Store(&hash)
 }
 
 // A Barrier lets several pools change their settings together, or not at all.

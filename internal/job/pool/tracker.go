@@ -26,6 +26,7 @@ type Attempt struct {
 	Retries  int          // How often the run may be repeated.
 	Tick     time.Time    // Zero unless a tick of a schedule has queued the run.
 	Due      time.Time    // Since when the attempt has waited.
+	MayMove  bool         // A mismatch returns the run to the queue.
 	IsStrict bool         // See [worker.Frame].
 	After    worker.After // Zero unless the run has waited for other work.
 	// Awaited names that work, or is nil.
@@ -148,7 +149,7 @@ func (t *Tracker) addAttempt(call *worker.Frame) {
 		call.TickMS = t.attempt.Tick.UnixMilli()
 	}
 	call.Attempt, call.Retries = t.attempt.Number, t.attempt.Retries
-	call.Strict = t.attempt.IsStrict
+	call.Strict, call.MayMove = t.attempt.IsStrict, t.attempt.MayMove
 	if t.attempt.After != (worker.After{}) {
 		call.After = &t.attempt.After
 	}

@@ -6,11 +6,21 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// A Code identifies the code that an actor runs.
+// A Code identifies the code that an actor runs. Without Actor, it stands for all actors with its Hash.
 type Code struct {
 	Actor   identity.UUID `cbor:"1,keyasint"`
 	Reloads int           `cbor:"2,keyasint,omitempty"` // How often its pool has replaced its workers.
+	Hash    string        `cbor:"3,keyasint,omitempty"` // The same for actors that take the same arguments. Empty is unknown.
 }
+
+// Limits of texts that come from workers.
+const (
+	MaxCodeHash       = 64  // In bytes. A longer hash counts as unknown.
+	MaxMismatchReason = 200 // In characters.
+)
+
+// Code returns the code of the actor of w.
+func (w *Want) Code() Code { return Code{w.Actor.UUID, w.Reloads, w.CodeHash} }
 
 // A Mismatch says that a run was returned because its arguments or its task do not fit the code of an actor.
 type Mismatch struct {
@@ -18,11 +28,13 @@ type Mismatch struct {
 	Wait time.Duration `cbor:"2,keyasint,omitempty"` // The deploy wait of the run, or else of its function.
 	// Waiting is that of the assignment, if the node has reported the run as running. The store has then dropped its own.
 	Waiting *Waiting `cbor:"3,keyasint,omitempty"`
+	Reason  string   `cbor:"4,keyasint,omitempty"` // The error of the worker. It is empty for a private run.
 }
 
 // A Deploy is the state of a run that some actor could not take.
 type Deploy struct {
-	Mismatched []Code    `cbor:"1,keyasint,omitempty"` // At most one for each live actor.
+	Mismatched []Code    `cbor:"1,keyasint,omitempty"` // At most one for each live actor or hash.
 	Until      time.Time `cbor:"2,keyasint,omitzero"`  // The end of its deploy wait, once that has begun.
 	IsWaiting  bool      `cbor:"3,keyasint,omitempty"` // That end has not come.
+	Reason     string    `cbor:"4,keyasint,omitempty"` // That of the last mismatch.
 }

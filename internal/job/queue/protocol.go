@@ -207,6 +207,8 @@ type Offer struct {
 	Runs      int              `cbor:"2,keyasint"` // Roughly how many.
 	Endpoints []string         `cbor:"3,keyasint"` // Those that they want.
 	Actor     identity.ActorID `cbor:"4,keyasint"` // The node takes runs for it. It is its own, or that of a node that takes none.
+	// AsksCode asks for a Want with CodeHash, even if no worker is free.
+	AsksCode bool `cbor:"60,keyasint,omitempty"`
 }
 
 // An Exchange asks for runs, and says what has become of earlier ones. A node has one under way at a time. It does not
@@ -251,9 +253,10 @@ type Want struct {
 	IsCordoned bool `cbor:"12,keyasint,omitempty"`
 	// Entities says that Actor is the host of a kind, and that the node finds the entity of each run itself.
 	Entities bool `cbor:"13,keyasint,omitempty"`
-	// Reloads is that of the actor's [Code]. IsReloading says that new workers are starting.
-	Reloads     int  `cbor:"60,keyasint,omitempty"`
-	IsReloading bool `cbor:"61,keyasint,omitempty"`
+	// Reloads and CodeHash are those of the actor's [Code]. IsReloading says that new workers are starting.
+	Reloads     int    `cbor:"60,keyasint,omitempty"`
+	IsReloading bool   `cbor:"61,keyasint,omitempty"`
+	CodeHash    string `cbor:"62,keyasint,omitempty"`
 }
 
 // A Waiter describes a run that is due and waits, so that the dispatcher need not read its entry.

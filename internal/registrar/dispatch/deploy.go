@@ -20,16 +20,32 @@ import (
 // does not fit returns with a mismatch, and remembers that code. Runs with the same mismatches wait in one list, which
 // those actors skip. When no other actor is left, and the deploy wait is over, one of them gets the run a last time.
 // So it fails with the error of a worker, and the dispatcher need not store an error that may be private.
+//
+// When two actors with the same hash have returned a run, all with that hash skip it. One is not enough, because a hash
+// does not cover the settings of a machine.
 
-// A poolCode is what a pool has last said about its code.
-type poolCode struct {
-	name        string
-	reloads     int
+// An actorCode is what an actor has last said about its code.
+type actorCode struct {
+	name, node  string
+	code        queue.Code
 	isReloading bool
 }
 
 // codeKey returns the text for c in [order.Needs].
-func codeKey(c queue.Code) string { return fmt.Sprintf("[%x %d]", c.Actor[:], c.Reloads) }
+func codeKey(c queue.Code) string {
+	if c.Actor == (identity.UUID{}) {
+		return fmt.Sprintf("[%x]", c.Hash)
+	}
+	return fmt.Sprintf("[%x %d]", c.Actor[:], c.Reloads)
+}
+
+// isMismatched reports whether the code c is among mismatched, which is that field of [order.Needs].
+func isMismatched(mismatched string, c queue.Code) bool {
+	if mismatched == "" {
+		return false
+	}
+	return strings.Contains(mismatched, codeKey(c)) || strings.Contains(mismatched, codeKey(queue.Code{Hash: c.Hash}))
+}
 
 // deployNeeds returns the fields Mismatched and Deploy of the needs of a waiting run.
 func deployNeeds(w *queue.Waiting) (mismatched string, wait order.DeployWait) {
@@ -81,13 +97,25 @@ func isLateMismatch(r queue.Return) bool { return r.Mismatch != nil && r.Mismatc
 
 // noteMismatch records m in the returned run e, and begins its deploy wait.
 func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
-	s.pools.invalidateActors() // An actor with other code may just have started.
+	s.pools.invalidateActors()      // An actor with other code may just have started.
+	isLive := make(map[string]bool) // By hash.
 	isOther := make(map[identity.UUID]bool)
 	for _, a := range s.pools.actorsOf(subqueueOf(&e.Record.Run).Actor) {
 		isOther[a.UUID] = a.UUID != m.Code.Actor
+		isLive[s.offers.codes[a.UUID].code.Hash] = true
 	}
-	d := &e.Waiting.Deploy
-	d.Mismatched = append(slices.DeleteFunc(slices.Clone(d.Mismatched), func(c queue.Code) bool { return !isOther[c.Actor] }), m.Code)
+	d, added := &e.Waiting.Deploy, m.Code
+	d.Mismatched = slices.DeleteFunc(slices.Clone(d.Mismatched), func(c queue.Code) bool {
+		switch {
+		case c.Hash != "" && c.Hash == m.Code.Hash && c.Actor != m.Code.Actor:
+			added = queue.Code{Hash: c.Hash}
+			return true
+		case c.Actor == identity.UUID{}:
+			return !isLive[c.Hash]
+		}
+		return !isOther[c.Actor]
+	})
+	d.Mismatched, d.Reason = append(d.Mismatched, added), fmt.Sprintf("%.*s", queue.MaxMismatchReason, m.Reason)
 	s.round.beginDeployWait(e.Waiting, m.Wait)
 }
 
@@ -147,18 +175,34 @@ func (pt *poolTable) mayAwaitEndpoint(a *queue.Add) bool {
 
 // noteCode records which code the actor of w runs.
 func (ot *offerTable) noteCode(w *queue.Want) {
-	if w.Workers == 0 { // It only says why runs are not taken.
+	if w.Workers == 0 && w.CodeHash == "" { // It only says why runs are not taken.
 		return
 	}
-	if old := ot.codes[w.Actor.UUID]; old.reloads != w.Reloads || old.isReloading != w.IsReloading {
-		ot.codes[w.Actor.UUID] = poolCode{w.Subqueue.Actor, w.Reloads, w.IsReloading}
+	if ot.codeOf(w.Actor.UUID) != w.Code() || ot.codes[w.Actor.UUID].isReloading != w.IsReloading {
+		ot.codes[w.Actor.UUID] = actorCode{w.Subqueue.Actor, w.Actor.Node.Name, w.Code(), w.IsReloading}
 		ot.offerMismatched(w.Subqueue.Actor)
 	}
 }
 
+// codeOf returns the code of an actor, as far as it is known.
+func (ot *offerTable) codeOf(actor identity.UUID) queue.Code {
+	return cmp.Or(ot.codes[actor].code, queue.Code{Actor: actor})
+}
+
+// noteDeclared forgets the hash of a pool that may have been reloaded. The next offer asks for it.
+func (ot *offerTable) noteDeclared(p *queue.Pool) {
+	for id, c := range ot.codes {
+		if c.name == p.Name && c.node == p.Node {
+			c.code.Hash = ""
+			ot.codes[id] = c
+		}
+	}
+	ot.offerMismatched(p.Name)
+}
+
 // expireCodes forgets the code of actors that are gone.
 func (ot *offerTable) expireCodes() {
-	maps.DeleteFunc(ot.codes, func(id identity.UUID, c poolCode) bool {
+	maps.DeleteFunc(ot.codes, func(id identity.UUID, c actorCode) bool {
 		return !slices.ContainsFunc(ot.pools.actorsOf(c.name), func(a identity.ActorID) bool { return a.UUID == id })
 	})
 }
@@ -173,7 +217,7 @@ func (ot *offerTable) offerMismatched(name string) {
 
 // hasMismatched reports whether the present code of an actor has returned the runs with these needs.
 func (ot *offerTable) hasMismatched(actor identity.UUID, needs order.Needs) bool {
-	return needs.Mismatched != "" && strings.Contains(needs.Mismatched, codeKey(queue.Code{Actor: actor, Reloads: ot.codes[actor].reloads}))
+	return isMismatched(needs.Mismatched, ot.codeOf(actor))
 }
 
 // awaitsOtherCode reports whether the runs of n must not get their last try yet: their deploy wait lasts, or an actor
@@ -191,7 +235,7 @@ func (ot *offerTable) awaitsOtherCode(n need, needs order.Needs) bool {
 	})
 }
 
-// whyMismatched is shown to observers, so it cannot quote the worker's error, which may have arguments.
+// whyMismatched is also shown to clients who may not read errors. The reason of the run has that of the worker.
 const whyMismatched = "the code there does not fit its arguments, or lacks its task"
 
 // withDeployWait adds to w until when its run waits for a deploy, if no machine takes it. w may be nil.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -110,5 +111,37 @@ func TestDeploy_Q29AdmitsAnUnknownFunctionForItsTime(t *testing.T) {
 		w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "because no machine with the pool farm takes it: it lacks new"})
 		refuse(6)
 		w.is(journal.RunFailed, id)
+	})
+}
+
+func TestDeploy_Q28TriesTheSameCodeOnlyTwice(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		busy, updated := w.join("busy", "job"), w.join("updated", "job")
+		asks := func(actor identity.ActorID, workers int, hash string) *queue.Exchange {
+			x := wants(actor, workers)
+			x.Wants[0].CodeHash = hash
+			return x
+		}
+		refuse := func(actor identity.ActorID, hash string) {
+			w.ask(mismatches(w.tries(asks(actor, 1, hash), true).Run, queue.Mismatch{Code: queue.Code{Hash: hash}, Reason: "no dpi"}))
+		}
+		id := w.add()
+		refuse(a, "old")
+		refuse(b, "old")
+		w.pass(offerEvery)
+		if offers := w.notice(busy).Offers; len(offers) != 1 || !offers[0].AsksCode {
+			w.Errorf("the busy actor has got %+v, want a question for its code", offers)
+		}
+		w.ask(asks(busy, 0, "old"))
+		w.ask(asks(updated, 0, "new"))
+		if got := w.ask(asks(a, 1, "old")).Assigned; len(got) > 0 {
+			w.Fatalf("before the new code has tried, the old gets %+v", got)
+		}
+		refuse(updated, "new")
+		if got := w.entries[id].Waiting.Deploy.Reason; got != "no dpi" {
+			w.Errorf("the reason is %q", got)
+		}
+		w.tries(asks(a, 1, "old"), false)
 	})
 }

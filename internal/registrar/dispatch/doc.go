@@ -97,6 +97,7 @@
 //	    that a step still waits for. No step begins after it, even if any end would do.
 //	Q28 A run that does not fit the code of an actor returns without an attempt. That code
 //	    gets it again only when no live actor is left that may take it, and then fails it.
+//	    Two actors with the same hash of their code answer for all that have it.
 //	Q29 A deploy wait puts off that failure, and admits an unknown function. It counts from
 //	    the first mismatch, or from when all actors have refused the endpoint.
 //	Q30 A run whose job snoozes waits again, and so does a drained one that has asked for

@@ -166,7 +166,8 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		// Watch the run, so that it is given up if its node stays silent.
 		s.track(e)
 		picked.call.answer.Position = s.timeline.advance(x.Node.UUID)
-		isLastTry := slices.Contains(waiting.Deploy.Mismatched, queue.Code{Actor: taker.UUID, Reloads: x.Wants[picked.want].Reloads})
+		mismatched, _ := deployNeeds(&waiting)
+		isLastTry := isMismatched(mismatched, x.Wants[picked.want].Code())
 		// publicRun omits the summary of the arguments, which only the owner may read.
 		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{Want: picked.want, Run: *publicRun(e), Waiting: waiting, MayMismatch: !isLastTry})
 	}

@@ -307,7 +307,7 @@ func (s *queueState) handle(c *call) {
 		// A node announces which endpoints and owners its pools accept.
 		for _, p := range r.Pools {
 			s.pools.declare(p)
-			s.offers.offerMismatched(p.Name)
+			s.offers.noteDeclared(&p)
 		}
 	}
 }

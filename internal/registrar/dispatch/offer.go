@@ -37,7 +37,7 @@ type offerTable struct {
 	refused      map[need]*refusals
 	backlogSince map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
 	full         map[recipient]fullReport
-	codes        map[identity.UUID]poolCode // By actor, for the pools that have ever reloaded.
+	codes        map[identity.UUID]actorCode // For the actors that have a hash, or have ever reloaded.
 }
 
 // A fullReport is the latest word of a node that it takes no further run.
@@ -56,7 +56,7 @@ func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poo
 		refused:      make(map[need]*refusals),
 		backlogSince: make(map[order.Subqueue]time.Time),
 		full:         make(map[recipient]fullReport),
-		codes:        make(map[identity.UUID]poolCode),
+		codes:        make(map[identity.UUID]actorCode),
 	}
 }
 
@@ -151,6 +151,7 @@ func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, read
 		if refused := ot.refused[need{subqueue, name}]; refused == nil || ot.round.now.Sub(refused.actors[a.UUID]) >= refusalTimeout {
 			o.Endpoints = append(o.Endpoints, endpoint)
 			o.Runs += n
+			o.AsksCode = o.AsksCode || needs.Mismatched != "" && ot.codeOf(a.UUID).Hash == ""
 		}
 	}
 	// An endpoint appears once for each set of requirements, so remove duplicates.

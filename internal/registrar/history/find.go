@@ -222,6 +222,8 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	// A queued run from a backup waits for an operator to release it, because it may have run already.
 	case e.IsWaiting() && e.Restored:
 		r.Reason = onHold
+	case e.IsWaiting() && e.Waiting != nil && e.Waiting.Deploy.Reason != "":
+		r.Reason = "a worker could not take it: " + e.Waiting.Deploy.Reason
 	case r.IsOver() || e.IsWaiting() || nodeAnswers:
 		return r
 	// The run is not over, so IsOpen only rules out that it was marked as lost.

@@ -30,6 +30,7 @@ class _AppState:
         self._errors: dict[str, type[Exception]] = {}
         self._types: dict[type, Declared] = {}
         self._arounds: list[Factory] = []
+        self._code_folders: Callable[[], list[str]] = list  # Returns those with code that only jobs import.
 
 
 class Definition:

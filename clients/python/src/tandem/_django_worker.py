@@ -32,6 +32,7 @@ PLAIN, ASYNC = "django_task", "django_async_task"
 def add_to(app: App) -> None:
     """Adds a function for each kind of task, since the kind decides how a worker cancels it."""
     app.around(_Connections)
+    app._code_folders = _task_folders
 
     @app.function
     def django_task(task: str, args: Any = (), kwargs: Any = None, using: Any = None) -> Any:
@@ -56,6 +57,13 @@ def add_to(app: App) -> None:
     for name in PLAIN, ASYNC:
         app._endpoints[name].named_by = "task"
         app._endpoints[name].check = functools.partial(_check_task, name == ASYNC)
+
+
+def _task_folders() -> list[str]:
+    """Returns the folders from which find_task may import modules."""
+    project = sys.modules.get((settings.SETTINGS_MODULE or "").partition(".")[0])
+    own = [config.path for config in apps.get_app_configs() if not config.name.startswith("django.")]
+    return [*own, *getattr(project, "__path__", ())]
 
 
 def _check_task(is_async: bool, task: str, args: Any = (), kwargs: Any = None, using: Any = None) -> None:
@@ -130,7 +138,7 @@ class _Attempt:
         self._result = new_result(task, job.caller_id, status, args, kwargs, worker_ids=workers, **times)
 
     def send(self, signal: Any) -> None:
-        if self._result.status != TaskResultStatus.READY:  # A task that has snoozed has not finished.
+        if self._result.status != TaskResultStatus.READY:  # A task that waits again has not finished.
             signal.send(type(self._result.task.get_backend()), task_result=self._result)
 
     def call(self) -> Any:
@@ -154,8 +162,11 @@ class _Attempt:
             self._result = dataclasses.replace(self._result, status=TaskResultStatus.READY)
             raise
         except BaseException as error:
-            if _is_refused_behind_decorator(error, self._result.task.func, self._args(), self._result.kwargs):
+            call = self._result.task.func, self._args(), self._result.kwargs
+            if current_job()._may_move and _is_refused_behind_decorator(error, *call):
+                self._result = dataclasses.replace(self._result, status=TaskResultStatus.READY)
                 mismatch(error)
+                raise
             path = vars(error)["_tandem_type"] = f"{type(error).__module__}.{type(error).__qualname__}"
             self._end(TaskResultStatus.FAILED, TaskError(exception_class_path=path, traceback=traceback.format_exc()))
             raise

@@ -36,11 +36,13 @@ class Invocation:
     """One run of a function. As a context manager, it describes the function's exception for the caller."""
 
     _refusal: BaseException | None = None  # Why the arguments are wrong.
+    _unread: tuple[dict[str, Any], Sequence[Any], bool] | None = None  # If the names were checked before the hooks.
     _arguments: tuple[Sequence[Any], dict[str, Any], bool] | None = None  # If they were read before the hooks.
 
     def __init__(self, endpoint: Definition, job: Any, message: Any) -> None:
         self._endpoint, self._signature = endpoint, endpoint.signature
         self._message, self._is_plain = message, job._is_plain
+        self._may_move = job._may_move
         # Until the arguments are read, this is for the exception of a hook.
         self._is_exact = EXACT in message if type(message) is dict else not self._is_plain and is_packed(message)
         if endpoint.named_by and type(message) is dict:
@@ -48,6 +50,8 @@ class Invocation:
 
     def __enter__(self) -> Invocation:
         """Checks what it can before the hooks, so that they do not run for a job that goes to another machine."""
+        if not self._may_move:  # The error is final, so the hooks must see it.
+            return self
         try:
             self._unread = self._signature.check_names(self._message, self._is_plain)
             if check := self._endpoint.check:
@@ -71,7 +75,8 @@ class Invocation:
     def call(self) -> Any:
         """Reads the arguments, and calls the function. It runs inside the hooks, which validators may need."""
         try:
-            args, kwargs, self._is_exact = self._arguments or self._signature.read_values(*self._unread)
+            unread = self._unread or self._signature.check_names(self._message, self._is_plain)
+            args, kwargs, self._is_exact = self._arguments or self._signature.read_values(*unread)
         except BadValue as error:
             refusal = self._refusal = mismatch(helper().BadRequest(str(error)))
             raise refusal from None

@@ -15,6 +15,7 @@ from typing import Any
 
 from . import _around
 from ._app import APPS, App
+from ._code_hash import code_hash
 from ._connection import Connection
 from ._endpoint import Endpoint
 from ._entity import ServedEntity
@@ -215,6 +216,8 @@ def work(part: str, sources: Sequence[str]) -> None:
             raise NoApp(f"importing {sources[0]} gives the app {name} no entity {cls}: define it at the top level")
         entity = ServedEntity(kind)
         endpoints, setup, teardown = kind.endpoints, entity.start, entity.end
+    else:
+        helper()._worker.code_hash = code_hash(app)
     if "TANDEM_WORKER_FORK" in os.environ:
         for endpoint in endpoints.values():
             endpoint.signature  # noqa: B018 # Otherwise each forked worker would make it, and import what that takes.

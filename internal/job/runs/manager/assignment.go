@@ -67,7 +67,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, awaited: awaitedBy(&a.Run, &a.Waiting), isPrivate: a.Waiting.Private,
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
 		client:      clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
-		mayMismatch: a.MayMismatch, code: queue.Code{Actor: req.Wants[a.Want].Actor.UUID, Reloads: req.Wants[a.Want].Reloads},
+		mayMismatch: a.MayMismatch, code: req.Wants[a.Want].Code(),
 	}
 	// Entries that release 0.4 stored have no limits.
 	if limits := a.Waiting.Limits; limits != nil {

@@ -73,6 +73,7 @@ type consumer struct {
 	declined     map[offerKey]queue.Want
 	ended        []ended
 	returned     []queue.Return
+	mismatched   []journal.Run         // The runs of returned that the store may still have as running.
 	unbegun      map[identity.UUID]int // The runs that the dispatcher has asked about, and their versions.
 	owesPosition bool                  // The dispatcher has asked for it.
 
@@ -331,7 +332,7 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Enforces: enforces,
 				Plans: true, Defaults: defaults, Entities: s.isForEntities(),
 			})
-			req.Wants[i].Reloads, req.Wants[i].IsReloading = s.pool.Reloads()
+			s.describeCode(&req.Wants[i])
 			// The number of offers so far later shows whether another offer overtook the answer.
 			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offerCount)
 		}
@@ -367,6 +368,7 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	}
 	for _, r := range req.Returned {
 		delete(c.held, r.Run)
+		c.mismatched = slices.DeleteFunc(c.mismatched, func(run journal.Run) bool { return run.ID == r.Run })
 	}
 	// The dispatcher has not seen these assigned runs begin. The next request returns those that never arrived.
 	for _, r := range a.Unbegun {

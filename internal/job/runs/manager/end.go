@@ -44,7 +44,7 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	}
 	if r.transition(e) { // Otherwise the stop of the node has ended the run already.
 		if e == mismatched {
-			m.prepareMismatch(r)
+			m.prepareMismatch(r, err)
 		}
 		m.enterFinalState(r, end, err)
 	}

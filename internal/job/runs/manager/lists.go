@@ -18,7 +18,7 @@ func (m *Manager) Runs() []journal.Run {
 			all = append(all, r.listed())
 		}
 	}
-	return all
+	return append(all, m.consumer.mismatched...)
 }
 
 // RunsWith returns the state of the runs with these ids, for the registrars. It leaves out starts that have not begun,
@@ -29,6 +29,8 @@ func (m *Manager) RunsWith(ids []identity.UUID) (found []journal.Run) {
 	for _, id := range ids {
 		if r := m.all[id]; r != nil && r.state != starting {
 			found = append(found, r.listed())
+		} else if returning, ok := m.consumer.findMismatched(id); ok {
+			found = append(found, returning)
 		} else if m.consumer.holds(id) {
 			// The run was evicted from m.all, but its end still waits for the dispatcher's confirmation. It is left out
 			// if it has a retry left, because only the dispatcher knows whether that end is final.

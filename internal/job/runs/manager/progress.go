@@ -30,6 +30,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	a.OnOutput = func(o job.Output) { m.print(r, o) }
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
 	a.After, a.Awaited = r.after(), r.awaited()
+	a.MayMove = r.mayMove()
 	a.IsStrict = r.deployWait > 0
 	return p.Track(r.Run.By, r.id, a)
 }

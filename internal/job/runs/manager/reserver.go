@@ -57,6 +57,7 @@ type reserver struct {
 	reportedFull time.Time
 	described    goworker.Description // Empty unless it is a Go actor. It is set once, before the first reservation.
 	isDescribed  bool
+	codeHash     string // That of described.
 
 	changed chan struct{}   // Signals that the fields above have changed.
 	parent  context.Context // That of all reservers.
@@ -97,6 +98,9 @@ func (c *consumer) takeOffer(ctx context.Context, o queue.Offer, lane string) {
 
 // setOffer replaces the offer of r. The manager's lock is held.
 func (r *reserver) setOffer(o queue.Offer) {
+	if o.AsksCode {
+		r.reportCode()
+	}
 	r.offer = r.shareOffer(o)
 	// The count lets others notice a new offer, and the time lets this one expire.
 	r.offerCount++

@@ -32,6 +32,7 @@ func (r *reserver) learnActor() (ok bool) {
 		return false
 	}
 	r.described, r.isDescribed = d, true
+	r.codeHash = codeHashOf(d)
 	if len(d) > 0 {
 		r.isUnlimited = true
 		r.setOffer(r.offer)

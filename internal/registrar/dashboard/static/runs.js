@@ -42,7 +42,7 @@ export const attempt = ({ attempt: n = 1, retries = 0, attempts }) => (retries >
 // remark returns the text after the state of a run.
 function remark(run) {
   const left = run.state === 'queued' && run.not_before ? -since(run.not_before) : 0;
-  const waits = left > 0 ? `due in ${lasting(left)}` : !run.reason && withPlainNames(run.waits?.text ?? '');
+  const waits = left > 0 ? `due in ${lasting(left)}` : (!run.reason || run.waits?.cause === 'no_pool') && withPlainNames(run.waits?.text ?? '');
   return [cause(run), run.attempt > 1 && `attempt ${attempt(run)}`, waits, isActive(run) && progress(run)].filter(Boolean).join(', ');
 }
 

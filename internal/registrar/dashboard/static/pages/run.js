@@ -33,7 +33,7 @@ export function show(main, query, id) {
       heading(title(run), [badge(run.state), el('span', { className: 'note' }, run.call ? 'call ' : 'run ', el('code', {}, short(run.id)))],
         isActive(run) ? cancelJob('run', run.id, run.by, live.refresh) : retryRun(run), copyLink()),
       warning(answer.doubt, 'A part of this run cannot be shown now. '),
-      run.waits ? waiting(run.waits) : outcome(answer),
+      run.waits ? waiting(run.waits, run.reason) : outcome(answer),
       attempts(answer, earlier),
       earlier && earlier.state !== 'ok' && failure('attempt-failure', `attempt ${earlier.attempt}`, asRun(run, earlier), answer.attempt_error),
     ];
@@ -47,8 +47,9 @@ function title(run) {
 }
 
 // waiting says why a queued run has not begun, and links to the cause.
-function waiting({ text, run, batch, pool, until }) {
+function waiting({ cause, text, run, batch, pool, until }, reason) {
   return card('waits', 'Why it waits', undefined, el('p', { className: 'verdict' }, el('bdi', {}, sentence(text))), facts({
+    Detail: cause === 'hold' ? undefined : reason,
     'Waits for': run && link(`explain/${run}`, {}, el('code', {}, short(run))),
     Batch: batch && link(`batches/${batch}`, {}, el('code', {}, short(batch))),
     Pool: pool && me.cluster && poolLink(poolOf(pool)),
