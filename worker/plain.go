@@ -101,6 +101,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addBool("mismatch", f.Mismatch)
 	o.addBool("may_move", f.MayMove)
 	o.addBool("strict", f.Strict)
+	o.addBool("snooze", f.Snooze)
 	o.addBool("clean", f.Clean)
 	if h.Size != nil {
 		o.text = strconv.AppendInt(o.begin("bytes"), int64(*h.Size), 10)
@@ -118,7 +119,7 @@ func hasHelloMembers(f *Frame) bool {
 func hasRareJobMembers(f *Frame) bool {
 	hasFailure := f.Type+f.Message+f.Trace+f.Code != "" || f.NoRetry || f.RetryMS != 0
 	hasCancel := f.Canceller+f.Reason+f.Left != "" || f.GraceMS != 0 || f.Safe
-	hasOtherWork := len(f.Others)+len(f.Helpers) > 0 || f.After != nil
+	hasOtherWork := len(f.Others)+len(f.Helpers) > 0 || f.After != nil || f.AfterURL+f.AfterToken != ""
 	return hasFailure || hasCancel || hasOtherWork
 }
 
