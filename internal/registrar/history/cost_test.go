@@ -5,12 +5,17 @@ package history
 import (
 	"context"
 	"runtime"
+	"slices"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/schedules"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -92,5 +97,62 @@ func TestLongCost_ofDelayedRuns(t *testing.T) {
 			s.measure("idle", func() { <-time.After(time.Minute) })
 			s.close()
 		}
+	})
+}
+
+// putSchedules adds or replaces n schedules of alice.
+func (s served) putSchedules(n int, cron string) {
+	var putting errgroup.Group
+	putting.SetLimit(64)
+	for i := range n {
+		name := "user-" + strconv.Itoa(i)
+		put := &queue.Schedule{
+			ScheduleKey: queue.ScheduleKey{Owner: "alice", Name: name}, Timing: queue.Timing{Cron: cron},
+			Template: *startOf(journal.Run{Group: name}, nil),
+		}
+		putting.Go(func() error {
+			_, err := s.client.Ask(s.Context(), &queue.ScheduleRequest{Action: queue.PutSchedule, Put: put})
+			return err
+		})
+	}
+	if err := putting.Wait(); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func TestLongCost_ofTenThousandSchedules(t *testing.T) {
+	const total = 10_000
+	testkit.Long(t)
+	eachStore(t, func(sub subject) {
+		s := sub.serve()
+		defer func() { s.close() }()
+		restart := func(waiting int) {
+			s.close()
+			s = sub.serve()
+			s.awaitWaiting(waiting)
+		}
+		s.awaitWaiting(0)
+		s.measure("add", func() { s.putSchedules(total, "0 0 * feb mon#5") }) // Its next tick is in 2044.
+		restart(0)
+		s.measure("idle", func() { <-time.After(5 * time.Second) })
+		s.measure("change and tick", func() {
+			s.putSchedules(total, "@every 15s")
+			for want := 1000; want <= total; want += 1000 {
+				testkit.Eventually(s, "more ticks", func() bool {
+					status, err := s.client.Status(s.Context())
+					return err == nil && status.Total().Waiting >= want
+				})
+			}
+		})
+		restart(total) // No run ends, so each schedule has exactly one.
+		s.measure("cancel", func() {
+			sure[queue.Answer](s.T)(s.client.Cancel(s.Context(), queue.Cancel{ID: identity.New(), Owner: "alice"}))
+		})
+		restart(0)
+		s.measure("list", func() {
+			all, _, err := schedules.Client{Queue: s.client}.List(s.Context(), schedules.Query{Owner: "alice"})
+			stopped := slices.DeleteFunc(all, func(c queue.ScheduleState) bool { return !c.Paused || c.LastState != journal.RunCanceled })
+			s.want("paused schedules with a canceled run", []any{len(stopped), err}, []any{total, nil})
+		})
 	})
 }
