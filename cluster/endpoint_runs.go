@@ -78,6 +78,7 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 			Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
 			Priority: o.Priority, Label: o.Label, RequeueOnDrain: o.RequeueOnDrain,
 		}}
+		p.Schedule.Unique, p.Schedule.ExpiresIn = o.Unique, o.ExpiresIn
 		zone := s.Timezone
 		if _, err := time.LoadLocation("Europe/London"); err != nil { // This machine knows no zones, so only servers can tell.
 			zone = ""
@@ -85,7 +86,7 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 		if err := errors.Join(cron.Check(s.Cron, zone, s.Overlap), p.Schedule.Options.Check()); err != nil {
 			return fmt.Errorf("%w: WithSchedule: %w", ErrMisuse, err)
 		}
-		return o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter", "Priority", "Label")
+		return o.checkForSchedule()
 	})
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -79,10 +80,19 @@ type Schedule struct {
 	Timezone string
 	// Overlap is what a tick does while the last run has not ended: "skip", "wait" or "replace". If empty, it skips.
 	Overlap string
-	// Options may have Retries, RetryOn, RetryDelay, RequeueOnDrain, DeployWait, Timeout, LostAfter, Priority and Label. Others are [ErrMisuse].
+	// Options may have Retries, RetryOn, RetryDelay, RequeueOnDrain, DeployWait, Timeout, LostAfter, Priority, Label,
+	// ExpiresIn and Unique. Others are [ErrMisuse]. With Unique, Overlap applies to any open run of the owner with that
+	// text, and cannot be "replace".
 	Options RunOptions
 
 	_ [0]func()
+}
+
+// checkForSchedule returns an error unless a schedule can have o.
+func (o *RunOptions) checkForSchedule() error {
+	_, err := o.plain()
+	return cmp.Or(o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout",
+		"LostAfter", "Priority", "Label", "ExpiresIn", "Unique"), err)
 }
 
 // checkOnly returns an error if o sets another field than those named. what names the user of the options.

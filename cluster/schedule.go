@@ -52,7 +52,7 @@ func (f Func[Arg, Ret]) PauseSchedule(ctx context.Context, p *Portal, name strin
 	return err
 }
 
-// RunSchedule queues a run of a schedule now. If one waits already, it returns that.
+// RunSchedule queues a run of a schedule now. If one waits already, or has its Unique text, it returns that.
 func (f Func[Arg, Ret]) RunSchedule(ctx context.Context, p *Portal, name string) (*Run[Ret], error) {
 	return runOf[Ret](ctx, f.request(ctx, p, runapi.RunSchedule).withName(name))
 }
@@ -65,7 +65,7 @@ func (r *runRequest) withName(schedule string) *runRequest {
 func (r *runRequest) withSchedule(s *Schedule) *runRequest {
 	r.Timing = runapi.Timing{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap}
 	if r.err == nil {
-		r.err = s.Options.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter", "Priority", "Label")
+		r.err = s.Options.checkForSchedule()
 	}
 	return r.withOptions(&s.Options)
 }
@@ -89,7 +89,7 @@ func scheduleInfos(schedules []runapi.Schedule) (all []ScheduleInfo) {
 		o := &s.Options
 		options := RunOptions{
 			Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
-			Priority: o.Priority, Label: o.Label, RequeueOnDrain: o.RequeueOnDrain,
+			Priority: o.Priority, Label: o.Label, RequeueOnDrain: o.RequeueOnDrain, Unique: o.Unique, ExpiresIn: o.ExpiresIn,
 		}
 		all = append(all, ScheduleInfo{
 			Name: s.Name, Paused: s.Paused, Next: s.Next, LastRun: idText(s.LastRun),

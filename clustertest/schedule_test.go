@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"testing"
 	"time"
@@ -36,6 +37,28 @@ func TestSchedule_tellsItsJobsOfEachSecondAndIsListedInPages(t *testing.T) {
 		}
 		if got := len(s.schedules()); got != more+1 {
 			s.Errorf("%d schedules are listed, want %d", got, more+1)
+		}
+	})
+}
+
+func TestSchedule_keepsUniqueAndExpiresIn(t *testing.T) {
+	inShop(t, func(s *shop) {
+		yearly := cluster.Schedule{Cron: "@yearly", Options: cluster.RunOptions{Unique: "u", ExpiresIn: time.Minute}}
+		s.spawn(s.back, grind.Serve(func(context.Context, int) (int, error) { return 0, nil }).WithSchedule(yearly))
+		s.must(grind.Schedule(s.Context(), s.front.Named("shop"), "added", 0, yearly))
+		time.Sleep(5 * time.Second)
+		all := s.schedules()
+		if len(all) != 2 {
+			s.Fatalf("the schedules are %+v, want two", all)
+		}
+		for _, info := range all {
+			if o := info.Schedule.Options; o.Unique != "u" || o.ExpiresIn != time.Minute {
+				s.Errorf("%s has the options %+v", info.Name, o)
+			}
+		}
+		yearly.Overlap = "replace"
+		if err := grind.Schedule(s.Context(), s.front.Named("shop"), "added", 0, yearly); !errors.Is(err, cluster.ErrMisuse) {
+			s.Errorf("with replace, the error is %v, want ErrMisuse", err)
 		}
 	})
 }

@@ -37,6 +37,8 @@ type Schedule struct {
 	Cron     string `json:"cron"`               // like "0 3 * * *"
 	Timezone string `json:"timezone,omitempty"` // like "Europe/Berlin"; UTC if empty
 	Overlap  string `json:"overlap,omitempty"`  // if the last run is still open: "skip" (the default), "wait" or "replace"
+	Unique   string `json:"unique,omitempty"`   // the unique text of its runs; Overlap applies to any run with it
+	Expires  string `json:"expires,omitempty"`  // how long a run may wait for its begin, like "10m"
 }
 
 // WithSchedule returns e with the schedule s, whose Endpoint is ignored. Under nodes of

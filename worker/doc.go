@@ -220,9 +220,9 @@
 // An endpoint has at most one schedule. An error with one of the two codes is not retried.
 //
 // A node with the feature "requeue" also knows these members. Other nodes take a snooze for a
-// failure, and a worker that declares requeue_on_drain should not start under them.
+// failure, and a worker that declares one of them should not start under them.
 //
-//	hello    defaults: {ENDPOINT: {requeue_on_drain: true}}
+//	hello    defaults: {ENDPOINT: {requeue_on_drain: true}}, schedules: [{unique, expires}]
 //	error    snooze: true, with the delay in retry_ms; see [Snooze]
 //
 // # Deploys

@@ -80,7 +80,8 @@ const (
 
 	// FeatureBackground is a feature of the node; see [EnvFeatures].
 	FeatureBackground Feature = "background"
-	// FeatureRequeue is that of a node that knows [Snooze] and [Defaults.RequeueOnDrain].
+	// FeatureRequeue is that of a node that knows [Snooze], [Defaults.RequeueOnDrain], [Schedule.Unique]
+	// and [Schedule.Expires].
 	FeatureRequeue Feature = "requeue"
 )
 

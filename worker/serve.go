@@ -54,9 +54,11 @@ func Serve(endpoints ...Endpoint) error {
 	s := &server{conn: NewConn(os.NewFile(3, "jobs"), os.NewFile(4, "results")), endpoints: endpoints, marks: stderr}
 	features := strings.Split(os.Getenv(EnvFeatures), ",")
 	s.isNodeOld = !slices.Contains(features, string(FeatureBackground))
-	requeues := func(e Endpoint) bool { return e.defaults.RequeueOnDrain }
-	if slices.ContainsFunc(endpoints, requeues) && !slices.Contains(features, string(FeatureRequeue)) {
-		return errors.New("worker: the node is of an earlier release, which would ignore RequeueOnDrain: upgrade the node")
+	needsNewNode := func(e Endpoint) bool {
+		return e.defaults.RequeueOnDrain || e.schedule != nil && e.schedule.Unique+e.schedule.Expires != ""
+	}
+	if slices.ContainsFunc(endpoints, needsNewNode) && !slices.Contains(features, string(FeatureRequeue)) {
+		return errors.New("worker: the node is of an earlier release, which would ignore RequeueOnDrain, and Unique and Expires of schedules: upgrade the node")
 	}
 	defer tracing.Flush()
 	defer s.awaitJobs()

@@ -1051,16 +1051,17 @@ function defaults({ retries, retryOn, retryDelay, deployWait, timeout, requeueOn
 /**
  * Has the cluster queue a run of an endpoint at these times, with the argument null:
  * `serve({ cleanup: schedule({ cron: "0 3 * * *" }, cleanup) })`.
- * @param {{cron: string, timezone?: string, overlap?: "skip" | "wait" | "replace"}} options timezone is UTC by default.
- *   overlap applies if the last run is still open, and is "skip" by default.
+ * @param {{cron: string, timezone?: string, overlap?: "skip" | "wait" | "replace", unique?: string, expires?: string}} options
+ *   timezone is UTC by default. overlap applies if the last run is still open, and is "skip" by default.
+ *   With unique, it applies to any run with that text. expires is how long a run may wait, like "10m".
  * @param {Endpoint} endpoint
  * @returns {Endpoint}
  */
-function schedule({ cron, timezone, overlap, ...rest }, endpoint) {
+function schedule({ cron, timezone, overlap, unique, expires, ...rest }, endpoint) {
   if (Object.keys(rest).length > 0 || typeof cron !== "string" || typeof endpoint !== "function") {
-    throw new TypeError("schedule takes { cron, timezone, overlap }, and then the function of an endpoint");
+    throw new TypeError("schedule takes { cron, timezone, overlap, unique, expires }, and then the function of an endpoint");
   }
-  return marked(endpoint, scheduleMark, { cron, timezone, overlap });
+  return marked(endpoint, scheduleMark, { cron, timezone, overlap, unique, expires });
 }
 
 /** @param {Endpoint} endpoint @param {symbol} mark @param {unknown} value @returns {Endpoint} */
@@ -1077,8 +1078,9 @@ function declarations(endpoints) {
   if (isNodeOld && options.length + schedules.length > 0) {
     throw new Error("the node is of an earlier release, which would ignore the defaults and schedules of endpoints: upgrade the node");
   }
-  if (options.some(([, given]) => given.requeue_on_drain) && !process.env.TANDEM_WORKER_FEATURES?.split(",").includes("requeue")) {
-    throw new Error("the node is of an earlier release, which would ignore requeueOnDrain: upgrade the node");
+  const needsNewNode = options.some(([, given]) => given.requeue_on_drain) || schedules.some((given) => given.unique || given.expires);
+  if (needsNewNode && !process.env.TANDEM_WORKER_FEATURES?.split(",").includes("requeue")) {
+    throw new Error("the node is of an earlier release, which would ignore requeueOnDrain, and unique and expires of schedules: upgrade the node");
   }
   return { lost_after: Object.fromEntries(marks(leaseMark)), defaults: Object.fromEntries(options), schedules };
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/cron"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -144,6 +145,14 @@ func CheckUnique(text string) error {
 		return fmt.Errorf("want at most %d bytes of UTF-8, without control characters", MaxUnique)
 	}
 	return nil
+}
+
+// CheckUniqueTicks validates the unique text of a schedule with that overlap.
+func CheckUniqueTicks(text, overlap string) error {
+	if text != "" && overlap == cron.Replace {
+		return errors.New("unique keeps the open run, and the overlap replace would cancel it; give skip or wait")
+	}
+	return inOption("unique", CheckUnique(text))
 }
 
 // WhileWaiting is the [Spec.UniqueWhile] of a start that gets only a run which waits.

@@ -51,12 +51,21 @@ def defaults(
     return _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
 
 
-def schedule(cron: str, timezone: str | None = None, overlap: str | None = None) -> Callable[[Handler], Handler]:
+def schedule(
+    cron: str,
+    timezone: str | None = None,
+    overlap: str | None = None,
+    *,
+    unique: str | None = None,
+    expires: str | None = None,
+) -> Callable[[Handler], Handler]:
     """Has the cluster queue a run of a handler at these times, with the argument None: `@worker.schedule("0 3 * * *")`.
 
     timezone is UTC by default. overlap applies if the last run is still open: "skip" (default), "wait" or "replace".
+    With unique, it applies to any run with that text. expires is how long a run may wait, like "10m".
     """
-    return _marker("_tandem_schedule", _given_texts(cron=cron or "", timezone=timezone, overlap=overlap))
+    texts = _given_texts(cron=cron or "", timezone=timezone, overlap=overlap, unique=unique, expires=expires)
+    return _marker("_tandem_schedule", texts)
 
 
 def _given_texts(**options: object) -> dict[str, object]:
@@ -91,6 +100,8 @@ def _declarations() -> dict[str, Any]:
     can_requeue = "requeue" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
     if not can_requeue and any("requeue_on_drain" in given for given in options.values()):
         sys.exit("the node is of an earlier release, which would ignore requeue_on_drain: upgrade the node")
+    if not can_requeue and any(given.get("unique") or given.get("expires") for given in schedules):
+        sys.exit("the node is of an earlier release, which would ignore unique and expires: upgrade the node")
     return {"lost_after": marks("_tandem_lost_after", str), "defaults": options, "schedules": schedules}
 
 

@@ -22,6 +22,8 @@ type Schedule struct {
 	Actor, Endpoint         string
 	Cron, Timezone, Overlap string
 	Options                 Options
+	Unique                  string        `cbor:",omitempty"`
+	ExpiresIn               time.Duration `cbor:",omitempty"`
 }
 
 // A Declaration has the schedules of all Go actors of a node.

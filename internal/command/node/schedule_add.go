@@ -55,6 +55,8 @@ After an outage of the servers, one missed tick is made up.`,
 	f.BoolVar(&s.requeue, "requeue-on-drain", false, usageRequeue)
 	f.StringVar(&s.DeployWait, "deploy-wait", "", "wait this `TIME` for a machine whose code can take the run (default: as its function says, or 0s)")
 	f.StringVar(&s.LostAfter, "lost-after", "", "call a run lost if its machine is silent for this `TIME` (default: as its pool or machine says, or 15m)")
+	f.StringVar(&s.Unique, "unique", "", "give the runs this unique `TEXT`, so that --overlap applies to any run with it (default: none)")
+	f.StringVar(&s.Expires, "expires", "", "end a run that has not begun after this `TIME` (default: none)")
 	f.IntVar(&s.Priority, "priority", 0, "runs with a higher `N` begin before your others (default: 0)")
 	f.StringVar(&s.Label, "label", "", "a `TEXT` by which tandem runs finds the runs (default: none)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

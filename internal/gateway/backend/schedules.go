@@ -80,8 +80,8 @@ func (t *try) definition() (_ *schedules.Definition, a runapi.Answer) {
 	d := &schedules.Definition{
 		Timing: queue.Timing(t.Timing), Actor: t.Actor, Endpoint: t.Endpoint, Arg: tagged.Escape(t.Arg),
 		Retries: retriesOf(o), RetryOn: o.RetryOn, RetryDelay: durationText(o.RetryDelay), Timeout: durationText(o.Timeout),
-		RequeueOnDrain: trueOrNil(o.RequeueOnDrain),
-		LostAfter:      job.LostAfter(o.LostAfter).String(), Priority: o.Priority, Label: o.Label,
+		RequeueOnDrain: trueOrNil(o.RequeueOnDrain), Unique: o.Unique, Expires: durationText(o.ExpiresIn),
+		LostAfter: job.LostAfter(o.LostAfter).String(), Priority: o.Priority, Label: o.Label,
 	}
 	if o.DeployWait != 0 {
 		d.DeployWait = max(0, o.DeployWait).String()
@@ -121,7 +121,7 @@ func durationText(d time.Duration) string {
 func plainSchedule(s *queue.ScheduleState) (runapi.Schedule, error) {
 	plain := runapi.Schedule{Name: s.Name, Timing: runapi.Timing(s.Timing), Paused: s.Paused, Next: s.Next, LastRun: s.LastRun}
 	from := s.Options
-	o := runapi.Options{RetryOn: from.RetryOn, Priority: from.Priority, Label: from.Label}
+	o := runapi.Options{RetryOn: from.RetryOn, Priority: from.Priority, Label: from.Label, Unique: from.Unique}
 	o.RequeueOnDrain = from.RequeueOnDrain != nil && *from.RequeueOnDrain
 	if from.Retries != nil {
 		o.Retries = cmp.Or(*from.Retries, -1)
@@ -129,6 +129,7 @@ func plainSchedule(s *queue.ScheduleState) (runapi.Schedule, error) {
 	err := cmp.Or(
 		readDuration(&o.RetryDelay, "RetryDelay", from.RetryDelay, time.ParseDuration),
 		readDuration(&o.DeployWait, "DeployWait", from.DeployWait, job.ParseDeployWait),
+		readDuration(&o.ExpiresIn, "ExpiresIn", from.Expires, time.ParseDuration),
 		readDuration(&o.Timeout, "Timeout", from.Timeout, time.ParseDuration),
 		readDuration(&o.LostAfter, "LostAfter", from.LostAfter, job.ParseLostAfter),
 	)

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -111,6 +112,17 @@ func parseDefaults(d worker.Defaults) (policy RunPolicy, err error) {
 // Limit (pools): Schedules that a worker declares: {}. With more, the pool does not start.
 const maxSchedules = 256
 
+// ReadSchedule checks and parses a schedule that a worker declares.
+func ReadSchedule(s worker.Schedule) (read queue.PoolSchedule, err error) {
+	read = queue.PoolSchedule{Timing: queue.Timing{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap}, Unique: s.Unique}
+	if s.Expires != "" {
+		if read.ExpiresIn, err = jobs.ParseRetryDelay(s.Expires); err != nil { // The two have the same range.
+			return read, fmt.Errorf("expires %.100q: %w", s.Expires, err)
+		}
+	}
+	return read, cmp.Or(cron.Check(s.Cron, s.Timezone, s.Overlap), jobs.CheckUniqueTicks(s.Unique, s.Overlap))
+}
+
 // checkSchedules checks the cron schedules in a worker's first frame. Each must be valid, and be the only one of a
 // declared endpoint.
 func checkSchedules(hello *worker.Frame) error {
@@ -124,7 +136,7 @@ func checkSchedules(hello *worker.Frame) error {
 		if slices.ContainsFunc(hello.Schedules[:i], func(o worker.Schedule) bool { return o.Endpoint == s.Endpoint }) {
 			return fmt.Errorf("it declares two schedules for %q; declare one, and add the other to the cluster by hand", s.Endpoint)
 		}
-		if err := cron.Check(s.Cron, s.Timezone, s.Overlap); err != nil {
+		if _, err := ReadSchedule(s); err != nil {
 			return fmt.Errorf("the schedule of its endpoint %q: %w", s.Endpoint, err)
 		}
 	}

@@ -43,7 +43,7 @@ func serveBackground() {
 		return nil, map[string]error{"fail": err, "final": worker.NoRetry(err), "later": worker.Retry(err, 90*time.Second), "bad": worker.BadRequest(err)}[how]
 	})
 	work = work.WithDefaults(worker.Defaults{Retries: 3, RequeueOnDrain: true, RetryOn: "lost", RetryDelay: "5s", Timeout: "10m"})
-	if err := worker.Serve(work.WithSchedule(worker.Schedule{Cron: "0 3 * * *", Timezone: "Europe/Berlin"})); err != nil {
+	if err := worker.Serve(work.WithSchedule(worker.Schedule{Cron: "0 3 * * *", Timezone: "Europe/Berlin", Unique: "u", Expires: "1m"})); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
 }
@@ -52,7 +52,7 @@ const backgroundPython = `
 import time, worker
 
 @worker.defaults(retries=3, requeue_on_drain=True, retry_on="lost", retry_delay="5s", timeout="10m")
-@worker.schedule("0 3 * * *", "Europe/Berlin")
+@worker.schedule("0 3 * * *", "Europe/Berlin", unique="u", expires="1m")
 def work(job, how):
     assert (job.function, job.tick.timestamp()) == ("work", 1e9)
     for i in range(100):
@@ -128,7 +128,7 @@ func TestTracker_connectsAWorkerWithItsRun(t *testing.T) {
 		if got := s.pool.RunPolicy("work"); got.Retries != 3 || got.RetryOn.String() != "lost" || got.RetryDelay != 5*time.Second || got.Timeout != 10*time.Minute {
 			t.Errorf("the policy is %+v", got)
 		}
-		if got := s.pool.Schedules(); !slices.Equal(got, []worker.Schedule{{Endpoint: "work", Cron: "0 3 * * *", Timezone: "Europe/Berlin"}}) {
+		if got := s.pool.Schedules(); !slices.Equal(got, []worker.Schedule{{Endpoint: "work", Cron: "0 3 * * *", Timezone: "Europe/Berlin", Unique: "u", Expires: "1m"}}) {
 			t.Errorf("the schedules are %+v", got)
 		}
 		if s.pool.Allows("app:pool") != nil || s.pool.Allows("app:other") == nil {

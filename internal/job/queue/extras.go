@@ -42,7 +42,7 @@ func levelOf(r Request) int {
 		if r.Reach != "" {
 			return Level
 		}
-		isNew = r.Put != nil && r.Put.Template.Waiting.Plan.HasExtras()
+		isNew = r.Put != nil && (r.Put.Template.Waiting.Plan.HasExtras() || r.Put.Template.Record.Run.Unique != "")
 	}
 	if isNew {
 		return Level

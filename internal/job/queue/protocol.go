@@ -176,8 +176,8 @@ type Pool struct {
 	OwnerBytes int      `cbor:"7,keyasint,omitempty"` // The same for the bytes of the runs of one owner.
 	Node       string   `cbor:"8,keyasint,omitempty"` // The name of its node. It is empty if release 0.4 has stored it.
 
-	Schedules map[string]Timing `cbor:"-"` // By endpoint. They travel in a [Declared].
-	Owner     string            `cbor:"-"` // That of Schedules. If empty, it is the [AppOwner].
+	Schedules map[string]PoolSchedule `cbor:"-"` // By endpoint. They travel in a [Declared].
+	Owner     string                  `cbor:"-"` // That of Schedules. If empty, it is the [AppOwner].
 }
 
 // Allows reports whether owner may use p.

@@ -38,6 +38,13 @@ type Schedule struct {
 	Template Add `cbor:"6,keyasint"` // It has a group, and no parts.
 }
 
+// A PoolSchedule is the schedule of a function, as its worker declares it.
+type PoolSchedule struct {
+	Timing
+	Unique    string
+	ExpiresIn time.Duration
+}
+
 // Declared has the schedules that the pools of a node declare.
 type Declared struct {
 	Node  identity.NodeID       `cbor:"1,keyasint"`
@@ -113,7 +120,7 @@ type ScheduleState struct {
 	Declared  bool          `json:"declared" cbor:"8,keyasint,omitempty" doc:"Whether a function declares it."`
 	Paused    bool          `json:"paused" cbor:"9,keyasint,omitempty"`
 	Next      time.Time     `json:"next,omitzero" cbor:"10,keyasint,omitzero" doc:"Its next tick. A paused schedule has none."`
-	LastRun   identity.UUID `json:"last_run,omitzero" cbor:"11,keyasint,omitzero" doc:"The id of its latest run."`
+	LastRun   identity.UUID `json:"last_run,omitzero" cbor:"11,keyasint,omitzero" doc:"The id of its latest run, or of the run that it shares by its unique text."`
 	LastAt    time.Time     `json:"last_at,omitzero" cbor:"12,keyasint,omitzero" doc:"When that run was queued."`
 	LastState string        `json:"last_state,omitempty" cbor:"13,keyasint,omitempty" doc:"The stored state of that run, while the history has it."`
 	Skipped   int           `json:"skipped,omitempty" cbor:"14,keyasint,omitempty" doc:"How many ticks were skipped because that run had not ended."`

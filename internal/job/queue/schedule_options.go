@@ -10,6 +10,8 @@ type ScheduleOptions struct {
 	LostAfter  string `json:"lost_after,omitempty" cbor:"5,keyasint,omitempty"`
 	Priority   int    `json:"priority,omitempty" cbor:"6,keyasint,omitempty"`
 	Label      string `json:"label,omitempty" cbor:"7,keyasint,omitempty"`
+	Unique     string `json:"unique,omitempty" cbor:"8,keyasint,omitempty"`
+	Expires    string `json:"expires,omitempty" cbor:"9,keyasint,omitempty"`
 
 	RequeueOnDrain *bool `json:"requeue_on_drain,omitempty" cbor:"50,keyasint,omitempty"`
 }
@@ -17,7 +19,7 @@ type ScheduleOptions struct {
 // Options returns those of the runs of s.
 func (s *Schedule) Options() ScheduleOptions {
 	run, waiting := &s.Template.Record.Run, &s.Template.Waiting
-	o := ScheduleOptions{Priority: run.Priority, Label: run.Label}
+	o := ScheduleOptions{Priority: run.Priority, Label: run.Label, Unique: run.Unique}
 	if plan := waiting.Plan; plan != nil {
 		o.Retries = plan.Retries
 		if x := plan.Extras; x.RequeueOnDrain || x.NoRequeueOnDrain {
@@ -25,6 +27,9 @@ func (s *Schedule) Options() ScheduleOptions {
 		}
 		if wait := plan.Extras.DeployWait; wait != 0 {
 			o.DeployWait = max(0, wait).String()
+		}
+		if plan.ExpiresIn != 0 {
+			o.Expires = plan.ExpiresIn.String()
 		}
 		if plan.RetryOn != 0 {
 			o.RetryOn = plan.RetryOn.String()

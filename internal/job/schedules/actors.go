@@ -44,7 +44,7 @@ func OfActors(d *goworker.Declaration) (*queue.Declared, *goworker.Receipt) {
 func specOf(s *goworker.Schedule) (job.Spec, error) {
 	o := &s.Options
 	spec := job.Spec{
-		Endpoint: s.Endpoint, Arg: []byte(value.Null),
+		Endpoint: s.Endpoint, Arg: []byte(value.Null), Unique: s.Unique, ExpiresIn: s.ExpiresIn,
 		RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter, Priority: o.Priority, Label: o.Label,
 	}
 	if o.RequeueOnDrain {
@@ -62,6 +62,8 @@ func specOf(s *goworker.Schedule) (job.Spec, error) {
 		parse(&spec.RetryOn, "retry on", o.RetryOn, job.ParseRetryOn),
 		runs.CheckLabel(o.Label),
 		runs.CheckOrder(&spec),
+		job.CheckUniqueTicks(s.Unique, s.Overlap),
+		spec.CheckPlan(),
 	)
 	return spec, err
 }

@@ -156,11 +156,11 @@ func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 		d.Pools[p.Name] = nil
 		// Declared schedules belong to the pool's app. c is a copy.
 		c.By = cmp.Or(p.Owner, queue.AppOwner(p.Name))
-		for endpoint, timing := range p.Schedules {
-			spec := job.Spec{Endpoint: endpoint, Arg: []byte(value.Null)}
+		for endpoint, given := range p.Schedules {
+			spec := job.Spec{Endpoint: endpoint, Arg: []byte(value.Null), Unique: given.Unique, ExpiresIn: given.ExpiresIn}
 			// No client's token is behind such a schedule, so its origin is empty. An error is not expected, because
 			// the request is small and the endpoint public.
-			if s, err := c.scheduleOf(p.Name+"/"+endpoint, timing, p.Name, spec, ""); err == nil {
+			if s, err := c.scheduleOf(p.Name+"/"+endpoint, given.Timing, p.Name, spec, ""); err == nil {
 				d.Pools[p.Name] = append(d.Pools[p.Name], *s)
 			}
 		}

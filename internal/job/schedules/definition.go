@@ -45,6 +45,8 @@ type Definition struct {
 	LostAfter  string            `json:"lost_after,omitempty" doc:"The lease of each run. The default is that of its function or machine, or else 15m."`
 	Priority   int               `json:"priority,omitempty" doc:"As the header X-Tandem-Priority."`
 	Label      string            `json:"label,omitempty" doc:"A text by which to find the runs."`
+	Unique     string            `json:"unique,omitempty" doc:"The unique text of its runs. overlap then applies to any open run of the owner with this text, and cannot be replace."`
+	Expires    string            `json:"expires,omitempty" doc:"A run ends as deadline unless it has begun this long after it was queued, like 10m."`
 
 	RequeueOnDrain *bool `json:"requeue_on_drain,omitempty" doc:"As the header X-Tandem-Requeue-On-Drain."`
 }
@@ -59,7 +61,7 @@ func (d *Definition) Check(name string) error {
 // of these, the work is tried as a program first, and then as a function with the argument null.
 func (d *Definition) work(name string) (*job.Work, error) {
 	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg, Retries: d.Retries, Priority: d.Priority, Label: d.Label}}
-	w.RequeueOnDrain = d.RequeueOnDrain
+	w.RequeueOnDrain, w.Unique = d.RequeueOnDrain, d.Unique
 	isProgram := len(d.Args)+len(d.Env)+len(d.Dir) > 0
 	switch {
 	case len(d.Actor) > MaxRequest:
@@ -90,6 +92,8 @@ func (d *Definition) work(name string) (*job.Work, error) {
 		parse(&w.RetryDelay, "retry delay", withUnit(d.RetryDelay), job.ParseRetryDelay),
 		parse(&w.DeployWait, "deploy wait", withUnit(d.DeployWait), job.ParseDeployWait),
 		parse(&w.LostAfter, "lost after", withUnit(d.LostAfter), job.ParseLostAfter),
+		parse(&w.ExpiresIn, "expires", withUnit(d.Expires), parsePositive),
+		job.CheckUniqueTicks(d.Unique, d.Overlap),
 		runs.CheckSpec(&w.Spec),
 	)
 }

@@ -211,9 +211,9 @@ func (s *Set) declare(name string, cfg pool.Config, ready *pool.Pool) {
 	if ready != nil {
 		p.Endpoints, p.Allow = ready.EndpointNames(), ready.Owners()
 		p.Owner = cfg.Owner
-		p.Schedules = make(map[string]queue.Timing)
+		p.Schedules = make(map[string]queue.PoolSchedule)
 		for _, d := range ready.Schedules() {
-			p.Schedules[d.Endpoint] = queue.Timing{Cron: d.Cron, Timezone: d.Timezone, Overlap: d.Overlap}
+			p.Schedules[d.Endpoint], _ = pool.ReadSchedule(d) // The pool has checked it.
 		}
 	}
 	s.Declare(p)

@@ -128,6 +128,8 @@
 //	    as a live node names an owner, despite S5.
 //	S9  Between its ticks, a schedule causes no read, no write and no periodic check.
 //	S10 The cancel of an owner's work is confirmed only when all its pauses are stored.
+//	S11 If a schedule has a unique text, S3 takes any open run with that text for its last
+//	    one, despite S6. Only the runs that it has queued count for S7.
 //
 // # Inside
 //

@@ -42,6 +42,7 @@ type scheduleTable struct {
 type runAdder interface {
 	add(*queue.Add) queue.Answer
 	holdRun(identity.UUID)
+	readHolders(context.Context, ...*schedule) error
 	replaceRun(identity.UUID, queue.ScheduleKey)
 	checkScheduler(context.Context, *queue.ScheduleRequest) (queue.Answer, error)
 	awaitsRelease(*store.Entry) bool
@@ -277,6 +278,9 @@ func (st *scheduleTable) tickDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := st.runs.readHolders(ctx, due...); err != nil {
+		return err
+	}
 	for i, c := range due {
 		if st.round.writtenBytes >= roundBytes {
 			break
@@ -367,6 +371,8 @@ func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 // queueRun queues a run of the schedule c under id. tick is the time for which the run is scheduled, or zero for a
 // manual run. The endpoint was validated when the schedule was stored, and is not checked again. On success, queueRun
 // updates c, which the caller must save. last is its previous run, or nil.
+//
+// If another run has the unique text of c, that becomes its last run instead (S11). The round must have read the holders.
 func (st *scheduleTable) queueRun(c *schedule, last *store.Entry, id identity.UUID, tick time.Time) queue.Answer {
 	if refused := st.awaitFormerOwner(c, last); refused.Refusal != 0 {
 		return refused
@@ -379,8 +385,19 @@ func (st *scheduleTable) queueRun(c *schedule, last *store.Entry, id identity.UU
 	r := &a.Record.Run
 	r.ID, r.Since = id, st.round.now.UTC()
 	r.Schedule, r.Tick = c.Name, tick
+	if r.Unique != "" && a.Waiting.Plan != nil {
+		a.Waiting.Plan.Extras.UniqueWhileWaiting = c.Overlap == cron.Wait
+	}
 	answer := st.runs.add(&a)
-	if answer.Refusal == 0 {
+	if holder := answer.Run; holder != nil && holder.ID != id {
+		if holder.ID != c.LastRun {
+			c.LastRun, c.LastAt = holder.ID, holder.Since
+			c.Skipped = 0
+		}
+		if !tick.IsZero() {
+			c.Skipped++
+		}
+	} else if answer.Refusal == 0 {
 		c.LastRun, c.LastAt = id, st.round.now
 		c.Uncounted = append(c.Uncounted, id)
 		c.Uncounted = c.Uncounted[max(0, len(c.Uncounted)-maxUncounted):]
@@ -388,4 +405,13 @@ func (st *scheduleTable) queueRun(c *schedule, last *store.Entry, id identity.UU
 		c.Skipped = 0
 	}
 	return answer
+}
+
+// readHolders reads the runs that have the unique texts of these schedules, for holderOf.
+func (s *queueState) readHolders(ctx context.Context, of ...*schedule) error {
+	var ids []identity.UUID
+	for _, c := range of {
+		ids = append(ids, s.uniques.runs[uniqueKeyOf(&c.Template.Record.Run)]...)
+	}
+	return s.round.read(ctx, ids)
 }

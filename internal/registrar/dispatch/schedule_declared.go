@@ -1,9 +1,9 @@
 package dispatch
 
 import (
-	"bytes"
 	"log/slog"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -176,10 +176,16 @@ type declarationCheck struct {
 
 func (p declarationCheck) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
 
+// hasOptionsOf reports whether c gives its runs the same options as a declared schedule. It does not compare their
+// requests, which releases encode differently.
+func (c *schedule) hasOptionsOf(declared *queue.Schedule) bool {
+	return reflect.DeepEqual(c.Options(), declared.Options())
+}
+
 // compareDeclarations compares the stored schedule c with the schedules that its pool's code defines, as each live node
 // last reported them. One node with the same timing confirms c, so a rolling update does not flip it back and forth. A
 // node that declared nothing yet makes the result unsure, but only until c has been unconfirmed for declareWithin.
-// p.isUp says that some node runs the pool. p.changed is a definition of c with another timing or owner, or nil.
+// p.isUp says that some node runs the pool. p.changed is a definition of c that differs from it, or nil.
 func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 	pool := c.Template.Record.Run.Actor.Name
 	for _, a := range st.pools.actorsOf(pool) {
@@ -200,9 +206,7 @@ func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 			if all[i].Name != c.Name {
 				continue
 			}
-			// Only the schedules of Go actors have options.
-			hasSameOptions := c.Owner == queue.AppOwner(pool) || bytes.Equal(all[i].Template.Waiting.Request, c.Template.Waiting.Request)
-			if all[i].Owner == c.Owner && withDefaults(all[i].Timing) == c.Timing && hasSameOptions {
+			if all[i].Owner == c.Owner && withDefaults(all[i].Timing) == c.Timing && c.hasOptionsOf(&all[i]) {
 				p.isConfirmed = true
 				continue
 			}

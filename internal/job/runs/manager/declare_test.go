@@ -10,7 +10,7 @@ import (
 
 func TestDeclare_isRepeatedOnlyForSchedules(t *testing.T) {
 	t.Parallel()
-	for want, timings := range map[int]map[string]queue.Timing{1: nil, 2: {"count": {Cron: "@daily"}}} {
+	for want, timings := range map[int]map[string]queue.PoolSchedule{1: nil, 2: {"count": {Timing: queue.Timing{Cron: "@daily"}}}} {
 		inWorld(t, Limits{}, func(w *world) {
 			d := w.emptyQueue()
 			w.manager.Declare(queue.Pool{Name: "math", Endpoints: []string{"count"}, Schedules: timings})
