@@ -200,6 +200,25 @@ def test_a_function_is_scheduled_with_typed_arguments(local, tmp_path):
         remind.options(delay=1).schedule("ann", "@daily", tmp_path)
 
 
+def test_a_schedule_shares_a_unique_run(local, tmp_path):
+    button = remind.options(unique="sync", delay="1h").queue(tmp_path)
+    remind.schedule("sync", tandem.Cron("0 3 29 2 *", unique="sync", expires="1h"), tmp_path)
+    assert local.run_schedule("sync").last_run == button.id
+    local.cancel(button)
+    own = local.wait(local.run_schedule("sync").last_run)
+    assert (own.schedule, own.unique, own.expires is not None) == ("sync", "sync", True)
+    remind.unschedule("sync")
+
+
+def test_a_function_declares_a_cron():
+    app = tandem.App("a")
+
+    @app.function(cron=tandem.Cron("@daily", unique="u", expires="1m"))
+    def sync() -> None: ...
+
+    assert app._endpoints["sync"].handler._tandem_schedule == {"cron": "@daily", "unique": "u", "expires": "1m"}
+
+
 def test_schedules_come_in_pages_or_all_at_once_from_an_earlier_gateway(connect, script):
     def page(names, after=""):
         return 200, "application/json", json.dumps({"schedules": [{"name": name} for name in names], "next": after})

@@ -91,6 +91,19 @@ def test_the_limit_ends_all_retries(queue, answering, refusal):
         queue(answering(refusal), 0.1, batch=uuid.uuid4())
 
 
+def test_the_limit_ends_a_change_of_a_schedule(answering):
+    app = tandem.App("mail", queue_timeout=0.05)
+    app.connect(answering(b""), retry=6000)
+
+    @app.function
+    def send() -> None: ...
+
+    with pytest.raises(tandem.Timeout):
+        send.schedule("ann", "@daily")
+    with pytest.raises(tandem.Timeout):
+        send.unschedule("ann")
+
+
 def test_the_limit_ends_a_lookup(queue, monkeypatch):
     over = threading.Event()
     monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **kwargs: over.wait() and [])

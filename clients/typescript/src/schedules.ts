@@ -41,6 +41,10 @@ export interface AddScheduleOptions
   timezone?: string;
   /** What a tick does while the last run is still open. By default `skip`. */
   overlap?: Schedule["overlap"];
+  /** The unique text of its runs. `overlap` then applies to any open run with this text, and cannot be `replace`. */
+  unique?: string;
+  /** A run ends as `deadline` if it has not begun after so many milliseconds. */
+  expires?: number;
   /** The argument of a function. */
   arg?: unknown;
   /** The arguments of a program, whose target is like "pool/run". */
@@ -102,10 +106,13 @@ export function add(gateway: Gateway, name: string, target: Target, options: Add
     deploy_wait: duration(options.deployWait, "deployWait"),
     timeout: duration(options.timeout, "timeout"),
     lost_after: leaseOf(options),
+    unique: options.unique,
+    expires: duration(options.expires, "expires"),
   }, "options");
   const recorder = offline.recorder?.();
   if (recorder) return recorder({ path: pathOf(name), body }, options) as Promise<Schedule>;
-  return send(gateway, { method: "PUT", path: pathOf(name), headers: { "Content-Type": "application/json" }, body, signal });
+  const headers = { "Content-Type": "application/json" };
+  return send(gateway, { method: "PUT", path: pathOf(name), headers, body, signal, deadline: gateway.queueDeadline() });
 }
 
 export function change(
@@ -114,9 +121,9 @@ export function change(
   action: "pause" | "resume" | "run",
   { by, signal }: ScheduleOptions,
 ): Promise<Schedule> {
-  return send(gateway, { method: "POST", path: [...pathOf(name), action], query: { by }, signal });
+  return send(gateway, { method: "POST", path: [...pathOf(name), action], query: { by }, signal, deadline: gateway.queueDeadline() });
 }
 
 export function remove(gateway: Gateway, name: string, { by, signal }: ScheduleOptions): Promise<Schedule> {
-  return send(gateway, { method: "DELETE", path: pathOf(name), query: { by }, signal });
+  return send(gateway, { method: "DELETE", path: pathOf(name), query: { by }, signal, deadline: gateway.queueDeadline() });
 }

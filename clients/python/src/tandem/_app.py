@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, overload
 from . import _around, _entity, _signature
 from ._background import list_text, queue_seconds, time_text
 from ._connection import Connection
+from ._cron import Cron
 from ._definition import _AppState
 from ._endpoint import Endpoint
 from ._function import Function, P, R, StreamFunction, add_members
@@ -60,7 +61,7 @@ class App(_AppState):
     With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
     The import must then leave no thread, process, connection or open GPU; start those in setup.
     deploy_wait and requeue_on_drain are the defaults of these options for all functions of the app.
-    queue_timeout limits each call of queue, whatever holds it up. Give it a few seconds in a web app.
+    queue_timeout limits each call of queue or schedule, whatever holds it up. Give it a few seconds in a web app.
     It does not apply in workers, so that a job outlasts the restart of a server.
     Further arguments are settings of the pool, like start_timeout="5m".
     The default of queue is 1024.
@@ -128,7 +129,7 @@ class App(_AppState):
         requeue_on_drain: bool | None = None,
         deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
-        cron: str | None = None,
+        cron: str | Cron | None = None,
         timezone: str | None = None,
         overlap: Literal["skip", "wait", "replace"] | None = None,
     ) -> _Decorator: ...
@@ -146,7 +147,7 @@ class App(_AppState):
         requeue_on_drain: bool | None = None,
         deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
-        cron: str | None = None,
+        cron: str | Cron | None = None,
         timezone: str | None = None,
         overlap: Literal["skip", "wait", "replace"] | None = None,
     ) -> Any:
@@ -165,6 +166,7 @@ class App(_AppState):
         cron has the cluster queue a run without arguments at these times, like "0 3 * * *" or "@every 5m".
         timezone is like "Europe/Berlin"; the default is UTC.
         overlap applies if the last run is still open: "skip" the new one (default), let it "wait", or "replace" that.
+        In place of these three, cron can be a Cron, which also has unique and expires.
         """
         marks = []  # The node checks their values when the pool starts.
         if lease := time_text(lost_after):
@@ -175,7 +177,12 @@ class App(_AppState):
             times = {"retry_delay": time_text(retry_delay), "timeout": time_text(timeout), "deploy_wait": wait}
             ends = list_text(retry_on)
             marks.append(helper().defaults(retries=retries, retry_on=ends, requeue_on_drain=requeue, **times))
-        if cron is not None:
+        if isinstance(cron, Cron):
+            if timezone is not None or overlap is not None:
+                raise TypeError("give timezone and overlap to the Cron")
+            timing = cron.expression, cron.timezone and str(cron.timezone), cron.overlap
+            marks.append(helper().schedule(*timing, unique=cron.unique, expires=time_text(cron.expires)))
+        elif cron is not None:
             marks.append(helper().schedule(cron, getattr(timezone, "key", timezone), overlap))
         elif timezone is not None or overlap is not None:
             raise TypeError("timezone and overlap are options of a schedule: give cron, too")

@@ -55,6 +55,7 @@ class AsyncClient(_Schedules):
     retry is for how many seconds a request is tried again while its work has certainly not begun; by default 30.
     If it is given, it also limits how long wait and attach bear an outage.
     queue_timeout limits the whole start of a queued run, whatever holds it up. Give it a few seconds in a web app.
+    It also limits each change of a schedule.
     With parent=False, work that a job starts does not inherit that job's cancel, deadline and trace.
     headers are added to each request.
     max_submitted is how many calls that a thread has submitted may be unfinished. Each needs a connection.

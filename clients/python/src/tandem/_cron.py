@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 import base64
+import copy
 import dataclasses
 import inspect
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any
 
+from ._connection import Connection
 from ._errors import NotFound
+from ._wire import Seconds
 
 if TYPE_CHECKING:
     from ._calls import Caller
+    from ._client import AsyncClient
     from ._data import Schedule
 
 
 @dataclasses.dataclass(frozen=True)
 class Cron:
-    """When a schedule queues its runs, for Function.schedule."""
+    """When a schedule queues its runs, for Function.schedule and the option cron of App.function."""
 
     expression: str
     """Like "0 9 * * mon-fri", "@daily" or "@every 10m". Of six fields, the first has the seconds."""
@@ -25,6 +29,10 @@ class Cron:
     """A name like "Europe/Berlin", or a ZoneInfo. The default is UTC."""
     overlap: str | None = None
     """What a tick does while the last run is open: "skip", which is the default, "wait" or "replace"."""
+    unique: str | None = None
+    """The unique text of its runs. overlap then applies to any open run with this text, and cannot be "replace"."""
+    expires: Seconds | None = None
+    """A run ends as "deadline" unless it has begun this long after it was queued."""
 
 
 async def add_schedule(caller: Caller, name: str, cron: str | Cron, /, *args: Any, **kwargs: Any) -> Schedule:
@@ -34,9 +42,17 @@ async def add_schedule(caller: Caller, name: str, cron: str | Cron, /, *args: An
     message = caller.endpoint.signature.write_arguments(args, kwargs)
     if isinstance(message, bytes):  # A schedule keeps JSON.
         message = base64.b64encode(message).decode()
-    options = _options_of(caller)
+    options = {"unique": when.unique, "expires": when.expires, **_options_of(caller)}
     options.update(cron=when.expression, timezone=when.timezone and str(when.timezone), overlap=when.overlap)
-    return await caller.client.add_schedule(name, caller.endpoint.target, message, **options)
+    return await _client_of(caller).add_schedule(name, caller.endpoint.target, message, **options)
+
+
+def _client_of(caller: Caller) -> AsyncClient:
+    """Returns the client with the app's queue_timeout, which does not apply in workers."""
+    client = copy.copy(caller.client)
+    if not Connection.is_worker:
+        client._queue_timeout = min(client._queue_timeout, caller.endpoint.app._queue_timeout)
+    return client
 
 
 def _options_of(caller: Caller) -> dict[str, Any]:
@@ -51,7 +67,7 @@ def _options_of(caller: Caller) -> dict[str, Any]:
 
 async def remove_schedule(caller: Caller, name: str) -> bool:
     try:
-        await caller.client.remove_schedule(name)
+        await _client_of(caller).remove_schedule(name)
     except NotFound as error:
         if error.code != "schedule-not-found":
             raise

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, cast
 
@@ -17,6 +18,7 @@ _PAGE = 1024  # How many schedules one request asks for, so that no proxy times 
 
 class _Schedules:
     _gateway: Gateway
+    _queue_timeout: float
 
     async def add_schedule(
         self,
@@ -38,11 +40,13 @@ class _Schedules:
         lost_after: LostAfter | None = None,
         priority: int | None = None,
         label: str | None = None,
+        unique: str | None = None,
+        expires: Seconds | None = None,
     ) -> Schedule:
         """Has the cluster queue a run of "ACTOR/ENDPOINT" at the times of cron. It replaces a schedule of that name.
 
         For the program of a pool, target is the pool, and args and env take the place of arg.
-        App.function explains cron, timezone and overlap. The other options are those of start.
+        Cron explains cron, timezone, overlap, unique and expires. The other options are those of start.
         """
         actor, endpoint = (target, None) if isinstance(target, str) and "/" not in target else _wire.split(target)
         body: dict[str, Any] = {"cron": cron, "timezone": timezone, "overlap": overlap}
@@ -50,11 +54,12 @@ class _Schedules:
         body.update(retries=retries, retry_on=list_text(retry_on), retry_delay=time_text(retry_delay))
         body.update(deploy_wait=time_text(deploy_wait), requeue_on_drain=requeue_on_drain)
         body.update(timeout=time_text(timeout), lost_after=time_text(lost_after), priority=priority, label=label)
+        body.update(unique=unique, expires=time_text(expires))
         data = _wire.to_json({key: value for key, value in body.items() if value is not None})
         request = Request("PUT", _wire.path("schedules", name), {"Content-Type": _wire.JSON}, data)
         if recorder := _offline.recorder():
             return cast(Schedule, recorder._add_schedule(name, data))
-        return parse_schedule(await self._gateway.for_caller().ask(request))
+        return await self._change_schedule(request)
 
     async def schedules(self, *, by: str | None = None, name: str | None = None) -> list[Schedule]:
         """Returns the schedules that you may see, or only those with that name.
@@ -92,6 +97,10 @@ class _Schedules:
         """Removes a schedule. The runs that it has queued go on."""
         await self._ask_schedule("DELETE", by, name)
 
+    async def _change_schedule(self, request: Request) -> Schedule:
+        deadline = time.monotonic() + self._queue_timeout
+        return parse_schedule(await self._gateway.for_caller().ask(request, deadline=deadline))
+
     async def _ask_schedule(self, method: str, by: str | None, *segments: str) -> Schedule:
         request = Request(method, _wire.path("schedules", *segments, by=by))
-        return parse_schedule(await self._gateway.for_caller().ask(request))
+        return await self._change_schedule(request)
