@@ -101,6 +101,9 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	// them.
 	if p := a.Waiting.Plan; p != nil {
 		markPlan(&a.Waiting)
+		if queue.IsList(r.After) {
+			a.Waiting.AfterEnd = &queue.Outcome{State: listIsOpen}
+		}
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
 		setRetries(r, queue.Policy{}.Under(p).Retries)
 	}

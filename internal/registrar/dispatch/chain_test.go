@@ -43,6 +43,15 @@ func TestExtras_Q20OutlastAnOlderRegistrar(t *testing.T) {
 	})
 }
 
+func TestList_Q20IsNoWaitForAnOlderDispatcher(t *testing.T) {
+	inWorld(t, func(w *world) {
+		e := w.entries[w.add(afterAll(false, w.add(), w.add()))]
+		if e.Waiting.AfterEnd == nil || !hasOpenDependency(e) {
+			w.Errorf("the stored end is %+v, want one that only this release takes for an open wait", e.Waiting.AfterEnd)
+		}
+	})
+}
+
 func TestList_Q26EndsWithItsLastRunAndItsFirstFailure(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")

@@ -23,6 +23,10 @@ const (
 	namedMembers = 16
 )
 
+// listIsOpen is the state in the AfterEnd of a run that still waits for a list. With no AfterEnd, a dispatcher of release
+// 0.5.0 would take the list for a run that the history has dropped, and end the wait (Q20).
+const listIsOpen = journal.RunQueued
+
 // A runList is a list of runs for which others wait (Q26).
 type runList struct {
 	members []identity.UUID
