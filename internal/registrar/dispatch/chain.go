@@ -293,7 +293,8 @@ func (cs *chainSearch) linkEnded(ctx context.Context, since time.Time) error {
 		}
 	}
 	for len(pending) > 0 {
-		ids := pending
+		// The links of open steps are in memory.
+		ids := slices.DeleteFunc(pending, func(id identity.UUID) bool { return cs.waits.steps[id] != step{} })
 		pending = nil
 		err := cs.read(ctx, ids, func(i int, e *store.Entry) error {
 			if e == nil && len(cs.next[ids[i]]) == 0 { // It is a call.

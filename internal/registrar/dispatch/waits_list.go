@@ -49,20 +49,22 @@ func newListWaits() listWaits {
 	return listWaits{all: make(map[target]*runList), with: make(map[identity.UUID][]target), unread: make(map[target]bool)}
 }
 
-// forget removes the list t, if w has it.
-func (w *listWaits) forget(t target) {
-	l := w.all[t]
-	if l == nil {
-		return
+// forget removes those of lists that w has. Many of them may share a member, so it updates each member only once.
+func (w *listWaits) forget(lists ...target) {
+	open := make(map[identity.UUID]bool)
+	for _, t := range lists {
+		if l := w.all[t]; l != nil {
+			maps.Copy(open, l.open)
+			w.members -= len(l.members)
+			delete(w.all, t)
+		}
 	}
-	for id := range l.open {
-		w.with[id] = slices.DeleteFunc(w.with[id], func(other target) bool { return other == t })
+	for id := range open {
+		w.with[id] = slices.DeleteFunc(w.with[id], func(t target) bool { return w.all[t] == nil })
 		if len(w.with[id]) == 0 {
 			delete(w.with, id)
 		}
 	}
-	w.members -= len(l.members)
-	delete(w.all, t)
 }
 
 // someOpen returns the first few members of t that have not ended.
@@ -198,14 +200,16 @@ func (wt *waitTable) keepList(t target) {
 
 // pollLists renews the awaited lists, and forgets the others.
 func (wt *waitTable) pollLists() {
+	var unused []target
 	for t, l := range wt.lists.all {
 		switch isAwaited := wt.waiting[t] != nil; {
 		case isAwaited && !wt.round.isFull():
 			wt.keepList(t)
 		case !isAwaited && !l.usedAt.Equal(wt.round.now): // Otherwise a new run of this round may need it.
-			wt.lists.forget(t)
+			unused = append(unused, t)
 		}
 	}
+	wt.lists.forget(unused...)
 }
 
 // resolveList ends the wait for the list t if all of its members have ended. The first that has not succeeded decides.
