@@ -14,6 +14,10 @@ func testAwaited(w *world, l *lender) {
 	member, other := add("1"), add("2")
 	last := w.state(202, gather, other.String()+"\n"+member.String()+"\nnull", alice, "X-Tandem-After-Count: 2")
 	w.expect(200, `"result":[4,2]`, "GET /v1/runs/"+last.ID.String()+"?wait=20s", "", alice)
+	for range 2 { // The retry of a retry still has the inputs.
+		last = w.state(202, "POST /v1/runs/"+last.ID.String()+"/retry", "{}", alice)
+		w.expect(200, `"result":[4,2]`, "GET /v1/runs/"+last.ID.String()+"?wait=20s", "", alice)
+	}
 	w.expect(400, "does not begin with 2", gather, "null", alice, "X-Tandem-After-Count: 2")
 	w.expect(400, "at most", gather, "null", alice, "X-Tandem-After-Count: 30001")
 

@@ -68,6 +68,7 @@ type Spec struct {
 	AfterAny   bool          `cbor:",omitempty"` // Any end will do.
 
 	AfterList []identity.UUID `cbor:",omitempty"` // The members, if After is a list; see [Spec.SetAfter].
+	Inputs    Inputs          `cbor:",omitzero"`
 
 	Reach actorname.Set `cbor:",omitempty"` // Replace leaves the runs of other actors alone.
 
@@ -75,6 +76,13 @@ type Spec struct {
 	UniqueWhile string `cbor:",omitempty"`
 	// RequeueOnDrain says whether the run waits again after a drain, without a retry. If nil, its function decides.
 	RequeueOnDrain *bool `cbor:",omitempty"`
+}
+
+// Inputs names the work for which the original of a retry has waited. The retry reads its results, but does not wait.
+type Inputs struct {
+	ID           identity.UUID `json:"id"` // Of a run, a list or a batch.
+	IsTree       bool          `json:"tree,omitempty"`
+	HasSucceeded bool          `json:"ok,omitempty"` // Otherwise its end is not known.
 }
 
 // SetKey makes s start at most one run in the cluster for this key of this owner. request is a hash of all that must be
@@ -87,7 +95,8 @@ func (s *Spec) SetKey(owner, key string, request journal.Hash) {
 // NeedsQueue reports whether only a queued run can do what s says.
 func (s *Spec) NeedsQueue() bool {
 	setsOrder := s.Priority != 0 || s.Group != "" || s.Replace
-	return setsOrder || s.AtOnce != 0 || s.Plan() != nil
+	hasPlan := s.Plan() != nil || s.Inputs != Inputs{}
+	return setsOrder || s.AtOnce != 0 || hasPlan
 }
 
 // BypassesQueue reports whether a run of s starts directly even if its client asks for the queue. That of an entity does

@@ -41,8 +41,17 @@ def test_a_canceled_chain_can_be_retried_step_by_step():
     handler = gather.options(after=second, after_any=True).queue()
     assert second.cancel("Stop", chain=True).descendants == 2
     assert {(run.wait().state, run.wait().reason) for run in (first, second, handler)} == {("canceled", "Stop")}
-    first.retry()
+    assert handler.retry().result() == ["Canceled"]
+    first.retry().result()
     assert second.retry().result() == ["1:1", "1:1"]
+
+
+def test_a_retry_reads_the_batch_or_tree_of_its_original():
+    batch = uuid.uuid4()
+    span.options(batch=batch).queue(0)
+    for last in gather.options(after=batch), gather.options(after_tree=spread.queue(1)):
+        run = last.queue()
+        assert run.result() == run.retry().result() == ["0:0"]
 
 
 def test_a_generator_is_no_list():

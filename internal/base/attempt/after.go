@@ -21,6 +21,9 @@ type Awaited struct {
 	Jobs    int    // How many the batch had at its end, or zero if that is not known.
 	State   string // How the work has ended.
 	Reason  string
+
+	// IsRetry says that Waiter repeats the run that has waited. State may then be empty, and IsBatch is not known.
+	IsRetry bool
 }
 
 // A ReadAfter returns some lines of the answer of [AfterPath], after the first from.

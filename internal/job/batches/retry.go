@@ -405,7 +405,23 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	// Clients send their keys in HTTP headers, which cannot have a zero byte, so no key collides with this one.
 	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), sha256.Sum256(old.ID[:]))
 	ctx = x.client.Node.As(ctx, old.By, id)
-	run, err = x.queueAfter(ctx, old, &spec)
+	run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
+	// The queue refuses children of a canceled parent. That cancel was not aimed at this retry, so the parent is
+	// dropped.
+	if queue.IsRefused(err, queue.Stopped) {
+		spec.Parent, spec.Ancestors = identity.UUID{}, ""
+		run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
+	}
+	// Only nodes of release 0.5.0 could check the run. They refuse inputs, which their jobs cannot read anyway.
+	if errors.Is(err, runs.ErrNoManager) && spec.Inputs != (job.Inputs{}) {
+		spec.Inputs = job.Inputs{}
+		run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
+	}
+	// A retry keeps its dependency only with AfterAny, which starts a job however the awaited work ended. Such a job
+	// expects to be told of that end. The queue refuses an unknown dependency as invalid.
+	if spec.AfterAny && queue.IsRefused(err, queue.Invalid) {
+		return journal.Run{}, spec, errAfter
+	}
 	if err == nil && spec.Unique != "" && run.Repeats != old.ID {
 		return journal.Run{}, spec, errUnique
 	}

@@ -29,6 +29,8 @@ const (
 	recordsAtOnce = 16
 	// maxCauses is through how many canceled steps the search for the first error goes back.
 	maxCauses = 1000
+	// maxRetryHops is how many retries of a retry are followed.
+	maxRetryHops = 100
 )
 
 // ErrDropped says that a run cannot get all results of the work for which it has waited.
@@ -102,21 +104,35 @@ func (r AfterReader) Members(ctx context.Context) ([]identity.UUID, error) {
 
 // members returns the runs of the work in order, and a tree's root first. With [ErrDropped], it returns the rest.
 func (r AfterReader) members(ctx context.Context) (ids []identity.UUID, err error) {
-	a := r.Awaited
-	err = outlast(ctx, func() (err error) {
+	err = outlast(ctx, func() error {
+		a, err := r.locate(ctx)
+		if err != nil {
+			return err
+		}
 		if a.IsTree || a.IsBatch {
-			ids, err = r.search(ctx)
+			ids, err = r.search(ctx, a)
 		} else {
-			ids, err = r.Client.MembersOf(ctx, a.ID, r.Client.Me)
+			ids, err = r.Client.membersOf(ctx, a.ID)
 		}
 		return err
 	})
 	return ids, err
 }
 
-// search is members for a batch or a tree.
-func (r AfterReader) search(ctx context.Context) ([]identity.UUID, error) {
-	a, q := r.Awaited, journal.RunQuery{By: r.Client.Me, Limit: math.MaxInt32}
+// locate returns the work. For a retry, it finds out whether that is a batch, and which run has taken its place.
+func (r AfterReader) locate(ctx context.Context) (*attempt.Awaited, error) {
+	a := *r.Awaited
+	if !a.IsRetry || queue.IsList(a.ID) {
+		return &a, nil
+	}
+	record, err := r.record(ctx, a.ID)
+	a.ID, a.IsBatch = record.Run.ID, record.Run.By == "" && !a.IsTree
+	return &a, err
+}
+
+// search is members for the batch or tree a.
+func (r AfterReader) search(ctx context.Context, a *attempt.Awaited) ([]identity.UUID, error) {
+	q := journal.RunQuery{By: r.Client.Me, Limit: math.MaxInt32}
 	if a.IsTree {
 		q.Tree = a.ID
 	} else {
@@ -128,6 +144,10 @@ func (r AfterReader) search(ctx context.Context) ([]identity.UUID, error) {
 	}
 	if list.Doubt != "" && list.Silent == (identity.NodeID{}) { // A silent node hides no run whose end is stored.
 		return nil, uncertain.Errorf("runs may be missing: %s", list.Doubt)
+	}
+	isOpen := func(run journal.Run) bool { return !run.IsOver() && run.ID != a.Waiter }
+	if i := slices.IndexFunc(list.Runs, isOpen); i >= 0 && a.IsRetry { // It may still add runs.
+		return nil, notEndedError(list.Runs[i].ID)
 	}
 	return membersIn(&list, a)
 }
@@ -193,22 +213,37 @@ func (r AfterReader) results(ctx context.Context, ids []identity.UUID, yield fun
 	return nil
 }
 
-// records reads the records of ids at once. That of an unknown run has only its id.
+// records reads the records of ids at once.
 func (r AfterReader) records(ctx context.Context, ids []identity.UUID) ([]journal.RunRecord, error) {
 	records := make([]journal.RunRecord, len(ids))
 	var group errgroup.Group
 	for i, id := range ids {
 		group.Go(func() error {
 			return outlast(ctx, func() (err error) {
-				records[i], err = r.Client.Record(ctx, journal.Run{ID: id})
-				if !journal.IsOwnedBy(records[i].Run.By, r.Client.Me) {
-					records[i] = journal.RunRecord{Run: journal.Run{ID: id}}
-				}
+				records[i], err = r.record(ctx, id)
 				return err
 			})
 		})
 	}
 	return records, group.Wait()
+}
+
+// record reads the record of a run. That of an unknown run has only its id. For a retry, the latest retry of a failed run
+// takes its place, so that a chain can be retried step by step.
+func (r AfterReader) record(ctx context.Context, id identity.UUID) (record journal.RunRecord, err error) {
+	for range maxRetryHops {
+		record, err = r.Client.Record(ctx, journal.Run{ID: id})
+		if !journal.IsOwnedBy(record.Run.By, r.Client.Me) {
+			return journal.RunRecord{Run: journal.Run{ID: id}}, err
+		}
+		if !r.Awaited.IsRetry || record.Run.State == journal.RunOK {
+			break
+		}
+		if id, err = r.Client.RetryOf(ctx, record.Run); id == (identity.UUID{}) {
+			break
+		}
+	}
+	return record, err
 }
 
 // endOf returns the end of the run of record. What the history lacks, such as a large result, may still be on a node.
@@ -226,7 +261,7 @@ func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end 
 			return err
 		}
 		if !run.IsOver() { // Or else this registrar is behind.
-			return uncertain.Errorf("run %v has not ended; it may have joined the batch or the tree after the wait", id)
+			return notEndedError(id)
 		}
 		end, err = Attacher{Node: r.Client.Node, Me: r.Client.Me, Room: r.Room}.Await(ctx, run, 0)
 		return err
@@ -235,6 +270,11 @@ func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end 
 		err = fmt.Errorf("%w: run %v has succeeded, but its result is no longer kept", ErrDropped, id)
 	}
 	return end, err
+}
+
+// notEndedError is about a run that has joined a batch or a tree after the wait, or for which a retry has not waited.
+func notEndedError(id identity.UUID) error {
+	return uncertain.Errorf("the earlier run %v has not ended; wait for its end, and then retry this run", id)
 }
 
 // firstError returns the end of the first run that has not succeeded, or nil if retries have replaced all of those. If that
@@ -261,6 +301,9 @@ func (r AfterReader) firstError(ctx context.Context, depth int) (*End, error) {
 			}
 		}
 	}
+	if r.Awaited.State == "" {
+		return nil, incomplete
+	}
 	if a := r.Awaited; incomplete != nil || a.State == journal.RunLost { // The dispatcher's summary is all that is left.
 		return &End{Run: journal.Run{ID: a.ID, State: a.State, Reason: a.Reason}}, nil
 	}
@@ -275,7 +318,7 @@ func (r AfterReader) causeOf(ctx context.Context, end *End, depth int) *End {
 		return end
 	}
 	r.Awaited = &attempt.Awaited{ID: run.After, Waiter: run.ID, IsTree: strings.HasPrefix(kind, "tree"), IsBatch: strings.HasPrefix(kind, "batch")}
-	if cause, err := r.firstError(ctx, depth-1); err == nil && cause != nil && cause.Run.State != "" {
+	if cause, err := r.firstError(ctx, depth-1); err == nil && cause != nil {
 		return cause
 	}
 	return end
@@ -292,12 +335,12 @@ func outlast(ctx context.Context, try func() error) error {
 	}
 }
 
-// MembersOf returns the runs in a list of the owner of by. Any other id stands for itself.
-func (c Client) MembersOf(ctx context.Context, id identity.UUID, by string) ([]identity.UUID, error) {
+// membersOf returns the runs in a list of c.Me. Any other id stands for itself.
+func (c Client) membersOf(ctx context.Context, id identity.UUID) ([]identity.UUID, error) {
 	if !queue.IsList(id) {
 		return []identity.UUID{id}, nil
 	}
-	record, err := c.recordAt(ctx, queue.ListRecordID(id, by), journal.Run{})
+	record, err := c.recordAt(ctx, queue.ListRecordID(id, c.Me), journal.Run{})
 	members := queue.SplitIDs(record.Result)
 	if err == nil && queue.ListID(members) != id {
 		return nil, fmt.Errorf("%w: the list of those runs is missing", ErrDropped)

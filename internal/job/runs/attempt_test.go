@@ -237,19 +237,14 @@ func TestRetry_staysInItsTreeUnlessThatIsCanceled(t *testing.T) {
 	})
 }
 
-func TestRetry_keepsAfterAndFollowsItsRetry(t *testing.T) {
+func TestRetry_keepsAfterOnlyIfAnyEndWillDo(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		f.add("a")
 		target := f.submit(jobSpec(longJob))
-		step := f.canceled(func(s *job.Spec) { s.After = target.ID })
-		handler := f.canceled(func(s *job.Spec) { s.After, s.AfterAny = target.ID, true })
-		target, err := f.Cancel(f.as("bob"), target, "")
-		f.cluster.check(err)
-		repeat, err := f.retry(target)
-		f.cluster.check(err)
-		for want, ended := range map[identity.UUID]journal.Run{target.ID: handler, repeat.ID: step} {
-			if again, err := f.retry(ended); err != nil || again.After != want {
-				f.Errorf("the repeat is after %v, %v; want %v", again.After, err, want)
+		for afterAny, want := range map[bool]identity.UUID{true: target.ID, false: {}} {
+			again, err := f.retry(f.canceled(func(s *job.Spec) { s.After, s.AfterAny = target.ID, afterAny }))
+			if err != nil || again.After != want {
+				f.Errorf("with AfterAny %t, the repeat is after %v, %v", afterAny, again.After, err)
 			}
 		}
 	})

@@ -38,6 +38,7 @@ type options struct {
 	DeployWait time.Duration `json:"deploy_wait,omitempty"`
 	AfterTree  bool          `json:"after_tree,omitempty"`
 	AfterAny   bool          `json:"after_any,omitempty"`
+	Inputs     job.Inputs    `json:"inputs,omitzero"`
 
 	UniqueWhile    string `json:"unique_while,omitempty"`
 	RequeueOnDrain *bool  `json:"requeue_on_drain,omitempty"`
@@ -60,7 +61,7 @@ func optionsOf(s *job.Spec) []byte {
 	o := options{
 		Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, LostAfter: s.LostAfter, NoInput: s.NoInput,
 		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, DeployWait: s.DeployWait, AfterTree: s.AfterTree, AfterAny: s.AfterAny,
-		UniqueWhile: s.UniqueWhile, RequeueOnDrain: s.RequeueOnDrain,
+		UniqueWhile: s.UniqueWhile, RequeueOnDrain: s.RequeueOnDrain, Inputs: s.Inputs,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -124,11 +125,16 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Timeout: o.Timeout, Kill: o.Kill, LostAfter: o.LostAfter,
 		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
-		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain,
+		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain, Inputs: o.Inputs,
 	}
-	// The job may read the results or the error of the work that the original has waited for.
-	spec.After = run.After
-	spec.AfterTree, spec.AfterAny = o.AfterTree, o.AfterAny
+	// After is the work that the original waited for. The new run normally only reads its results. But a job with AfterAny
+	// starts whether that work succeeded or failed, and expects to be told which, so it keeps the dependency.
+	if o.AfterAny {
+		spec.After = run.After
+		spec.AfterTree, spec.AfterAny = o.AfterTree, true
+	} else if run.After != (identity.UUID{}) {
+		spec.Inputs = job.Inputs{ID: run.After, IsTree: o.AfterTree, HasSucceeded: !run.Begun.IsZero() || run.Attempts != nil}
+	}
 	if !o.IsProgram {
 		spec.Arg = record.Args
 		// The history has a placeholder for the argument "stdin". The new run gets empty input instead.

@@ -161,7 +161,7 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.
 			return false
 		// A manager of release 0.5.0 cannot read the newer options. Another one can check the run.
-		case spec.Plan().HasExtras() && errors.As(err, new(*cluster.BadMessage)):
+		case hasNewerOptions(&spec) && errors.As(err, new(*cluster.BadMessage)):
 			return false
 		// The manager is busy or draining. That may pass, so it overrides earlier refusals.
 		case errors.As(own, new(*refusalError)):
@@ -196,4 +196,9 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 		return run, err
 	}
 	return run, cmp.Or(refusal, failure, ErrNoManager)
+}
+
+// hasNewerOptions reports whether s has fields that release 0.5.0 does not know.
+func hasNewerOptions(s *job.Spec) bool {
+	return s.Plan().HasExtras() || s.Inputs != job.Inputs{}
 }

@@ -64,7 +64,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	// after is the outcome of the work that the run waited for. confirmed is the last time at which the run was known
 	// to be this node's. promised is how long the run may go without a reader before it is canceled.
 	taken := &assignment{
-		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, awaited: awaitedBy(&a.Run, &a.Waiting), isPrivate: a.Waiting.Private,
+		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
 		client:      clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
 		mayMismatch: a.MayMismatch, code: req.Wants[a.Want].Code(),
@@ -76,6 +76,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	req.reservations[a.Want] = req.reservations[a.Want][1:]
 	stored, err := runs.RequestOf(ctx, c.dispatcher, &a.Waiting)
 	taken.waiting, taken.hasOwnTimeout = a.Waiting, stored.Spec.Timeout != 0
+	taken.awaited = awaitedBy(a, &stored.Spec)
 	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.reserver.actor.ID(), Spec: stored.Spec}
 	if taken.reserver.isForEntities() {
 		s.Actor.Name, taken.entity = a.Run.Actor.Name, cmp.Or(stored.Entity, a.Run.Actor.Name)

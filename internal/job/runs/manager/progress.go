@@ -3,6 +3,7 @@ package manager
 import (
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -42,6 +43,8 @@ func (r *run) after() (a worker.After) {
 		if by := t.after.Canceller; !by.IsZero() {
 			a.Canceller = by.String()
 		}
+	} else if inputs := r.awaited(); inputs != nil {
+		a = worker.After{ID: identity.UUID(inputs.ID).String(), State: inputs.State}
 	}
 	return a
 }
@@ -54,13 +57,22 @@ func (r *run) awaited() *attempt.Awaited {
 	return r.assignment.awaited
 }
 
-// awaitedBy names the work for which an assigned run has waited, or returns nil.
-func awaitedBy(r *journal.Run, w *queue.Waiting) *attempt.Awaited {
-	end := w.AfterEnd
-	if end == nil || w.Plan == nil {
+// awaitedBy names the work for which an assigned run or its original has waited, or returns nil.
+func awaitedBy(a *queue.Assignment, spec *job.Spec) *attempt.Awaited {
+	var work *attempt.Awaited
+	switch end := a.Waiting.AfterEnd; {
+	case end != nil:
+		work = &attempt.Awaited{ID: a.Run.After, IsTree: spec.AfterTree, IsBatch: a.Waiting.IsAfterBatch, Jobs: end.Jobs, State: end.State, Reason: end.Reason}
+	case spec.Inputs != job.Inputs{}:
+		work = &attempt.Awaited{ID: spec.Inputs.ID, IsTree: spec.Inputs.IsTree, IsRetry: true}
+		if spec.Inputs.HasSucceeded {
+			work.State = journal.RunOK
+		}
+	default:
 		return nil
 	}
-	return &attempt.Awaited{ID: r.After, Waiter: r.ID, IsTree: w.Plan.AfterTree, IsBatch: w.IsAfterBatch, Jobs: end.Jobs, State: end.State, Reason: end.Reason}
+	work.Waiter = a.Run.ID
+	return work
 }
 
 // untrack closes the tracker of r after its work, and records whether the job forbade a retry or asked for a delay.
