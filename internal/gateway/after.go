@@ -5,11 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -58,6 +61,20 @@ func (g *Gateway) serveAfter(w http.ResponseWriter, r *http.Request) error {
 	}
 	_ = out.Encode(last) // The client is gone if it fails.
 	return nil
+}
+
+// awaitsUnreadable reports whether a job with narrow rights lets the run of spec wait for work that it has not started
+// and cannot read: an ancestor, or the descendants of a shared run. granted is nil for other clients.
+func awaitsUnreadable(granted *grant.Grant, spec *job.Spec) bool {
+	if granted == nil || spec.After == (identity.UUID{}) {
+		return false
+	}
+	own := parent.Last(granted.Lineage)
+	isUnreadable := func(id identity.UUID) bool {
+		isAncestor := id != own && granted.Lineage.Has(id)
+		return isAncestor || spec.AfterTree && granted.IsShared(id)
+	}
+	return isUnreadable(spec.After) || slices.ContainsFunc(spec.AfterList, isUnreadable)
 }
 
 // awaitedKey marks the context of a request for a run whose end the client may read, but not its arguments.

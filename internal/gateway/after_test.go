@@ -3,6 +3,7 @@ package gateway
 import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -41,4 +42,22 @@ func testAwaited(w *world, l *lender) {
 		b.expect(403, "only reads", request, "", reader)
 	}
 	b.expect(200, "result-gone", "GET "+attempt.AfterPath, "", tokenFor("bob", member))
+
+	self, shared := identity.New(), identity.New()
+	narrow := &grant.Grant{
+		Caller: "alice", Lineage: journal.Lineage("").With(member, self),
+		Awaited: &attempt.Awaited{ID: member, State: journal.RunOK, IsHidden: true},
+	}
+	hidden := "Authorization: Bearer " + l.forJobs.Grants.Issue(narrow)
+	defer narrow.Revoke(false)
+	narrow.AddShared(shared)
+	for spec, want := range map[*job.Spec]bool{
+		{After: self}: false, {After: member}: true, {After: shared}: false, {After: shared, AfterTree: true}: true,
+	} {
+		if awaitsUnreadable(narrow, spec) != want {
+			w.Errorf("hiding the results of %+v: want %t", spec, want)
+		}
+	}
+	b.expect(200, "may not read", "GET "+attempt.AfterPath, "", hidden)
+	b.expect(403, "only reads", "GET"+path, "", hidden)
 }

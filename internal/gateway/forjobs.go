@@ -222,7 +222,7 @@ func checkRun(ctx context.Context, mode *api.Mode) error {
 }
 
 // mayAwait reports whether a run of the job may wait for what spec says. Each id must be a run of the job, the job
-// itself, or an ancestor, because the waiting run can read their results.
+// itself, or an ancestor, because the waiting run learns how they have ended.
 func mayAwait(granted *grant.Grant, spec job.Spec) bool {
 	isForeign := func(id identity.UUID) bool { return !granted.HasRun(id) && !granted.Lineage.Has(id) }
 	if spec.After == queue.ListID(spec.AfterList) {

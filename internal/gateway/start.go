@@ -26,6 +26,7 @@ func (c *call) startOnce(request journal.Hash) *answer {
 	if err := c.limitToReach(ctx); err != nil {
 		return refusal(err)
 	}
+	c.work.HideResults = awaitsUnreadable(grant.Narrow(ctx), &c.work.Spec)
 	a := c.findOrStart(ctx)
 	switch {
 	case a.problem == nil:

@@ -69,6 +69,8 @@ type Spec struct {
 
 	AfterList []identity.UUID `cbor:",omitempty"` // The members, if After is a list; see [Spec.SetAfter].
 	Inputs    Inputs          `cbor:",omitzero"`
+	// HideResults lets the job learn only how After has ended, because its starter may not read that work.
+	HideResults bool `cbor:",omitempty"`
 
 	Reach actorname.Set `cbor:",omitempty"` // Replace leaves the runs of other actors alone.
 

@@ -24,6 +24,8 @@ type Awaited struct {
 
 	// IsRetry says that Waiter repeats the run that has waited. State may then be empty, and IsBatch is not known.
 	IsRetry bool
+	// IsHidden says that the job may learn only State and Reason.
+	IsHidden bool
 }
 
 // A ReadAfter returns some lines of the answer of [AfterPath], after the first from.

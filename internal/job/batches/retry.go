@@ -414,7 +414,7 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	}
 	// Only nodes of release 0.5.0 could check the run. They refuse inputs, which their jobs cannot read anyway.
 	if errors.Is(err, runs.ErrNoManager) && spec.Inputs != (job.Inputs{}) {
-		spec.Inputs = job.Inputs{}
+		spec.Inputs, spec.HideResults = job.Inputs{}, false
 		run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
 	}
 	// A retry keeps its dependency only with AfterAny, which starts a job however the awaited work ended. Such a job

@@ -3,6 +3,7 @@ package runs
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -18,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -35,6 +37,11 @@ const (
 
 // ErrDropped says that a run cannot get all results of the work for which it has waited.
 var ErrDropped = errors.New("the history no longer has all that this run has waited for")
+
+var errHidden = job.Refuse(job.CodeNotAllowed, errors.New("the job that has queued this run may not read the work for which it has waited; "+grant.HintOwner))
+
+// isIncomplete reports whether err says that some runs of the work will never be readable.
+func isIncomplete(err error) bool { return errors.Is(err, ErrDropped) || errors.Is(err, errHidden) }
 
 // An AfterReader reads the ends of the work for which a run has waited. Client.Me must be the owner of that run.
 type AfterReader struct {
@@ -75,7 +82,7 @@ func (r AfterReader) Read(ctx context.Context, part string, from int, yield func
 // selected returns the runs whose results part asks for. The result of a tree is that of its root, and its results are
 // those of the descendants, which usually have another type.
 func (r AfterReader) selected(ctx context.Context, part string) ([]identity.UUID, error) {
-	if part == attempt.PartResult && r.Awaited.IsTree {
+	if part == attempt.PartResult && r.Awaited.IsTree && !r.Awaited.IsHidden {
 		return []identity.UUID{r.Awaited.ID}, nil
 	}
 	if part != attempt.PartResult && part != attempt.PartResults {
@@ -96,7 +103,7 @@ func (r AfterReader) selected(ctx context.Context, part string) ([]identity.UUID
 // Members returns the runs of the work, as far as the history has them.
 func (r AfterReader) Members(ctx context.Context) ([]identity.UUID, error) {
 	ids, err := r.members(ctx)
-	if errors.Is(err, ErrDropped) {
+	if isIncomplete(err) {
 		return ids, nil
 	}
 	return ids, err
@@ -104,6 +111,9 @@ func (r AfterReader) Members(ctx context.Context) ([]identity.UUID, error) {
 
 // members returns the runs of the work in order, and a tree's root first. With [ErrDropped], it returns the rest.
 func (r AfterReader) members(ctx context.Context) (ids []identity.UUID, err error) {
+	if r.Awaited.IsHidden {
+		return nil, errHidden
+	}
 	err = outlast(ctx, func() error {
 		a, err := r.locate(ctx)
 		if err != nil {
@@ -281,7 +291,7 @@ func notEndedError(id identity.UUID) error {
 // run was canceled because of the work for which it waited in turn, the search goes back by up to depth such steps.
 func (r AfterReader) firstError(ctx context.Context, depth int) (*End, error) {
 	ids, incomplete := r.members(ctx)
-	if incomplete != nil && !errors.Is(incomplete, ErrDropped) {
+	if incomplete != nil && !isIncomplete(incomplete) {
 		return nil, incomplete
 	}
 	for some := range slices.Chunk(ids, recordsAtOnce) {
@@ -297,7 +307,7 @@ func (r AfterReader) firstError(ctx context.Context, depth int) (*End, error) {
 			if errors.Is(err, ErrDropped) {
 				incomplete = err
 			} else if err != nil || end.Run.State != journal.RunOK {
-				return r.causeOf(ctx, &end, depth), err
+				return r.causeOf(ctx, &end, &records[i], depth), err
 			}
 		}
 	}
@@ -311,13 +321,18 @@ func (r AfterReader) firstError(ctx context.Context, depth int) (*End, error) {
 }
 
 // causeOf returns the error for which the run of end was canceled while it waited, and otherwise end itself.
-func (r AfterReader) causeOf(ctx context.Context, end *End, depth int) *End {
+func (r AfterReader) causeOf(ctx context.Context, end *End, record *journal.RunRecord, depth int) *End {
 	run := &end.Run
 	kind, hasWaited := strings.CutPrefix(run.Reason, queue.WaitedFor)
 	if !hasWaited || !run.Begun.IsZero() || depth == 0 {
 		return end
 	}
-	r.Awaited = &attempt.Awaited{ID: run.After, Waiter: run.ID, IsTree: strings.HasPrefix(kind, "tree"), IsBatch: strings.HasPrefix(kind, "batch")}
+	// Any canceller can give such a reason, so only the record says what the run might have read.
+	var o options
+	if run.After == (identity.UUID{}) || json.Unmarshal(record.Options, &o) != nil || o.HideResults {
+		return end
+	}
+	r.Awaited = &attempt.Awaited{ID: run.After, Waiter: run.ID, IsTree: o.AfterTree, IsBatch: strings.HasPrefix(kind, "batch")}
 	if cause, err := r.firstError(ctx, depth-1); err == nil && cause != nil {
 		return cause
 	}

@@ -40,6 +40,7 @@ type options struct {
 	AfterAny   bool          `json:"after_any,omitempty"`
 	Inputs     job.Inputs    `json:"inputs,omitzero"`
 
+	HideResults    bool   `json:"hide_results,omitempty"`
 	UniqueWhile    string `json:"unique_while,omitempty"`
 	RequeueOnDrain *bool  `json:"requeue_on_drain,omitempty"`
 
@@ -61,7 +62,7 @@ func optionsOf(s *job.Spec) []byte {
 	o := options{
 		Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, LostAfter: s.LostAfter, NoInput: s.NoInput,
 		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, DeployWait: s.DeployWait, AfterTree: s.AfterTree, AfterAny: s.AfterAny,
-		UniqueWhile: s.UniqueWhile, RequeueOnDrain: s.RequeueOnDrain, Inputs: s.Inputs,
+		UniqueWhile: s.UniqueWhile, RequeueOnDrain: s.RequeueOnDrain, Inputs: s.Inputs, HideResults: s.HideResults,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -125,7 +126,7 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Timeout: o.Timeout, Kill: o.Kill, LostAfter: o.LostAfter,
 		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
-		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain, Inputs: o.Inputs,
+		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain, Inputs: o.Inputs, HideResults: o.HideResults,
 	}
 	// After is the work that the original waited for. The new run normally only reads its results. But a job with AfterAny
 	// starts whether that work succeeded or failed, and expects to be told which, so it keeps the dependency.

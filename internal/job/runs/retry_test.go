@@ -23,7 +23,7 @@ func failedRecord(spec *job.Spec) journal.RunRecord {
 func TestSpecOf_givesTheSameRequest(t *testing.T) {
 	t.Parallel()
 	// A repeated run needs no AfterList, which the store has under After, and no Reach, because it replaces nothing.
-	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 43 {
+	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 44 {
 		t.Errorf("a request has %d fields now; see to it that a repeated run gets the new ones", n)
 	}
 	env := map[string]string{"KEY": "hunter2", "EMPTY": ""}
@@ -32,7 +32,7 @@ func TestSpecOf_givesTheSameRequest(t *testing.T) {
 		{Endpoint: "ocr", Retries: new(0), RetryOn: 3, RetryDelay: time.Minute, Unique: "page 1"},
 		{Endpoint: "index", Unique: "all", UniqueWhile: job.WhileWaiting, DeployWait: time.Minute, RequeueOnDrain: new(true)},
 		{Endpoint: "sum", After: identity.New(), AfterTree: true, AfterAny: true, DeployWait: -1, RequeueOnDrain: new(false)},
-		{Endpoint: "sum", Inputs: job.Inputs{ID: identity.New(), IsTree: true, HasSucceeded: true}},
+		{Endpoint: "sum", Inputs: job.Inputs{ID: identity.New(), IsTree: true, HasSucceeded: true}, HideResults: true},
 		{Endpoint: "ping", NoInput: true, Unattended: time.Minute, Timeout: time.Second, Kill: true, Label: "night", Priority: -3, Group: "main", AtOnce: 2, LostAfter: time.Hour},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("<a b>"), {}}, Merge: true, Dir: "sub", Env: env}},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("a"), {0xff}}, Dir: "\xfe", Env: map[string]string{}}},

@@ -200,5 +200,5 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 
 // hasNewerOptions reports whether s has fields that release 0.5.0 does not know.
 func hasNewerOptions(s *job.Spec) bool {
-	return s.Plan().HasExtras() || s.Inputs != job.Inputs{}
+	return s.Plan().HasExtras() || s.HideResults || s.Inputs != job.Inputs{}
 }

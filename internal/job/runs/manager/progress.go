@@ -71,7 +71,7 @@ func awaitedBy(a *queue.Assignment, spec *job.Spec) *attempt.Awaited {
 	default:
 		return nil
 	}
-	work.Waiter = a.Run.ID
+	work.Waiter, work.IsHidden = a.Run.ID, spec.HideResults
 	return work
 }
 
