@@ -36,7 +36,7 @@ type afterLine struct {
 // names that work. A Go program names it itself, because it may read all runs of the owner anyway.
 func (g *Gateway) serveAfter(w http.ResponseWriter, r *http.Request) error {
 	ctx, query, n := r.Context(), r.URL.Query(), g.node.Load()
-	reader := runs.AfterReader{Client: runs.Client{Node: n, Me: api.Me(ctx)}, Room: answerRoom{g.newOutput(ctx), costJSON}}
+	reader := runs.AfterReader{Client: runs.Client{Node: n, Me: api.Me(ctx)}, Cache: &g.awaited, Room: answerRoom{g.newOutput(ctx), costJSON}}
 	if granted := grant.Of(ctx); granted != nil {
 		reader.Awaited = granted.Awaited
 	} else {
@@ -111,17 +111,10 @@ func (f *ForJobs) readsAwaited(r *http.Request, granted *grant.Grant) (bool, err
 		return false, nil
 	}
 	ctx := r.Context()
-	isAwaited := granted.AwaitedRuns()
-	if isAwaited == nil {
-		reader := runs.AfterReader{Client: runs.Client{Node: f.g.node.Load(), Me: api.Me(ctx)}, Awaited: granted.Awaited}
-		members, err := reader.Members(grant.Everywhere(ctx))
-		if err != nil {
-			return false, err
-		}
-		isAwaited = granted.SetAwaitedRuns(members)
-	}
-	if !isAwaited[id] || !granted.IsOwner {
-		return isAwaited[id], nil
+	reader := runs.AfterReader{Client: runs.Client{Node: f.g.node.Load(), Me: api.Me(ctx)}, Awaited: granted.Awaited, Cache: &f.g.awaited}
+	members, err := reader.Members(grant.Everywhere(ctx))
+	if isAwaited := slices.Contains(members, id); !isAwaited || !granted.IsOwner {
+		return isAwaited, err
 	}
 	run, err := runs.Client{Node: f.g.node.Load()}.Find(grant.Everywhere(ctx), id.String())
 	return err == nil && grant.CheckReach(ctx, run.Actor.Name) != nil, err

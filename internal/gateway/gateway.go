@@ -27,6 +27,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 )
@@ -160,6 +161,7 @@ type Gateway struct {
 	readers job.Table // requests that read or await runs
 	parents parent.Watcher
 	origins *grant.Checker
+	awaited runs.MemberCache
 	keys    keyTable[answer]
 	memory  budget.Memory // bytes for bodies
 	outputs budget.Quota  // bytes for large results and frames of runs

@@ -69,7 +69,6 @@ type Grant struct {
 	end             context.CancelCauseFunc
 	runs            map[identity.UUID]bool // True for those that it has polled.
 	startedByOthers map[identity.UUID]bool // Those of runs that others have started.
-	awaitedRuns     map[identity.UUID]bool // The runs of Awaited.
 }
 
 // Life returns a context that is done when the job has ended. Its cause is then a [*cluster.Canceled] that says so.
@@ -160,25 +159,6 @@ func (g *Grant) HasRun(id identity.UUID) bool {
 	defer g.table.mu.Unlock()
 	_, ok := g.runs[id]
 	return ok
-}
-
-// AwaitedRuns returns the result of [Grant.SetAwaitedRuns], or nil.
-func (g *Grant) AwaitedRuns() map[identity.UUID]bool {
-	g.table.mu.Lock()
-	defer g.table.mu.Unlock()
-	return g.awaitedRuns
-}
-
-// SetAwaitedRuns remembers the runs of g.Awaited, and returns them as a set that must not be changed.
-func (g *Grant) SetAwaitedRuns(ids []identity.UUID) map[identity.UUID]bool {
-	set := make(map[identity.UUID]bool, len(ids))
-	for _, id := range ids {
-		set[id] = true
-	}
-	g.table.mu.Lock()
-	defer g.table.mu.Unlock()
-	g.awaitedRuns = set
-	return set
 }
 
 // minDigits is how many of its last digits name a run.

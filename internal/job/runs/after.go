@@ -47,6 +47,7 @@ func isIncomplete(err error) bool { return errors.Is(err, ErrDropped) || errors.
 type AfterReader struct {
 	Client  Client
 	Awaited *attempt.Awaited
+	Cache   *MemberCache
 	Room    Room // It may be nil.
 }
 
@@ -60,7 +61,7 @@ func (r AfterReader) Read(ctx context.Context, part string, from int, yield func
 		}
 		return r.results(ctx, []identity.UUID{id}, yield)
 	}
-	if r.Awaited.State != journal.RunOK {
+	if r.Awaited.State != journal.RunOK && from == 0 {
 		end, err := r.firstError(ctx, maxCauses)
 		if err != nil {
 			return err
@@ -119,10 +120,17 @@ func (r AfterReader) members(ctx context.Context) (ids []identity.UUID, err erro
 		if err != nil {
 			return err
 		}
+		key := memberKey{r.Client.Me, a.ID, a.Waiter}
+		if ids = r.Cache.get(key); ids != nil {
+			return nil
+		}
 		if a.IsTree || a.IsBatch {
 			ids, err = r.search(ctx, a)
 		} else {
 			ids, err = r.Client.membersOf(ctx, a.ID)
+		}
+		if err == nil {
+			r.Cache.put(key, ids)
 		}
 		return err
 	})
