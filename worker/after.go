@@ -96,7 +96,8 @@ func readAfter(ctx context.Context, part string, next func() any) error {
 	if j == nil {
 		return errors.New("worker: only a job can read earlier work: pass the ctx of its endpoint")
 	}
-	if j.After == nil {
+	// An error handler must not take an outage for a failure of work that has succeeded.
+	if j.After == nil || part == attempt.PartError && j.After.State == "ok" {
 		return nil
 	}
 	read, decode := attempt.ReadAfter(j.getAfter), json.Unmarshal
