@@ -43,7 +43,7 @@ func cancelEntrances(o *runCluster, sink *otlpsink.Sink) []cancelEntrance {
 		{"HTTP", "alice", cancelAtGateway, []string{ofSelection}, nil},
 		{"HTTP of a registrar", "bob", cancelAtRegistrar, []string{ofSelection, ofReplaced}, nil},
 		{"dashboard", "bob", cancelInDashboard, []string{ofOwner, ofReplaced}, nil},
-		{"MCP", "alice/agent", cancelByTool, []string{ofSelection, ofOwner}, nil},
+		{"MCP", "alice/agent", cancelByTool, []string{ofSelection, ofChain, ofOwner}, nil},
 		{"command", "alice", cancelByCommand(), nil, nil},
 		{"command with a token", "alice", cancelByCommand("--gateway", o.url, "--token-file", o.path("alice")), nil, nil},
 		{"Go node", "alice", cancelByGoNode(o, sink), []string{ofSelection, ofBatch}, nil},
@@ -58,7 +58,7 @@ func (c *tracedCancel) route() string {
 	if c.kind == ofOwner {
 		return "/v1/contexts?by=alice&reason=" + c.reason
 	}
-	return fmt.Sprintf("/v1/contexts/%s?reason=%s&tree=%v", c.id, c.reason, c.kind == ofTree)
+	return fmt.Sprintf("/v1/contexts/%s?reason=%s&tree=%v&chain=%v", c.id, c.reason, c.kind == ofTree, c.kind == ofChain)
 }
 
 func cancelAtGateway(c *tracedCancel) {
@@ -80,7 +80,7 @@ func cancelInDashboard(c *tracedCancel) {
 	case ofBatch:
 		path = "batches/" + c.id + "/cancel"
 	}
-	body, err := json.Marshal(map[string]any{"reason": c.reason, "tree": c.kind == ofTree, "ids": c.runs})
+	body, err := json.Marshal(map[string]any{"reason": c.reason, "tree": c.kind == ofTree, "chain": c.kind == ofChain, "ids": c.runs})
 	c.check(err)
 	c.askRegistrar("POST", "/dashboard/"+path, string(body))
 }
@@ -152,6 +152,8 @@ func cancelByCommand(flags ...string) func(*tracedCancel) {
 			args = append(args, c.runs...)
 		case ofTree:
 			args = append(args, c.id, "--tree")
+		case ofChain:
+			args = append(args, c.id, "--chain")
 		case ofOwner:
 			args = append(args, "--by", "alice")
 		case ofReplaced:
@@ -177,7 +179,7 @@ func cancelByGoNode(o *runCluster, sink *otlpsink.Sink) func(*tracedCancel) {
 		var err error
 		ctx := telemetry.Extract(soon(c.T), c.span)
 		switch c.kind {
-		case ofTree, ofReplaced:
+		case ofTree, ofChain, ofReplaced:
 			c.cancelRunInGo(n.Named)
 		case ofOwner:
 			_, err = n.StopOwner(ctx, "alice", errors.New(c.reason))
@@ -204,7 +206,11 @@ func (c *tracedCancel) cancelRunInGo(named func(string) *cluster.Portal) {
 	}
 	found, err := endpoint.FindRun(soon(c.T), named(c.pool), c.id)
 	c.check(err)
-	c.check(found.Cancel(ctx, errors.New(c.reason)))
+	cancel := found.Cancel
+	if c.kind == ofChain {
+		cancel = found.CancelChain
+	}
+	c.check(cancel(ctx, errors.New(c.reason)))
 }
 
 func cancelInPython(c *tracedCancel) {
@@ -215,7 +221,7 @@ with tandem.Client(url, token) as client:
     if kind == "replaced runs":
         client.start_exec("failing", group=id, replace=True)
     else:
-        client.cancel(id, reason, tree=kind == "tree")
+        client.cancel(id, reason, tree=kind == "tree", chain=kind == "chain")
 `)
 }
 
@@ -230,7 +236,7 @@ import { Client } from "./dist/index.js";
 const [url, token, kind, id, reason] = process.argv.slice(2);
 const client = new Client({ url, token });
 if (kind === "replaced runs") await client.startExec("failing", [], { group: id, replace: true });
-else await client.cancel(id, { reason, tree: kind === "tree" });
+else await client.cancel(id, { reason, tree: kind === "tree", chain: kind === "chain" });
 `)
 }
 

@@ -41,6 +41,7 @@ const (
 	ofSelection = "several runs"
 	ofBatch     = "batch"
 	ofTree      = "tree"
+	ofChain     = "chain"
 	ofOwner     = "owner"
 	ofReplaced  = "replaced runs"
 )
@@ -60,7 +61,7 @@ func TestLongCancelTraces_everyKindAndEntrance(t *testing.T) {
 	o.worker("b")
 	var done []*tracedCancel
 	for _, e := range cancelEntrances(o, sink) {
-		for _, kind := range []string{ofCall, ofWaiting, ofRunning, ofRetry, ofSelection, ofBatch, ofTree, ofOwner, ofReplaced} {
+		for _, kind := range []string{ofCall, ofWaiting, ofRunning, ofRetry, ofSelection, ofBatch, ofTree, ofChain, ofOwner, ofReplaced} {
 			if slices.Contains(e.lacks, kind) {
 				continue
 			}
@@ -143,6 +144,9 @@ func (c *tracedCancel) startWork() {
 		parent := "X-Tandem-Parent: " + c.jobOf(c.id)
 		c.running(parent)
 		c.queue(parent, later)
+	case ofChain:
+		c.id = c.queue("X-Tandem-After: " + c.running().ID.String() + "," + c.running().ID.String())
+		c.queue("X-Tandem-After: "+c.id, "X-Tandem-After-Any: true")
 	case ofReplaced:
 		c.id = "deploy"
 		c.running("X-Tandem-Group: " + c.id)

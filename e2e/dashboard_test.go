@@ -247,7 +247,7 @@ func TestDashboard_selectsAndCancelsRunsByKeyboard(t *testing.T) {
 	p.Type(other[len(other)-8:]+kb.Enter, "#find input")
 	p.Shows(".heading", other[len(other)-8:], "running")
 	p.Type(kb.Enter, "button", "Cancel this run")
-	p.Type("too long"+kb.Tab+kb.Tab+" "+kb.Tab+" ", "#cancel-reason")
+	p.Type("too long"+kb.Tab+kb.Tab+" "+kb.Tab+kb.Tab+" ", "#cancel-reason")
 	p.Until(`document.querySelector("#cancel-tree").checked && document.querySelector("#cancel-kill").checked`)
 	p.Type(kb.Enter, "#cancel-submit")
 	p.Shows("#stopped-by", "bob@dashboard canceled this run", "too long", "passed it on", "sh@gpu-1")

@@ -32,6 +32,7 @@ const (
 type cancelForm struct {
 	All    bool   `json:"all"`
 	Tree   bool   `json:"tree"`
+	Chain  bool   `json:"chain"`
 	Kill   bool   `json:"kill"`
 	Reason string `json:"reason"`
 	By     string `json:"by"` // The name that the user claims, if any.
@@ -47,7 +48,7 @@ func readBody(r *http.Request, to any) error {
 
 // parse checks f, and returns a cancel with the name and the rights of u. It has no target yet.
 func (f *cancelForm) parse(r *http.Request, u user) (lookup.Cancel, error) {
-	c := lookup.Cancel{All: f.All, Tree: f.Tree, Kill: f.Kill, Reason: strings.TrimSpace(f.Reason), Rights: u}
+	c := lookup.Cancel{All: f.All, Tree: f.Tree, Chain: f.Chain, Kill: f.Kill, Reason: strings.TrimSpace(f.Reason), Rights: u}
 	if c.Reason == "" || len(c.Reason) > maxReason {
 		return c, invalid("a reason of 1 to %d bytes is needed; everyone who is affected gets it", maxReason)
 	}

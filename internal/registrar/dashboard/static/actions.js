@@ -26,7 +26,7 @@ function askToCancel({ title, text, submit, path, body, more, outcome, done }) {
     ],
     async send(form) {
       const why = { reason: form['cancel-reason'].value, by: form['cancel-by'].value, kill: form['cancel-kill'].checked, all: form['cancel-all']?.checked };
-      return outcome(await post(path, { tree: form['cancel-tree']?.checked, ...body, ...why }).finally(done));
+      return outcome(await post(path, { tree: form['cancel-tree']?.checked, chain: form['cancel-chain']?.checked, ...body, ...why }).finally(done));
     },
   });
 }
@@ -37,8 +37,11 @@ const ended = (answer) => (answer.status === 202 ? 'It is canceled, but has not 
 // cancelJob cancels one run or job. what is the word for it.
 export function cancelJob(what, id, by, done) {
   const ask = () => askToCancel({
-    title: `Cancel ${what} ${short(id)}?`, text: `Only this ${what} ends, unless you include its tree.`, submit: `Cancel the ${what}`, path: `dashboard/cancel/${id}`, outcome: ended, done,
-    more: checkbox('cancel-tree', 'Include its tree: all runs that it has started, and theirs'),
+    title: `Cancel ${what} ${short(id)}?`, text: `Only this ${what} ends, unless you include more.`, submit: `Cancel the ${what}`, path: `dashboard/cancel/${id}`, outcome: ended, done,
+    more: [
+      checkbox('cancel-tree', 'Include its tree: all runs that it has started, and theirs'),
+      what === 'run' && checkbox('cancel-chain', 'Include its chain: all steps before and after it, with their trees'),
+    ],
   });
   return mayStop(by) && button(`Cancel this ${what}…`, ask, 'button danger');
 }
