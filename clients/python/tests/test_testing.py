@@ -67,6 +67,14 @@ def test_a_cancel_interrupts_the_next_report_and_no_cleanup():
             asyncio.run(report())
 
 
+def test_a_chosen_id_is_a_uuid_in_its_usual_spelling(ocr):
+    id = tandem.new_id()
+    with testing.Recorder():
+        assert ocr.options(id=id.replace("-", "").upper()).queue(1).id == id
+        with pytest.raises(ValueError, match="UUID"):
+            ocr.options(id="order-7").queue(1)
+
+
 def test_runs_and_schedules_have_their_arguments_and_options(ocr):
     id, arguments = tandem.new_id(), {"page": 1, "days": (date(2030, 1, 1),), "scan": b"\xff" * 100}
     with testing.Recorder() as recorded, tandem.Client() as client:

@@ -151,6 +151,13 @@ async function recording<T extends Recorded>(recorded: T, test: (recorded: T) =>
   return recorded;
 }
 
+/** Returns the id of a run, spelled as a cluster would answer. */
+function canonicalId(id: string): string {
+  const digits = id.replaceAll("-", "").toLowerCase();
+  if (!/^[\da-f]{32}$/.test(digits)) throw new TypeError(`the id "${id}" is no UUID: pass one, such as that of newRunId()`);
+  return digits.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+}
+
 function recorderFor({ queued, scheduled }: Recorded): Recorder {
   return async ({ path: [kind, ...names], body }, given) => {
     const [name = "", endpoint = ""] = names;
@@ -167,7 +174,7 @@ function recorderFor({ queued, scheduled }: Recorded): Recorder {
       const runs = options[key] as RunID | RunID[] | undefined;
       if (runs) options[key] = Array.isArray(runs) ? runs.map(idOf) : idOf(runs);
     }
-    const id = (options.id ?? options.runId ?? newRunId()) as string;
+    const id = canonicalId((options.id ?? options.runId ?? newRunId()) as string);
     queued.push({ target: names.join("/"), arg, options, id });
     return { id, state: "queued", actor: { name }, endpoint, by: "test", since: new Date().toISOString() };
   };

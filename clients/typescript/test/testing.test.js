@@ -35,6 +35,14 @@ test("a job reads the results or the error of earlier work", async () => {
   });
 });
 
+test("a chosen id is a UUID in its usual spelling", async () => {
+  const id = "67c5de55-2e3e-4661-b218-daddd0e1eaf6";
+  await record(async () => {
+    assert.equal((await client.start("scans/ocr", 1, { id: id.replaceAll("-", "").toUpperCase() })).id, id);
+    await assert.rejects(client.start("scans/ocr", 1, { id: "order-7" }), /UUID/);
+  });
+});
+
 test("runs and schedules are checked and recorded", async () => {
   const view = AsyncResource.bind(() => client.start("scans/ocr", { page: 1n << 60n })); // As in a server from before.
   const { queued, scheduled } = await record(async () => {

@@ -13,6 +13,7 @@ import asyncio
 import dataclasses
 import inspect
 import threading
+import uuid
 from collections.abc import Collection, Mapping
 from datetime import datetime
 from typing import Any
@@ -90,7 +91,7 @@ class Recorder:
         given["replace"] = given["replace"] or None  # Its default is False.
         given = {name: _plain(value) for name, value in given.items() if value is not None}
         function, arguments = self._read(actor, endpoint, _wire.from_json(bytes(request.body)))
-        self.queued.append(run := Queued(actor, function, arguments, given, id or new_id()))
+        self.queued.append(run := Queued(actor, function, arguments, given, _run_id(id)))
         return parse_run({"id": run.id, "state": "queued", "actor": {"name": actor}, "endpoint": endpoint})
 
     def _add_schedule(self, name: str, body: bytes) -> Schedule:
@@ -238,6 +239,14 @@ def _read_task(task: str, args: Any = (), kwargs: Any = None, using: Any = None)
     signature = _signature_of(found.func if _unbound(inner, args, kwargs) else inner)  # A decorator may add arguments.
     arguments = signature.bind(*args, **kwargs).arguments
     return task, {name: value for name, value in arguments.items() if value is not context}
+
+
+def _run_id(chosen: str) -> str:
+    """Returns the id of a new run, spelled as a cluster would answer."""
+    try:
+        return str(uuid.UUID(chosen or new_id()))
+    except ValueError:
+        raise ValueError(f"the id {chosen!r:.80} is no UUID: derive one with uuid.uuid5") from None
 
 
 def _plain(option: Any) -> Any:
