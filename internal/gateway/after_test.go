@@ -5,6 +5,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -16,7 +17,9 @@ func testAwaited(w *world, l *lender) {
 	last := w.state(202, gather, other.String()+"\n"+member.String()+"\nnull", alice, "X-Tandem-After-Count: 2")
 	w.expect(200, `"result":[4,2]`, "GET /v1/runs/"+last.ID.String()+"?wait=20s", "", alice)
 	for range 2 { // The retry of a retry still has the inputs.
-		last = w.state(202, "POST /v1/runs/"+last.ID.String()+"/retry", "{}", alice)
+		ended := " /v1/runs/" + last.ID.String()
+		testkit.Eventually(w, "the end in the history", func() bool { return w.state(200, "GET"+ended, "", alice).State == journal.RunOK })
+		last = w.state(202, "POST"+ended+"/retry", `{"no_input": true}`, alice)
 		w.expect(200, `"result":[4,2]`, "GET /v1/runs/"+last.ID.String()+"?wait=20s", "", alice)
 	}
 	w.expect(400, "does not begin with 2", gather, "null", alice, "X-Tandem-After-Count: 2")
