@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
@@ -55,4 +56,24 @@ func extrasOf(w *queue.Waiting) queue.Extras {
 		return queue.Extras{} // The mark is part of a name that a client has chosen.
 	}
 	return extras
+}
+
+// restoreExtras repairs the template of a schedule that a registrar of release 0.5.0 has stored. That has dropped the extras,
+// but the request for the node still has the options.
+func restoreExtras(w *queue.Waiting) {
+	if w.Plan == nil || w.Plan.HasExtras() {
+		return
+	}
+	var request struct {
+		Spec struct {
+			DeployWait     time.Duration
+			RequeueOnDrain *bool
+		}
+	}
+	_ = queue.Unmarshal(w.Request, &request) // The node reports a damaged one.
+	x := &w.Plan.Extras
+	x.DeployWait = request.Spec.DeployWait
+	if on := request.Spec.RequeueOnDrain; on != nil {
+		x.RequeueOnDrain, x.NoRequeueOnDrain = *on, !*on
+	}
 }

@@ -98,6 +98,7 @@ func (st *scheduleTable) adopt(n *store.Note) {
 	if queue.Unmarshal(n.Data, &d) != nil || len(d.Past) == 0 {
 		return
 	}
+	restoreExtras(&d.Template.Waiting)
 	c := st.all[d.ScheduleKey]
 	// The records in st.replaced are deleted with the next commit.
 	if c == nil {

@@ -73,3 +73,17 @@ func TestSchedule_storedTypoGoesOnTickingWithAWarning(t *testing.T) {
 		w.scheduleWarns(false)
 	})
 }
+
+func TestSchedule_getsBackTheExtrasThatAnOlderRegistrarHasDropped(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := putsSchedule("s", cron.Replace)
+		template := &r.Put.Template.Waiting
+		template.Plan = new(queue.Plan)
+		template.Request = queue.Marshal(map[string]any{"Spec": map[string]any{"DeployWait": time.Minute, "RequeueOnDrain": true}})
+		w.expect(0, r)
+		w.newTerm()
+		if got := w.schedule().Options; got.DeployWait != "1m0s" || got.RequeueOnDrain == nil {
+			w.Errorf("the options are %+v, want those of the request", got)
+		}
+	})
+}
