@@ -124,7 +124,7 @@ async function readAfter(call, part, signal) {
       const texts = chunk.split("\n");
       texts[0] = rest + texts[0];
       rest = texts.pop();
-      for (const text of texts) lines.push(JSON.parse(text));
+      for (const text of texts) lines.push(parse(text));
     }
   } catch (error) {
     throw signal.aborted ? signal.reason : error;

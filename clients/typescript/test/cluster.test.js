@@ -373,6 +373,8 @@ describe("background work", { concurrency: true }, () => {
     for (const [after, want] of [[[], ""], [[b, a.id, b], "bab"], [Array(101).fill(a), "a".repeat(101)]]) {
       assert.equal((await client.wait(await gather(after))).result.join(""), want);
     }
+    const large = await client.start("probe/same", 2n ** 60n + 1n, { queue: true });
+    assert.deepEqual((await client.wait(await gather(large))).result, [2n ** 60n + 1n]);
     const first = await client.start("probe/same", null, { delay: 3_600_000 });
     await client.cancel(await gather([a, first]), { chain: true });
     assert.equal((await client.wait(await gather(first))).result, "canceled");
