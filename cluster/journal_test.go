@@ -221,6 +221,7 @@ func TestJournal_C18_saysWhoWasGivenUp(t *testing.T) {
 			w.spawn(a, "slow", stream.Serve(func(ctx context.Context, c *child, _ int) (string, error) {
 				err := c.Started(ctx, 0)
 				<-release
+				<-ctx.Done() // On a busy machine, the cancel can arrive after the grace has passed.
 				return "", errors.Join(err, ctx.Err())
 			}))
 			var id identity.UUID
