@@ -193,7 +193,7 @@ type grantKey struct{}
 
 // With returns the ctx for a request that has the token of g.
 func With(ctx context.Context, g *Grant) context.Context {
-	if g.IsOwner {
+	if g != nil && g.IsOwner {
 		ctx = context.WithValue(ctx, reachKey{}, g.reach())
 	}
 	return context.WithValue(ctx, grantKey{}, g)
