@@ -75,7 +75,7 @@ async function work(how, job) {
   if (how === "wait") await require("node:events").once(job.signal, "abort");
   throw { snooze: new Snooze(60000), final: new NoRetry(), later: new Retry(90000), bad: new BadRequest() }[how];
 }
-const nightly = schedule({ cron: "0 3 * * *", timezone: "Europe/Berlin" }, work);
+const nightly = schedule({ cron: "0 3 * * *", timezone: "Europe/Berlin", unique: "u", expires: "1m" }, work);
 serve({ work: defaults({ retries: 3, requeueOnDrain: true, retryOn: ["lost"], retryDelay: 5000, timeout: "10m" }, nightly) });
 `
 
