@@ -18,7 +18,8 @@ func TestDeploy_losesNoRunAndRepeatsNone(t *testing.T) {
 	t.Parallel()
 	type before struct{ Page int }
 	type after struct{ Page, DPI int }
-	const oldScan, scan, added = cluster.Func[before, int]("scan"), cluster.Func[after, int]("scan"), cluster.Func[after, int]("added")
+	const oldScan, scan = cluster.Func[before, int]("scan"), cluster.Func[after, int]("scan")
+	const added = cluster.Func[after, int]("added")
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
 		ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer stop()

@@ -35,7 +35,8 @@ type afterLine struct {
 // serveAfter answers with the results, or the first error, of the work for which a run has waited. The grant of a job
 // names that work. A Go program names it itself, because it may read all runs of the owner anyway.
 func (g *Gateway) serveAfter(w http.ResponseWriter, r *http.Request) error {
-	ctx, query, n := r.Context(), r.URL.Query(), g.node.Load()
+	ctx, query := r.Context(), r.URL.Query()
+	n := g.node.Load()
 	reader := runs.AfterReader{Client: runs.Client{Node: n, Me: api.Me(ctx)}, Cache: &g.awaited, Room: answerRoom{g.newOutput(ctx), costJSON}}
 	if granted := grant.Of(ctx); granted != nil {
 		reader.Awaited = granted.Awaited

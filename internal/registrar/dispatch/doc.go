@@ -104,10 +104,10 @@
 //	    that. Neither uses up a retry or prolongs later pauses, and a cancel prevents both.
 //	Q31 A start that is unique while it waits gets only a run that no node has. Otherwise
 //	    its run follows the holder of the text, and begins after the last attempt of that.
-//	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs
-//	    of those actors, and lists and changes only their schedules.
 //	Q32 A run whose id does not tell when it was queued gets a sort id that does. That
 //	    gives it its position and its age, in the queue and in lists.
+//	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs
+//	    of those actors, and lists and changes only their schedules.
 //
 // Schedules have these rules:
 //

@@ -108,7 +108,8 @@ func (rt *retryTable) nextFreeAttempt(t *retryTemplate, end journal.RunRecord, p
 	rt.keepAttempt(&end)
 	next := rt.nextAttempt(t, &end)
 	next.Waiting.Requeues++
-	if r := &next.Record.Run; t.mayRetry() {
+	r := &next.Record.Run
+	if t.mayRetry() {
 		r.Retries++
 	} else {
 		r.Retries = r.Attempt - 1

@@ -171,8 +171,8 @@ func TestStore_listsAgreeWithAFullScan(t *testing.T) {
 				ID: id, Node: nodeA, By: pick(owners...), Label: pick(labels...), Batch: batches[random.IntN(3)], Reason: pick(labels...),
 				State: pick(journal.RunQueued, journal.RunRunning, journal.RunOK, journal.RunFailed), Ended: time.Unix(random.Int64N(2)<<38, 0),
 			}))
-			if e := all[i]; i%3 == 0 { // Its client has chosen an id, which is lower or higher than all others.
-				e.SortID, e.Record.Run.ID[0] = id, byte(i%4*2)
+			if i%3 == 0 { // Its client has chosen an id, which is lower or higher than all others.
+				all[i].SortID, all[i].Record.Run.ID[0] = id, byte(i%4*2)
 			}
 		}
 		s.write(all[:200]...)

@@ -78,7 +78,8 @@ func TestMigrate_P9_indexesALargeTableAfterwards(t *testing.T) {
 		t.Errorf("the version has changed to %s, although earlier releases can use the tables", got)
 	}
 
-	s, chosen, next := open(t, url, Config{}), waiting(), waiting()
+	s := open(t, url, Config{})
+	chosen, next := waiting(), waiting()
 	chosen.SortID, chosen.Record.Run.ID = chosen.ID(), identity.UUID{0: 0xd4, 6: 0xb2}
 	write(t, s, chosen, next)
 	write(t, s, &store.Entry{Record: moved(chosen, 1).Record, Source: store.FromReport}) // Its head lacks the sort id.
