@@ -1,15 +1,25 @@
 package gateway
 
 import (
+	"sync/atomic"
+	"testing"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-func testAwaited(w *world, l *lender) {
+func TestAfter_aRunReadsWhatItHasWaitedForAndNothingElse(t *testing.T) {
+	t.Parallel()
+	var served atomic.Pointer[pool.Pool]
+	w := newRegistered(t, Config{Tokens: people(t)}, manager.WithPools(func(identity.UUID) *pool.Pool { return served.Load() }))
+	l := w.serveLender(pool.Config{Name: "lender", Concurrency: 4, Calls: []string{"math"}})
+	served.Store(l.pool)
 	const gather = "POST /v1/actors/lender/gather"
 	alice := as("alice")
 	add := func(arg string) identity.UUID { return w.state(202, postDouble, arg, alice, "X-Tandem-Queue: true").ID }

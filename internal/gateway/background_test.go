@@ -144,7 +144,6 @@ func TestBackground(t *testing.T) {
 		b.expect(202, own, postDouble, "1", b.auth, "X-Tandem-After: "+own)
 		second.expect(422, "id-reused", postDouble, "1", second.auth, headerRun+": "+own)
 	})
-	l.run("a run reads what it has waited for, and nothing else", testAwaited)
 	l.run("a queued call ends with its caller", func(w *world, l *lender) {
 		const call = "/v1/actors/math/repeat?call=true"
 		s := w.open(call, "0", alice, tomorrow)
