@@ -110,8 +110,16 @@ func (t *Tracker) Hint() (noRetry bool, delay time.Duration) {
 	return t.noRetry || t.isCanceledByID(), t.delay
 }
 
-// IsMismatch reports whether the worker has said that the job does not fit its code, and has not begun.
-func (t *Tracker) IsMismatch() bool { return t.isMismatch.Load() }
+// IsMismatch reports whether the worker has said that the job does not fit its code, and has not begun. A cancel
+// by a third party wins over that.
+func (t *Tracker) IsMismatch() bool {
+	if !t.isMismatch.Load() {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.isCanceledByID()
+}
 
 // watch records the ctx of the job.
 func (t *Tracker) watch(ctx context.Context) {

@@ -127,7 +127,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end run
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.noRetry, r.retryIn = last.NoRetry, max(0, last.RetryIn)
-	r.isMismatch = last.IsMismatch
+	r.isMismatch = last.IsMismatch && !last.NoRetry
 	// The report of the begin may have been slower than that of the end.
 	if begun := time.Now().Add(-last.Took).UTC(); begun.Before(r.Run.Begun) && !r.state.isFinal() {
 		r.Run.Begun = begun

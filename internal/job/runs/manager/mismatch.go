@@ -64,8 +64,8 @@ func (r *run) mayGoToOtherCode() bool {
 		return false
 	}
 	hasWorked := r.hadInput.Load() || r.output.last > runs.FramesBefore(&r.Run)
-	isStopped := r.ctx.Err() != nil || r.noRetry
-	return !hasWorked && !isStopped
+	// r.noRetry does not count, because a pool sets it for every wrong argument.
+	return !hasWorked && r.ctx.Err() == nil
 }
 
 // prepareMismatch makes r a queued run again, and describes its mismatch err for the dispatcher. m.mu is held.
