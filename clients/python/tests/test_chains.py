@@ -15,7 +15,7 @@ def test_a_run_reads_typed_results_in_order():
         (one, ["1:1"]),
         ([], []),
         ([large, one.id, one], ["600000:600000", "1:1", "1:1"]),
-        ([one] * 101, ["1:1"] * 101),
+        ([one] * 100 + [uuid.UUID(one.id).hex.upper()], ["1:1"] * 101),
         (batch, ["1:1", "600000:600000"]),
     ]:
         assert gather.options(after=after).queue().result() == want

@@ -59,7 +59,10 @@ export function idOf(run: RunID): string {
   return id;
 }
 
-const idsOf = (runs: RunID | readonly RunID[]): string[] => ([] as RunID[]).concat(runs).map(idOf);
+/** A chosen id may lack its dashes, but the lines of a list in the body have a fixed length. */
+const withDashes = (id: string): string => id.replace(/^(\w{8})(\w{4})(\w{4})(\w{4})(\w{12})$/, "$1-$2-$3-$4-$5");
+
+const idsOf = (runs: RunID | readonly RunID[]): string[] => ([] as RunID[]).concat(runs).map(idOf).map(withDashes);
 
 /** So many ids fit into a header that proxies accept. A longer list goes to the start of the body. */
 const maxHeaderIDs = 100;

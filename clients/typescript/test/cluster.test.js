@@ -370,7 +370,8 @@ describe("background work", { concurrency: true }, () => {
   test("a run reads the list for which it has waited, and one cancel stops a chain", async () => {
     const [a, b] = await Promise.all(["a", "b"].map((text) => client.start("probe/same", text, { queue: true })));
     const gather = (after) => client.start("probe/gather", null, { after, afterAny: true });
-    for (const [after, want] of [[[], ""], [[b, a.id, b], "bab"], [Array(101).fill(a), "a".repeat(101)]]) {
+    const long = [...Array(100).fill(a), a.id.replaceAll("-", "")];
+    for (const [after, want] of [[[], ""], [[b, a.id, b], "bab"], [long, "a".repeat(101)]]) {
       assert.equal((await client.wait(await gather(after))).result.join(""), want);
     }
     const large = await client.start("probe/same", 2n ** 60n + 1n, { queue: true });

@@ -93,10 +93,15 @@ def _ids(work: Any) -> str:
         return _id(work)
     if not isinstance(work, Collection):  # Options are read more than once, which would exhaust a generator.
         raise TypeError(f"want a run, an id or a list of them, not {work!r:.80}")
-    ids = [_id(run) for run in work]
-    if wrong := [id for id in ids if len(id) != 36]:
-        raise ValueError(f"want the whole id of a run, not {wrong[0]!r:.80}")
-    return ",".join(ids) or NO_RUNS
+    return ",".join(_with_dashes(_id(run)) for run in work) or NO_RUNS
+
+
+def _with_dashes(id: str) -> str:
+    """Returns the usual form of id, because the lines of a list in the body have a fixed length."""
+    try:
+        return str(uuid.UUID(id))
+    except ValueError:
+        raise ValueError(f"want the whole id of a run, not {id!r:.80}") from None
 
 
 def _unique(text: str) -> str:
