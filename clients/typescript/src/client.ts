@@ -219,13 +219,13 @@ export class Client {
     return runs.attach(this.#gateway(options), idOf(run), options);
   }
 
-  /** With `tree`, true or false, a cancel says how many descendants it has canceled, and how many go on. */
-  cancel(run: RunID, options: CancelRunOptions & { tree: boolean }): Promise<runs.Descendants>;
+  /** With `tree`, true or false, or with `chain`, a cancel says how many other runs it has canceled, and how many go on. */
+  cancel(run: RunID, options: CancelRunOptions & ({ tree: boolean } | { chain: true })): Promise<runs.Descendants>;
   /** Cancels the run, batch or job with that id, and waits for its end. */
   cancel(run: RunID, options?: CancelRunOptions): Promise<void>;
   async cancel(run: RunID, options: CancelRunOptions = {}): Promise<unknown> {
     const answer = await runs.cancel(this.#gateway(options), idOf(run), options, options.signal);
-    return options.tree === undefined ? undefined : { canceled: answer.descendants ?? 0, goOn: answer.go_on ?? 0 };
+    return options.tree === undefined && !options.chain ? undefined : { canceled: answer.descendants ?? 0, goOn: answer.go_on ?? 0 };
   }
 
   /** Queues the job of an ended run again, and returns the new run. A second call returns the same one. */

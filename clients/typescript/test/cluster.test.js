@@ -377,7 +377,7 @@ describe("background work", { concurrency: true }, () => {
     const large = await client.start("probe/same", 2n ** 60n + 1n, { queue: true });
     assert.deepEqual((await client.wait(await gather(large))).result, [2n ** 60n + 1n]);
     const first = await client.start("probe/same", null, { delay: 3_600_000 });
-    await client.cancel(await gather([a, first]), { chain: true });
+    assert.deepEqual(await client.cancel(await gather([a, first]), { chain: true }), { canceled: 1, goOn: 0 });
     assert.equal((await client.wait(await gather(first))).result, "canceled");
   });
 
