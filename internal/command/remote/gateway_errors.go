@@ -55,7 +55,8 @@ func ExplainGateway(err error) error {
 
 // unknownRequest returns the error for a gateway that lacks a route or a parameter, as its answer err shows.
 func unknownRequest(err error) error {
-	return cli.Errorf(cli.Failed, release.Upgrade, "this gateway is of an earlier release, which does not know a part of this request: %w", err)
+	hint := "update the gateway; if it is older than " + release.Previous + ", " + release.Upgrade
+	return cli.Errorf(cli.Failed, hint, "this gateway is of an earlier release, which does not know a part of this request: %w", err)
 }
 
 // explainRead gives the error of a request about runs an exit code and a hint. If the gateway or its cluster is
@@ -78,13 +79,15 @@ func hasCode(err error, code job.Code) bool {
 // saysBegun reports whether p states that the request has had an effect, so that it must not be repeated.
 func saysBegun(p *web.Problem) bool { return p.Begun != nil && *p.Begun }
 
-// isUnknownParameter reports whether a gateway has refused a request for a query parameter that it does not know.
+// isUnknownParameter reports whether a gateway has refused a request for a query parameter, or a field of the body,
+// that it does not know.
 func isUnknownParameter(err error) bool {
 	p, ok := errors.AsType[*web.Problem](err)
-	if !ok || len(p.Errors) == 0 {
+	if !ok || len(p.Errors) == 0 || p.Errors[0] == nil {
 		return false
 	}
-	return p.Errors[0] != nil && p.Errors[0].Message == "unknown query parameter"
+	message := p.Errors[0].Message
+	return message == "unknown query parameter" || message == "unexpected property"
 }
 
 // refusalOfGateway returns the refusal if a gateway itself has turned a request away, before it became a job.
