@@ -47,6 +47,15 @@ def test_wrong_options_send_nothing(connect):
             client.start("a/b", **options)
 
 
+@pytest.mark.parametrize(("message", "code"), [("unexpected property", "old-gateway"), ("too long", "invalid")])
+def test_an_earlier_gateway_lacks_an_option_of_schedules(connect, serve, message, code):  # noqa: F811
+    errors = [{"location": "body.unique", "message": message}]
+    url, _ = serve(answering(422, "application/problem+json", status=422, code="invalid", errors=errors))
+    with pytest.raises(tandem.BadRequest) as caught:
+        connect(url).add_schedule("n", "a/b", cron="@daily", unique="u")
+    assert caught.value.code == code
+
+
 def test_an_earlier_gateway_starts_nothing(connect, serve):  # noqa: F811
     unknown = [{"location": "query.ordered", "message": "unknown query parameter"}]
     url, heads = serve(answering(422, "application/problem+json", status=422, code="invalid", errors=unknown))

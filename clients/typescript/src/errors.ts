@@ -196,6 +196,8 @@ const refusals = new Set(["busy", "starting", "draining", "not-ready"]);
 
 const isAboutBackgroundParameter = ({ location = "" }): boolean => /^query\.(background|extras|call|tree|chain|attempt)$/.test(location);
 
+const newerScheduleOptions = /^body\.(unique|expires|deploy_wait|requeue_on_drain)$/;
+
 /** Returns the error of the class that fits a problem. */
 export function errorOf(problem: Problem): TandemError {
   const { code = "", status = 0 } = problem;
@@ -208,6 +210,10 @@ export function errorOf(problem: Problem): TandemError {
   }
   if (problem.errors?.some((each) => isAboutBackgroundParameter(each) && /unknown/.test(each.message ?? "unknown"))) {
     const detail = "the gateway is of an earlier release, which lacks one of these options: retries, delays, unique runs, trees, chains, queued calls or a newer one";
+    return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
+  }
+  if (problem.errors?.some((each) => newerScheduleOptions.test(each.location ?? "") && each.message === "unexpected property")) {
+    const detail = "the gateway is of an earlier release, which does not know an option of this schedule";
     return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
   }
   if (problem.errors?.some((each) => each.location === "query.lost_after")) {

@@ -83,6 +83,13 @@ test("schedules", async (t) => {
   await assert.rejects(client.schedules(), { code: "old-gateway" });
 });
 
+test("an earlier gateway lacks an option of schedules", async (t) => {
+  for (const [message, code] of [["unexpected property", "old-gateway"], ["too long", "invalid"]]) {
+    const { client } = await serving(t, [problem({ status: 422, code: "invalid", errors: [{ location: "body.unique", message }] })]);
+    await assert.rejects(client.addSchedule("n", "a/b", { cron: "@daily", unique: "u" }), { code });
+  }
+});
+
 test("schedules come in pages, or all at once from an earlier gateway", async (t) => {
   const [a, b] = [{ name: "a" }, { name: "b" }];
   const { client, requests } = await serving(t, [

@@ -191,7 +191,7 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
         kind, more = Unavailable, {"type": get("error_type", "")}
     elif code == "no-operation":
         kind, more = NotFound, {"hint": "the URL is not that of a gateway, or the gateway is of an earlier release"}
-    elif any(e.get("location") in ("query.extras", "query.chain") for e in get("errors") or ()):
+    elif any(_is_newer_option(e) for e in get("errors") or ()):
         message = "the gateway is of an earlier release, which does not know an option of this request"
         kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
     elif any(_is_new_parameter(e) for e in get("errors") or ()):
@@ -217,6 +217,13 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     known = {"hint": get("hint", ""), "traceback": get("stack", ""), "retry_after": get("retry_after", 0), **more}
     known["link"] = get("link", "")
     return kind(message, code=code, http_status=status, id=id, instance=instance, begun=begun, **known)
+
+
+def _is_newer_option(error: dict[str, Any]) -> bool:
+    """Reports whether a gateway that knows background work has refused a later option of a run or a schedule."""
+    if error.get("location") in ("body.unique", "body.expires", "body.deploy_wait", "body.requeue_on_drain"):
+        return error.get("message") == "unexpected property"
+    return error.get("location") in ("query.extras", "query.chain")
 
 
 def _is_new_parameter(error: dict[str, Any]) -> bool:
