@@ -72,7 +72,10 @@ func limitExplanation(ctx context.Context, client runs.Client, x *journal.Explan
 		x.Path = nil
 	}
 	switch {
-	case x.Of == runs.KindRun, x.Of == runs.KindContext:
+	case x.Of == runs.KindRun: // The explanation of a run that never began may not name its actor.
+		run, err := client.Find(ctx, x.ID)
+		return cmp.Or(err, grant.CheckReach(ctx, run.Actor.Name))
+	case x.Of == runs.KindContext:
 		return grant.CheckReach(ctx, x.Actor.Name)
 	case x.Of == runs.KindBatch:
 		var batch identity.UUID
