@@ -29,7 +29,7 @@ func TestAfter_aRunReadsWhatItHasWaitedForAndNothingElse(t *testing.T) {
 	for range 2 { // The retry of a retry still has the inputs.
 		ended := " /v1/runs/" + last.ID.String()
 		testkit.Eventually(w, "the end in the history", func() bool { return w.state(200, "GET"+ended, "", alice).State == journal.RunOK })
-		last = w.state(202, "POST"+ended+"/retry", `{"no_input": true}`, alice)
+		last = w.state(202, "POST"+ended+"/retry", `{}`, alice)
 		w.expect(200, `"result":[4,2]`, "GET /v1/runs/"+last.ID.String()+"?wait=20s", "", alice)
 	}
 	w.expect(400, "does not begin with 2", gather, "null", alice, "X-Tandem-After-Count: 2")

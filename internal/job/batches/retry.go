@@ -10,12 +10,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -375,13 +377,27 @@ var (
 	errAfter  = errorf(ErrInvalid, "the history no longer has the work for whose end it has waited; start the run again yourself")
 )
 
+// reportedRecord returns the record of the run ended. A client can learn of an end before the history has the node's
+// report, so reportedRecord waits briefly for that of a run which has just ended.
+func (x *retrier) reportedRecord(ctx context.Context, ended identity.UUID) (record journal.RunRecord, err error) {
+	const pause, limit = 100 * time.Millisecond, 3 * time.Second
+	for range limit / pause {
+		record, err = x.client.Record(ctx, journal.Run{ID: ended})
+		isDue := record.Partial && record.Run.State != journal.RunLost && time.Since(record.Run.Ended) < limit
+		if err != nil || !isDue || sleep.For(ctx, pause) != nil {
+			break
+		}
+	}
+	return record, err
+}
+
 // queue rebuilds the request of the run ended from its record, and queues it as the run id on behalf of the same owner.
 // An idempotency key lets each run be retried only once: a later request gets the first retry, which has another id.
 //
 // It fails if the key of the run's entity cannot be recovered, if the work that the run waited for is no longer known,
 // or if the queue returns an unrelated open run with the same deduplication key (Unique).
 func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journal.Run, spec job.Spec, err error) {
-	record, err := x.client.Record(ctx, journal.Run{ID: ended})
+	record, err := x.reportedRecord(ctx, ended)
 	if err != nil {
 		return run, spec, err
 	}
