@@ -80,12 +80,12 @@ def test_runs_and_schedules_have_their_arguments_and_options(ocr):
     with testing.Recorder() as recorded, tandem.Client() as client:
         assert tandem.current_job() is None
         first = ocr.options(id=id, retries=0, on_behalf_of="omar").queue(**arguments)
-        client.start("mail/send", {"to": "ann"}, after=[first], delay=5)
+        client.start("unimported/send", {"to": "ann"}, after=[first], delay=5)
         client.start_exec("gzip", ["-9"])
         ocr.options(retries=2).schedule("ann", "@daily", **arguments)
     assert recorded.queued[:2] == [
         Queued("scans", "ocr", arguments, {"id": id, "retries": 0, "on_behalf_of": "omar"}),
-        Queued("mail", "send", {"to": "ann"}, {"after": [id], "delay": 5}),
+        Queued("unimported", "send", {"to": "ann"}, {"after": [id], "delay": 5}),
     ]
     assert (recorded.queued[2].actor, recorded.queued[2].arguments["args"]) == ("gzip", ["-9"])
     assert recorded.scheduled == [Queued("scans", "ocr", arguments, {"cron": "@daily", "retries": 2})]
@@ -129,9 +129,9 @@ def test_no_request_reaches_a_cluster(app, ocr):
     with socket.create_server(("127.0.0.1", 0)) as server:
         earlier = tandem.Client(f"http://127.0.0.1:{server.getsockname()[1]}")
         with testing.Job(), earlier:
-            run = earlier.start("mail/send")
+            run = earlier.start("unimported/send")
             for request in (
-                lambda: earlier.call("mail/send"),
+                lambda: earlier.call("unimported/send"),
                 lambda: earlier.cancel(run),
                 lambda: earlier.exec("gzip"),
                 lambda: ocr.queue(1).result(),
