@@ -156,7 +156,7 @@ func TestKey_startsOfOneRoundShareTheirReads(t *testing.T) {
 	})
 }
 
-func TestID_Q32_anyUUIDWaitsItsTurn(t *testing.T) {
+func TestID_Q32AnyUUIDWaitsItsTurn(t *testing.T) {
 	inWorld(t, func(w *world) {
 		high, low := identity.UUID{0: 0xff, 6: 0x40}, identity.UUID{1: 1, 6: 0x40}
 		future, old := identity.UUID{0: 0x03, 6: 0x70}, identity.UUID{1: 2, 6: 0x70}

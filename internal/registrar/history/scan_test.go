@@ -25,7 +25,7 @@ func TestScan_readsEachStore(t *testing.T) {
 	})
 }
 
-func TestPage_Q32_listsChosenIDsByTheirArrival(t *testing.T) {
+func TestPage_Q32ListsChosenIDsByTheirArrival(t *testing.T) {
 	withEachStore(t, func(w *world, r []*registrar) {
 		leaderTerm := w.lead(r)
 		defer leaderTerm.Close()
