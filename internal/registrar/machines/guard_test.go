@@ -44,7 +44,9 @@ type gate struct {
 }
 
 func (g *gate) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
-	g.lookups.Add(1)
+	if subject == g.guard.lookupSubject() {
+		g.lookups.Add(1)
+	}
 	return g.MemoryBus.Request(ctx, subject, data)
 }
 
