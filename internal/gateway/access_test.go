@@ -112,7 +112,8 @@ func TestLongAccess_everyRouteWithEveryScope(t *testing.T) {
 	other := &world{T: t, near: w.far}
 	other.serve(cfg)
 	_, document := w.do("GET", "/openapi.json", "")
-	testkit.CoversRoutes(t, slices.Collect(maps.Keys(routeAccess)), document, 1, ".")
+	// One added route is in the document. Only the gateways for jobs and for Go programs have the two for /v1/after.
+	testkit.CoversRoutes(t, slices.Collect(maps.Keys(routeAccess)), document, 1+2, ".")
 	for route, access := range routeAccess {
 		if strings.Contains(route, pathSchedules) {
 			w.tryScheduleRoute(route, all, access)

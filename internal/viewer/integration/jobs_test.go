@@ -36,7 +36,9 @@ func TestJobs_seeNothingOfWorkThatTheyHaveNotStarted(t *testing.T) {
 			for name := range r.about {
 				for _, at := range []server{r.at, atNode} {
 					got := w.send(at, job, r.request(ids.Replace(name)))
-					if got.status < http.StatusBadRequest || secrets.MatchString(got.body) {
+					// The shop may call the program, so bob's job gets a run of his own there.
+					isOwnRun := at == atNode && got.status == http.StatusAccepted && strings.Contains(got.body, `"by":"bob/`)
+					if got.status < http.StatusBadRequest && !isOwnRun || secrets.MatchString(got.body) {
 						t.Errorf("%s: %s for %s by %v: %d, %.2000s; want a refusal without secrets", at, r.route, name, job, got.status, got.body)
 					}
 				}

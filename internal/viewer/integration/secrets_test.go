@@ -328,7 +328,8 @@ func mcpRequest(method, params string) request {
 func (w *world) checkCoverage() {
 	admin := visitor{"alice", "admin"}
 	document := func(at server) string { return w.send(at, admin, request{line: "GET /openapi.json"}).body }
-	testkit.CoversRoutes(w.T, routesOf(atGateway), document(atGateway), 1, "../../gateway")
+	// One added route is in the document. Only the gateways for jobs and for Go programs have the two for /v1/after.
+	testkit.CoversRoutes(w.T, routesOf(atGateway), document(atGateway), 1+2, "../../gateway")
 	testkit.CoversRoutes(w.T, routesOf(atRegistrar), document(atRegistrar), 0, "../../registrar/httpapi", "../../registrar/dashboard")
 
 	var listed struct {
