@@ -38,7 +38,11 @@ func TestJobs_seeNothingOfWorkThatTheyHaveNotStarted(t *testing.T) {
 					got := w.send(at, job, r.request(ids.Replace(name)))
 					// The shop may call the program, so bob's job gets a run of his own there.
 					isOwnRun := at == atNode && got.status == http.StatusAccepted && strings.Contains(got.body, `"by":"bob/`)
-					if got.status < http.StatusBadRequest && !isOwnRun || secrets.MatchString(got.body) {
+					body := got.body
+					if isOwnRun { // It has the text that the job has sent.
+						body = strings.Replace(body, secret("alice", "unique"), "", 1)
+					}
+					if got.status < http.StatusBadRequest && !isOwnRun || secrets.MatchString(body) {
 						t.Errorf("%s: %s for %s by %v: %d, %.2000s; want a refusal without secrets", at, r.route, name, job, got.status, got.body)
 					}
 				}
