@@ -36,7 +36,9 @@ func TestLongAccess_everyRouteWithEveryKindOfJob(t *testing.T) {
 			switch route {
 			case "POST /v1/actors/{name}/{endpoint}", "POST /v1/exec/{name}", "POST /v1/contexts": // All jobs start work; see TestForJobs.
 				continue
-			case "POST /mcp", "GET /livez", "GET /readyz": // The gateway for jobs has no tools and no probes.
+			case "GET /livez", "GET /readyz": // Probes need no rights, and the document has no refusal for them.
+				continue
+			case "POST /mcp": // The gateway for jobs has no tools.
 				access.owner = ""
 			}
 			if access.allows(alice) {
