@@ -144,8 +144,8 @@ func (j *Job) getAfter(ctx context.Context, part string, from int) ([]byte, erro
 	const request = "GET /%s?part=%s&from=%d HTTP/1.0\r\nHost: %s\r\nAuthorization: Bearer %s\r\n\r\n"
 	_, unsent := fmt.Fprintf(conn, request, path, part, from, host, j.afterToken)
 	answer, unread := io.ReadAll(conn)
-	if err := cmp.Or(context.Cause(ctx), unsent, unread); err != nil {
-		return nil, err
+	if ctx.Err() != nil || unsent != nil || unread != nil {
+		return nil, cmp.Or(context.Cause(ctx), unsent, unread)
 	}
 	head, body, _ := bytes.Cut(answer, []byte("\r\n\r\n"))
 	if !bytes.HasPrefix(head, []byte("HTTP/1.0 200")) {

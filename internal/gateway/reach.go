@@ -113,7 +113,7 @@ func (g *Gateway) stopOwner(ctx context.Context, client runs.Client, in *cancelO
 		stop()
 		open := slices.DeleteFunc(list.Jobs, func(j listing.ActiveJob) bool { return isTried[j.ID] })
 		if len(open) == 0 {
-			if failure = cmp.Or(failure, err, uncertain.Because(list.Doubt)); failure != nil {
+			if failure = cmp.Or(failure, err, uncertain.Because(list.Doubt)); failure != nil { //nolint:staticcheck // cmp.Or returns nil if all are nil.
 				return stopped, uncertain.Errorf("some work of %s may go on: %s", in.By, uncertain.Reason(failure)) // It must not look like a slow end.
 			}
 			return stopped, ending

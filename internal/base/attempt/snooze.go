@@ -6,7 +6,7 @@ import "time"
 const SnoozedType = "tandem.snoozed"
 
 // A Snooze is the error of a job that wants to run again later.
-type Snooze struct {
+type Snooze struct { //nolint:errname // It is no failure.
 	Delay   time.Duration // Above zero.
 	IsInRun bool          // The node has found that the job belongs to a run. Otherwise the error reaches a caller.
 }

@@ -75,7 +75,7 @@ func (u *unit) readItem(item string) (set, error) {
 func readDayInWeek(day string, week int) (set, error) {
 	n, err := weekdayUnit.readNumber(day)
 	if err != nil {
-		return 0, errors.New(`L and # follow one day, like "5L" for the last Friday or "fri#2" for the second`)
+		return 0, errors.New(`L and # follow one day, like "5L" for the last Friday or "fri#2" for the second`) //nolint:staticcheck // L is syntax.
 	}
 	return 1 << (7*week + n%7), nil
 }

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,10 +119,18 @@ func (o *Order) localJob() *LocalJob {
 	return o.Local(id)
 }
 
+// mayAt returns an error unless o may cancel the work that was started under name at actor.
+func (o *Order) mayAt(ctx context.Context, name, actor string) error {
+	if err := o.may(name); err != nil {
+		return err
+	}
+	return grant.CheckReach(ctx, actor)
+}
+
 // stopLocal cancels a job of this process, if o is allowed to. The job may have started a run just before it ended.
 // That run would outlive the job, so it is looked up and canceled, too.
 func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, error) {
-	if err := cmp.Or(o.may(j.Opener.Name), grant.CheckReach(ctx, j.For)); err != nil {
+	if err := o.mayAt(ctx, j.Opener.Name, j.For); err != nil {
 		return Stopped{}, err
 	}
 	hasEnded, err := j.Cancel(ctx)
@@ -242,7 +249,7 @@ func (c Client) stopStarted(ctx context.Context, o *Order, run journal.Run) (Sto
 // and the error is a [*SilentError].
 func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped, error) {
 	s := Stopped{Work: Work{Kind: KindRun}}
-	if err := cmp.Or(o.may(run.By), grant.CheckReach(ctx, run.Actor.Name)); err != nil {
+	if err := o.mayAt(ctx, run.By, run.Actor.Name); err != nil {
 		return s, err
 	}
 	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill}

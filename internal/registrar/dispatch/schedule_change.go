@@ -62,7 +62,10 @@ func (st *scheduleTable) answer(ctx context.Context, r *queue.ScheduleRequest) (
 		refused = refusal(queue.Unknown, "%.255q has no schedule %.255q", r.Key.Owner, r.Key.Name)
 	case r.Action == queue.RunSchedule:
 		// The request's id becomes that of the run. runNow needs both runs to avoid queuing a duplicate.
-		if err := cmp.Or(st.round.read(ctx, []identity.UUID{r.ID, c.LastRun}), st.runs.readHolders(ctx, c)); err != nil {
+		if err := st.round.read(ctx, []identity.UUID{r.ID, c.LastRun}); err != nil {
+			return refused, err
+		}
+		if err := st.runs.readHolders(ctx, c); err != nil {
 			return refused, err
 		}
 		refused = st.runNow(c, r.ID)
