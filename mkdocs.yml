@@ -40,6 +40,7 @@ nav:
       - batches.md
       - queue.md
       - background.md
+      - chains.md
       - schedules.md
       - testing.md
       - failures.md
