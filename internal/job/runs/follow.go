@@ -135,11 +135,25 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 	if f.mayReattach && f.Client().relocate(ctx, &f.run, err) {
 		return nil, nil
 	}
+	if f.isUndelivered(err) {
+		if f.view.NoFollow {
+			return &End{Run: f.run}, f.reader.Attached(f.run)
+		}
+		return nil, f.awaitNode(ctx)
+	}
 	followsRetries := f.run.MayRetry() && !f.view.NoFollow
 	if followsRetries && ctx.Err() == nil && isNodeAway(err) {
 		return nil, f.awaitNode(ctx)
 	}
 	return nil, err
+}
+
+// isUndelivered reports whether err says that a node lacks a run which the queue has assigned to it. The answer with
+// that run was then lost. The node returns it, but may first have to wait for a new dispatcher.
+func (f *follower) isUndelivered(err error) bool {
+	isAssigned := f.mayReattach && f.run.Stored && f.run.Begun.IsZero()
+	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
+	return isAssigned && isRemote && remote.Message == (&UnknownError{ID: f.run.ID.String()}).Error()
 }
 
 // moveTo records the state that a node reported when it told the reader to attach again. If a new attempt follows,

@@ -157,6 +157,28 @@ func (f *storedFarm) assign(m *machine) journal.Run {
 	return a.Assigned[0].Run
 }
 
+func TestStored_aReaderWaitsForARunWhoseAssignmentWasLost(t *testing.T) {
+	inStoredFarm(t, func(f *storedFarm) {
+		a := f.add("a")
+		long := f.submit(jobSpec(longJob))
+		time.Sleep(time.Second)
+		f.submit(jobSpec(0))
+		f.cluster.Cut(nil, a.node) // The dispatcher cannot ask the node to return the run.
+		run := f.assign(a)
+		end, err := runs.Attacher{Node: f.Node}.Await(f.as("alice"), run, 5*time.Second)
+		if err != nil || end.Run.ID != run.ID || end.Run.IsOver() {
+			f.Errorf("the wait returns %+v, %v; want the open run", end.Run, err)
+		}
+		time.AfterFunc(5*time.Second, f.cluster.Heal)
+		_, err = f.Cancel(f.as("alice"), long, "")
+		f.cluster.check(err)
+		end, err = runs.Attacher{Node: f.Node}.Attach(f.as("alice"), run, runs.View{}, runs.Reader{})
+		if err != nil || end.Run.State != journal.RunOK {
+			f.Errorf("the reader gets %+v, %v; want a success", end.Run, err)
+		}
+	})
+}
+
 func TestStored_Q3_aDrainReturnsTheRunsOfAFailedExchange(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		a := f.add("a")
