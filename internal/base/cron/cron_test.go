@@ -138,3 +138,14 @@ func TestPast_goesOnWhenAClockIsCorrected(t *testing.T) {
 		t.Errorf("a clock that is a little behind makes up the tick %v, too", got)
 	}
 }
+
+func TestNext_isZeroForAStoredExpressionThatNeverMatches(t *testing.T) {
+	t.Parallel()
+	stored, err := ParseStored("0 0 30 2 *", "Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if next := stored.Next(time.Unix(0, 0)); !next.IsZero() {
+		t.Errorf("the next tick is at %v, want none", next)
+	}
+}
