@@ -27,7 +27,7 @@ const importTimeout = 10 * time.Minute
 // maxSettings bounds the settings of an app together with the report of its code, which has all of its own modules.
 const maxSettings = settings.MaxJSON + 256<<20
 
-const hintInstall = "install the package tandem-actors for that Python, see docs/install.md; or name another with --python"
+const hintInstall = "run that Python with `-m pip install ./clients/python` in a clone of Tandem, see docs/install.md; or name another with --python"
 
 // A python is the interpreter that runs apps.
 type python struct {
@@ -44,7 +44,7 @@ func choosePython(flag string) (python, error) {
 	p := findPython(flag, self, os.Getenv("VIRTUAL_ENV"))
 	path, err := exec.LookPath(p.path)
 	if err != nil {
-		return p, cli.Errorf(cli.Usage, "install Python with the package tandem-actors, or name its program with --python", "Python %v: %w", p, errors.Unwrap(err))
+		return p, cli.Errorf(cli.Usage, "install Python and Tandem's package for it, see docs/install.md; or name its program with --python", "Python %v: %w", p, errors.Unwrap(err))
 	}
 	p.path = path
 	return p, nil
