@@ -128,6 +128,18 @@ def test_a_missing_command_is_explained(monkeypatch):
         tandem.local().__enter__()
 
 
+def test_the_installed_command_comes_before_that_in_path(monkeypatch, tmp_path):
+    info, script = tmp_path / "lib/tandem_actors-1.dist-info", tmp_path / "tandem"
+    info.mkdir(parents=True)
+    (info / "METADATA").write_text("Name: tandem-actors\n")
+    (info / "RECORD").write_text("../tandem,,\n")
+    script.write_text("#!/bin/sh\necho the installed one >&2\n")
+    script.chmod(0o700)
+    monkeypatch.syspath_prepend(info.parent)
+    with pytest.raises(tandem.Error, match="the installed one"):
+        tandem.local().start()
+
+
 def test_the_command_learns_its_owner(monkeypatch):
     script = Path("command").absolute()
     script.write_text('#!/bin/sh\necho "owner $TANDEM_OWNER_PID." >&2\n')

@@ -12,6 +12,7 @@ import sys
 import sysconfig
 import threading
 from collections.abc import Callable, Mapping
+from importlib import metadata
 from typing import IO, Any
 
 from . import _serve
@@ -177,13 +178,24 @@ def _put(target: App | str, value: Any) -> None:
 
 def _find_command() -> str:
     """Returns the command that was installed with this package, or else the one in PATH."""
-    schemes = sysconfig.get_default_scheme() if sys.version_info >= (3, 10) else "posix_prefix", f"{os.name}_user"
-    beside = os.path.join(os.path.dirname(os.path.dirname(__file__)), "bin")  # As after pip install --target.
-    directories = [beside, *(sysconfig.get_path("scripts", scheme) for scheme in schemes), *os.get_exec_path()]
-    if found := shutil.which("tandem", path=os.pathsep.join(directories)):
+    package = next(iter(metadata.distributions(name="tandem-actors")), None)
+    files = (package and package.files) or []
+    directories = [
+        os.path.join(os.path.dirname(os.path.dirname(__file__)), "bin"),  # pip install --target records a wrong path.
+        *(os.path.dirname(os.path.realpath(file.locate())) for file in files if file.name == "tandem"),
+        sysconfig.get_path("scripts"),
+        sysconfig.get_path("scripts", f"{os.name}_user"),
+    ]
+    if found := shutil.which("tandem", path=os.pathsep.join(directories + os.get_exec_path())):
         return found
-    hint = "install the wheel for this platform, which contains it, or put it into PATH"
-    raise Error("tandem.local cannot find the command tandem", code="no-command", hint=hint, begun=False)
+    message = "tandem.local cannot find the command tandem"
+    if reason := package and package.read_text("extra_metadata/no-command"):  # hatch_build.py writes it.
+        message += f": the package was built without it, because {reason}"
+    hint = (
+        "it needs Go 1.26 or later, from https://go.dev/dl; with that, install the package again from its clone or"
+        " git URL, with `pip install --force-reinstall --no-deps --no-cache-dir`; or put a built command into PATH"
+    )
+    raise Error(message, code="no-command", hint=hint, begun=False)
 
 
 class _Command:
