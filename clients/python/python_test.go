@@ -32,7 +32,7 @@ type setup struct {
 	pythons  []string // Each has the modules of testModules or of driverModules.
 	builder  string   // One of them that also has hatchling.
 	commands string   // The directory with the commands.
-	source   string   // A copy of the part of the repository that the package needs.
+	source   string   // A copy of the part of the repository that the package needs. Without Go code, pip builds no command.
 	wheel    string
 }
 
@@ -49,15 +49,8 @@ func TestPython(t *testing.T) {
 		})
 	}
 	t.Run("from git", func(t *testing.T) {
-		if _, err := exec.LookPath("git"); err != nil {
-			t.Skip("needs git")
-		}
 		t.Parallel()
-		git := []string{"-C", s.source, "-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false"}
-		for _, args := range []string{"init -q", "add .", "commit -qnm package"} {
-			run(t, command(t, "git", slices.Concat(git, strings.Fields(args))...))
-		}
-		site := install(t, s.builder, "git+file://"+s.source+"#subdirectory=clients/python")
+		site := install(t, s.builder, gitURL(t, s.source))
 		for _, name := range []string{"__init__.py", "worker.py", "py.typed"} {
 			if _, err := os.Stat(filepath.Join(site, "tandem", name)); err != nil {
 				t.Error(err)
@@ -125,6 +118,22 @@ func (s *setup) pytest(t *testing.T, python string, args ...string) *exec.Cmd {
 	cmd := command(t, python, append([]string{"-B", "-m", "pytest", "-rs", "-p", "no:cacheprovider", "--basetemp", t.TempDir()}, args...)...)
 	cmd.Env = append(cmd.Env, "PYTHONPATH="+install(t, python, s.wheel), "TANDEM_TEST_BIN="+s.commands)
 	return cmd
+}
+
+// gitURL commits the files in dir to a new repository, and returns the URL of the package there.
+func gitURL(t *testing.T, dir string) string {
+	t.Helper()
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("needs git")
+	}
+	repository := t.TempDir()
+	run(t, command(t, "git", "init", "-q", "--bare", repository))
+	git := []string{"-C", dir, "--git-dir", repository, "--work-tree", "."}
+	settings := strings.Fields("-c user.name=test -c user.email=test@localhost -c commit.gpgsign=false -c maintenance.auto=false")
+	for _, args := range []string{"add .", "commit -qnm package"} {
+		run(t, command(t, "git", slices.Concat(git, settings, strings.Fields(args))...))
+	}
+	return "git+file://" + repository + "#subdirectory=clients/python"
 }
 
 // install installs a package into a new directory, and returns that.
