@@ -26,7 +26,7 @@ from fastapi import FastAPI
 from fastapi.responses import PlainTextResponse
 from sklearn.compose import make_column_transformer
 from sklearn.linear_model import LogisticRegression
-from sklearn.model_selection import cross_val_score
+from sklearn.model_selection import ShuffleSplit, cross_val_score
 from sklearn.pipeline import make_pipeline
 from sklearn.preprocessing import OneHotEncoder, StandardScaler
 from support import eventually, written
@@ -70,11 +70,10 @@ def work(kind: str, stop: int) -> None:
             threading.Timer(1, note, [f"begun-{stop}"]).start()
             hashlib.pbkdf2_hmac("sha256", b"a", b"b", 2_000_000_000)  # One long call in C.
         note(f"begun-{stop}")
+        if kind == "validate":
+            cross_val_score(model, frame, labels, cv=ShuffleSplit(1_000_000), n_jobs=2)
         while True:
-            if kind == "validate":
-                cross_val_score(model, frame, labels, cv=20, n_jobs=2)
-            else:
-                model.predict(frame)
+            model.predict(frame)
     finally:
         note(f"ended-{stop}")
 
