@@ -96,6 +96,15 @@
 // TANDEM_WORKER_SLOT holds the worker's slot in its pool, counted from 0. In a pool
 // with per_key, the worker also gets [EnvKey], [EnvKeyOwner] and [EnvFence].
 //
+// # Launchers
+//
+// Launchers such as npm and tsx keep descriptors 3 and 4 open, but do not pass them on. On
+// Linux, a worker may then open /proc/PID/fd/3 and 4, as worker.cjs does. It goes through its
+// ancestors while they have TANDEM_WORKER, and takes the outermost one that has both pipes.
+//
+// The sticky bit in the mode of the first pipe says that the pipes already have a worker, and
+// no other process may use them. The node sets it after hello. A worker may set it earlier.
+//
 // # Features
 //
 // The member features of hello lists the optional parts of the protocol that the worker

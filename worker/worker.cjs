@@ -25,15 +25,20 @@
  *
  * If the program has registered OpenTelemetry, the job's span and baggage are active in its endpoint; see inTrace.
  */
-const { AsyncResource, asyncWrapProviders, createHook, executionAsyncId, executionAsyncResource } = require("node:async_hooks");
-const { fstatSync, writeSync } = require("node:fs");
-const Module = require("node:module");
-const { Socket } = require("node:net");
-const { performance } = require("node:perf_hooks");
-const { Readable } = require("node:stream");
-const { setImmediate: nextTurn, setTimeout: sleep } = require("node:timers/promises");
-const { inspect } = require("node:util");
-const { Worker } = require("node:worker_threads");
+
+// A bundle that is an ES module has no require, and Node.js before 20.16 has no getBuiltinModule. Each require names its
+// module, because some bundlers support no other form.
+const builtin = process.getBuiltinModule ?? (() => undefined);
+const { AsyncResource, asyncWrapProviders, createHook, executionAsyncId, executionAsyncResource } =
+  builtin("node:async_hooks") ?? require("node:async_hooks");
+const { constants, fchmodSync, fstatSync, openSync, readFileSync, statSync, writeSync } = builtin("node:fs") ?? require("node:fs");
+const Module = builtin("node:module") ?? require("node:module");
+const { Socket } = builtin("node:net") ?? require("node:net");
+const { performance } = builtin("node:perf_hooks") ?? require("node:perf_hooks");
+const { Readable } = builtin("node:stream") ?? require("node:stream");
+const { setImmediate: nextTurn, setTimeout: sleep } = builtin("node:timers/promises") ?? require("node:timers/promises");
+const { inspect } = builtin("node:util") ?? require("node:util");
+const { Worker } = builtin("node:worker_threads") ?? require("node:worker_threads");
 
 /**
  * One run of an endpoint. It yields the messages of its caller.
@@ -78,6 +83,13 @@ const { Worker } = require("node:worker_threads");
  * are marked with `stream`.
  * @typedef {(arg: any, job: Job) => unknown} Endpoint
  */
+/**
+ * An endpoint that remembers the type of its function for a typed client. The field exists only for the compiler, and
+ * admits any object, so that marked endpoints can be assigned to each other.
+ * @template E
+ * @template [Streams=false]
+ * @typedef {Endpoint & {"~marked"?: [E, Streams] | object}} Marked
+ */
 
 const maxFrame = 16 << 20; // Bytes of JSON in a frame, unless the node allows more.
 const maxUnread = 1024; // Messages. With more, the worker stops reading, if the node has no flow control.
@@ -113,7 +125,8 @@ function afterOf(call, signal) {
 async function readAfter(call, part, signal) {
   if (!call.after_url) throw new Error("the node does not offer the results of earlier work: upgrade the node");
   const options = { agent: false, signal, headers: { Authorization: `Bearer ${call.after_token}` } };
-  const request = require("node:http").get(`${call.after_url}?part=${part}`, options);
+  const http = builtin("node:http") ?? require("node:http");
+  const request = http.get(`${call.after_url}?part=${part}`, options);
   const closed = new Promise((resolve) => request.on("close", resolve));
   const lines = [];
   let rest = "";
@@ -168,6 +181,11 @@ class Snooze extends Error {
     if (!isCount(delay)) throw new RangeError(`the delay is ${delay}, but must be a number of milliseconds`);
     this.delay = delay;
   }
+}
+
+// Callers see these names as the types of errors, and bundlers rename classes.
+for (const [value, type] of Object.entries({ BadRequest, Mismatch, NoRetry, Retry, Snooze })) {
+  Object.defineProperty(type, "name", { value });
 }
 
 /** @param {unknown} n */
@@ -302,15 +320,74 @@ function failure(e) {
   return "," + JSON.stringify({ ...members, mismatch, no_retry: e instanceof NoRetry || undefined, retry_ms: delay }).slice(1, -1);
 }
 
+const takenBit = 0o1000; // In the mode of the pipe for calls; see "Launchers" in the protocol.
+
+/** Reports whether fd is a pipe or a socket. Node.js puts its event loop on the first free descriptor. @param {number} fd */
+function isChannel(fd) {
+  const stats = fstatSync(fd);
+  return stats.isFIFO() || stats.isSocket();
+}
+
+/** Returns the directory in /proc with the descriptors of the launcher that the node has started, if there is one. */
+function findLauncher() {
+  let found;
+  try {
+    for (let pid = "self"; ; ) {
+      pid = /^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "latin1"))?.[1] ?? "0";
+      if (!/(^|\0)TANDEM_WORKER=/.test(readFileSync(`/proc/${pid}/environ`, "latin1"))) return found;
+      const [calls, answers] = [3, 4].map((fd) => statSync(`/proc/${pid}/fd/${fd}`, { throwIfNoEntry: false }));
+      // The outermost one counts, because a launcher below it may have pipes of its own with these numbers.
+      if (calls?.isFIFO() && answers?.isFIFO() && calls.ino !== answers.ino) found = `/proc/${pid}/fd`;
+    }
+  } catch { // The system has no /proc, or the search has reached the node's own processes, which may be unreadable.
+    return found;
+  }
+}
+
+/** Returns the descriptors for calls and answers. Launchers such as npm and tsx keep them open, but do not pass them on. */
+function openChannel() {
+  try {
+    if (isChannel(3) && isChannel(4)) return [3, 4];
+    const launcher = findLauncher();
+    if (!launcher) throw new Error("/proc shows no launcher that has them");
+    const { O_NONBLOCK, O_RDONLY, O_WRONLY } = constants;
+    return [openSync(`${launcher}/3`, O_RDONLY | O_NONBLOCK), openSync(`${launcher}/4`, O_WRONLY | O_NONBLOCK)];
+  } catch (cause) {
+    throw launcherError(cause);
+  }
+}
+
+/** @param {unknown} cause */
+function launcherError(cause) {
+  return new Error("the launcher of this program must pass on descriptors 3 and 4; start the worker without npm, npx or the "
+    + "command tsx, as in: node worker.js, or node --import tsx worker.ts", { cause });
+}
+
+/** Makes this process the only worker on a channel. To its children, a worker looks like a launcher. @param {number} calls */
+function takeChannel(calls) {
+  const { mode } = fstatSync(calls);
+  if (mode & takenBit) {
+    throw new Error("another process already is this worker: call serve only once, not in a program that the worker starts, "
+      + "and not under a launcher that restarts it, such as tsx watch");
+  }
+  try {
+    fchmodSync(calls, (mode & 0o777) | takenBit);
+  } catch {
+    // In a pool with `user`, the pipe belongs to the node, which sets the bit before the first job.
+  }
+}
+
 /** The two descriptors of a worker. */
 class Connection {
   /** @param {(frame: any, size: number) => void} receive Gets each frame, with raw bytes as its arg and value. */
   constructor(receive) {
+    const [calls, answers] = openChannel();
+    takeChannel(calls);
     try {
-      this.input = new Socket({ fd: 3, readable: true, writable: false });
-      this.output = new Socket({ fd: 4, readable: false, writable: true });
+      this.input = new Socket({ fd: calls, readable: true, writable: false });
+      this.output = new Socket({ fd: answers, readable: false, writable: true });
     } catch (cause) {
-      throw new Error("the launcher of this program must pass on descriptors 3 and 4", { cause });
+      throw launcherError(cause);
     }
     this.output.on("error", () => {}); // The node is gone, which also ends the input.
     const parser = Connection.parser(receive);
@@ -998,8 +1075,9 @@ const streamMark = Symbol.for("tandem.stream");
  * Marks an endpoint that streams but is no generator function, such as a generator behind a wrapper:
  * `serve({ chat: stream(logged(chat)) })`. If it returns an iterable, or a promise of one, the caller gets the items.
  * Any other value is the result, and so are arrays, strings and bytes.
- * @param {Endpoint} endpoint
- * @returns {Endpoint}
+ * @template {(arg: any, job: Job) => any} E
+ * @param {E} endpoint
+ * @returns {Marked<E, true>}
  */
 function stream(endpoint) {
   if (typeof endpoint !== "function") throw new TypeError("stream takes the function of an endpoint, not what it returns");
@@ -1015,8 +1093,9 @@ const leaseMark = Symbol.for("tandem.lostAfter");
  * Gives the runs of an endpoint a lease: `serve({ train: lostAfter("5m", train) })`. A run is killed and lost when no
  * registrar has confirmed its machine for that long. A run can override it.
  * @param {string} lease From "10s" to "6d", or "never" for none.
- * @param {Endpoint} endpoint
- * @returns {Endpoint}
+ * @template {(arg: any, job: Job) => any} E
+ * @param {E} endpoint
+ * @returns {Marked<E>}
  */
 function lostAfter(lease, endpoint) {
   if (typeof lease !== "string" || typeof endpoint !== "function") {
@@ -1033,8 +1112,9 @@ const scheduleMark = Symbol.for("tandem.schedule");
  * Times are milliseconds, or texts like "5s". A run can override each option.
  * @param {{retries?: number, retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[],
  *   retryDelay?: number | string, deployWait?: number | string, timeout?: number | string, requeueOnDrain?: boolean}} options
- * @param {Endpoint} endpoint
- * @returns {Endpoint}
+ * @template {(arg: any, job: Job) => any} E
+ * @param {E} endpoint
+ * @returns {Marked<E>}
  */
 function defaults({ retries, retryOn, retryDelay, deployWait, timeout, requeueOnDrain, ...rest }, endpoint) {
   if (Object.keys(rest).length > 0 || !Number.isSafeInteger(retries ?? 0) || retryOn?.length === 0 || typeof endpoint !== "function") {
@@ -1054,8 +1134,9 @@ function defaults({ retries, retryOn, retryDelay, deployWait, timeout, requeueOn
  * @param {{cron: string, timezone?: string, overlap?: "skip" | "wait" | "replace", unique?: string, expires?: string}} options
  *   timezone is UTC by default. overlap applies if the last run is still open, and is "skip" by default.
  *   With unique, it applies to any run with that text. expires is how long a run may wait, like "10m".
- * @param {Endpoint} endpoint
- * @returns {Endpoint}
+ * @template {(arg: any, job: Job) => any} E
+ * @param {E} endpoint
+ * @returns {Marked<E>}
  */
 function schedule({ cron, timezone, overlap, unique, expires, ...rest }, endpoint) {
   if (Object.keys(rest).length > 0 || typeof cron !== "string" || typeof endpoint !== "function") {

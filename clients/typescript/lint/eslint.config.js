@@ -4,7 +4,7 @@ import globals from "globals";
 import typescript from "typescript-eslint";
 
 export default defineConfig(
-  { ignores: ["**/dist/", "examples/batching/client/"] },
+  { ignores: ["**/dist/", "examples/batching/client/", "clients/typescript/test/**/*.{cts,mts}"] },
   js.configs.recommended,
   { files: ["clients/**/*.{js,mjs}", "tools/**/*.mjs"], languageOptions: { globals: globals.node } },
   { files: ["examples/**/*.js", "internal/**/*.js"], languageOptions: { globals: globals.browser } },

@@ -10,10 +10,14 @@ export async function start(file, args, env, t = { after }) {
   const stdio = ["ignore", "ignore", "inherit", "pipe", "pipe"];
   const worker = spawn(process.execPath, program, { stdio, env: { ...process.env, TANDEM_WORKER: "1", ...env } });
   t.after(() => worker.kill());
+  return connect(worker.stdio[3], worker.stdio[4]);
+}
 
+/** Talks to a worker through the other ends of its descriptors 3 and 4. */
+export async function connect(calls, answers) {
   const frames = new EventEmitter(); // By the id of the job.
   let data = Buffer.alloc(0);
-  worker.stdio[4].on("data", (chunk) => {
+  answers.on("data", (chunk) => {
     data = Buffer.concat([data, chunk]);
     while (data.length >= 4 && data.length >= 4 + data.readUInt32BE()) {
       const end = 4 + data.readUInt32BE();
@@ -26,7 +30,7 @@ export async function start(file, args, env, t = { after }) {
   function send(frame) {
     const data = Buffer.from("size" + JSON.stringify(frame));
     data.writeUInt32BE(data.length - 4);
-    worker.stdio[3].write(data);
+    calls.write(data);
   }
 
   let lastId = 0;

@@ -88,6 +88,11 @@ func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *p
 	}
 	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+nodeFeatures)
 	c.Files = []*os.File{calls, answers}
+	// Below a launcher such as npm, a worker opens the pipes through /proc, and it may run as another user. Only those
+	// who may inspect the launcher reach that path. If this fails, such a worker says how to start it directly.
+	for _, f := range c.Files {
+		_ = f.Chmod(0o666)
+	}
 	// StartTree closes calls and answers in this process, even if it fails.
 	if tree, err = group.StartTree(ctx, c); err != nil {
 		return nil, nil, nil, errors.Join(err, in.Close(), out.Close())
@@ -102,7 +107,15 @@ func (p *Pool) awaitHello(ctx context.Context, w *proc) error {
 	if err != nil {
 		return err
 	}
+	w.markTaken()
 	return p.acceptHello(w, f)
+}
+
+// markTaken keeps the programs that jobs start from mistaking their worker for a launcher, and opening its pipes; see
+// "Launchers" in package worker. It fails on systems whose pipes have no mode, where no path leads to them either.
+func (l link) markTaken() {
+	_ = l.in.Chmod(0o600 | os.ModeSticky)
+	_ = l.out.Chmod(0o600)
 }
 
 // firstFrame reads the frame that should be a hello, until ctx is done.
