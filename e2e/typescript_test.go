@@ -72,7 +72,9 @@ func TestTypeScript(t *testing.T) {
 			succeed(t, err)
 			drivers, err := filepath.Abs("../clients/typescript/lint/node_modules")
 			succeed(t, err)
-			withDrivers := append([]string{"NODE_PATH=" + drivers}, env...)
+			compiler, err := filepath.Abs("../node_modules")
+			succeed(t, err)
+			withDrivers := append([]string{"NODE_PATH=" + drivers, "COMPILER_MODULES=" + compiler}, env...)
 			t.Log(runIn(t, app, withDrivers, "nodejs", append([]string{"--test", "--test-reporter=spec", "--test-timeout=240000"}, tests...)...))
 		})
 		t.Run("Chromium", func(t *testing.T) {

@@ -16,6 +16,7 @@ import * as runs from "./runs.js";
 import * as schedules from "./schedules.js";
 import type { Source } from "./streams.js";
 import { inherit } from "./trace.js";
+import type { TypedClient } from "./typed.js";
 import { actorRequest, type InstanceOptions, type LogOptions, openWork, type Target, type WorkOptions } from "./work.js";
 
 /**
@@ -35,10 +36,10 @@ export interface StreamOptions extends WorkOptions, InstanceOptions, LogOptions 
   input?: Source;
 }
 
-type Inputs<T> = Iterable<T> | AsyncIterable<T>;
+export type Inputs<T> = Iterable<T> | AsyncIterable<T>;
 type Mapper<Input, Result> = Target | ((input: Input, signal: AbortSignal) => Promise<Result>);
 type CancelRunOptions = CancelOptions & Omit<WorkOptions, "timeout">;
-type MapCallOptions = MapOptions & Pick<WorkOptions, "timeout" | "onBehalfOf">;
+export type MapCallOptions = MapOptions & Pick<WorkOptions, "timeout" | "onBehalfOf">;
 
 /**
  * Runs work in a cluster, through a gateway. One client serves any number of jobs at once, and needs no closing.
@@ -77,6 +78,14 @@ export class Client {
   /** Returns what work inherits from the calling code. */
   #parent(): Parent {
     return inherit(this.#route.options);
+  }
+
+  /**
+   * Returns this client with the types of your workers, so that a wrong name, argument or result is a compile error:
+   * `client.typed<{ images: typeof endpoints }>()`. It checks nothing at run time.
+   */
+  typed<Pools>(): TypedClient<Pools> {
+    return this as unknown as TypedClient<Pools>;
   }
 
   /**

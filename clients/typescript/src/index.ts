@@ -22,4 +22,5 @@ export type { AddScheduleOptions, Schedule, ScheduleOptions } from "./schedules.
 export { newRunId } from "./start.js";
 export type { Sink, Source } from "./streams.js";
 export type { Entry } from "./tar.js";
+export type { TypedClient, TypedRun } from "./typed.js";
 export type { InstanceOptions, LogOptions, Target, WorkOptions } from "./work.js";
