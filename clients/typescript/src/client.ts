@@ -217,7 +217,7 @@ export class Client {
 
   /** Returns a run when it is over, however it has ended. */
   async wait<Result = unknown>(run: RunID, options: runs.WaitOptions = {}): Promise<runs.Run<Result>> {
-    return runs.wait(this.#gateway(), idOf(run), options);
+    return runs.wait(this.#gateway(), idOf(run), this.#parent(), options);
   }
 
   /** Reads the output of a run. The job survives lost connections, and leaving it does not cancel the run. */
@@ -225,7 +225,7 @@ export class Client {
     run: RunID,
     options: runs.AttachOptions = {},
   ): Promise<Job<Value, Result>> {
-    return runs.attach(this.#gateway(options), idOf(run), options);
+    return runs.attach(this.#gateway(options), idOf(run), this.#parent(), options);
   }
 
   /** With `tree`, true or false, or with `chain`, a cancel says how many other runs it has canceled, and how many go on. */

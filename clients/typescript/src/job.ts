@@ -339,7 +339,8 @@ function outcomeOf({ problem, exit, result }: Frame): Outcome {
   return { error: exit?.status && problem.code === "failed" ? new ExitError(exit, "", problem.link) : errorOf(problem) };
 }
 
-function canceled(reason: string): Canceled {
+/** Returns the error for a cancel by this client. */
+export function canceled(reason: string): Canceled {
   return new Canceled({ code: "canceled", detail: `canceled by this client: ${reason}`, reason });
 }
 

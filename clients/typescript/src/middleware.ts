@@ -51,7 +51,7 @@ export const currentVisit = (): AbortSignal | undefined => visits?.getStore()?.s
  * `app.addHook("onRequest", middleware)` in Fastify.
  *
  * The handler gets Canceled, also for work that it starts after the visitor has left. If nothing catches that error, the
- * process ignores it. Runs go on, and so does work after a complete answer.
+ * process ignores it. `wait` and `attach` end in the same way, but their runs go on. So does work after a complete answer.
  *
  * A promise or timer belongs to the request that has started it. For work that several requests share, use a client with
  * `parent: false`. The server notices no disconnect while a handler leaves a large body unread.

@@ -3,7 +3,8 @@
 import { errorOf, type Exit, NotFound, TandemError, Timeout } from "./errors.js";
 import type { Frame, Progress } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
-import { type CancelOptions, Job } from "./job.js";
+import { canceled, type CancelOptions, Job } from "./job.js";
+import { ignoreUncaughtCancels } from "./middleware.js";
 import { pageLeft, pageShown } from "./page.js";
 import { offline } from "./offline.js";
 import { type Parent, parentHeader } from "./parent.js";
@@ -274,7 +275,22 @@ const maxPoll = 20_000;
 /** How long after its timeout wait still takes an answer. Even with a timeout of 0, it returns a run that is over. */
 const waitSlack = 5000;
 
-export async function wait<Result>(gateway: Gateway, id: string, options: WaitOptions): Promise<Run<Result>> {
+/** Waits for the end of a run. It throws Canceled when the web request of the caller ends first. */
+export async function wait<Result>(gateway: Gateway, id: string, { visit }: Parent, options: WaitOptions): Promise<Run<Result>> {
+  const control = new AbortController();
+  const undo = [
+    onAbort(options.signal, (reason) => control.abort(reason)),
+    onAbort(visit, (reason) => control.abort(canceled(String(reason)))),
+  ];
+  try {
+    return await poll(gateway, id, { ...options, signal: control.signal });
+  } finally {
+    for (const each of undo) each();
+    if (visit?.aborted) ignoreUncaughtCancels();
+  }
+}
+
+async function poll<Result>(gateway: Gateway, id: string, options: WaitOptions): Promise<Run<Result>> {
   const { timeout = Infinity } = options;
   const tree = options.tree || undefined;
   duration(timeout, "timeout");
@@ -313,7 +329,7 @@ export async function cancel(gateway: Gateway, id: string, why: CancelOptions, s
 }
 
 /** Reads the output of a run, and attaches again after the last frame if the connection is lost. */
-export function attach<Value, Result>(gateway: Gateway, id: string, opts: AttachOptions): Promise<Job<Value, Result>> {
+export function attach<Value, Result>(gateway: Gateway, id: string, { visit }: Parent, opts: AttachOptions): Promise<Job<Value, Result>> {
   async function* frames(_: AbortSignal, signal: AbortSignal): AsyncGenerator<Frame, void> {
     const free = await gateway.reserve(1, { signal });
     try {
@@ -357,6 +373,7 @@ export function attach<Value, Result>(gateway: Gateway, id: string, opts: Attach
     cancel: (whole, why) => cancel(gateway, whole, why).then(() => ({})),
     isRun: true,
     signal: opts.signal,
+    visit,
     after: opts.after,
     onLog: opts.onLog,
   });

@@ -14,6 +14,7 @@ import { fileURLToPath } from "node:url";
 import { Client, middleware } from "tandem-actors";
 
 import { eventually } from "./helpers.js";
+import { serving, started } from "./mock.js";
 
 const require = createRequire(import.meta.url);
 const skip = !fs.existsSync(`${process.env.NODE_PATH}/hono`) && "needs Express, Fastify and Hono from .ci/typescript in $NODE_PATH";
@@ -187,6 +188,27 @@ test("the cancel of a pipeline need not be caught", async (t) => {
   leave();
   await eventually(() => hasEnded);
 });
+
+for (const [name, answer, read] of [
+  ["wait", () => {}, (client) => client.wait("abcdef")],
+  ["attach", started, async (client) => (await client.attach("abcdef")).result()],
+]) {
+  test(`leaving ends ${name}, which need not be caught, and does not cancel the run`, async (t) => {
+    const { client, requests } = await serving(t, [answer]);
+    let reason;
+    const { leave } = visit(await listen(t, createServer((req, res) => middleware(req, res, () => {
+      read(client).catch((error) => {
+        reason = error.reason;
+        throw error;
+      });
+    }))));
+    const { socket } = await eventually(() => requests[0]);
+    process.emit = EventEmitter.prototype.emit;
+    leave();
+    await eventually(() => reason && socket.destroyed);
+    assert.deepEqual([reason, requests.length], [gone, 1]);
+  });
+}
 
 test("a visitor may have left before the middleware", async (t) => {
   const { client } = await startGateway(t);
