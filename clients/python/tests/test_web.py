@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import httpx
@@ -24,6 +25,7 @@ from support import ROOT, eventually, written
 import tandem
 
 tasks = []
+pool = ThreadPoolExecutor(1)
 api = FastAPI()
 api.add_middleware(tandem.Middleware)
 
@@ -36,6 +38,34 @@ async def awaits(file: Path):
 @api.post("/block")
 def blocks(file: Path):
     return shop.wait.remote(file)
+
+
+@api.post("/executor/{kind}")
+async def uses_executor(kind: str, file: Path):
+    executor = {"default": None, "own": pool, "tandem": tandem.Executor()}[kind]
+    function = shop.wait if kind == "tandem" else shop.wait.remote
+    return await asyncio.get_running_loop().run_in_executor(executor, function, file)
+
+
+@api.post("/submit")
+def submits(file: Path, gateway: str):
+    with tandem.Client(gateway) as client:
+        return pool.submit(client.submit, "shop/wait", {"file": str(file)}).result().result()
+
+
+@api.post("/echo")
+def echoes():
+    return list(pool.map(shop.echo.remote, [1]))
+
+
+@api.post("/read/{how}")
+async def reads_a_run(how: str, file: Path, gateway: str, run: str):
+    async with tandem.AsyncClient(gateway) as client, client.attach(run) as job:
+        file.with_suffix(".begun").write_text("reading\n")
+        try:
+            await (client.wait(run) if how == "wait" else job.result())
+        except tandem.Canceled as error:
+            file.write_text(error.reason + "\n")
 
 
 @api.post("/map")
@@ -110,13 +140,35 @@ def site(shop_cluster):
         thread.join(60)
 
 
+def visit_and_leave(site, route, file, **parameters):
+    with socket.create_connection(site) as visitor:
+        query = httpx.QueryParams(file=file, **parameters)
+        visitor.sendall(f"POST /{route}?{query} HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{{}}".encode())
+        written(file.with_suffix(".begun"))
+
+
 @pytest.mark.parametrize("route", ["await", "block", "map", "client", "stream", "blocking-stream", "later"])
 def test_work_ends_when_the_visitor_leaves(site, shop_cluster, route, tmp_path):
-    with socket.create_connection(site) as visitor:
-        query = httpx.QueryParams(file=tmp_path / "job", gateway=shop_cluster.url)
-        visitor.sendall(f"POST /{route}?{query} HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{{}}".encode())
-        written(tmp_path / "job.begun")
+    visit_and_leave(site, route, tmp_path / "job", gateway=shop_cluster.url)
     assert written(tmp_path / "job").startswith("canceled by")
+
+
+@pytest.mark.parametrize("route", ["executor/default", "executor/own", "executor/tandem", "submit"])
+def test_a_call_in_an_executor_ends_and_its_thread_serves_others(site, shop_cluster, route, tmp_path):
+    visit_and_leave(site, route, tmp_path / "job", gateway=shop_cluster.url)
+    assert written(tmp_path / "job").startswith("canceled by")
+    assert pool.submit(shop.echo.remote, 1).result() == 1
+    assert post(site, "echo", tmp_path).json() == [1]
+
+
+def test_readers_leave_with_the_visitor_and_the_run_goes_on(site, shop_cluster, tmp_path):
+    with tandem.Client(shop_cluster.url) as client:
+        run = client.start("shop/wait", {"file": str(tmp_path / "job")})
+        for how in "wait", "attach":
+            visit_and_leave(site, f"read/{how}", tmp_path / how, gateway=shop_cluster.url, run=run.id)
+        assert written(tmp_path / "wait") == written(tmp_path / "attach") == "the visitor has left"
+        assert client.get_run(run).state == "running"
+        client.cancel(run)
 
 
 def post(site, route, tmp_path):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import functools
 import json
 import logging
 import math
@@ -21,9 +22,8 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
 GONE = "the visitor has left"
-READ_AHEAD = (
-    16  # So many pieces of a body wait for a handler. Only after the last one can a server report a disconnect.
-)
+# So many pieces of a body wait for a handler. Only after the last one can a server report a disconnect.
+READ_AHEAD = 16
 
 # Visitors get these texts. Those of the errors name nodes, users and files.
 _ANSWERS: tuple[tuple[type[Error], int, str], ...] = (
@@ -42,7 +42,8 @@ class Middleware:
 
     Add it with `api.add_middleware(tandem.Middleware)`. It covers plain and async handlers, and WebSockets.
     It also cancels the work when a handler fails, or answers with a status of 400 or more. That includes the work of
-    a Client. Runs go on, and so do background tasks after a complete answer.
+    a Client, and calls through a ThreadPoolExecutor, whose submit it wraps. Waiting for a run or reading it ends within
+    seconds after the visitor has left. Runs go on, and so do background tasks after a complete answer.
 
     BadRequest becomes 422, or 413 for a value that is too large. Canceled becomes 409, ConnectionLost 502,
     Unavailable 503 with Retry-After, and Timeout 504. The framework handles other errors, also the declared ones.
@@ -54,6 +55,7 @@ class Middleware:
 
     def __init__(self, app: Callable[[Any, Receive, Send], Awaitable[None]]) -> None:
         self._app = app
+        _wrap_executors()
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
@@ -80,6 +82,29 @@ class Middleware:
         finally:
             _scope.current.reset(token)
             await request.close()
+
+
+@functools.cache
+def _wrap_executors() -> None:
+    """Makes a function in a thread pool belong to the request that submits it. Pools pass on no context variables."""
+    submit = concurrent.futures.ThreadPoolExecutor.submit
+
+    @functools.wraps(submit)
+    def submit_in_scope(pool: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
+        is_isolated = any(cls.__name__ == "InterpreterPoolExecutor" for cls in type(pool).__mro__)  # It pickles fn.
+        if (scope := _scope.current.get()) and not is_isolated:
+            fn = functools.partial(_run_in, scope, fn)
+        return _run_in(None, submit, pool, fn, *args, **kwargs)  # A new thread must not inherit the request.
+
+    concurrent.futures.ThreadPoolExecutor.submit = submit_in_scope  # type: ignore[method-assign]
+
+
+def _run_in(scope: _scope.Scope[Any] | None, function: Any, /, *args: Any, **kwargs: Any) -> Any:
+    token = _scope.current.set(scope)
+    try:
+        return function(*args, **kwargs)
+    finally:
+        _scope.current.reset(token)
 
 
 def _only_cause(error: BaseException) -> BaseException:
@@ -161,7 +186,7 @@ class _Request:
     def cancel_jobs(self, reason: str, closes: bool = True) -> None:
         """Unless closes, further jobs may begin, such as those of a background task."""
         jobs = self.jobs.take(reason, closes)
-        self._cancels += [asyncio.ensure_future(_cancel(job, reason)) for job in jobs]
+        self._cancels += [asyncio.ensure_future(_cancel(job, reason)) for job in jobs if not job._has_ended]
 
     async def close(self) -> None:
         if self._watcher:

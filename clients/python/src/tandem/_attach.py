@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import _errors, _wire
+from . import _errors, _scope, _wire
 from ._data import parse_run
 from ._errors import Error, OutputLost
 from ._files import Source
@@ -63,6 +63,7 @@ class Attachment(RunReader):
         return Request("GET", _wire.path("runs", self.id, "events", logs=bool(self._logs), **query))
 
     async def _prepare(self) -> tuple[Request, list[Source]]:
+        self._scope = _scope.current.get()
         return self._request(), []
 
     async def _start(self, request: Request) -> None:
@@ -71,6 +72,9 @@ class Attachment(RunReader):
 
     async def _read_frame(self) -> Frame:
         while True:
+            if self._scope and self._scope.is_closed:  # Heartbeats bring the reader of a silent run here, too.
+                await self._disconnect()
+                raise self._scope.canceled(begun=True)
             try:
                 if not self._is_connected:
                     await self._connect(self._request())

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterable, Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
 
-from . import _job, _offline, _outage, _parent, _saved, _trace, _wire
+from . import _job, _offline, _outage, _parent, _saved, _scope, _trace, _wire
 from ._address import Verify
 from ._attach import Attachment
 from ._background import HasId, RunOptions, id_of, queue_seconds
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 
 PAGE = 1000  # Runs in one answer.
 MAX_LAG = 1.0  # A start that is sent within so many seconds waits for the gateway to report its timeout.
+WEB_POLL = 2.0  # Replaces POLL in the request of a web app, whose visitor may leave.
 POLL = 10.0  # Seconds that one request waits for the end of a run.
 
 
@@ -478,9 +479,11 @@ class AsyncClient(_Schedules):
         With tree, it also waits for all descendants. Run.tree then says how many runs have failed.
         """
         gateway, deadline = self._gateway.for_caller(), time.monotonic() + _wire.seconds(timeout)
-        retry = _outage.OutageRetry(gateway, deadline)
+        retry, scope = _outage.OutageRetry(gateway, deadline), _scope.current.get()
         while True:
-            wait = min(POLL, deadline - time.monotonic())
+            if scope and scope.is_closed:
+                raise scope.canceled(begun=True)
+            wait = min(WEB_POLL if scope else POLL, deadline - time.monotonic())
             path = _wire.path("runs", id_of(run), wait=_wire.duration(wait), tree=tree)
             try:
                 answer = await _outage.ask_once(gateway, path, deadline + _job.LATE, retry)

@@ -5,24 +5,18 @@ from __future__ import annotations
 import contextvars
 import threading
 import weakref
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, TypeVar
 
 from ._errors import Canceled
 
-
-class _Job(Protocol):
-    @property
-    def _has_ended(self) -> bool: ...
-
-
-J = TypeVar("J", bound=_Job)
+J = TypeVar("J")
 
 
 class Scope(Generic[J]):
     """Any task or thread may add jobs to it."""
 
     reason = ""  # Why its jobs were last canceled.
-    _is_closed = False
+    is_closed = False
 
     def __init__(self) -> None:
         self._jobs: weakref.WeakSet[J] = weakref.WeakSet()
@@ -30,21 +24,21 @@ class Scope(Generic[J]):
 
     def add(self, job: J) -> None:
         with self._lock:
-            if self._is_closed:
+            if self.is_closed:
                 raise self.canceled()
             self._jobs.add(job)
 
     def take(self, reason: str, closes: bool) -> list[J]:
-        """Removes the jobs, and returns those that have not ended. With closes, it refuses further ones."""
+        """Removes the jobs, and returns them. With closes, it refuses further ones."""
         with self._lock:
             jobs, self._jobs = self._jobs, weakref.WeakSet()
-            self.reason, self._is_closed = reason, self._is_closed or closes
-            return [job for job in jobs if not job._has_ended]
+            self.reason, self.is_closed = reason, self.is_closed or closes
+            return list(jobs)
 
-    def canceled(self) -> Canceled:
-        """Returns the error for work that has not begun."""
+    def canceled(self, begun: bool = False) -> Canceled:
+        """Returns the error for work that has not begun, or for the reader of a run."""
         hint = "this code runs for that request; start a task that serves many in the app's lifespan"
-        return Canceled(f"canceled: {self.reason}", code="canceled", reason=self.reason, begun=False, hint=hint)
+        return Canceled(f"canceled: {self.reason}", code="canceled", reason=self.reason, begun=begun, hint=hint)
 
 
 current: contextvars.ContextVar[Scope[Any] | None] = contextvars.ContextVar("tandem_scope", default=None)
