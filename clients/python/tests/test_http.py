@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import os
 import queue
+import select
 import shutil
 import socket
 import subprocess
@@ -14,6 +15,7 @@ import pytest
 from support import SLEEPER, are_gone, eventually
 
 import tandem
+from tandem._dial import Dialer
 from tandem._http import ProtocolError, Response
 from tandem._io_asyncio import AsyncIO
 
@@ -166,6 +168,44 @@ def test_a_request_that_was_sent_is_not_repeated(connect, serve):
     with pytest.raises(tandem.ConnectionLost, match="without an answer"):
         client.call("a/b")
     assert client.call("a/b") == "done"
+
+
+@pytest.mark.parametrize("last_words", [b"", b"HTTP/1.1 408 Timeout\r\n\r\n"])
+def test_a_new_connection_that_was_closed_during_a_stall_is_replaced(connect, serve, monkeypatch, last_words):
+    async def stall(*args):
+        monkeypatch.setattr(Dialer, "connect", dial)
+        stream = await dial(*args)
+        eventually(lambda: not stream.is_quiet())  # This blocks the event loop.
+        return stream
+
+    dial = Dialer.connect
+    monkeypatch.setattr(Dialer, "connect", stall)
+    url, _ = serve(lambda peer: peer.socket.sendall(last_words), Peer.answer)
+    assert connect(url).call("a/b") == "done"
+
+
+def test_a_stale_connection_gets_no_request_before_its_close(connect, serve, monkeypatch):
+    def close_soon(peer):
+        select.select([peer.socket], [], [], 0.05)
+
+    monkeypatch.setattr("tandem._route.STALE_AGE", 0)
+    monkeypatch.setattr("tandem._route.CLOSE_WAIT", 60)
+    url, results = serve(*[close_soon] * 4)
+    with pytest.raises(tandem.Unavailable):
+        connect(url, retry=0).call("a/b")
+    eventually(lambda: results.qsize() == 4)
+
+
+def test_an_upload_that_breaks_off_is_sent_again(connect, serve):
+    url, _ = serve(Peer.head, Peer.answer)
+    assert connect(url).call("a/b", bytes(20_000_000)) == "done"
+
+
+def test_input_that_breaks_off_is_not_sent_again(connect, serve):
+    started = HEAD + b'\r\n{"type":"started"}\n'
+    url, _ = serve(lambda peer: peer.answer(started) and peer.file.read(), Peer.head, Peer.answer)
+    with connect(url).stream("a/b") as job, pytest.raises(tandem.ConnectionLost):
+        job.send(bytes(20_000_000))
 
 
 def test_silence_has_a_limit(connect, serve, monkeypatch):

@@ -88,6 +88,13 @@ def test_work_that_may_have_begun_is_not(connect, script, answer, kind):
     assert (type(caught.value), caught.value.begun, len(paths)) == (kind, True, 1)
 
 
+def test_a_stalled_upload_is_sent_again_only_if_nothing_has_begun(connect, script):
+    url, paths = script(refusal(400, "body", begun=False), refusal(400, "body"), OK)
+    with pytest.raises(tandem.BadRequest):
+        connect(url).call("a/b")
+    assert len(paths) == 2
+
+
 def test_a_submitted_call_is_tried_again_while_nobody_waits(connect, script):
     url, paths = script(refusal(**BUSY), OK)
     call = connect(url).submit("a/b")

@@ -228,6 +228,7 @@ export function errorOf(problem: Problem): TandemError {
     const detail = "the gateway is of an earlier release, which chooses the id of each run itself";
     return new BadRequest({ status, code: "run-id", detail, hint: "upgrade the gateway, or pass a key", begun: false });
   }
+  if (code === "body" && isRefusal) return new Unavailable(problem); // The upload has stalled or broken off.
   if (code === "key-running" || (isRefusal && [429, 502, 503].includes(status))) return new Unavailable(problem);
   if (code === "key-in-doubt" || [502, 503, 504].includes(status)) return new ConnectionLost(problem);
   if (status === 401 || status === 403) return new Denied(problem);

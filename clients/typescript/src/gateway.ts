@@ -10,6 +10,7 @@ import { encode } from "./streams.js";
 import { jobToken, tooLate } from "./token.js";
 import { inherit } from "./trace.js";
 import { systemError } from "./trust.js";
+import { Upload } from "./upload.js";
 import { type User, userName } from "./user.js";
 import { abortable, duration, onAbort, sleep, within } from "./waiting.js";
 
@@ -32,6 +33,12 @@ export interface Request extends Limits {
 
 /** How long to retry if the gateway has never answered. The address is then most likely wrong. */
 const firstContact = 2000;
+
+/** So many closed connections are retried even after that time, which a stall of this process may have used up. */
+const earlyCloses = 3;
+
+/** Reports whether an error of fetch says that the connection was closed. */
+const isClosed = (cause: unknown): boolean => /^(ECONNRESET|EPIPE|UND_ERR_SOCKET)$/.test(systemError(cause ?? {}).code ?? "");
 
 /** In bytes a second. fetch does not report the progress of an upload, so that gets time for its size. */
 const slowestUpload = 16_000;
@@ -158,11 +165,13 @@ export class Gateway {
   retries(signal?: AbortSignal, deadline = Infinity): Pause {
     let since: number | undefined;
     let step = 50;
+    let closes = 0;
     return async (error, isSafe = false) => {
       if (!(error instanceof Unavailable || (isSafe && error instanceof ConnectionLost))) throw error;
       if (error.code === "busy" && !isSafe && !this.#route.waits) throw error;
       const now = performance.now();
-      const retry = Math.min(this.#route.options.retry ?? 30_000, this.#route.hasAnswered ? Infinity : firstContact);
+      const mayBeRight = this.#route.hasAnswered || (isClosed(error.cause) && ++closes <= earlyCloses);
+      const retry = Math.min(this.#route.options.retry ?? 30_000, mayBeRight ? Infinity : firstContact);
       const left = (since ??= now) + retry - now;
       if (left <= 0) throw error;
       step = Math.min(step * 2, Math.max(1000, error instanceof Unavailable ? error.retryAfter : 0));
@@ -244,10 +253,14 @@ export class Gateway {
     connection.authorization = sent.get("Authorization");
     [connection.countsFrom, connection.sentAt] = [request.countsFrom ?? now, now];
     const onSent = (isSent: boolean): void => void (connection.sentAt = isSent ? performance.now() : undefined);
-    const answer = this.#route.fetch(url, { method, headers: sent, body, signal: connection.signal }, onSent);
+    const upload = new Upload();
+    // Work needs its whole request, but input is passed on as it arrives.
+    const isInput = path[0] !== "actors" && path[2] === "messages";
+    const isUnsent = (): boolean => upload.sent === "nothing" || (upload.sent === "part" && !isInput);
+    const answer = this.#route.fetch(url, { method, headers: sent, body, signal: connection.signal }, onSent, upload);
     const { silence } = connection;
     connection.silence += Math.floor((body instanceof Blob ? body.size : (body?.length ?? 0)) / slowestUpload) * 1000;
-    const response = await connection.wait(answer, (cause) => this.#unreached(cause));
+    const response = await connection.wait(answer, (cause) => this.#unreached(cause, isUnsent()));
     connection.silence = silence;
     this.#route.hasAnswered = true;
     const instance = response.headers.get("X-Tandem-Instance");
@@ -285,7 +298,7 @@ export class Gateway {
   }
 
   /** Returns the error for a fetch that has got no answer. Only Node.js tells whether the request was sent. */
-  #unreached(cause: unknown): TandemError {
+  #unreached(cause: unknown, isUnsent: boolean): TandemError {
     const { code = "", syscall, message } = systemError(cause);
     const detail = `no answer from the gateway at ${this.name}: ${message || code}`;
     // After the handshake, node:https reports damaged data with such codes, too. The work may then have begun.
@@ -298,6 +311,10 @@ export class Gateway {
     if (syscall === "connect" || /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT)$/.test(code)) {
       this.#route.followRestart({ isUnreachable: true }); // A process that has ended keeps its id until it is reaped.
       return new Unavailable({ code: "connect", detail, hint: "check the address, and that the node runs" }, { cause });
+    }
+    if (isUnsent && isClosed(cause)) {
+      const hint = "the request was not sent in full; check the network, and that nothing blocks the event loop for seconds";
+      return new Unavailable({ code: "connect", detail, hint }, { cause });
     }
     const isCrossOrigin = isBrowser && !this.#route.hasAnswered && location.origin !== this.#route.url.origin;
     const hint = isCrossOrigin ? `check that the gateway runs, with --allow-origin ${location.origin}` : undefined;

@@ -7,6 +7,7 @@ import { protocolsFor } from "./pin.js";
 import { builtin } from "./platform.js";
 import type { Saved } from "./saved.js";
 import { encode, itemsOf } from "./streams.js";
+import type { Upload } from "./upload.js";
 import { after, onAbort } from "./waiting.js";
 
 /** How many milliseconds a connection and its TLS handshake may take, as with fetch. */
@@ -18,6 +19,8 @@ export interface Init {
   headers: Headers;
   body?: string | Uint8Array | Blob;
   signal: AbortSignal;
+  /** Gets the progress of the request. */
+  upload: Upload;
 }
 
 /**
@@ -27,11 +30,12 @@ export interface Init {
 export async function fetchTrusting(
   { ca, anyName }: Pick<Saved, "ca" | "anyName">,
   url: URL,
-  { method, headers, body, signal }: Init,
+  { method, headers, body, signal, upload }: Init,
   onSent: (isSent: boolean) => void,
 ): Promise<Response> {
   signal.throwIfAborted();
   onSent(false);
+  upload.begin();
   const data = typeof body === "string" ? encode(body) : body; // With text, Node.js would encode the headers again.
   const fields: Record<string, string> = { "accept": "*/*", "user-agent": "node" };
   headers.forEach((value, name) => (fields[name] = value));
@@ -48,9 +52,10 @@ export async function fetchTrusting(
   });
   let isConnected = false;
   const connected = (): void => {
-    if (!isConnected) onSent(true);
+    onSent(true);
     isConnected = true;
     stopTimer();
+    write(request, data ?? new Uint8Array(), upload).catch((error: Error) => request.destroy(error));
   };
   request.once("socket", (socket) => {
     // The socket may have served another request, or come from an agent for a proxy.
@@ -63,26 +68,23 @@ export async function fetchTrusting(
   });
   const answer = await new Promise<IncomingMessage>((resolve, reject) => {
     request.once("response", resolve);
-    request.on("error", (error) => reject(isConnected ? error : Object.assign(error, { syscall: "connect" })));
-    if (data instanceof Blob) upload(data, request).catch(reject);
-    else request.end(data);
+    request.on("error", (error) => {
+      upload.hasFailed = true;
+      reject(isConnected ? error : Object.assign(error, { syscall: "connect" }));
+    });
   });
-  connected();
   return responseOf(answer);
 }
 
-/** Ends the request with the last bytes of blob. If the answer came before that end, the connection would be lost. */
-async function upload(blob: Blob, request: ClientRequest): Promise<void> {
-  let last: Uint8Array | undefined;
-  async function* allButLast(): AsyncGenerator<Uint8Array, void> {
-    for await (const chunk of itemsOf(blob) as AsyncIterable<Uint8Array>) {
-      if (chunk.length === 0) continue;
-      if (last) yield last;
-      last = chunk;
-    }
+/** Ends the request with the last bytes of data. If the answer came before that end, the connection would be lost. */
+async function write(request: ClientRequest, data: Uint8Array | Blob, upload: Upload): Promise<void> {
+  const size = data instanceof Blob ? data.size : data.length;
+  const body = data instanceof Blob ? itemsOf(data) as AsyncIterable<Uint8Array> : [data];
+  for await (const chunk of upload.chunks(size > 0 ? body : [new Uint8Array()], size)) {
+    if (upload.sent === "all") return void request.end(chunk);
+    const failure = await new Promise((resolve) => request.write(chunk, resolve));
+    if (failure || request.socket?.destroyed) return; // The request reports it.
   }
-  await builtin("node:stream/promises").pipeline(allButLast(), request, { end: false });
-  request.end(last);
 }
 
 function responseOf(answer: IncomingMessage): Response {

@@ -9,6 +9,7 @@ import { type Choice, choose, type Saved, successor } from "./saved.js";
 import { Tokens } from "./token.js";
 import { PinnedTrust } from "./trust.js";
 import { nodeOptions } from "./undici.js";
+import { Upload } from "./upload.js";
 import { clientUserName } from "./user.js";
 import { Slots, within } from "./waiting.js";
 
@@ -166,17 +167,18 @@ export class Route implements Server {
   }
 
   /** Sends a request. onSent is as for nodeOptions. */
-  fetch(url: URL, init: Init, onSent: (isSent: boolean) => void): Promise<Response> {
+  fetch(url: URL, request: Omit<Init, "upload">, onSent: (isSent: boolean) => void, upload = new Upload()): Promise<Response> {
+    const init = { ...request, upload };
     // With it, the bare address of a server leads to its gateway. A browser would have to ask before it sends that.
     if (!isBrowser) init.headers.set("X-Tandem-Part", "gateway");
     if (this.saved?.ca) return fetchTrusting(this.saved, url, init, onSent);
     const usual = (): Promise<Response> => fetch(url, {
-      ...init,
+      ...request,
       body: init.body as BodyInit | undefined,
       redirect: "manual",
       cache: init.method === "GET" ? "no-store" : undefined, // Chromium would let equal requests wait for each other.
       keepalive: isBrowser && init.method === "DELETE", // Users press Stop and close the page.
-      ...nodeOptions(onSent),
+      ...nodeOptions(onSent, upload),
     });
     return hasBuiltins && url.protocol === "https:" ? this.#trust.fetch(url, init, onSent, usual) : usual();
   }

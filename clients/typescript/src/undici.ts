@@ -1,11 +1,21 @@
 // What the client needs of the fetch of Node.js, whose library is undici, beyond the standard.
 
 import { builtin, hasBuiltins } from "./platform.js";
+import type { Upload } from "./upload.js";
 
-type Handler = Partial<Record<"onConnect" | "onRequestStart", (...args: unknown[]) => unknown>>;
+type Hook = "onConnect" | "onRequestStart" | "onError" | "onResponseError";
+type Handler = Partial<Record<Hook, (...args: unknown[]) => unknown>>;
+
+interface Options {
+  method?: string;
+  headers?: Record<string, string>;
+  body?: AsyncIterable<Uint8Array> | null;
+  headersTimeout?: number;
+  bodyTimeout?: number;
+}
 
 interface Dispatcher {
-  dispatch(options: object, handler: Handler): boolean;
+  dispatch(options: Options, handler: Handler): boolean;
   isMockActive?: boolean;
 }
 
@@ -16,25 +26,45 @@ let realGlobal: object | undefined;
  * answer. The request still goes through the global dispatcher, with its proxy and certificates. onSent gets false when
  * the request begins to wait for a connection, and true when it has one.
  */
-export function nodeOptions(onSent: (isSent: boolean) => void): { dispatcher?: Dispatcher } {
+export function nodeOptions(onSent: (isSent: boolean) => void, upload: Upload): { dispatcher?: Dispatcher } {
   const version = globalThis.process?.versions?.undici;
   if (!version || !hasBuiltins) return {};
   realGlobal ??= builtin("node:vm").runInThisContext("globalThis") as object; // Jest runs code with another global.
   const global = dispatcherOf(realGlobal, version);
   if (!global) return {};
   const dispatch: Dispatcher["dispatch"] = (options, handler) => {
-    for (const name of ["onConnect", "onRequestStart"] as const) { // Version 8 has renamed it.
-      const original = handler[name];
-      if (!original) continue;
+    const size = Number(options.headers?.["content-length"]);
+    const isIterable = !global.isMockActive && options.body?.[Symbol.asyncIterator] !== undefined;
+    const chunks = options.body && isIterable && size > 0 ? upload.chunks(options.body, size) : undefined;
+    const connected = (): void => {
+      if (!chunks) { // The request is written at once.
+        const mustRenew = upload.isStale && options.method === "POST"; // Other methods are safe to repeat.
+        if (mustRenew) throw Object.assign(new Error("the connection was unused for too long"), { code: "UND_ERR_SOCKET" });
+        upload.sent = "all";
+      }
+      onSent(true);
+    };
+    if (prepend(handler, ["onConnect", "onRequestStart"], connected)) {
       onSent(false);
-      handler[name] = function (...args) {
-        onSent(true);
-        return original.apply(this, args);
-      };
+      upload.begin();
     }
-    return global.dispatch({ ...options, headersTimeout: 0, bodyTimeout: 0 }, handler);
+    prepend(handler, ["onError", "onResponseError"], () => (upload.hasFailed = true));
+    return global.dispatch({ ...options, body: chunks ?? options.body, headersTimeout: 0, bodyTimeout: 0 }, handler);
   };
   return { dispatcher: { dispatch, isMockActive: global.isMockActive } };
+}
+
+/** Runs action before a hook of handler, and reports whether that exists. names are those before and since version 8. */
+function prepend(handler: Handler, names: Hook[], action: () => void): boolean {
+  for (const name of names) {
+    const original = handler[name];
+    if (!original) continue;
+    handler[name] = function (...args) {
+      action();
+      return original.apply(this, args);
+    };
+  }
+  return names.some((name) => handler[name]);
 }
 
 /** Returns the dispatcher that fetch uses by default. Each version of its interface has a global of its own. */

@@ -296,6 +296,17 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     return { paths, down, a };
   }
 
+  test("an upload that breaks off is sent again, but not once it is complete", async (t) => {
+    let count = 0;
+    const server = https.createServer({ cert, key }, (request, response) => {
+      if (++count === 1) response.destroy();
+      else request.resume().on("end", () => response.destroy());
+    });
+    save({ a: { gateway: `https://${await listening(t, server)}`, ca, token: secret } });
+    await assert.rejects(new Client().call("x/y", new Uint8Array(20 << 20)), { name: "ConnectionLost" });
+    assert.equal(count, 2);
+  });
+
   test("a client fails over, and stays with the gateway that answers", async (t) => {
     const { paths, down } = await servingTwo(t);
     const client = new Client({ retry: 0 });

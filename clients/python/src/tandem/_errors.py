@@ -187,21 +187,12 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     elif code == "no-storage" and not begun:  # And this one.
         kind, more = Unavailable, {"hint": "send less, or add a node with more room"}
         more.update(source=get("source", ""), type=get("error_type", ""))
-    elif code == "busy" and not begun:
+    elif code in ("busy", "body") and not begun:  # With "body", the upload has stalled or broken off.
         kind, more = Unavailable, {"type": get("error_type", "")}
     elif code == "no-operation":
         kind, more = NotFound, {"hint": "the URL is not that of a gateway, or the gateway is of an earlier release"}
-    elif any(_is_newer_option(e) for e in get("errors") or ()):
-        message = "the gateway is of an earlier release, which does not know an option of this request"
-        kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
-    elif any(_is_new_parameter(e) for e in get("errors") or ()):
-        message = "the gateway is of an earlier release, which knows no retries, delays, unique runs, trees and after"
-        kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
-    elif any(e.get("location") == "query.lost_after" for e in get("errors") or ()):
-        message = "the gateway is of an earlier release, which does not know lost_after"
-        kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
-    elif any(e.get("location") == "query.ordered" for e in get("errors") or ()):
-        message = "the gateway is of an earlier release, which knows no priorities, groups and limits of batches"
+    elif lack := next(filter(None, map(_lack_of_old_gateway, get("errors") or ())), None):
+        message = f"the gateway is of an earlier release, which {lack}"
         kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
     elif any(e.get("location") == "query.run" for e in get("errors") or ()):
         message = "the gateway is of an earlier release, which chooses the id of each run itself"
@@ -219,17 +210,18 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     return kind(message, code=code, http_status=status, id=id, instance=instance, begun=begun, **known)
 
 
-def _is_newer_option(error: dict[str, Any]) -> bool:
-    """Reports whether a gateway that knows background work has refused a later option of a run or a schedule."""
-    if error.get("location") in ("body.unique", "body.expires", "body.deploy_wait", "body.requeue_on_drain"):
-        return error.get("message") == "unexpected property"
-    return error.get("location") in ("query.extras", "query.chain")
-
-
-def _is_new_parameter(error: dict[str, Any]) -> bool:
-    """Reports whether a gateway of an earlier release has refused a parameter for background work."""
-    is_new = error.get("location") in ("query.background", "query.call", "query.tree", "query.attempt")
-    return is_new and error.get("message") == "unknown query parameter"
+def _lack_of_old_gateway(error: dict[str, Any]) -> str | None:
+    """Says what a gateway lacks, if it has refused an option of a later release."""
+    location, message = error.get("location"), error.get("message")
+    is_field = location in ("body.unique", "body.expires", "body.deploy_wait", "body.requeue_on_drain")
+    if (is_field and message == "unexpected property") or location in ("query.extras", "query.chain"):
+        return "does not know an option of this request"
+    is_for_background = location in ("query.background", "query.call", "query.tree", "query.attempt")
+    if is_for_background and message == "unknown query parameter":
+        return "knows no retries, delays, unique runs, trees and after"
+    if location == "query.ordered":
+        return "knows no priorities, groups and limits of batches"
+    return "does not know lost_after" if location == "query.lost_after" else None
 
 
 def _invalid(error: dict[str, Any]) -> str:

@@ -9,6 +9,7 @@ import itertools
 import logging
 import math
 import random
+import re
 import time
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -42,6 +43,7 @@ MAX_STAY = 15.0
 
 _FAILOVER = (("X-Tandem-Failover", "true"),)  # With it, a server in trouble refuses a request.
 _PROBLEM = "application/problem+json"
+_INPUT = re.compile("/(contexts|runs)/[^/]+/messages")  # Only there does a part of a body have an effect.
 
 _log = logging.getLogger("tandem")
 
@@ -404,25 +406,15 @@ class Exchange:
                 continue
             self._gateway = gateway.at(connection.route)
             try:
-                timeout, extend = self._silence, None
-                if self._deadline == math.inf and not self._probes and len(request.body) <= SHORT_BODY:  # Most calls.
-                    self._may_have_arrived = True  # This is _write for one piece without limits, but faster.
-                    try:
-                        await connection.stream.send(head + bytes(request.body), timeout)
-                        self._is_sent = True
-                    except OSError:
-                        pass
-                else:
-                    await self._write(connection, head, request.body)
-                    if time.monotonic() > request.on_time:
-                        self._late = 0
-                    timeout, extend = self._patience(connection)
-                if not self._is_sent:  # The answer may say why the server has not taken the whole request.
-                    timeout, extend = LAST_ANSWER, None
+                await self._write(connection, head, request.body)
+                if time.monotonic() > request.on_time:
+                    self._late = 0
+                # The answer may say why the server has not taken the whole request.
+                timeout, extend = self._patience(connection) if self._is_sent else (LAST_ANSWER, None)
                 while not response.status:
                     self._first = response.feed(await connection.stream.receive(timeout, extend))
             except OSError as error:
-                raise self._failure(error) from None
+                raise self._failure(error, request) from None
             gateway.shared.is_known = True
             if response.status != 401 or not may_renew or not await gateway.token.renew(gateway.io, token):
                 break
@@ -449,7 +441,7 @@ class Exchange:
         if len(body) <= SHORT_BODY:
             pieces = (head + bytes(body),)
         elif self._deadline == math.inf:
-            pieces = head, *parts
+            pieces = head, *filter(len, parts)
         else:  # The deadline may pass during an upload that never stalls.
             blocks = (memoryview(part)[at : at + BLOCK] for part in parts for at in range(0, len(part), BLOCK))
             pieces = itertools.chain([head], blocks)
@@ -462,7 +454,8 @@ class Exchange:
             timeout, extend = self._patience(connection)
             try:
                 await connection.stream.send(piece, min(timeout, left) if unsent else timeout, extend)
-            except OSError:
+            except OSError as error:
+                self._may_have_arrived &= isinstance(error, TimeoutError)  # Then the piece may still be in a buffer.
                 return
         self._is_sent = True
 
@@ -485,10 +478,12 @@ class Exchange:
 
         return min(PROBE_INTERVAL, end - now), extend
 
-    def _failure(self, error: OSError) -> Error:
-        if self._may_have_arrived or time.monotonic() < self._deadline:
+    def _failure(self, error: OSError, request: _wire.Request) -> Error:
+        if not self._may_have_arrived and time.monotonic() >= self._deadline:
+            return _too_late(f"{self._gateway.name} has not got all of it")
+        if self._may_have_arrived or isinstance(error, TimeoutError) or _INPUT.search(request.path):
             return self.lost(error)
-        return _too_late(f"{self._gateway.name} has not got all of it")
+        return Unavailable(f"{self._gateway.name} has not got the whole request: {error}", code="connect")
 
     def is_overdue(self, error: Error) -> bool:
         """Reports whether error means that the gateway has been silent until after the deadline."""

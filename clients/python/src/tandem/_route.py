@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import ipaddress
+import socket
 import time
 from typing import TYPE_CHECKING
 
@@ -17,6 +18,9 @@ if TYPE_CHECKING:
     from ._tls import Context
 
 CONNECT_TIMEOUT = 10.0  # For each address, and for each handshake.
+STALE_AGE = 4.5  # A gateway closes a new connection that gets no request for 5 seconds.
+CLOSE_WAIT = 1.0  # How long such a connection must stay open before it is used, so that no request meets that close.
+MAX_STALLS = 3  # How often a connection is made again at once, if a stall of this process may have broken it.
 
 
 class Route:
@@ -47,6 +51,16 @@ class Route:
         If peer is such an address, the connection goes there. pin is that of the token. It is also the third result, if
         only its authority vouches for the server.
         """
+        for _ in range(MAX_STALLS):
+            stale_at = time.monotonic() + STALE_AGE
+            try:
+                return await self._open_trusted(io, deadline, peer, pin)
+            except OSError as error:
+                if time.monotonic() < stale_at or isinstance(error, (TimeoutError, socket.gaierror)):
+                    raise
+        return await self._open_trusted(io, deadline, peer, pin)
+
+    async def _open_trusted(self, io: IO, deadline: float, peer: str, pin: str) -> tuple[Stream, str, str]:
         if not (pin and self.takes_pins):
             return *await self._open(io, deadline, peer, self._tls), ""
         known, authority = self._known
@@ -66,7 +80,7 @@ class Route:
 
     async def _open(self, io: IO, deadline: float, peer: str, tls: Context | None) -> tuple[Stream, str]:
         address, proxy = self._address, self.proxy
-        first = proxy or address
+        first, stale_at = proxy or address, time.monotonic() + STALE_AGE
         connected = await io.connect(peer or first.host, first.port, CONNECT_TIMEOUT, deadline)
         stream: Stream = connected
         try:
@@ -78,6 +92,11 @@ class Route:
                 await _open_tunnel(stream, proxy, address, _due(deadline))
             if tls:
                 stream = await tls.wrap(stream, address.host, _due(deadline))
+            if (is_stale := time.monotonic() >= stale_at) or not stream.is_quiet():
+                with contextlib.suppress(TimeoutError):  # It is open. TLS may have sent a session ticket.
+                    seconds = min(CLOSE_WAIT, (deadline - time.monotonic()) / 2) if is_stale else 0
+                    Response().feed(await stream.receive(seconds))  # It raises for a close, or for another protocol.
+                    raise ProtocolError("it has answered before the request was sent")
             return stream, connected.peer
         except BaseException:
             stream.close()
