@@ -38,7 +38,8 @@
 // [Tree.Stop] ends a program in steps, each with a time limit, see [Ladder]: it asks
 // in the program's own protocol, then sends SIGINT, then SIGTERM, and at last kills
 // the whole tree. What a program leaves behind is killed when it ends, or with
-// [Command].Linger a second later.
+// [Command].Linger a second later. On Linux, Python's resource trackers are killed last: they get up to a second to free
+// the tree's shared memory, but no time beyond a deadline.
 //
 // # Deadlines
 //

@@ -63,6 +63,14 @@ func (d *deadlines) removeAll() {
 	d.setFirst(0)
 }
 
+// endBy leaves one deadline, which no order can move: the first one, or at if that is earlier.
+func (d *deadlines) endBy(at int64) {
+	d.byID = nil
+	if d.first == 0 || at < d.first {
+		d.setFirst(at)
+	}
+}
+
 // updateFirst is called when the deadline at old was moved or removed. If that was the first, it finds the first anew.
 func (d *deadlines) updateFirst(old int64) {
 	if old != d.first {

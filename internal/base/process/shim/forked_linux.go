@@ -41,6 +41,7 @@ func (t *tree) disown() {
 	var answer uint32
 	if !t.reap() && len(Children()) == 1 && prctl(setSubreaper, 0, 0) == nil {
 		answer = 1
+		t.hasSearched = true // The trackers below the program belong to other trees.
 	}
 	t.pending = appendRecord(t.pending, Added, answer)
 }

@@ -25,7 +25,8 @@ func (l Limit) Create() error {
 		return err
 	default:
 		_ = l.write("memory.swap.max", 0) // It fails if the kernel has no swap.
-		return errors.Join(l.write("memory.max", l.Max), l.write("memory.oom.group", 1))
+		// The shim ends the tree. With memory.oom.group, the kernel would also kill the trackers that free shared memory.
+		return l.write("memory.max", l.Max)
 	}
 }
 

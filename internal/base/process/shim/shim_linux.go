@@ -233,10 +233,23 @@ func passOnLock() {
 // Children returns the IDs of this process's children, including zombies and adopted orphans. It may miss a child
 // that appears meanwhile.
 func Children() []int {
-	var pids []int
-	known := false
-	for _, tid := range numericNames("/proc/self/task") {
-		b, err := os.ReadFile("/proc/self/task/" + strconv.Itoa(tid) + "/children")
+	pids, known := listedChildren("self")
+	if known {
+		return pids
+	}
+	for _, pid := range numericNames("/proc") { // A kernel without CONFIG_PROC_CHILDREN.
+		if _, parent := Stat(pid); parent == os.Getpid() {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// listedChildren returns the children of the process with that name in /proc. known is false if the kernel has no list.
+func listedChildren(name string) (pids []int, known bool) {
+	tasks := "/proc/" + name + "/task/"
+	for _, tid := range numericNames(tasks) {
+		b, err := os.ReadFile(tasks + strconv.Itoa(tid) + "/children")
 		if err != nil {
 			continue
 		}
@@ -247,15 +260,7 @@ func Children() []int {
 			}
 		}
 	}
-	if known {
-		return pids
-	}
-	for _, pid := range numericNames("/proc") { // A kernel without CONFIG_PROC_CHILDREN.
-		if _, parent := Stat(pid); parent == os.Getpid() {
-			pids = append(pids, pid)
-		}
-	}
-	return pids
+	return pids, known
 }
 
 // Stat returns the state letter of a process and the ID of its parent. Both are zero if the process does not

@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"slices"
 	"syscall"
 	"time"
 	"unsafe"
@@ -17,7 +18,7 @@ const (
 )
 
 // A tree is a program and its descendants. One goroutine owns it, and both signals and reaps the children. So it never
-// signals an ID that the kernel has given to another process.
+// kills an ID that the kernel has given to another process.
 type tree struct {
 	program int  // The process ID of the program.
 	pidfd   int  // Readable when the program has ended; -1 if the kernel has none, or the program is reaped.
@@ -29,6 +30,9 @@ type tree struct {
 	lingerEnd time.Time // When LingerTime is over. It is zero while the program runs.
 	killed    uint32    // The number of processes killed after the program had ended.
 	hasKilled bool      // Whether the shim has killed the control group.
+
+	trackers    []int // The processes that are killed last; see trackers_linux.go.
+	hasSearched bool  // Whether no further trackers are looked for.
 
 	deadlines deadlines
 	answers   int // The pipe of a worker's frames, or -1.
@@ -58,21 +62,33 @@ func (t *tree) run() {
 			t.checkLimits()
 		}
 		t.ending = t.ending || t.exited && now.After(t.lingerEnd)
-		if t.ending && !t.exited {
+		if t.ending && !t.exited && !t.spareTrackers() {
 			_ = syscall.Kill(-t.program, syscall.SIGKILL)
 		}
 		if t.reap() {
 			return
 		}
 		if t.ending {
-			// The children of a killed child become children of the shim, and are killed in the next round.
-			_ = t.leaf.Kill()
-			for _, pid := range Children() {
-				_ = syscall.Kill(pid, syscall.SIGKILL)
-			}
-			t.hasKilled = true
-			t.deadlines.removeAll()
+			t.killChildren()
 		}
+	}
+}
+
+// killChildren kills the children of the shim, except for trackers that may go on. The children of a killed child become
+// children of the shim, and are killed in the next round.
+func (t *tree) killChildren() {
+	isSparing := t.spareTrackers()
+	if !isSparing {
+		_ = t.leaf.Kill()
+	}
+	for _, pid := range Children() {
+		if !slices.Contains(t.trackers, pid) {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
+	if !isSparing {
+		t.hasKilled = true
+		t.deadlines.removeAll()
 	}
 }
 
