@@ -54,9 +54,10 @@
 // if it has the feature "clean" and the job has left nothing running, or if its pool has
 // the setting "keep".
 //
-// A cancel may leave a worker broken, so the node replaces a worker that fails a job after
-// one. With safe: true, the worker says that the cancel has reached the job only where its
-// code expects one, such as at an await. It then takes three failures in a row.
+// A cancel may leave a worker broken, so the node replaces a worker whose first job after
+// one fails with an unusual type of error. With safe: true, the worker says that the cancel
+// has reached the job only where its code expects one, such as at an await. It then takes
+// three failures in a row.
 //
 // An error with the code "bad_request" is the caller's fault. It says nothing about the
 // health of the worker, and a gateway answers with status 422. An error with the code

@@ -38,7 +38,7 @@
 // processes. Only then does the call return, and a new worker start.
 //
 // A worker that runs other jobs drains first. Those that outlast [Config].DrainTimeout fail with a [*ReplacedError].
-// A worker that has stayed is replaced if it fails afterwards, because the cancel may have broken it. That does
+// A worker that has stayed is replaced if its next jobs fail, because the cancel may have broken it. That does
 // not apply to the worker of a key.
 //
 // # Deadlines of runs

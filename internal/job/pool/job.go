@@ -479,6 +479,7 @@ func (p *Pool) conclude(w *proc, j *job) {
 	in := scheduler.Input{Event: scheduler.Answered, Worker: w.id, Job: j.id, Outcome: j.answer.outcome(), Endpoint: j.endpoint}
 	// These tell the scheduler whether a cancel may have damaged the worker.
 	in.Interrupted, in.TimedOut = j.answer.interrupted, isCanceled && j.isTimedOut()
+	in.ErrorType = j.answer.errorType
 	// A job that hit a resource limit fails even if it caught the error. That is the job's fault, so it does not count
 	// toward the worker's failure rate.
 	if r := w.tree.Exceeded(); r != 0 {

@@ -22,6 +22,7 @@ type answer struct {
 	others []int        // The child processes that belong to other jobs of the worker, or to none.
 	mark   process.Mark // When the answer arrived; only set if the worker runs several jobs at once.
 
+	errorType   string       // The start of [JobError].Type. It is short, because the scheduler keeps it.
 	isExpected  bool         // See [worker.CodeExpected].
 	interrupted bool         // The cancel may have reached the job where its code did not expect one.
 	cleaned     chan *answer // Gets the worker's later report that the job has become clean. It is nil if none will come.
@@ -107,6 +108,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		}
 	case worker.KindError:
 		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
+		a.errorType = fmt.Sprintf("%.200s", f.Type)
 		// An error that the handler declared, or gave a retry hint for, does not count against the worker's health.
 		a.isExpected = f.Code == worker.CodeExpected || f.NoRetry || f.RetryMS > 0
 		a.isExpected = a.isExpected || f.Mismatch

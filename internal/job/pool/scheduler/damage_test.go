@@ -8,27 +8,39 @@ import (
 )
 
 // Each word of a story is a job: the name of its endpoint, and how it ends. It succeeds (+), fails (-), is a bad
-// request (?), is canceled at a safe point (.) or an unsafe one (!), or times out (t).
+// request (?), is canceled at a safe point (.) or an unsafe one (!), or times out (t). It may also fail with a
+// KeyError (k) or a ValueError (v).
 func TestMachine_replacesItsOnlyWorkerIfItFailsAfterACancel(t *testing.T) {
 	t.Parallel()
 	ends := map[byte]Input{
 		'+': {Outcome: Success}, '-': {Outcome: Failure}, '?': {},
+		'k': {Outcome: Failure, ErrorType: "KeyError"}, 'v': {Outcome: Failure, ErrorType: "ValueError"},
 		'.': {}, '!': {Interrupted: true}, 't': {Interrupted: true, TimedOut: true},
 	}
-	cleared := strings.Repeat("a+ ", clearedAfter)
+	excused := strings.Repeat("a! av ", maxExcused)
 	for story, isReplaced := range map[string]bool{
 		"a- a- a- a-":                false,
 		"a! a-":                      true,
 		"a! a? a? a? a! a! a!":       false,
-		"a! a+ a. a+ a-":             true,
-		"a! " + cleared + "a-":       false,
-		"a! " + cleared + "b-":       true,
-		"a! " + cleared + "a! a-":    true,
-		"a! " + cleared + "a. a-":    false,
+		"a! a. a-":                   true,
+		"a! a+ a- a- a-":             false,
+		"a! a? a-":                   false,
+		"a! a+ b-":                   false,
+		"a! a+ b- b- b-":             true,
+		"a! a+ a! a-":                true,
+		"a! a+ a. a-":                false,
+		"a- a! a-":                   true,
+		"a! av":                      true,
+		"av a! ak":                   true,
+		"bv a! av":                   true,
+		"a. av av av":                true,
+		"a! a+ av a! av":             false,
+		"av " + excused + "a+ a! av": false,
+		"av " + excused + "a! av":    true,
 		"a. a- a- a+ a. a- a. a-":    false,
 		"a. a- b+ a- b+ a-":          true,
 		"a- a- a. a-":                false,
-		"a. " + cleared + "a- a- a-": false,
+		"a. a+ a- a- a-":             false,
 		"a+ a! at at at":             true,
 		"a+ a! at at a+ at":          false,
 		"at at at at at":             false,

@@ -31,6 +31,8 @@ type generation struct {
 
 	successes uint64 // How many jobs have succeeded.
 	suspects  int    // How many slots are suspect.
+
+	usualErrors usualErrors // See damage.go.
 }
 
 // A slot holds one worker at a time. Its state outlives the worker, because a fault may lie in the slot's device.

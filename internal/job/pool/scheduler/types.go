@@ -91,6 +91,7 @@ type Input struct {
 	Dirty   bool    // For Answered: the canceled job may have left threads or processes running.
 
 	Endpoint    string // For Answered.
+	ErrorType   string // With the outcome Failure: the type of the error, if the worker names one.
 	Settling    bool   // With Dirty: the handler has ended, and the worker will report when the job has become clean.
 	Interrupted bool   // For Answered: the cancel may have reached the job where its code did not expect one.
 	TimedOut    bool   // For Answered: the job was canceled because its deadline had passed.
