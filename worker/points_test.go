@@ -46,6 +46,15 @@ func TestPython_aCancelHarmsNoLaterJob(t *testing.T) {
 	})
 }
 
+func TestPython_cancelsCodeInCThatRestartsItsWaitAfterASignal(t *testing.T) {
+	t.Parallel()
+	h := startProgram(t, true, 1, cmp.Or(os.Getenv("PYTHON"), "python3"), "-S", "testdata/points.py")
+	for _, milliseconds := range []string{"100", "500"} { // The second wait is longer than the first pause of the signals.
+		h.cancel(h.begin("restarts_wait", milliseconds), 500*time.Millisecond)
+		h.wantResult("is_whole", "null", "true")
+	}
+}
+
 // begin starts a job, and returns after its first message.
 func (h *helper) begin(endpoint, arg string) uint64 {
 	h.Helper()

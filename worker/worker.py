@@ -436,8 +436,9 @@ def _raw_threads() -> set[int]:
 
 def _helper_processes() -> list[int]:
     """Returns the ids of the child processes that serve the whole program. The first lock of tqdm can start one."""
-    tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
-    return [pid] if (pid := getattr(tracker, "_pid", None)) else []
+    packages = "multiprocessing", "multiprocess", "loky.backend", "joblib.externals.loky.backend"
+    trackers = (getattr(sys.modules.get(f"{name}.resource_tracker"), "_resource_tracker", None) for name in packages)
+    return [pid for tracker in trackers if (pid := getattr(tracker, "_pid", None))]
 
 
 def _children(pid: int) -> list[int]:
@@ -760,6 +761,7 @@ def _end_wait(frames: list[Any]) -> bool:
 
 _MAX_DELAY = 0.2  # The usual limit, in seconds, for the wait of a cancel at a point where it could do harm.
 _BLOCKED = 0.01  # Seconds after which the main thread counts as blocked if it has not moved.
+_QUICK_SIGNALS = 3  # So many signals are repeated without a pause, although Python has handled none of them.
 _monitoring: Any = getattr(sys, "monitoring", None)  # Since Python 3.12.
 
 
@@ -800,6 +802,8 @@ class _Stop:
         self.codes: dict[int, types.CodeType] = {}  # All that sys.monitoring was asked to watch.
         self.passed: set[tuple[int, int]] = set()  # The points of the latest steps, none of which could raise.
         self.seen: tuple[Any, float] = (None, 0.0)  # Where the thread was seen and since when, if no step has followed.
+        self.unanswered = 0  # How often the signal was repeated since Python last handled it.
+        self.quiet_until = 0.0  # When the pause after the latest of those signals ends.
         self.looking = self.poked = self.traces = False
         self.was_blocked = False  # Whether a thread other than the main one was in a call that blocks.
         self.thread: int | None = None  # The handler's thread, from its exception until its end.
@@ -870,8 +874,11 @@ class _Stop:
         try:
             point, (earlier, then) = (id(frame), frame.f_lasti), self.seen
             blocked = point == earlier and time.monotonic() > then + _BLOCKED
+            # A call that has held the signal back for so long would not look for another one in time.
+            is_last_chance = not self.began and time.monotonic() > self.arrived + 0.4 * self.grace
             # After other instructions, such as a jump, some versions of Python would skip a finally or __exit__.
-            may_raise = self.look(frame, blocked) and (blocked or _operation(frame).startswith(("CALL", "PRECALL")))
+            is_call = blocked or _operation(frame).startswith(("CALL", "PRECALL"))
+            may_raise = self.look(frame, blocked or is_last_chance) and is_call
             if may_raise and not self.interrupt_duckdb(frame):
                 self.interrupt_child(_job_frames(frame))
                 raise self.fire()
@@ -968,6 +975,19 @@ class _Stop:
             settrace(self.trace)
         self.watch(frames)
         return True
+
+    def interrupt(self, thread: int) -> None:
+        """Interrupts the handler's thread again. The job's lock is held.
+
+        A signal does not end a blocking call that begins just after it, so it must be repeated. But code in C may begin
+        its wait anew after each one, and tell Python only when the wait is over. So the pauses grow until it does.
+        """
+        if thread != _worker.main:
+            self.interrupt_thread(thread)
+        elif self.unanswered < _QUICK_SIGNALS or time.monotonic() > self.quiet_until:
+            self.unanswered += 1
+            self.quiet_until = time.monotonic() + min(0.7 * self.grace, 1.5) * 2 ** (self.unanswered - _QUICK_SIGNALS)
+            signal.pthread_kill(thread, signal.SIGURG)
 
     def interrupt_thread(self, thread: int) -> None:
         """Interrupts a thread other than the main one, which gets no signals. The job's lock is held."""
@@ -2134,10 +2154,8 @@ def _follow_cancels() -> None:
 def _follow_cancel(job: Job) -> None:
     """Interrupts the handler again. If the job has answered and has become clean since, it tells the node."""
     with job._lock:
-        if (thread := job._exposed) == _worker.main:  # A signal is lost if it comes just before a blocking call.
-            signal.pthread_kill(_worker.main, signal.SIGURG)
-        elif thread and job._stop:
-            job._stop.interrupt_thread(thread)
+        if job._stop and (thread := job._exposed):
+            job._stop.interrupt(thread)
         if job._stop and job._is_tracked:
             job._stop.unblock()
     if job._is_tracked and job._has_answered and not job._leftover():
@@ -2163,6 +2181,8 @@ def _other_processes(job: Job) -> str:
 def _on_signal(_: int, frame: Any) -> None:
     """Handles SIGURG, which the node sends before a cancel frame, and the thread for frames after it."""
     job = next(iter(_jobs.copy().values()), None)
+    if job and job._stop:
+        job._stop.unanswered = 0
     if not job or job._exposed != _worker.main:
         return
     if frame.f_globals is globals() and frame.f_code not in _PRINTING:

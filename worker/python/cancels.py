@@ -44,10 +44,8 @@ def _follow_cancels() -> None:
 def _follow_cancel(job: Job) -> None:
     """Interrupts the handler again. If the job has answered and has become clean since, it tells the node."""
     with job._lock:
-        if (thread := job._exposed) == _worker.main:  # A signal is lost if it comes just before a blocking call.
-            signal.pthread_kill(_worker.main, signal.SIGURG)
-        elif thread and job._stop:
-            job._stop.interrupt_thread(thread)
+        if job._stop and (thread := job._exposed):
+            job._stop.interrupt(thread)
         if job._stop and job._is_tracked:
             job._stop.unblock()
     if job._is_tracked and job._has_answered and not job._leftover():
@@ -73,6 +71,8 @@ def _other_processes(job: Job) -> str:
 def _on_signal(_: int, frame: Any) -> None:
     """Handles SIGURG, which the node sends before a cancel frame, and the thread for frames after it."""
     job = next(iter(_jobs.copy().values()), None)
+    if job and job._stop:
+        job._stop.unanswered = 0
     if not job or job._exposed != _worker.main:
         return
     if frame.f_globals is globals() and frame.f_code not in _PRINTING:

@@ -11,8 +11,9 @@ import time
 
 def _helper_processes() -> list[int]:
     """Returns the ids of the child processes that serve the whole program. The first lock of tqdm can start one."""
-    tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
-    return [pid] if (pid := getattr(tracker, "_pid", None)) else []
+    packages = "multiprocessing", "multiprocess", "loky.backend", "joblib.externals.loky.backend"
+    trackers = (getattr(sys.modules.get(f"{name}.resource_tracker"), "_resource_tracker", None) for name in packages)
+    return [pid for tracker in trackers if (pid := getattr(tracker, "_pid", None))]
 
 
 def _children(pid: int) -> list[int]:

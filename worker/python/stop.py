@@ -6,6 +6,7 @@ import _thread
 import contextlib
 import functools
 import math
+import signal
 import sys
 import threading
 import time
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
 
 _MAX_DELAY = 0.2  # The usual limit, in seconds, for the wait of a cancel at a point where it could do harm.
 _BLOCKED = 0.01  # Seconds after which the main thread counts as blocked if it has not moved.
+_QUICK_SIGNALS = 3  # So many signals are repeated without a pause, although Python has handled none of them.
 _monitoring: Any = getattr(sys, "monitoring", None)  # Since Python 3.12.
 
 
@@ -75,6 +77,8 @@ class _Stop:
         self.codes: dict[int, types.CodeType] = {}  # All that sys.monitoring was asked to watch.
         self.passed: set[tuple[int, int]] = set()  # The points of the latest steps, none of which could raise.
         self.seen: tuple[Any, float] = (None, 0.0)  # Where the thread was seen and since when, if no step has followed.
+        self.unanswered = 0  # How often the signal was repeated since Python last handled it.
+        self.quiet_until = 0.0  # When the pause after the latest of those signals ends.
         self.looking = self.poked = self.traces = False
         self.was_blocked = False  # Whether a thread other than the main one was in a call that blocks.
         self.thread: int | None = None  # The handler's thread, from its exception until its end.
@@ -145,8 +149,11 @@ class _Stop:
         try:
             point, (earlier, then) = (id(frame), frame.f_lasti), self.seen
             blocked = point == earlier and time.monotonic() > then + _BLOCKED
+            # A call that has held the signal back for so long would not look for another one in time.
+            is_last_chance = not self.began and time.monotonic() > self.arrived + 0.4 * self.grace
             # After other instructions, such as a jump, some versions of Python would skip a finally or __exit__.
-            may_raise = self.look(frame, blocked) and (blocked or _operation(frame).startswith(("CALL", "PRECALL")))
+            is_call = blocked or _operation(frame).startswith(("CALL", "PRECALL"))
+            may_raise = self.look(frame, blocked or is_last_chance) and is_call
             if may_raise and not self.interrupt_duckdb(frame):
                 self.interrupt_child(_job_frames(frame))
                 raise self.fire()
@@ -243,6 +250,19 @@ class _Stop:
             settrace(self.trace)
         self.watch(frames)
         return True
+
+    def interrupt(self, thread: int) -> None:
+        """Interrupts the handler's thread again. The job's lock is held.
+
+        A signal does not end a blocking call that begins just after it, so it must be repeated. But code in C may begin
+        its wait anew after each one, and tell Python only when the wait is over. So the pauses grow until it does.
+        """
+        if thread != _worker.main:
+            self.interrupt_thread(thread)
+        elif self.unanswered < _QUICK_SIGNALS or time.monotonic() > self.quiet_until:
+            self.unanswered += 1
+            self.quiet_until = time.monotonic() + min(0.7 * self.grace, 1.5) * 2 ** (self.unanswered - _QUICK_SIGNALS)
+            signal.pthread_kill(thread, signal.SIGURG)
 
     def interrupt_thread(self, thread: int) -> None:
         """Interrupts a thread other than the main one, which gets no signals. The job's lock is held."""

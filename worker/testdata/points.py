@@ -207,6 +207,20 @@ def blocked(job: Job, arg: None) -> None:
         done.clear()
 
 @worker.stream
+def restarts_wait(job: Job, milliseconds: int) -> None:
+    """Waits in C, and begins anew after each signal. These iterators run no bytecode, so Python handles none meanwhile."""
+    import ctypes
+    poll = functools.partial(ctypes.CDLL(None).poll, None, 0, milliseconds)
+    timeouts = filter((0).__eq__, iter(poll, None))
+    checks = zip(timeouts, iter(ctypes.pythonapi.PyErr_CheckSignals, None))
+    def wait() -> None: all(checks)
+    report_wait(lambda top: top.f_code is wait.__code__ and worker._operation(top).startswith(("CALL", "PRECALL")))
+    try:
+        wait()
+    finally:
+        done[:] = ["stayed"]
+
+@worker.stream
 def in_executor_exit(job: Job, arg: None) -> None:
     stop = threading.Event()
     try:
@@ -329,4 +343,4 @@ async def setup() -> None:
 executor = concurrent.futures.ThreadPoolExecutor(1, initializer=user.set, initargs=("setup",))
 worker.serve(risky, is_whole, churn, blocked, in_executor_exit, in_popen_exit, stuck, unprotected, wait_for_lock,
              wait_for_own_lock, keeps_collector, finds_points, awaits, late, open_gate, progress, user_plain,
-             user_async, user_hidden, user_generator, user_executor, setup=setup)
+             user_async, user_hidden, user_generator, user_executor, restarts_wait, setup=setup)
