@@ -27,8 +27,9 @@ from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same
 from ._errors import BadValue
 from ._marks import SEQUENCES, SETS, Marker
-from ._plan import UNUSUAL, Plan, plan_for
+from ._plan import UNUSUAL, Plan
 from ._tagged import DAMAGE, Reader, Refused, at, attempt, is_plain, step
+from ._walk import Unusual
 
 CONFIG = pydantic.ConfigDict(arbitrary_types_allowed=True)  # For arrays.
 
@@ -77,8 +78,8 @@ class Codec:
     @functools.cached_property
     def _plan(self) -> Plan | None:
         try:
-            return plan_for(self._adapter.core_schema, self._classes, self._declared)
-        except DAMAGE:  # The general way says what is wrong with the annotation.
+            return Plan(self._adapter.core_schema, self._classes, self._declared)
+        except (Unusual, *DAMAGE):  # The general way says what is wrong with the annotation.
             return None
 
     def core_schema(self) -> Any:
