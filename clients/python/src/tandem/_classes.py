@@ -53,7 +53,8 @@ class Classes:
         self.by_name: dict[str, type] = {"SecretStr": pydantic.SecretStr, "SecretBytes": pydantic.SecretBytes}
         self.in_unions: set[type] = set()
         self.fields: dict[type, dict[str, str]] = {}  # For each record, the field that a key stands for.
-        self.is_strict = self.has_long_numbers = self.sees_all_keys = self.has_serializer = False
+        self.is_strict = self.has_long_numbers = self.sees_all_keys = False
+        self.has_serializer = self.has_json_serializer = False  # Those of the user.
         self._typed_dicts: dict[type, dict[str, str]] = {}  # Like fields.
         self._seen: dict[int, Any] = {}
         self._add_annotation(annotation, is_member=False)
@@ -105,7 +106,9 @@ class Classes:
         self.is_strict |= bool(config.get("strict") or (node.get("strict") and form != "str"))  # Paths have such text.
         self.has_long_numbers |= form == "decimal"
         self.sees_all_keys |= sees_input(node) or config.get("extra_fields_behavior") in ("allow", "forbid")
-        self.has_serializer |= is_users(node.get("serialization", {}).get("function"))
+        if is_users((serializer := node.get("serialization", {})).get("function")):
+            self.has_serializer = True
+            self.has_json_serializer |= serializer.get("when_used", "").startswith("json")
         if form == "typed-dict":
             self._typed_dicts[node.get("cls", dict)] = keys_of(node)
         if form not in ("model", "dataclass"):
@@ -165,6 +168,11 @@ def hints(kind: type) -> dict[str, Any]:
 
 def config_of(kind: type) -> Mapping[str, Any]:
     return getattr(kind, "model_config", None) or getattr(kind, "__pydantic_config__", None) or {}
+
+
+def ignores_extra(kind: Any) -> bool:
+    """Reports whether the author of a class has asked to drop unknown fields."""
+    return config_of(kind).get("extra") == "ignore"
 
 
 def _cached(function: Callable[[type], T]) -> Callable[[type], T]:

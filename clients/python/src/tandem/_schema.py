@@ -14,8 +14,8 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema, to_jsonable_python
 
 from . import _frames
-from ._arrival import UNKNOWN, ignores_extra
-from ._classes import SECRETS, Declared, is_users, keys_of, sees_input
+from ._classes import SECRETS, Declared, ignores_extra, is_users, keys_of, sees_input
+from ._compare import UNKNOWN
 from ._errors import BadValue
 from ._tagged import (
     MAX_DECIMAL_DIGITS,
@@ -117,16 +117,6 @@ class ForReading(Generator):
 
     def _declared_schema(self, kind: type) -> JsonSchemaValue:
         return {**super()._declared_schema(kind), "x-declared": self.declared[kind].name}
-
-
-def has_json_serializer(schema: Any) -> bool:
-    """Reports whether a schema of pydantic has a serializer of the user that applies only to JSON."""
-    if not isinstance(schema, dict):
-        return isinstance(schema, (list, tuple)) and any(map(has_json_serializer, schema))
-    is_own = not str(getattr(schema.get("function"), "__module__", "pydantic")).startswith("pydantic")
-    return (is_own and str(schema.get("when_used")).startswith("json")) or any(
-        map(has_json_serializer, schema.values())
-    )
 
 
 def has_special(value: Any, declared: Mapping[type, Declared]) -> bool:

@@ -2,7 +2,7 @@
 
 pydantic turns models and dataclasses into built-in values and back, and _tagged writes those. The sender reads its own
 message as the receiver will, and compares. So the rule also holds for types and validators that this file has not met.
-The receiver may have another version of the annotation, so it compares, too: see _arrival.
+The receiver may have another version of the annotation, so it compares, too: see _compare.
 
 That is the general way. Most values take a shorter one with the same outcome: see _plan.
 """
@@ -22,9 +22,8 @@ import pydantic
 import pydantic_core
 
 from . import _frames, _schema, _tagged
-from ._arrival import Arrival
 from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
-from ._compare import Comparison, is_same
+from ._compare import Comparison, is_same, matches
 from ._errors import BadValue
 from ._marks import SEQUENCES, SETS, Marker
 from ._plan import UNUSUAL, Plan
@@ -85,10 +84,6 @@ class Codec:
     def core_schema(self) -> Any:
         """Returns pydantic's schema for a tuple with one such value."""
         return self._adapter.core_schema
-
-    @functools.cached_property
-    def _has_json_serializer(self) -> bool:
-        return _schema.has_json_serializer(self._adapter.core_schema)
 
     def prepare(self, function: str) -> None:
         """Raises TypeError now, and not after the work has run, if pydantic does not understand the annotation."""
@@ -170,15 +165,17 @@ class Codec:
                 return True
             return self._refuses_bool(Reader(parts, self._make, is_own=True).read(written.data))
 
-        comparison = Comparison(self._declared, self._if_strict(refuses_bool), exact_frames=form.is_explicit)
-        comparison.check(value, written.arrived)
+        comparison = self._comparison(refuses_bool)
+        comparison.exact_frames = form.is_explicit
+        comparison.check(value, written.arrived, written.arrived)
         written.difference = comparison.difference
         depends_on_type = form.mode == "json" or self._classes.has_serializer
         written.may_look_changed = comparison.has_converted if depends_on_type else comparison.has_converted_text
 
-    def _if_strict(self, question: Callable[[], bool]) -> Callable[[], bool]:
-        """Returns a function that asks question at most once, and only if a part of the annotation is strict."""
-        return functools.cache(question) if self._classes.is_strict else lambda: False
+    def _comparison(self, refuses_bool: Callable[[], bool], reader: Reader | None = None) -> Comparison:
+        """Returns a comparison that asks refuses_bool at most once, and only if a part of the annotation is strict."""
+        refuses_bool = functools.cache(refuses_bool) if self._classes.is_strict else lambda: False
+        return Comparison(self._classes, self._declared, refuses_bool, reader)
 
     def _refuses_bool(self, data: Any) -> bool:
         """Reports whether a strict part of the annotation rejects a bool in data. Other parts take it for 0 or 1."""
@@ -229,46 +226,32 @@ class Codec:
             self._check_numbers(data, is_suspect=True)
         original = reader.copy(data) if self._classes.sees_all_keys and not reader.is_own else data
         value = validate(data)
-        if original is data or not self._settles_without_loss(reader, original, value):
-            self._settle_any(reader, data, value)
+        if original is not data:
+            with contextlib.suppress(Refused):
+                if not self._settle(reader, original, value):
+                    return value
+        if (dropped := self._settle(reader, data, value)) and reader.dropped is not None:
+            reader.dropped |= dropped
         return value
 
-    def _settles_without_loss(self, reader: Reader, data: Any, value: Any) -> bool:
-        dropped, reader.dropped = reader.dropped, None if reader.dropped is None else set()
-        try:
-            self._settle_any(reader, data, value)
-            return not reader.dropped
-        except Refused:
-            return False
-        finally:
-            reader.dropped = dropped
-
-    def _settle(self, reader: Reader, data: Any, value: Any, mode: Mode) -> None:
-        """Raises Refused if value has lost or changed a part of data, and tells its models which fields are set."""
+    def _settle(self, reader: Reader, data: Any, value: Any, mode: Mode = "python") -> set[str]:
+        """Compares value with its message, tells its models which fields are set, and returns the dropped fields."""
+        if data is value or (reader.is_own and not reader.notes):
+            return set()
         is_enough = not reader.notes and not self._classes.is_strict  # Whether == tells all that matters.
-        if data is value or (is_enough and not self._classes.fields and is_same(data, value)):
-            return
-        dumped = self._dump_or_keep(value, mode)
-        if not (is_enough and is_same(data, dumped)):
-            refuses_bool = self._if_strict(lambda: self._refuses_bool(reader.copy(data)))
-            Arrival(self._classes, reader, refuses_bool).settle(data, value, dumped)
-
-    def _settle_any(self, reader: Reader, data: Any, value: Any) -> None:
-        """Is like _settle. A message does not say in which mode it was written."""
-        if reader.is_own and not reader.notes:
-            return
-        arrival = Arrival(self._classes, reader)
-        if self._classes.fields and arrival.settle_quickly(data, value):
-            return
-        if reader.is_own:
-            arrival.settle(data, value, data)
-            return
+        if matches(self._classes, reader, data, value) if self._classes.fields else is_enough and is_same(data, value):
+            return set()
+        dumped = data if reader.is_own else self._dump_or_keep(value, mode)
+        if is_enough and is_same(data, dumped):
+            return set()
+        comparison = self._comparison(lambda: not reader.is_own and self._refuses_bool(reader.copy(data)), reader)
         try:
-            self._settle(reader, data, value, "python")
+            comparison.check(data, value, dumped)
         except Refused:
-            if not self._needs_json(value):
+            if mode == "json" or not self._needs_json(value):  # A message does not say in which mode it was written.
                 raise
-            self._settle(reader, data, value, "json")
+            return self._settle(reader, data, value, "json")
+        return comparison.dropped
 
     def _needs_json(self, value: Any) -> bool:
         try:
@@ -335,7 +318,7 @@ class Codec:
             # In its mode for JSON, pydantic follows a type's own serializer, but it knows neither base64 nor numpy.
             if not is_special:
                 return self._dump(value, "json")
-            if self._has_json_serializer:  # It may hide something, so it must not be skipped.
+            if self._classes.has_json_serializer:  # It may hide something, so it must not be skipped.
                 return self._write_own_json(value)
             return _schema.flatten(self._dump(value, "python"), self._declared)
         except Refused as refused:
@@ -345,7 +328,8 @@ class Codec:
         """Returns what the user's serializer for JSON writes, if that can be read back as value."""
         try:
             data = self._dump(value, "json")
-            Comparison(self._declared).check(value, self.read_plain(data, set()))
+            arrived = self.read_plain(data, set())
+            self._comparison(lambda: False).check(value, arrived, arrived)
             return _schema.flatten(data, {})
         except (Refused, BadValue):
             raise Refused('has what JSON lacks beside a serializer for JSON: give that when_used="always"') from None
