@@ -82,9 +82,6 @@ def test_a_subclass_has_the_tag_that_released_packages_expect():
 @pytest.mark.parametrize(
     ("annotation", "value"),
     [
-        (datetime, pd.Timestamp(1)),  # A datetime has no nanoseconds.
-        (timedelta, pd.Timedelta(1)),
-        (datetime, pd.NaT),
         (pydantic.StrictInt, np.True_),
         (Counted, Counted(True, 1)),
     ],

@@ -129,7 +129,7 @@ def circle():
         (Annotated[int, pydantic.Field(gt=0)], 0, "x"),
         (Any, ["\ud83d\ude00"], "x[0]"),
         (Any, {"f": object()}, "x.f"),
-        (Any, [np.array([None])], "x[0]"),
+        (Any, [np.array([object()])], "x[0][0]"),
         (np.ndarray, np.ma.array([1], mask=[True]), "x"),
         (Any, circle(), "x"),
     ],

@@ -51,9 +51,10 @@ class Classes:
 
     def __init__(self, annotation: Any, schema: Any) -> None:
         self.by_name: dict[str, type] = {"SecretStr": pydantic.SecretStr, "SecretBytes": pydantic.SecretBytes}
+        self.wanted: set[type] = set()  # The classes that pydantic only checks with isinstance.
         self.in_unions: set[type] = set()
         self.fields: dict[type, dict[str, str]] = {}  # For each record, the field that a key stands for.
-        self.is_strict = self.has_long_numbers = self.sees_all_keys = False
+        self.is_strict = self.has_long_numbers = self.has_times = self.sees_all_keys = False
         self.has_serializer = self.has_json_serializer = False  # Those of the user.
         self._typed_dicts: dict[type, dict[str, str]] = {}  # Like fields.
         self._seen: dict[int, Any] = {}
@@ -109,6 +110,9 @@ class Classes:
         if is_users((serializer := node.get("serialization", {})).get("function")):
             self.has_serializer = True
             self.has_json_serializer |= serializer.get("when_used", "").startswith("json")
+        self.has_times |= form in ("datetime", "timedelta")
+        if form == "is-instance":
+            self.wanted.add(node["cls"])
         if form == "typed-dict":
             self._typed_dicts[node.get("cls", dict)] = keys_of(node)
         if form not in ("model", "dataclass"):

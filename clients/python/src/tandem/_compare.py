@@ -19,7 +19,7 @@ from typing import Any
 from pydantic import BaseModel
 from pydantic_core import SchemaValidator, ValidationError, to_jsonable_python
 
-from . import _frames
+from . import _libraries
 from ._classes import SECRETS, Classes, Declared, ignores_extra, is_record, origin
 from ._marks import SEQUENCES, SETS, is_empty, member, members
 from ._tagged import SIMPLE, WRITERS, Reader, Refused, at, each, is_array, is_built_in, is_scalar, step
@@ -84,7 +84,8 @@ class Comparison:
         if breaks_strictness or not _keeps_type(sent, arrived):
             why = f"has the type {was.__name__}, but would arrive as {becomes.__name__}"
             # In its mode for JSON, pydantic would hide the bool.
-            raise Refused(f"{why}: change the value or its annotation", is_final=breaks_strictness)
+            advice = "use value.tolist(), or change" if hasattr(sent, "tolist") else "change the value or"
+            raise Refused(f"{why}: {advice} its annotation", is_final=breaks_strictness)
         self.has_converted = True
         if becomes in WRITERS or becomes is float:
             self.has_converted_text |= not isinstance(sent, (int, float))
@@ -98,9 +99,9 @@ class Comparison:
                 self._whole(sent.get_secret_value(), arrived.get_secret_value())
             except Refused:  # Its keys are secret, too.
                 raise Refused(_CHANGED) from None
-        elif _frames.name_of(sent):
+        elif type(sent) is type(arrived) and (name := _libraries.name_of(sent)):
             try:
-                _frames.check(sent, arrived, self._whole)
+                _libraries.check(name, sent, arrived, self._whole)
             except Refused as refused:
                 if self.exact_frames or not _is_equal(sent, arrived):
                     raise

@@ -2,49 +2,41 @@
 
 from __future__ import annotations
 
+import functools
 import struct
-import sys
 from collections.abc import Callable
 from importlib import import_module
 from typing import Any
 
-from . import _tagged
-from ._tagged import MAX_FREE_ITEMS, Refused, at, attempt, step
+from ._tagged import MAX_FREE_ITEMS, Refused, at, step
 
 NAMES = "pandas.DataFrame", "pandas.Series", "polars.DataFrame", "polars.Series", "pyarrow.Table"
 
 
-def name_of(value: Any) -> str | None:
-    """Returns the name of the class, if value is a frame. A subclass has more, and does not count."""
-    kind = type(value)
-    package = kind.__module__.partition(".")[0]
-    name = f"{package}.{kind.__name__}"
-    return name if name in NAMES and getattr(sys.modules[package], kind.__name__) is kind else None
-
-
-def _need(package: str) -> Any:
+def need(package: str) -> Any:
     """Imports a package. It raises Refused if that is missing or too old."""
     try:
         module = import_module(package)
     except ImportError:
-        raise Refused(f"is a data frame: install {package} for the caller and the worker", is_final=True) from None
+        what = "a data frame" if package == "pyarrow" else f"an object of {package}"
+        raise Refused(f"is {what}: install {package} for the caller and the worker", is_final=True) from None
     if package == "pyarrow" and int(module.__version__.partition(".")[0]) < 15:  # Earlier ones may unpickle.
         raise Refused("is a data frame: update pyarrow to version 15 or later", is_final=True)
     return module
 
 
-def write(frame: Any) -> dict[str, Any]:
-    """Returns the stream, and what Arrow does not keep."""
-    package, _, kind = str(name_of(frame)).partition(".")
-    arrow, written = _need("pyarrow"), {}
+def write(name: str, frame: Any, mark: Callable[[Any], Any] = list) -> dict[str, Any]:
+    """Returns the stream, and what Arrow does not keep. mark gets each column of objects."""
+    package, _, kind = name.partition(".")
+    arrow, written = need("pyarrow"), {}
     if kind == "Series":
         written["name"], frame = frame.name, frame.to_frame("values")
     if package == "pandas":
-        frame = attempt("cannot be written as Arrow", _from_pandas, frame, written)
+        frame = _from_pandas(frame, written, mark)
     elif package == "polars":
-        if objects := [name for name, dtype in frame.schema.items() if dtype == _need("polars").Object]:
-            raise Refused("has the dtype Object, which Arrow lacks", step(objects[0]), is_final=True)
-        frame = attempt("cannot be written as Arrow", frame.to_arrow)
+        if objects := [name for name, dtype in frame.schema.items() if dtype == need("polars").Object]:
+            raise Refused("has the dtype Object, which Arrow lacks: use its to_list()", step(objects[0]), is_final=True)
+        frame = frame.to_arrow()
     sink = arrow.BufferOutputStream()
     with arrow.ipc.new_stream(sink, frame.schema) as stream:
         stream.write_table(frame)
@@ -56,65 +48,89 @@ def write(frame: Any) -> dict[str, Any]:
 def read(name: str, written: dict[str, Any]) -> Any:
     package, _, kind = name.partition(".")
     _check_size(written["arrow"])
-    frame = _need("pyarrow").ipc.open_stream(written["arrow"]).read_all()
+    frame = need("pyarrow").ipc.open_stream(written["arrow"]).read_all()
     frame.validate(full=True)
     if package == "pandas":
         frame = _to_pandas(frame, written)
     elif package == "polars":
-        frame = _need("polars").from_arrow(frame)
+        frame = need("polars").from_arrow(frame)
     return frame["values"].rename(written["name"]) if kind == "Series" else frame
 
 
-def _from_pandas(frame: Any, written: dict[str, Any]) -> Any:
-    """Arrow makes text of labels, and arrays of lists. So labels, and objects other than text, travel beside it."""
-    written.update(index=_write_axis(frame.index), columns=_write_axis(frame.columns), attrs=frame.attrs, objects={})
+def _from_pandas(frame: Any, written: dict[str, Any], mark: Callable[[Any], Any]) -> Any:
+    """Arrow makes text of labels, and arrays of lists. So labels, and columns that it changes, travel beside it."""
+    written.update(index=write_axis(frame.index), columns=write_axis(frame.columns), attrs=frame.attrs, objects={})
     labels, frame = frame.columns, frame.reset_index(drop=True)
     frame.columns, frame.attrs = [str(i) for i in range(frame.shape[1])], {}
-    for key in [key for key, dtype in frame.dtypes.items() if dtype == "object"]:
-        is_text = _need("pandas").api.types.infer_dtype(frame[key], skipna=False) == "string"
-        written["objects"][key] = None if is_text else frame[key].tolist()
-        if not is_text:
-            at(labels[int(key)], _tagged.write, written["objects"][key], [])  # An error names the column.
+    for label, (key, dtype) in zip(labels, frame.dtypes.items()):
+        if dtype == "object":
+            is_text = need("pandas").api.types.infer_dtype(frame[key], skipna=False) == "string"
+            written["objects"][key] = None if is_text else at(label, mark, frame[key].tolist())
+        elif _is_changed_by_arrow(dtype):
+            written["objects"][key] = frame[key].array
+        if written["objects"].get(key) is not None:
             frame[key] = False
-    return _need("pyarrow").Table.from_pandas(frame, preserve_index=False)
+    return need("pyarrow").Table.from_pandas(frame, preserve_index=False)
+
+
+def _is_changed_by_arrow(dtype: Any) -> bool:
+    """Reports whether a column needs its form in _libraries. Released packages read only those in Arrow."""
+    if (kind := type(dtype).__name__) == "CategoricalDtype":  # A cache would keep its categories in memory.
+        is_text = dtype.categories.inferred_type == "string" and dtype.categories.dtype.name in ("object", "str")
+        return not is_text and not _keeps.__wrapped__(dtype)
+    return not _keeps(dtype) if kind in ("ArrowDtype", "StringDtype") else kind == "SparseDtype" or dtype.kind == "c"
+
+
+@functools.lru_cache(typed=True)
+def _keeps(dtype: Any) -> bool:
+    """Reports whether Arrow keeps a dtype. That depends on the versions of pandas and pyarrow, so it tries."""
+    try:
+        table = need("pyarrow").Table.from_pandas(need("pandas").Series([None], dtype=dtype).to_frame("values"))
+        return bool(read("pyarrow.Table", write("pyarrow.Table", table)).to_pandas()["values"].dtype == dtype)
+    except Exception:
+        return False
 
 
 def _to_pandas(table: Any, written: dict[str, Any]) -> Any:
-    pandas, index = _need("pandas"), _read_axis(written["index"])
+    pandas, index = need("pandas"), read_axis(written["index"])
     frame = table.to_pandas().copy() if table.num_columns else pandas.DataFrame(index=index)  # A copy is writable.
     for key, items in written["objects"].items():
-        frame[key] = pandas.Series(frame[key] if items is None else items, dtype=object)
-    frame.index, frame.columns, frame.attrs = index, _read_axis(written["columns"]), written["attrs"]
+        frame[key] = pandas.Series(frame[key] if items is None else items, dtype=getattr(items, "dtype", object))
+    frame.index, frame.columns, frame.attrs = index, read_axis(written["columns"]), written["attrs"]
     return frame
 
 
-def _write_axis(axis: Any) -> dict[str, Any]:
-    pandas, names = _need("pandas"), list(axis.names)
+def write_axis(axis: Any) -> dict[str, Any]:
+    pandas, names = need("pandas"), list(axis.names)
     if isinstance(axis, pandas.RangeIndex):
         return {"names": names, "range": [axis.start, axis.stop, axis.step]}
     levels = [axis.get_level_values(i) for i in range(axis.nlevels)]
     frame = pandas.DataFrame({i: pandas.Series(level, dtype=level.dtype) for i, level in enumerate(levels)})
     frame.columns = pandas.RangeIndex(len(levels))
+    content = write("pandas.DataFrame", frame)
     freq = axis.freqstr if isinstance(axis, (pandas.DatetimeIndex, pandas.TimedeltaIndex)) else None
-    return {"names": names, "levels": write(frame), "freq": freq, "multi": isinstance(axis, pandas.MultiIndex)}
+    return {"names": names, "levels": content, "freq": freq, "multi": isinstance(axis, pandas.MultiIndex)}
 
 
-def _read_axis(written: dict[str, Any]) -> Any:
-    pandas = _need("pandas")
+def read_axis(written: dict[str, Any]) -> Any:
+    pandas = need("pandas")
     if "range" in written:
         return pandas.RangeIndex(*written["range"], name=written["names"][0])
     frame = read("pandas.DataFrame", written["levels"])
     levels = [pandas.Index(level, dtype=level.dtype, tupleize_cols=False) for _, level in frame.items()]
     axis = pandas.MultiIndex.from_arrays(levels) if written["multi"] else levels[0]
     if written["freq"]:
-        axis.freq = written["freq"]
+        try:
+            axis.freq = written["freq"]
+        except ValueError:
+            raise Refused("has an index with a custom frequency: set index.freq = None", is_final=True) from None
     return axis.set_names(written["names"])
 
 
 def _check_size(stream: bytes) -> None:
     """Refuses a stream that would grow far beyond its bytes. pyarrow has no such limit; the fields are Message.fbs'."""
     items = 0
-    for message in _need("pyarrow").ipc.MessageReader.open_stream(stream):
+    for message in need("pyarrow").ipc.MessageReader.open_stream(stream):
         if message.type == "schema":
             continue
         head = message.metadata.to_pybytes()
@@ -139,16 +155,16 @@ def _field(buffer: bytes, table: int, index: int) -> int:
     return int(offset and table + offset + struct.unpack_from("<I", buffer, table + offset)[0])
 
 
-def check(sent: Any, arrived: Any, check_value: Callable[[Any, Any], None]) -> None:
+def check(name: str, sent: Any, arrived: Any, check_value: Callable[[Any, Any], None]) -> None:
     """Raises Refused with the column that would arrive changed."""
-    package, _, kind = str(name_of(sent)).partition(".")
+    package, _, kind = name.partition(".")
     if sent.shape != arrived.shape:
         raise Refused("would arrive with another shape")
     if kind == "Series":
         at("name", check_value, sent.name, arrived.name)
         sent, arrived = sent.to_frame("values"), arrived.to_frame("values")
     if package == "pyarrow":  # Its equals takes NaN for a change.
-        check_value(write(sent), write(arrived))
+        check_value(write(name, sent), write(name, arrived))
         return
     if package == "pandas":
         at("attrs", check_value, sent.attrs, arrived.attrs)
@@ -158,9 +174,14 @@ def check(sent: Any, arrived: Any, check_value: Callable[[Any, Any], None]) -> N
         at("columns", check_value, sent.columns, arrived.columns)
         pairs = list(zip(sent.columns, sent, arrived))
     for label, was, becomes in pairs:
-        if was.dtype != becomes.dtype:
-            raise Refused(f"has the dtype {was.dtype}, but would arrive as {becomes.dtype}", step(label))
-        if str(was.dtype) == "object":
-            at(label, check_value, was.tolist(), becomes.tolist())
-        elif not was.equals(becomes):
-            raise Refused("would arrive with other values", step(label))
+        at(label, check_column, was, becomes, check_value)
+
+
+def check_column(sent: Any, arrived: Any, check_value: Callable[[Any, Any], None]) -> None:
+    if sent.dtype != arrived.dtype:
+        advice = f"tz_convert({str(arrived.dtype.tz)!r})" if hasattr(arrived.dtype, "tz") else "another dtype"
+        raise Refused(f"has the dtype {sent.dtype}, but would arrive as {arrived.dtype}: use {advice}")
+    if str(sent.dtype) == "object":
+        check_value(sent.tolist(), arrived.tolist())
+    elif not sent.equals(arrived):
+        raise Refused("would arrive with other values")

@@ -13,9 +13,9 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from . import _frames
+from . import _libraries
 from ._classes import SECRETS, Classes, Declared, is_record, origin
-from ._tagged import SIMPLE, Hidden, Named, Noted, Refused, at, attempt, each
+from ._tagged import SIMPLE, Hidden, Named, Noted, Refused, at, attempt, each, is_scalar, write
 
 SEQUENCES = list, tuple, collections.deque
 SETS = set, frozenset
@@ -27,11 +27,12 @@ class Marker:
 
     def __init__(self, classes: Classes, declared: Mapping[type, Declared], is_explicit: bool) -> None:
         self._classes, self._declared, self._is_explicit = classes, declared, is_explicit
+        self._is_inside = False  # Whether it is within an object of a library, where no annotation applies.
 
     def mark(self, value: Any, dumped: Any) -> Any:
         """Returns dumped with marks. If pydantic cannot dump value, dumped is value."""
         kind = type(value)
-        if kind in SIMPLE:
+        if kind in SIMPLE or kind is Named:
             return dumped
         if own := self._declared.get(kind):
             written = attempt(f"cannot be written as {own.name}", own.write, value)
@@ -40,8 +41,8 @@ class Marker:
             return self._record(value, dumped)
         if not self._is_explicit:
             return self._items(value, dumped)
-        if dumped is value and (name := _frames.name_of(value)):
-            return Named(name, _frames.write(value))
+        if dumped is value and (name := _libraries.name_of(value)):
+            return self._of_library(name, value)
         if not (name := self._classes.name_of(kind)):
             return self._items(value, dumped)
         if isinstance(value, SECRETS):
@@ -49,6 +50,23 @@ class Marker:
         if type(dumped) is kind or isinstance(value, (*SEQUENCES, dict)) or str(value) == str(dumped):
             return Named(name, self._items(value, dumped))
         return dumped  # It has a serializer.
+
+    def _of_library(self, name: str, value: Any) -> Any:
+        """Names the class of value, unless an equal value of a built-in type will do. Released packages read that."""
+        if self._is_inside or self._classes.wanted.isdisjoint(type(value).__mro__):
+            may_be_time = name in _libraries.TIMES and self._classes.has_times and not self._is_inside
+            if is_scalar(value) or (may_be_time and not _libraries.has_nanoseconds(value)):
+                return value
+        was_inside, self._is_inside = self._is_inside, True
+        content = attempt(f"cannot be written as {name}", _libraries.write, name, value, self._objects)
+        named = Named(name, self.mark(content, content))
+        self._is_inside = was_inside
+        return named
+
+    def _objects(self, items: list[Any]) -> Any:
+        """Marks the objects in a column or an array. It tries to write them now, while an error can say where."""
+        write(marked := self.mark(items, items), [])
+        return marked
 
     def _items(self, value: Any, dumped: Any) -> Any:
         if isinstance(value, Mapping) and isinstance(dumped, dict) and len(value) == len(dumped):

@@ -6,14 +6,14 @@ import base64
 import collections
 import math
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal
 from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema, to_jsonable_python
 
-from . import _frames
+from . import _frames, _libraries
 from ._classes import SECRETS, Declared, ignores_extra, is_users, keys_of, sees_input
 from ._compare import UNKNOWN
 from ._errors import BadValue
@@ -119,10 +119,13 @@ class ForReading(Generator):
         return {**super()._declared_schema(kind), "x-declared": self.declared[kind].name}
 
 
-def has_special(value: Any, declared: Mapping[type, Declared]) -> bool:
-    """Reports whether built-in values have a number of numpy, NaN, an infinity, or an object of a declared class."""
+def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool) -> bool:
+    """Reports whether built-in values have NaN, an infinity, or an object that pydantic cannot write as JSON."""
     if isinstance(value, (dict, *_COLLECTIONS)):
-        return any(has_special(item, declared) for item in (value.values() if isinstance(value, dict) else value))
+        items = value.values() if isinstance(value, dict) else value
+        return any(has_special(item, declared, is_explicit) for item in items)
+    if is_explicit and _libraries.name_of(value):
+        return True
     return type(value) in declared or is_scalar(value) or (isinstance(value, float) and not math.isfinite(value))
 
 
@@ -132,10 +135,10 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
         return flatten(own.codec().write_plain(own.write(value)), declared)
     if isinstance(value, SECRETS):
         raise Refused("is a secret, which only the app's own callers get: give it a serializer for others")
-    if _frames.name_of(value):
-        raise Refused("is a data frame, which JSON does not have: return its rows, or declare a form with app.type")
     if is_array(value) or is_scalar(value):
         value = value.tolist()
+    elif name := _libraries.name_of(value):
+        value = _of_library(name, value)
     if isinstance(value, float) and not math.isfinite(value):
         raise Refused(f"is {value}, which JSON does not have")
     if isinstance(value, (bytes, bytearray, memoryview)):
@@ -144,9 +147,24 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
         return [at(i, flatten, item, declared) for i, item in enumerate(value)]
     if not isinstance(value, dict):
         return to_jsonable_python(value)
-    if len(keys := to_jsonable_python(dict.fromkeys(value))) != len(value):
+    if len(keys := attempt("has a key that JSON lacks", to_jsonable_python, dict.fromkeys(value))) != len(value):
         raise Refused("has two keys that are the same in JSON")
     return {key: at(key, flatten, item, declared) for key, item in zip(keys, value.values())}
+
+
+def _of_library(name: str, value: Any) -> Any:
+    if name in _frames.NAMES:
+        rows = {
+            "pandas.DataFrame": 'to_dict("records")',
+            "polars.DataFrame": "to_dicts()",
+            "pyarrow.Table": "to_pylist()",
+        }
+        raise Refused(f"is a data frame, which JSON does not have: use value.{rows.get(name, 'to_list()')} or app.type")
+    if name in ("pandas.NaTType", "pandas.NAType"):
+        raise Refused(f"is {value}, which JSON does not have: use frame.astype(object).where(frame.notna(), None)")
+    if name in _libraries.TIMES:
+        return value.isoformat() if _libraries.has_nanoseconds(value) else value
+    return list(value) if isinstance(value, Iterable) else str(value)
 
 
 class Reviver:

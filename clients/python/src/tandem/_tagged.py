@@ -52,6 +52,16 @@ SIMPLE = frozenset((type(None), bool, int, float, str, bytes))
 _EXACT = frozenset((type(None), bool, int))
 _NESTING = frozenset((list, dict))
 
+# How to convert an object of a library, by a method that tells its kind.
+_CONVERSIONS = {
+    "toarray": "value.toarray()",
+    "collect": "value.collect()",
+    "requires_grad_": "value.detach().cpu().numpy()",
+    "filled": "value.filled()",
+    "to_pylist": "value.to_pylist()",
+    "__array__": "numpy.asarray(value)",
+}
+
 
 class Refused(Exception):
     """A value cannot be sent. path leads to it."""
@@ -206,8 +216,15 @@ def _simplified(value: Any) -> Any:
     try:
         return pydantic_core.to_jsonable_python(value)
     except (ValueError, TypeError):
-        kind = type(value).__name__
-        raise Refused(f"has the type {kind}, which cannot be sent: use a dataclass, a model or app.type") from None
+        raise _unsendable(value) from None
+
+
+def _unsendable(value: Any) -> Refused:
+    """Returns a refusal with the code that would make value travel."""
+    kind = type(value).__name__
+    declaration = f"a dataclass, a model or app.type({kind}, write=..., read=...)"
+    advice = next((code for method, code in _CONVERSIONS.items() if hasattr(type(value), method)), None)
+    return Refused(f"has the type {kind}, which cannot be sent: use {advice + ', ' if advice else ''}{declaration}")
 
 
 def _checked(text: str) -> str:
@@ -249,9 +266,9 @@ def _write_array(array: Any, parts: list[Any]) -> Any:
     from numpy.lib.format import dtype_to_descr
 
     if type(array) not in (numpy.ndarray, numpy.memmap):  # A subclass has more, such as a mask or a unit.
-        raise Refused(f"has the type {type(array).__name__}, which cannot be sent: use a plain array")
+        raise _unsendable(array)
     if array.dtype.hasobject:
-        raise Refused(f"is an array with the dtype {array.dtype}, which cannot be sent: use a list, or another dtype")
+        raise Refused(f"is an array with the dtype {array.dtype}, which cannot be sent: use value.tolist()")
     parts.append(array)
     return {"$array": [len(parts) - 1, list(array.shape), write(dtype_to_descr(array.dtype), parts)]}
 
@@ -408,15 +425,19 @@ class Reader:
         self._used.add(index)
         return self._parts[index]
 
+    def count_free(self, items: int) -> None:
+        """Counts items that take no bytes in the message, and refuses too many."""
+        self._free_items += max(0, items)
+        if self._free_items > MAX_FREE_ITEMS:
+            raise Refused(f"has more than {MAX_FREE_ITEMS} empty items, or is such a long range", is_final=True)
+
     def _array(self, index: int, shape: list[int], description: Any) -> Any:
         if len(shape) > 64 or not all(type(length) is int and length >= 0 for length in shape):
             raise ValueError("an array has no valid shape")
         part = self._take(index)
         array = part if is_array(part) else _read_array(part, shape, self.read(description))
         if not array.nbytes or array.dtype.names:
-            self._free_items += max(0, _count(array.shape, array.dtype) - array.nbytes)
-        if self._free_items > MAX_FREE_ITEMS:
-            raise Refused(f"is an array with more than {MAX_FREE_ITEMS} empty items", is_final=True)
+            self.count_free(_count(array.shape, array.dtype) - array.nbytes)
         if array is part:  # The sender checks its own message.
             return array
         # A small array must not keep a large message in memory.

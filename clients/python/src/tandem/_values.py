@@ -21,7 +21,7 @@ from typing import Any, Literal, NamedTuple
 import pydantic
 import pydantic_core
 
-from . import _frames, _schema, _tagged
+from . import _libraries, _schema, _tagged
 from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same, matches
 from ._errors import BadValue
@@ -145,10 +145,10 @@ class Codec:
             if data is UNUSUAL:
                 data, plan = _tagged.write(self._marked(value, form), parts), None
             elif plan and plan.is_sure and not for_plain:
-                return _Written(data, parts[count:], value, False, form.mode)
+                return _Written(data, parts[count:], value, False, form)
             reader = Reader(parts, self._make, is_own=True)
             arrived = self._read(reader, data)
-            written = _Written(data, parts[count:], arrived, bool(reader.secrets), form.mode)
+            written = _Written(data, parts[count:], arrived, bool(reader.secrets), form)
             if not (plan and plan.writes_alike(arrived, data, parts, count)):
                 self._compare(value, written, parts, form)
             return written
@@ -255,7 +255,7 @@ class Codec:
 
     def _needs_json(self, value: Any) -> bool:
         try:
-            return self._write(value, []).mode == "json"
+            return self._write(value, []).form.mode == "json"
         except Refused:
             return False
 
@@ -263,8 +263,8 @@ class Codec:
         """Returns an object that names its class. The validation of the value around it then takes it as it is."""
         if own := next((own for own in self._declared.values() if own.name == name), None):
             return attempt(f"cannot be read as {name}", own.read, own.codec()._read(reader, content))
-        if name in _frames.NAMES:
-            return attempt("cannot be read as Arrow", _frames.read, name, reader.read(content))
+        if name in _libraries.NAMES:
+            return attempt(f"cannot be read as {name}", _libraries.read, reader, name, reader.read(content))
         if not (kind := self._classes.by_name.get(name)):
             raise Refused(f"has the type {name:.80}, which the receiver does not expect: it may have another version")
         data = reader.read(content if reader.dropped is None else self._without_unknown(kind, content))
@@ -314,7 +314,7 @@ class Codec:
                 return value
             value = written.arrived  # It has the types that the schema announces, such as 1 for True.
             data = self._dump_or_keep(value, "python", round_trip=False)
-            is_special = bool(written.parts) or _schema.has_special(data, self._declared)
+            is_special = bool(written.parts) or _schema.has_special(data, self._declared, written.form.is_explicit)
             # In its mode for JSON, pydantic follows a type's own serializer, but it knows neither base64 nor numpy.
             if not is_special:
                 return self._dump(value, "json")
@@ -404,7 +404,7 @@ class _Written:
     parts: list[Any]
     arrived: Any
     has_secrets: bool
-    mode: Mode
+    form: _Form
     difference: str = ""  # As in Comparison.
     may_look_changed: bool = False  # Whether a receiver could take data for that of another annotation.
 
