@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/job/pool/output"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -212,7 +213,7 @@ func (w *proc) startHint(stderr string) string {
 		return ""
 	case errors.Is(w.failure, errNotReady):
 		return "it has not said hello; " + ordinary + "; if it loads slowly, raise start_timeout"
-	case !isEOF:
+	case !isEOF || output.IsCrash(stderr):
 		return ""
 	case strings.Contains(text, "descriptor") || strings.Contains(text, "ebadf"):
 		return "it ended without saying hello; " + launcher

@@ -38,6 +38,8 @@ type Router struct {
 	jobs     []*Job
 	audience audience
 	quotable []byte // The end of the standard error that jobs have got since the latest one began.
+	// A job was denied some text since the worker was last idle. That may have been the report of a crash.
+	hasWithheld bool
 	// The spans of the jobs that have written the latest text; zero if that is not known.
 	stdoutSpan, stderrSpan trace.SpanContext
 }
@@ -95,10 +97,18 @@ func (r *Router) SetAppLeftovers(exist bool) {
 func (r *Router) Quote(t *Tail) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if text := t.String(); text == "" || !r.audience.hasSeveralOwners() {
-		return text
+	if !r.audience.hasSeveralOwners() {
+		return t.String()
 	}
-	return strings.TrimSpace(strings.ToValidUTF8(string(r.quotable), "\uFFFD"))
+	switch summary, lines := t.parts(); {
+	case summary != "" && !r.hasWithheld && !r.audience.hasSeveralUsers():
+		return tidy(summary)
+	case tidy(lines) != "":
+		return tidy(string(r.quotable))
+	case summary != "":
+		return tidy(withheld)
+	}
+	return ""
 }
 
 // Begin routes output to j from now on. It records the owner of j, which decides who may read which text, and forgets
@@ -108,6 +118,7 @@ func (r *Router) Begin(j *Job) {
 	defer r.mu.Unlock()
 	r.audience.add(j, r.jobs)
 	r.quotable = nil
+	r.hasWithheld = r.hasWithheld && len(r.jobs) > 0
 	r.jobs = append(r.jobs, j)
 }
 
@@ -195,6 +206,7 @@ func (r *Router) give(j *Job, isStderr, isWorkers bool, text []byte) {
 
 // withhold tells j, once, that some output is withheld because it may be another owner's. r.mu is held.
 func (r *Router) withhold(j *Job) {
+	r.hasWithheld = true
 	if !j.hasWithheldNotice {
 		j.hasWithheldNotice = true
 		// The notice goes to standard error as the worker's text. give adds the prefix, so it is cut off here.

@@ -20,12 +20,13 @@ const MaxTail = 2 << 10
 // all output; later only what the process has written since its current job began, so that a caller never sees
 // output of another job. The worker writes a mark to standard error where a job begins, because earlier output
 // may still be in the pipe when the pool gives it the next job. While jobs overlap, their output cannot be told
-// apart, so nothing is kept until a job begins alone.
+// apart, so nothing is kept until a job begins alone, except for the summary of a [crash], which ends them all.
 type Tail struct {
 	Secret string // The random prefix of all marks. If empty, there are no marks.
 
 	mu         sync.Mutex // Guards what follows.
 	lines      []byte
+	crash      crash
 	job        string // The label of the latest job that the process was given.
 	ended      bool   // That job has ended, or is not alone.
 	awaitsMark bool   // The mark of that job has not come yet, so lines belong to an earlier one.
@@ -40,7 +41,7 @@ type Tail struct {
 func (t *Tail) Begin(job string) (mark string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lines = nil
+	t.lines, t.crash = nil, crash{}
 	t.job = job
 	t.ended = false
 	// Lines before the mark belong to earlier jobs. Secret is the random prefix that tells marks from other output. If
@@ -64,11 +65,12 @@ func (t *Tail) Complete() <-chan struct{} {
 	return t.complete
 }
 
-// End forgets everything, and keeps nothing until the next job begins.
+// End forgets everything, and keeps only a crash until the next job begins.
 func (t *Tail) End() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines, t.ended = nil, true
+	t.crash = crash{}
 }
 
 // Share is called when a job begins beside others, so that their output cannot be told apart. It drops the kept lines,
@@ -122,8 +124,10 @@ func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 // keep adds text to the last MaxTail bytes of standard error, which an error may quote. It ignores text from before the
 // mark that begins the latest job's output, and from after that job's end. t.mu is held.
 func (t *Tail) keep(text []byte) {
-	if !t.awaitsMark && !t.ended {
-		t.lines = append(t.lines, text...)
+	if t.ended {
+		t.crash.take(text)
+	} else if !t.awaitsMark {
+		t.lines = append(t.lines, t.crash.take(text)...)
 		if extra := len(t.lines) - MaxTail; extra > 0 {
 			t.lines = append(t.lines[:0], t.lines[extra:]...)
 		}
@@ -137,12 +141,21 @@ func (t *Tail) latest() string {
 	return t.job
 }
 
-// String returns what an error may quote.
+// String returns what an error may quote. A crash comes first, because lists show only the start of an error.
 func (t *Tail) String() string {
+	summary, lines := t.parts()
+	return tidy(summary + lines[max(0, len(summary)+len(lines)-MaxTail):])
+}
+
+// parts returns the summary of a crash, if there was one, and the other lines.
+func (t *Tail) parts() (summary, lines string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return strings.TrimSpace(strings.ToValidUTF8(string(t.lines), "\uFFFD"))
+	return t.crash.String(), string(t.lines)
 }
+
+// tidy returns text as valid UTF-8, without space at its ends.
+func tidy(text string) string { return strings.TrimSpace(strings.ToValidUTF8(text, "\uFFFD")) }
 
 // An Echo writes each line of a worker's output to the log, with the ids of the job, its caller and its trace.
 type Echo struct {
