@@ -51,18 +51,10 @@ if TYPE_CHECKING:
         Unavailable,
     )
     from ._executor import Executor as Executor
-    from ._function import (
-        Function as Function,
-    )
-    from ._function import (
-        FunctionRun as FunctionRun,
-    )
-    from ._function import (
-        StreamFunction as StreamFunction,
-    )
-    from ._function import (
-        Values as Values,
-    )
+    from ._function import Function as Function
+    from ._function import FunctionRun as FunctionRun
+    from ._function import StreamFunction as StreamFunction
+    from ._function import Values as Values
     from ._handle import cancel_entity as cancel_entity
     from ._handler import current_job as current_job
     from ._job import AsyncJob

@@ -6,8 +6,12 @@ import re
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, TypeVar
 from urllib.parse import quote
+
+T = TypeVar("T")
+
+_ZEROS = {"str": "", "int": 0, "bool": False}  # By annotation. A gateway leaves out members with these values.
 
 
 def entity(kind: str, key: str | bytes) -> str:
@@ -192,67 +196,28 @@ def parse_run(run: dict[str, Any]) -> Run:
     get = run.get
     actor, canceller, error = get("actor", {}), get("canceller"), get("error")
     progress, tree = get("progress"), get("tree")
-    return Run(
+    return _parse(
+        Run,
+        run,
         id=run["id"],
         state=run["state"],
         actor=actor.get("name", ""),
-        endpoint=get("endpoint", ""),
-        by=get("by", ""),
         node=get("node", {}).get("name", ""),
-        label=get("label", ""),
-        batch=get("batch", ""),
-        since=_time(get("since")),
-        begun=_time(get("begun")),
-        ended=_time(get("ended")),
         canceller="@".join(filter(None, (canceller["name"], canceller["node"]["name"]))) if canceller else "",
-        reason=get("reason", ""),
         status=get("exit_status"),
-        summary=get("summary", ""),
-        arguments=get("arguments"),
-        result=get("result"),
-        result_gone=get("result_gone", False),
-        priority=get("priority", 0),
-        group=get("group", ""),
-        repeats=get("repeats", ""),
-        retried_as=get("retried_as", ""),
-        link=get("link", ""),
-        settles_at=_time(get("settles_at")),
         instance=actor.get("uuid", "") if actor.get("name", "").startswith("entity:") else "",
-        error=RunError(*(error.get(name, "") for name in ("type", "message", "source", "stack"))) if error else None,
+        error=_parse(RunError, error) if error else None,
         attempt=get("attempt") or 1,
-        retries=get("retries") or 0,
         attempts=tuple(map(_parse_attempt, get("attempts") or ())),
-        not_before=_time(get("not_before")),
-        expires=_time(get("expires")),
-        unique=get("unique", ""),
-        parent=get("parent", ""),
-        after=get("after", ""),
-        schedule=get("schedule", ""),
-        tick=_time(get("tick")),
-        drained=get("drained", False),
         progress=progress and Progress(progress.get("done", 0), progress.get("total", 0), progress.get("text", "")),
         tree=tree and Tree(tree["open"], tree["failed"], tree["over"]),
-        waits=_parse_wait(run["waits"]) if get("waits") else None,
+        waits=_parse(Wait, run["waits"]) if get("waits") else None,
     )
-
-
-def _parse_wait(wait: dict[str, Any]) -> Wait:
-    get = wait.get
-    return Wait(wait["cause"], wait["text"], get("pool", ""), get("run", ""), get("batch", ""), _time(get("until")))
 
 
 def _parse_attempt(attempt: dict[str, Any]) -> Attempt:
-    get = attempt.get
-    return Attempt(
-        number=attempt["attempt"],
-        node=get("node", {}).get("name", ""),
-        begun=_time(get("begun")),
-        ended=_time(get("ended")),
-        state=attempt["state"],
-        reason=get("reason", ""),
-        status=get("exit_status"),
-        drained=get("drained", False),
-    )
+    node = attempt.get("node", {}).get("name", "")
+    return _parse(Attempt, attempt, number=attempt["attempt"], node=node, status=attempt.get("exit_status"))
 
 
 @dataclass(frozen=True)
@@ -295,29 +260,7 @@ class Batch:
 
 
 def parse_batch(batch: dict[str, Any]) -> Batch:
-    get = batch.get
-    return Batch(
-        id=get("id", ""),
-        label=get("label", ""),
-        by=get("by", ""),
-        actor=get("actor", ""),
-        state=batch["state"],
-        is_over=batch["over"],
-        total=batch["total"],
-        done=batch["done"],
-        counts=batch["counts"],
-        repeated=batch["repeated"],
-        since=_time(get("since")),
-        ended=_time(get("ended")),
-        paused=batch["paused"],
-        at_once=get("at_once", 0),
-        held=get("held", 0),
-        size=get("size", 0),
-        missing=get("missing", 0),
-        is_adding=get("adding", False),
-        doubt=get("doubt", ""),
-        link=get("link", ""),
-    )
+    return _parse(Batch, batch, is_over=batch["over"], is_adding=batch.get("adding", False))
 
 
 @dataclass(frozen=True)
@@ -338,14 +281,9 @@ class Retried:
 
 
 def parse_retried(answer: dict[str, Any]) -> Retried:
-    return Retried(
-        queued=answer["queued"],
-        repeated=answer["repeated"],
-        left_out=answer.get("left_out", {}),
-        skipped=answer["skipped"],
-        reasons={each["run"]: each["why"] for each in answer.get("reasons", ())},
-        unused=answer.get("unused", []),
-    )
+    reasons = {each["run"]: each["why"] for each in answer.get("reasons", ())}
+    left_out, unused = answer.get("left_out", {}), answer.get("unused", [])
+    return _parse(Retried, answer, left_out=left_out, reasons=reasons, unused=unused)
 
 
 @dataclass(frozen=True)
@@ -377,17 +315,19 @@ class Schedule:
 
 
 def parse_schedule(schedule: dict[str, Any]) -> Schedule:
-    get = schedule.get
-    texts = "name", "owner", "cron", "timezone", "overlap", "actor", "endpoint", "last_run", "last_state", "reason"
-    return Schedule(
-        **{name: get(name, "") for name in texts},
-        declared=get("declared", False),
-        paused=get("paused", False),
-        next=_time(get("next")),
-        last_at=_time(get("last_at")),
-        skipped=get("skipped", 0),
-        failures=get("failures", 0),
-    )
+    return _parse(Schedule, schedule)
+
+
+def _parse(kind: type[T], members: dict[str, Any], /, **given: Any) -> T:
+    """Makes a dataclass from a JSON object. Each field that is not given comes from the member with its name."""
+    for name, annotation in kind.__annotations__.items():
+        if name in given:
+            continue
+        if (value := members.get(name)) is None:
+            given[name] = _ZEROS.get(annotation)
+        else:
+            given[name] = _time(value) if annotation == "datetime | None" else value
+    return kind(**given)
 
 
 def _time(text: str | None) -> datetime | None:
