@@ -1,5 +1,6 @@
 """Apps with fork=True."""
 
+import ctypes.util
 import importlib
 import socket
 import sys
@@ -50,6 +51,24 @@ def test_an_open_connection_is_refused_at_the_start(command, app_with, definitio
         refused = pytest.raises(tandem.Error, match=r"a connection to .*127.0.0.1.*do that in setup")
         with module.DATABASE, refused, tandem.local(module.app):
             pass
+
+
+@pytest.mark.parametrize(
+    ("library", "statement"),
+    [
+        ("odd_fork", "import concurrent.futures as f; POOL = f.ThreadPoolExecutor(); POOL.submit(int)"),
+        ("polars", "import polars; polars.DataFrame({'a': [1, 2]}).group_by('a').len()"),
+        ("libgomp", "import ctypes as c; c.CDLL('libgomp.so.1').GOMP_parallel(c.CDLL(None).getpid, None, 2, 0)"),
+    ],
+)
+def test_a_refusal_names_the_library_behind_the_threads(command, app_with, library, statement):
+    if library == "polars":
+        pytest.importorskip(library)
+    if library == "libgomp" and not ctypes.util.find_library("gomp"):
+        pytest.skip("needs the OpenMP library of GCC")
+    module = app_with(f"import os\nif 'TANDEM_WORKER' in os.environ: {statement}")
+    with pytest.raises(tandem.Error, match=rf"started threads \(.*\) through \S*{library}"), tandem.local(module.app):
+        pass
 
 
 @pytest.mark.parametrize("library", ["pandas", "pyarrow"])

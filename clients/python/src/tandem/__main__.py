@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import faulthandler
 import json
 import os
 import sys
@@ -12,6 +13,8 @@ from ._connection import Connection
 
 def main() -> None:
     arguments, sys.argv[1:] = sys.argv[1:], []  # The app's module may parse its arguments while it is imported.
+    if not faulthandler.is_enabled():  # The app may crash before it imports tandem.worker, which does the same.
+        faulthandler.enable(2, all_threads=False)
     try:
         if len(arguments) == 2 and arguments[0] == "settings":
             _print_settings(arguments[1])
