@@ -42,6 +42,7 @@ import contextlib
 import contextvars
 import copy
 import dis
+import faulthandler
 import functools
 import gc
 import inspect
@@ -2630,6 +2631,33 @@ def _receive_part(part: dict[str, Any], pipe: _Input) -> None:
     _worker.arrivals[part["id"]].add(pipe, part["bytes"])
 
 
+# ---- debugging.py: Lets a crash show its Python line, and breakpoint() say how to debug a worker.
+
+def _report_crashes() -> None:
+    """Enables faulthandler, unless the program handles faults itself, as a Java runtime does."""
+    with contextlib.suppress(Exception):  # Not every Python has ctypes.
+        import ctypes
+
+        if ctypes.pythonapi.PyOS_getsig(signal.SIGSEGV):
+            return
+    faulthandler.enable(2, all_threads=False)  # A list of all threads ends after 100, and the main one comes last.
+
+
+def _refuse_breakpoint(*args: Any, **kwargs: Any) -> Any:
+    if os.environ.get("PYTHONBREAKPOINT") or (sys.stdin and sys.stdin.isatty()):  # The program has arranged that.
+        return sys.__breakpointhook__(*args, **kwargs)
+    raise RuntimeError(
+        "breakpoint() needs a terminal, and a worker has none: call the function directly, as f(x) in place of "
+        "f.remote(x), or name a remote debugger in PYTHONBREAKPOINT; PYTHONBREAKPOINT=0 skips all breakpoints"
+    )
+
+
+if "TANDEM_WORKER" in os.environ:  # The import of the program may crash, too.
+    _report_crashes()
+    if sys.breakpointhook is sys.__breakpointhook__ and not os.environ.get("PYTHONBREAKPOINT"):
+        sys.breakpointhook = _refuse_breakpoint
+
+
 # ---- seeds.py: Reseeds the unseeded random generators that the import has created. _leave_parent reseeds the global ones.
 
 _TWISTER_WORDS = 624  # The outputs of a Mersenne Twister come in blocks of this size.
@@ -2826,6 +2854,7 @@ def _plan_seeds() -> list[Callable[[], Any]]:
 
 _GPUS = "/dev/nvidia", "/dev/kfd", "/dev/dri/", "/dev/dxg", "/dev/accel"
 _SHIM_SPACE = 4 << 30  # So much address space is enough for a shim, which reserves far more than it uses.
+_RUNTIMES = r"/(ld-|python|lib(python|(c|m|pthread|gcc_s|stdc\+\+|c\+\+)[.-]))[^/]*$"  # Any thread may run their code.
 
 
 def _check_parent(fork: Callable[[], int]) -> None:
@@ -2844,8 +2873,12 @@ def _check_parent(fork: Callable[[], int]) -> None:
     paths = [*files.values(), *(mapping[-1] for mapping in mappings)]
     if device := next((path for path in paths if path.startswith(_GPUS)), None):
         refuse(f"opened a GPU ({device}), which a forked worker cannot use")
+    gate, go = os.pipe()  # Threads are checked first, because they show which library has opened a pipe or a loop.
     if not (trial := fork()):  # Some libraries end their threads before a fork, or drop their connections after it.
         try:
+            os.close(go)
+            if not os.read(gate, 1):
+                os._exit(0)
             for fd, path in files.items() & _open_files().items():
                 if what := _unshareable(fd, path):
                     refuse(f"opened {what}, which all workers would share")
@@ -2859,14 +2892,19 @@ def _check_parent(fork: Callable[[], int]) -> None:
                     refuse(f"made {what}, which all workers would share")
         finally:
             os._exit(0)
-    with contextlib.suppress(ChildProcessError):  # The program ignores SIGCHLD.
-        if os.waitpid(trial, 0)[1]:
-            os._exit(1)
     deadline = time.monotonic() + 1  # The kernel lists a thread for a moment after its end.
     while threads := _other_threads():
         if time.monotonic() > deadline:
-            refuse(f"started threads ({', '.join(threads[:8])}), which a forked worker would lack")
+            names = ", ".join(sorted(set(threads.values()))[:8])
+            libraries = " and ".join(sorted(set(map(_library_of, threads))))
+            refuse(f"started threads ({names}) through {libraries}, which a forked worker would lack")
         time.sleep(0.005)
+    os.write(go, b"1")
+    os.close(go)
+    os.close(gate)
+    with contextlib.suppress(ChildProcessError):  # The program ignores SIGCHLD.
+        if os.waitpid(trial, 0)[1]:
+            os._exit(1)
     with contextlib.suppress(ChildProcessError):
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass
@@ -2934,14 +2972,50 @@ def _reopen(fd: int) -> None:
         os.close(own)
 
 
-def _other_threads() -> list[str]:
-    """Returns the names of the other threads. It leaves out those of jemalloc, which does without them after a fork."""
+def _other_threads() -> dict[int, str]:
+    """Returns the names of the other threads by id. It leaves out those of jemalloc, which a fork does not need."""
     names = {thread.native_id: thread.name for thread in threading.enumerate()}
-    found = []
+    found = {}
     for thread in set(map(int, os.listdir("/proc/self/task"))) - {os.getpid()}:
         with contextlib.suppress(OSError), open(f"/proc/self/task/{thread}/comm", errors="replace") as comm:
-            found.append(names.get(thread) or comm.read().strip())
-    return sorted(name for name in found if name != "jemalloc_bg_thd")
+            found[thread] = names.get(thread) or comm.read().strip()
+    return {thread: name for thread, name in found.items() if name != "jemalloc_bg_thd"}
+
+
+def _library_of(native_id: int) -> str:
+    """Names the module that has started a thread, or else the module or shared library whose code it runs."""
+    for thread in threading.enumerate():
+        if thread.native_id == native_id and type(thread).__name__ != "_DummyThread":
+            module = getattr(vars(thread).get("_target"), "__module__", None) or type(thread).__module__
+            return str(vars(thread).get("_tandem_starter") or module)
+    with contextlib.suppress(OSError, IndexError, ValueError):  # The thread is busy, or the kernel does not tell.
+        return _library_on_stack(native_id).rpartition("-packages/")[2]
+    return "an unknown library"
+
+
+def _library_on_stack(native_id: int) -> str:
+    """Returns the library to which the stack of a waiting thread points most. Many native threads have no name."""
+    with open(f"/proc/self/task/{native_id}/syscall") as call, open("/proc/self/mem", "rb", buffering=0) as memory:
+        memory.seek(int(call.read().split()[-2], 16))  # The stack pointer.
+        words = memoryview(memory.read(2048)).cast("P")
+    found = []
+    for addresses, mode, *_, path in _mappings():
+        if "x" in mode and path.startswith("/") and not re.search(_RUNTIMES, path):
+            start, end = (int(address, 16) for address in addresses.split("-"))
+            found += [path for word in words if start <= word < end]
+    return max(found, key=found.count)
+
+
+def _note_starter(thread: threading.Thread, start: Callable[..., None] = threading.Thread.start) -> None:
+    """Replaces Thread.start during the import. The thread of an executor or a timer does not show whom it serves."""
+    modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(sys._getframe(1)))
+    general = "threading", "concurrent", "multiprocessing", "asyncio", "logging"
+    vars(thread)["_tandem_starter"] = next((name for name in modules if name.partition(".")[0] not in general), "")
+    start(thread)
+
+
+if _seeds:
+    _seeds.replace(threading.Thread, "start", _note_starter)
 
 
 # ---- fork.py: Forks workers from a process that has imported the program once.
