@@ -33,6 +33,9 @@ func TestPool_aDeadWorkerLeavesNoSharedMemory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if _, err := os.Stat("/sys/fs/cgroup/memory/memory.limit_in_bytes"); err != nil && c.memory > 0 {
+				t.Skip("needs cgroup v1: with v2, the kernel also kills the tracker")
+			}
 			cfg := forked(t, sharing)
 			cfg.Fork, cfg.Limits.Memory = c.isForked, c.memory
 			s := open(t, needs(t, cfg))

@@ -25,8 +25,7 @@ func (l Limit) Create() error {
 		return err
 	default:
 		_ = l.write("memory.swap.max", 0) // It fails if the kernel has no swap.
-		// The shim ends the tree. With memory.oom.group, the kernel would also kill the trackers that free shared memory.
-		return l.write("memory.max", l.Max)
+		return errors.Join(l.write("memory.max", l.Max), l.write("memory.oom.group", 1))
 	}
 }
 
