@@ -43,8 +43,27 @@ func TestCancel_aFailureAfterItReplacesTheOnlyWorker(t *testing.T) {
 	if !isKeptAfter("invalid") {
 		t.Fatal("the worker is replaced for a bad request")
 	}
+	if _, err := inference.Call(s.ctx(), s.to, "good"); err != nil { // It ends the streak of failures.
+		t.Fatal(err)
+	}
+	s.begin("doze", nil).end(t)
 	if isKeptAfter("fail") {
-		t.Error("the worker stays, although it fails after an interruption")
+		t.Error("the worker stays, although it fails right after an interruption")
+	}
+}
+
+func TestCancel_aUsualErrorAfterItKeepsTheWorker(t *testing.T) {
+	t.Parallel()
+	s := open(t, model(t, Config{Workers: 1}))
+	before := s.about().PID
+	for range 2 {
+		if _, err := inference.Call(s.ctx(), s.to, "fail"); err == nil {
+			t.Fatal("infer(fail) succeeds")
+		}
+		s.begin("doze", nil).end(t)
+	}
+	if s.about().PID != before {
+		t.Error("the worker is replaced for an error that it also raises without a cancel")
 	}
 }
 
