@@ -2108,6 +2108,19 @@ def _track_pools(module: Any) -> None:
         _wrap(cls, "__init__", new_result)
 
 
+def _end_feeders() -> None:
+    """Ends the threads that still write tasks to processes which joblib has killed at a cancel.
+
+    This process also has the reading end of the pipe, so such a thread would wait forever, and keep the job's data.
+    """
+    for thread in threading.enumerate():
+        for argument in getattr(thread, "_args", ()) if thread.name == "QueueFeederThread" else ():
+            with contextlib.suppress(AttributeError, OSError):
+                queue = argument.__self__
+                if type(queue).__module__.endswith("loky.process_executor") and queue._closed:
+                    queue._reader.close()
+
+
 def _track_children(children: dict[int, int]) -> None:
     """Records in children, by process id, which job has started each child process."""
     import multiprocessing.process
@@ -2354,6 +2367,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
                 with job._lock:
                     job._stop.thread = job._exposed = None
                     job._stop.unwatch()
+                _end_feeders()
         if hasattr(value, "__await__") or isinstance(value, types.AsyncGeneratorType):
             _current.set(None)  # A decorator has hidden an async handler. Its task is no leftover of the job.
             _worker.post(functools.partial(contextvars.copy_context().run, _start_task, job, call, value))

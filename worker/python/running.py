@@ -26,7 +26,7 @@ from .owners import _note_owner, _users
 from .processes import _helper_processes
 from .state import _worker
 from .tracing import _join_trace, _leave_trace
-from .tracking import _track_pools
+from .tracking import _end_feeders, _track_pools
 
 
 def _begin_job(job: Job, call: dict[str, Any]) -> None:
@@ -84,6 +84,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
                 with job._lock:
                     job._stop.thread = job._exposed = None
                     job._stop.unwatch()
+                _end_feeders()
         if hasattr(value, "__await__") or isinstance(value, types.AsyncGeneratorType):
             _current.set(None)  # A decorator has hidden an async handler. Its task is no leftover of the job.
             _worker.post(functools.partial(contextvars.copy_context().run, _start_task, job, call, value))

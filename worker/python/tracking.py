@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import concurrent.futures
+import contextlib
 import contextvars
 import functools
 import os
@@ -91,6 +92,19 @@ def _track_pools(module: Any) -> None:
 
     for cls in module.ApplyResult, module.IMapIterator:
         _wrap(cls, "__init__", new_result)
+
+
+def _end_feeders() -> None:
+    """Ends the threads that still write tasks to processes which joblib has killed at a cancel.
+
+    This process also has the reading end of the pipe, so such a thread would wait forever, and keep the job's data.
+    """
+    for thread in threading.enumerate():
+        for argument in getattr(thread, "_args", ()) if thread.name == "QueueFeederThread" else ():
+            with contextlib.suppress(AttributeError, OSError):
+                queue = argument.__self__
+                if type(queue).__module__.endswith("loky.process_executor") and queue._closed:
+                    queue._reader.close()
 
 
 def _track_children(children: dict[int, int]) -> None:
