@@ -15,6 +15,7 @@ import pytest
 from support import SLEEPER, are_gone, eventually
 
 import tandem
+from tandem import _route
 from tandem._dial import Dialer
 from tandem._http import ProtocolError, Response
 from tandem._io_asyncio import AsyncIO
@@ -194,6 +195,20 @@ def test_a_stale_connection_gets_no_request_before_its_close(connect, serve, mon
     with pytest.raises(tandem.Unavailable):
         connect(url, retry=0).call("a/b")
     eventually(lambda: results.qsize() == 4)
+
+
+def test_a_close_is_noticed_if_a_timer_fires_first(connect, serve, monkeypatch):
+    async def time_out(stream, seconds):
+        monkeypatch.setattr(_route, "_check_open", check)
+        waits.put(seconds)
+        eventually(lambda: not stream.is_quiet())
+
+    check, waits = _route._check_open, queue.Queue()
+    monkeypatch.setattr(_route, "_check_open", time_out)
+    monkeypatch.setattr(_route, "STALE_AGE", 0)
+    monkeypatch.setattr(_route, "CLOSE_WAIT", 0)
+    url, _ = serve(lambda _: waits.get(timeout=60), Peer.answer)
+    assert connect(url).call("a/b") == "done"
 
 
 def test_an_upload_that_breaks_off_is_sent_again(connect, serve):

@@ -92,11 +92,12 @@ class Route:
                 await _open_tunnel(stream, proxy, address, _due(deadline))
             if tls:
                 stream = await tls.wrap(stream, address.host, _due(deadline))
-            if (is_stale := time.monotonic() >= stale_at) or not stream.is_quiet():
-                with contextlib.suppress(TimeoutError):  # It is open. TLS may have sent a session ticket.
-                    seconds = min(CLOSE_WAIT, (deadline - time.monotonic()) / 2) if is_stale else 0
-                    Response().feed(await stream.receive(seconds))  # It raises for a close, or for another protocol.
-                    raise ProtocolError("it has answered before the request was sent")
+            if not stream.is_quiet():
+                await _check_open(stream, 0)
+            if time.monotonic() >= stale_at:
+                await _check_open(stream, min(CLOSE_WAIT, (deadline - time.monotonic()) / 2))
+                if not stream.is_quiet():  # After a stall, a timer may fire before the event loop reads the close.
+                    await _check_open(stream, 0)
             return stream, connected.peer
         except BaseException:
             stream.close()
@@ -115,6 +116,13 @@ def _head(prefix: str, common: Headers, method: str, path: str, *headers: Header
     """Returns a request up to its Content-Length. Of two headers with the same name, the later one counts."""
     distinct = {name.lower(): (name, value) for group in (common, *headers) for name, value in group}
     return f"{method} {prefix}{path} HTTP/1.1\r\n".encode() + header_lines(distinct.values())
+
+
+async def _check_open(stream: Stream, seconds: float) -> None:
+    """Raises OSError if an unused connection closes or answers within seconds. A session ticket of TLS is no answer."""
+    with contextlib.suppress(TimeoutError):
+        Response().feed(await stream.receive(seconds))  # It raises for a close, or for another protocol.
+        raise ProtocolError("it has answered before the request was sent")
 
 
 async def _open_tunnel(stream: Stream, proxy: Address, to: Address, deadline: float) -> None:
