@@ -42,8 +42,10 @@ class Middleware:
 
     Add it with `api.add_middleware(tandem.Middleware)`. It covers plain and async handlers, and WebSockets.
     It also cancels the work when a handler fails, or answers with a status of 400 or more. That includes the work of
-    a Client, and calls through a ThreadPoolExecutor, whose submit it wraps. Waiting for a run or reading it ends within
-    seconds after the visitor has left. Runs go on, and so do background tasks after a complete answer.
+    a Client. Runs go on, and so do background tasks after a complete answer.
+
+    Calls in a ThreadPoolExecutor, whose submit it wraps, end only if the visitor leaves. So does waiting for a run or
+    reading it. To detach a function from the request, use `pool.submit(contextvars.Context().run, function)`.
 
     BadRequest becomes 422, or 413 for a value that is too large. Canceled becomes 409, ConnectionLost 502,
     Unavailable 503 with Retry-After, and Timeout 504. The framework handles other errors, also the declared ones.
@@ -86,13 +88,13 @@ class Middleware:
 
 @functools.cache
 def _wrap_executors() -> None:
-    """Makes a function in a thread pool belong to the request that submits it. Pools pass on no context variables."""
+    """Makes a function in a thread pool belong to the visit that submits it. Pools pass on no context variables."""
     submit = concurrent.futures.ThreadPoolExecutor.submit
 
     @functools.wraps(submit)
     def submit_in_scope(pool: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
         is_isolated = any(cls.__name__ == "InterpreterPoolExecutor" for cls in type(pool).__mro__)  # It pickles fn.
-        if (scope := _scope.current.get()) and not is_isolated:
+        if (scope := _scope.current_visit()) and not is_isolated:  # It may be meant to outlast a failed request.
             fn = functools.partial(_run_in, scope, fn)
         return _run_in(None, submit, pool, fn, *args, **kwargs)  # A new thread must not inherit the request.
 
@@ -133,7 +135,8 @@ class _Request:
 
     def __init__(self, receive: Receive, send: Send) -> None:
         self._receive, self._send = receive, send
-        self.jobs: _scope.Scope[AsyncJob[Any]] = _scope.Scope()
+        self._visit: _scope.Scope[AsyncJob[Any]] = _scope.Scope()
+        self.jobs = _scope.Scope(self._visit)
         self._messages: asyncio.Queue[Message | Exception] = asyncio.Queue(READ_AHEAD)
         self._cancels: list[asyncio.Future[None]] = []
 
@@ -186,6 +189,8 @@ class _Request:
     def cancel_jobs(self, reason: str, closes: bool = True) -> None:
         """Unless closes, further jobs may begin, such as those of a background task."""
         jobs = self.jobs.take(reason, closes)
+        if reason == GONE:
+            jobs += self._visit.take(reason, closes)
         self._cancels += [asyncio.ensure_future(_cancel(job, reason)) for job in jobs if not job._has_ended]
 
     async def close(self) -> None:

@@ -63,7 +63,7 @@ class Attachment(RunReader):
         return Request("GET", _wire.path("runs", self.id, "events", logs=bool(self._logs), **query))
 
     async def _prepare(self) -> tuple[Request, list[Source]]:
-        self._scope = _scope.current.get()
+        self._scope = _scope.current_visit()
         return self._request(), []
 
     async def _start(self, request: Request) -> None:

@@ -479,7 +479,7 @@ class AsyncClient(_Schedules):
         With tree, it also waits for all descendants. Run.tree then says how many runs have failed.
         """
         gateway, deadline = self._gateway.for_caller(), time.monotonic() + _wire.seconds(timeout)
-        retry, scope = _outage.OutageRetry(gateway, deadline), _scope.current.get()
+        retry, scope = _outage.OutageRetry(gateway, deadline), _scope.current_visit()
         while True:
             if scope and scope.is_closed:
                 raise scope.canceled(begun=True)

@@ -18,7 +18,8 @@ class Scope(Generic[J]):
     reason = ""  # Why its jobs were last canceled.
     is_closed = False
 
-    def __init__(self) -> None:
+    def __init__(self, visit: Scope[J] | None = None) -> None:
+        self.visit = visit
         self._jobs: weakref.WeakSet[J] = weakref.WeakSet()
         self._lock = threading.Lock()
 
@@ -42,3 +43,9 @@ class Scope(Generic[J]):
 
 
 current: contextvars.ContextVar[Scope[Any] | None] = contextvars.ContextVar("tandem_scope", default=None)
+
+
+def current_visit() -> Scope[Any] | None:
+    """Returns the scope that ends only if the visitor leaves. The current one may also end with a failed handler."""
+    scope = current.get()
+    return scope and (scope.visit or scope)
