@@ -21,14 +21,20 @@ interface HonoContext {
 /** One request to the server. */
 class Visit {
   #control: AbortController | undefined; // Made at its first use, because most requests start no job.
+  #left: AbortController | undefined;
 
   get signal(): AbortSignal {
     return (this.#control ??= new AbortController()).signal;
   }
 
+  get left(): AbortSignal {
+    return (this.#left ??= new AbortController()).signal;
+  }
+
   /** Cancels the jobs, and refuses further ones. */
   leave(): void {
     (this.#control ??= new AbortController()).abort(gone);
+    (this.#left ??= new AbortController()).abort(gone);
   }
 
   /** Cancels the jobs if the status is an error. Further ones may begin. */
@@ -45,13 +51,16 @@ let visits: AsyncLocalStorage<Visit> | undefined;
 /** Returns the signal of the request for which the calling code runs. Its reason is a text. */
 export const currentVisit = (): AbortSignal | undefined => visits?.getStore()?.signal;
 
+/** Is like currentVisit, but the signal aborts only if the visitor leaves. A reader of a run may outlast a failed request. */
+export const visitorLeft = (): AbortSignal | undefined => visits?.getStore()?.left;
+
 /**
  * Cancels the calls, streams and programs of a request when its visitor leaves, or when it is answered with a status of
  * 400 or more. Add it before other middleware: with `app.use(middleware)` in Express and Hono, and with
  * `app.addHook("onRequest", middleware)` in Fastify.
  *
  * The handler gets Canceled, also for work that it starts after the visitor has left. If nothing catches that error, the
- * process ignores it. `wait` and `attach` end in the same way, but their runs go on. So does work after a complete answer.
+ * process ignores it. Runs go on, and so does work after a complete answer. `wait` and `attach` end only if the visitor leaves.
  *
  * A promise or timer belongs to the request that has started it. For work that several requests share, use a client with
  * `parent: false`. The server notices no disconnect while a handler leaves a large body unread.

@@ -4,7 +4,7 @@ import { errorOf, type Exit, NotFound, TandemError, Timeout } from "./errors.js"
 import type { Frame, Progress } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { canceled, type CancelOptions, Job } from "./job.js";
-import { ignoreUncaughtCancels } from "./middleware.js";
+import { ignoreUncaughtCancels, visitorLeft } from "./middleware.js";
 import { pageLeft, pageShown } from "./page.js";
 import { offline } from "./offline.js";
 import { type Parent, parentHeader } from "./parent.js";
@@ -275,8 +275,9 @@ const maxPoll = 20_000;
 /** How long after its timeout wait still takes an answer. Even with a timeout of 0, it returns a run that is over. */
 const waitSlack = 5000;
 
-/** Waits for the end of a run. It throws Canceled when the web request of the caller ends first. */
-export async function wait<Result>(gateway: Gateway, id: string, { visit }: Parent, options: WaitOptions): Promise<Run<Result>> {
+/** Waits for the end of a run. It throws Canceled if the visitor of the caller's web request leaves first. */
+export async function wait<Result>(gateway: Gateway, id: string, parent: Parent, options: WaitOptions): Promise<Run<Result>> {
+  const visit = parent.visit && visitorLeft();
   const control = new AbortController();
   const undo = [
     onAbort(options.signal, (reason) => control.abort(reason)),
@@ -329,7 +330,7 @@ export async function cancel(gateway: Gateway, id: string, why: CancelOptions, s
 }
 
 /** Reads the output of a run, and attaches again after the last frame if the connection is lost. */
-export function attach<Value, Result>(gateway: Gateway, id: string, { visit }: Parent, opts: AttachOptions): Promise<Job<Value, Result>> {
+export function attach<Value, Result>(gateway: Gateway, id: string, parent: Parent, opts: AttachOptions): Promise<Job<Value, Result>> {
   async function* frames(_: AbortSignal, signal: AbortSignal): AsyncGenerator<Frame, void> {
     const free = await gateway.reserve(1, { signal });
     try {
@@ -373,7 +374,7 @@ export function attach<Value, Result>(gateway: Gateway, id: string, { visit }: P
     cancel: (whole, why) => cancel(gateway, whole, why).then(() => ({})),
     isRun: true,
     signal: opts.signal,
-    visit,
+    visit: parent.visit && visitorLeft(),
     after: opts.after,
     onLog: opts.onLog,
   });

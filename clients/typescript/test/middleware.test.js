@@ -190,8 +190,8 @@ test("the cancel of a pipeline need not be caught", async (t) => {
 });
 
 for (const [name, answer, read] of [
-  ["wait", () => {}, (client) => client.wait("abcdef")],
-  ["attach", started, async (client) => (await client.attach("abcdef")).result()],
+  ["wait", () => {}, (client, options) => client.wait("abcdef", options)],
+  ["attach", started, async (client, options) => (await client.attach("abcdef", options)).result()],
 ]) {
   test(`leaving ends ${name}, which need not be caught, and does not cancel the run`, async (t) => {
     const { client, requests } = await serving(t, [answer]);
@@ -207,6 +207,19 @@ for (const [name, answer, read] of [
     leave();
     await eventually(() => reason && socket.destroyed);
     assert.deepEqual([reason, requests.length], [gone, 1]);
+  });
+
+  test(`${name} outlasts a request that fails`, async (t) => {
+    const { client, requests } = await serving(t, [answer]);
+    const [control, own] = [new AbortController(), new Error("the test is over")];
+    let outcome;
+    const url = await listen(t, createServer((req, res) => middleware(req, res, async () => {
+      outcome = read(client, { signal: control.signal }).catch((error) => error);
+      await eventually(() => requests[0]);
+      res.on("close", () => control.abort(own)).writeHead(504).end();
+    })));
+    await (await fetch(url)).text();
+    assert.equal(await outcome, own);
   });
 }
 
