@@ -6,7 +6,11 @@
 - With anything else, such as a serializer, it has no plan.
 
 A plan is two functions, which are compiled from pydantic's schema as dataclasses compiles an __init__. For list[int],
-both come down to `[item if type(item) is int else unusual() for item in value]`. No value or message becomes source.
+both come down to `[item if type(item) is int else unusual() for item in value]`.
+Closures would cost a call for each field and item, which takes longer than the check itself.
+
+No value or message becomes source. Nor does any text of the user, except for the names and aliases of fields: _fields
+requires that those are exactly str, and they appear only as literals, with !r. All else goes through _constant.
 
 A plan refuses nothing. It leaves what it does not expect to the general way of _values, and writes the same messages.
 What this file does not know in a schema of pydantic needs the check, or has no plan.
@@ -141,13 +145,14 @@ class _Compiler:
         self._definitions: dict[str, Any] = {}
         self._calls: dict[str, str] = {}  # For each definition, the source of a call, with {} for the value.
         self._globals = {**vars(_walk), "isfinite": math.isfinite, "new": object.__new__, "put": object.__setattr__}
+        self._globals.update(type=type, len=len, str=str, float=float, dict=dict)  # Python 3.9 finds them sooner here.
         self._names = (f"_{number}" for number in itertools.count())
 
     def compile(self, schema: Any) -> Any:
         """Returns a function of a value, a Walk and a depth."""
         self._definitions = {each["ref"]: each for each in schema.get("definitions", ())}
         [root] = schema.get("schema", schema)["items_schema"]
-        self._define("convert", [f"return {self._convert(root, 'value')}"])
+        self._define_as("convert", self._convert(root, "value"))
         if any(map(_passes_on_config, self.kinds)):  # pydantic shows one form of a class that may have several.
             require(all(each["type"] in ("model", "enum") for each in self._definitions.values()))
         return self._globals["convert"]
@@ -159,12 +164,20 @@ class _Compiler:
         except (SyntaxError, MemoryError):  # Python's parser limits nesting.
             raise Unusual from None
 
-    def _call(self, body: list[str], x: str) -> str:
-        """Returns the source that runs statements, in which x is called value."""
-        self._define(name := next(self._names), body)
+    def _define_as(self, name: str, expression: str) -> None:
+        """Defines a function that returns expression. One that would only call another function is that function."""
+        if called := self._globals.get(expression.removesuffix("(value, walk, depth)")):
+            self._globals[name] = called
+        else:
+            self._define(name, [f"return {expression}"])
+
+    def _call(self, kind: type, body: list[str], x: str) -> str:
+        """Returns the source that requires x to be a kind, and runs statements in which it is called value."""
+        self._define(name := next(self._names), [f"if not {self._is('value', kind)}: unusual()", *body])
         return f"{name}({x}, walk, depth)"
 
     def _constant(self, value: Any) -> str:
+        """Returns a name by which source can refer to value."""
         name = next(self._names)
         self._globals[name] = value
         return name
@@ -207,7 +220,7 @@ class _Compiler:
         if (ref := schema["schema_ref"]) not in self._calls:
             name = next(self._names)
             self._calls[ref] = _only_if(f"depth < {MAX_DEPTH}", name + "({}, walk, depth + 1)")  # It ends a cycle.
-            self._define(name, [f"return {self._convert(self._definitions[ref], 'value')}"])
+            self._define_as(name, self._convert(self._definitions[ref], "value"))
         return self._calls[ref].format(x)
 
     def _of_any(self, _: Any, x: str) -> str:
@@ -238,7 +251,7 @@ class _Compiler:
         if not self._is_writing:
             value = f"{self._constant(_tagged.READERS[tag])}({x}[{tag!r}])"
             if kind is Decimal:
-                value = self._call([f"return {_only_if('value.is_finite()', 'value')}"], value)
+                value = self._call(kind, [f"return {_only_if('value.is_finite()', 'value')}"], value)
             return _only_if(_has_tag(x, tag, "list" if kind in (datetime, time, timedelta) else "str"), value)
         content = f"{self._constant(write)}({x})"
         checked = f"arrives({x}, {tag!r}, {content})"
@@ -286,15 +299,27 @@ class _Compiler:
         require(kind in (list, tuple) or self._is_key(schema))
         tag, item = "$" + kind.__name__, next(self._names)
         source = x if self._is_writing or kind is list else f"{x}[{tag!r}]"
-        items = f"[{self._convert(schema, item)} for {item} in {source}]"
+        items = f"([{self._convert(schema, item)} for {item} in {source}] if {source} else [])"
         if schema == _ANY:
             items = f"walk.write(list({x}), depth)" if self._is_writing else f"walk.read({source})"
-        elif scalar := _SCALARS.get(schema["type"]):
-            are_plain = f"are_plain({source}, {self._constant(scalar)}, {self._is_writing})"
-            items = f"(list({source}) if len({source}) > {_FEW} and {are_plain} else {items})"
+        elif self._is_writing and schema["type"] == "tuple" and "variadic_item_index" not in schema:
+            kinds = [_SCALARS.get(each["type"]) for each in schema["items_schema"]]
+            if all(kinds):
+                items = f"(len({x}) > {_FEW} and write_plain_tuples({x}, {self._constant(kinds)}) or {items})"
+        items = self._in_bulk("plain_list", schema, source, items)
         if self._is_writing or kind is list:
             return _only_if(self._is(x, kind), items if kind is list else f"{{{tag!r}: {items}}}")
         return _only_if(_has_tag(x, tag, "list"), f"{kind.__name__}({items})")
+
+    def _in_bulk(self, function: str, schema: Any, x: str, one_by_one: str) -> str:
+        """Tries a function of _walk first, if x has many items and schema is that of a scalar or of a list of them."""
+        if has_rows := schema["type"] == "list":
+            schema = schema.get("items_schema", _ANY)
+        forms = ["none", schema["schema"]["type"]] if schema["type"] == "nullable" else [schema["type"]]
+        if forms[-1] not in _SCALARS:
+            return one_by_one
+        kinds = self._constant({_SCALARS[form] for form in forms})
+        return f"(len({x}) > {_FEW} and {function}({x}, {kinds}, {has_rows}, {self._is_writing}) or {one_by_one})"
 
     def _of_dict(self, schema: Any, x: str) -> str:
         """With keys that are text, a dict is an object in JSON. Otherwise it is a list of pairs."""
@@ -305,14 +330,16 @@ class _Compiler:
         require(not any(str(choice).startswith("$") for choice in choices))
         [kind] = set(map(type, choices)) or [_KINDS[found["type"]]]
         k, v = next(self._names), next(self._names)
-        key, item = self._convert(keys, k), self._convert(schema.get("values_schema", _ANY), v)
+        values = schema.get("values_schema", _ANY)
+        key, item = self._convert(keys, k), self._convert(values, v)
         if kind is str:
             key = key if choices else _only_if(f"type({k}) is str and ('$' not in {k} or {k}[0] != '$')", key)
-            return _only_if(f"type({x}) is dict", f"{{{key}: {item} for {k}, {v} in {x}.items()}}")
+            items = f"{{{key}: {item} for {k}, {v} in {x}.items()}}"
+            return _only_if(f"type({x}) is dict", items if choices else self._in_bulk("plain_dict", values, x, items))
         if self._is_writing:
             pairs = f"{{'$dict': [[{key}, {item}] for {k}, {v} in {x}.items()]}}"
         else:
-            has_pairs = f"{_has_tag(x, '$dict', 'list')} and are_plain({x}['$dict'], list, False)"
+            has_pairs = f"{_has_tag(x, '$dict', 'list')} and are_plain({x}['$dict'], {{list}}, False)"
             pairs = _only_if(has_pairs, f"{{{key}: {item} for {k}, {v} in {x}['$dict']}}")
         return _only_if(f"type({x}) is dict", f"({pairs} if {x} else {{}})")
 
@@ -337,11 +364,10 @@ class _Compiler:
         items = "".join(f"{self._convert(schema, name)}, " for schema, name in zip(schemas, names))
         body = [*([] if kind is tuple else [self._check_class(kind, [])]), f"[{', '.join(names)}] = value"]
         if self._is_writing:
-            return _only_if(self._is(x, kind), self._call([*body, f"return {{'$tuple': [{items}]}}"], x))
-        body.append(
-            f"return ({items})" if kind is tuple else f"return tuple.__new__({self._constant(kind)}, ({items}))"
-        )
-        return _only_if(_has_tag(x, "$tuple", "list"), self._call(body, f"{x}['$tuple']"))
+            return self._call(kind, [*body, f"return {{'$tuple': [{items}]}}"], x)
+        untag = "if len(value) != 1 or type(value := value['$tuple']) is not list: unusual()"
+        made = f"({items})" if kind is tuple else f"tuple.__new__({self._constant(kind)}, ({items}))"
+        return self._call(dict, [untag, *body, f"return {made}"], x)
 
     def _check_class(self, kind: type, names: list[str]) -> str:
         name = self._constant(kind)
@@ -360,8 +386,9 @@ class _Compiler:
             body += "for key in row:", f"    if type(key) is not str or key not in {names}: unusual()"
             # Parts must be in the order of the message.
             body.append(f"if len(walk.parts) > count: require(list(row) == list(filter(row.__contains__, {names})))")
-        body.append(f"return {_only_if('len(row) == len(value)', 'row')}")
-        return _only_if(f"type({x}) is dict", self._call(body, x))
+        else:
+            body.append("if len(row) != len(value): unusual()")
+        return self._call(dict, [*body, "return row"], x)
 
     def _of_dataclass(self, schema: Any, x: str) -> str:
         fields = {field["name"]: field for field in self._within(schema, "dataclass-args")["fields"]}
@@ -374,8 +401,8 @@ class _Compiler:
     def _record(self, kind: type, schemas: dict[str, Any], x: str, is_model: bool) -> str:
         statements = self._write_record if self._is_writing else self._read_record
         body = statements(kind, self._fields(schemas, has_aliases=is_model), is_model)
-        call = self._call([self._check_class(kind, list(schemas)), "row = {}", *body], x)
-        return _only_if(self._is(x, kind if self._is_writing else dict), call)
+        check = self._check_class(kind, list(schemas))
+        return self._call(kind if self._is_writing else dict, [check, "row = {}", *body], x)
 
     def _write_record(self, kind: Any, fields: list[_Field], is_model: bool) -> Iterator[str]:
         """Yields the statements that write a record, with the same note as _marks."""
@@ -394,7 +421,7 @@ class _Compiler:
                 yield f"if {name!r} not in given: unset.append({key!r})"
             elif default := empty_default(kind.__dataclass_fields__[name]):
                 yield f"if {self._is('item', default)} and not item: unset.append({key!r})"
-        member = f"'class': {origin(kind).__name__!r}" if origin(kind) in self._classes.in_unions else ""
+        member = f"'class': {self._constant(origin(kind).__name__)}" if origin(kind) in self._classes.in_unions else ""
         note = f"{{'unset': unset, {member}}} if unset else {{{member}}}"
         statement = "unusual()" if self._classes.sees_all_keys else f"row[{NOTE!r}] = {note}"
         yield statement if member else f"if unset: {statement}"

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import math
 import types
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from decimal import Decimal
+from itertools import chain
+from operator import itemgetter
 from typing import Any, NoReturn
 
 from . import _tagged
@@ -77,13 +79,42 @@ def _require_like_json(items: Collection[Any], depth: int) -> None:
             _require_like_json(item, depth + 1)
 
 
-def are_plain(items: Collection[Any], kind: type, is_writing: bool) -> bool:
-    """Reports whether all items have the type kind, and are the same in a message. Its loops run in C."""
-    if not {kind}.issuperset(map(type, items)):
+def are_plain(items: Collection[Any], kinds: set[type], is_writing: bool) -> bool:
+    """Reports whether all items have one of the types, and are the same in a message. Its loops run in C."""
+    if not kinds.issuperset(map(type, items)):
         return False
-    if kind is float and is_writing:
-        return math.isfinite(sum(items))
-    return kind is not str or all(map(str.isascii, items))
+    present = filter(None, items) if len(kinds) > 1 else items  # A second type is that of None.
+    if float in kinds and is_writing:
+        return math.isfinite(sum(present))
+    return str not in kinds or all(map(str.isascii, present))
+
+
+def plain_list(items: Iterable[Any], kinds: set[type], has_rows: bool, is_writing: bool) -> list[Any] | None:
+    """Returns a copy of plain items, or with has_rows of lists of them. For anything else, it returns None."""
+    leaves = copy = list(items)
+    if has_rows:
+        require({list}.issuperset(map(type, copy)))
+        copy = list(map(list.copy, copy))
+        leaves = list(chain.from_iterable(copy))
+    return copy if are_plain(leaves, kinds, is_writing) else None
+
+
+def plain_dict(items: dict[Any, Any], kinds: set[type], has_rows: bool, is_writing: bool) -> dict[str, Any] | None:
+    """Is like plain_list, for the values of a dict with keys that are text."""
+    copy = items.copy()  # Another thread must not move a value to another key.
+    if not are_plain(copy, {str}, is_writing) or "$" in "".join(copy):
+        return None
+    if not (values := plain_list(copy.values(), kinds, has_rows, is_writing)):
+        return None
+    return dict(zip(copy, values)) if has_rows else copy
+
+
+def write_plain_tuples(items: Iterable[Any], kinds: list[type]) -> list[Any] | None:
+    """Writes tuples with a plain item of each type. For anything else, it returns None."""
+    rows = list(items)
+    require({tuple}.issuperset(map(type, rows)) and {len(kinds)}.issuperset(map(len, rows)))
+    is_plain = all(are_plain(list(map(itemgetter(i), rows)), {kind}, True) for i, kind in enumerate(kinds))
+    return [{"$tuple": [*row]} for row in rows] if is_plain else None
 
 
 def arrives(value: Any, tag: str, content: Any) -> Any:
