@@ -10,7 +10,7 @@ import dataclasses
 import enum
 import numbers
 import operator
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from decimal import Decimal
 from functools import cached_property
 from itertools import repeat
@@ -40,7 +40,7 @@ class Comparison:
     declared: Mapping[type, Declared]
     refuses_bool: Callable[[], bool]  # Whether a strict part of the annotation forbids a bool that became a number.
     reader: Reader | None = None
-    exact_frames: bool = False  # If not, data frames have passed the user's serializer, and their equals decides.
+    exact: Collection[str] = ()  # Objects of libraries with other names have passed a serializer, so equality decides.
 
     difference = ""  # What differs although the values are equal.
     dropped: set[str] = dataclasses.field(default_factory=set)  # The fields of a result that its class lacks.
@@ -103,7 +103,7 @@ class Comparison:
             try:
                 _libraries.check(name, sent, arrived, self._whole)
             except Refused as refused:
-                if self.exact_frames or not _is_equal(sent, arrived):
+                if name in self.exact or not _is_equal(sent, arrived):
                     raise
                 self.difference = self.difference or f"{type(sent).__name__}{refused.path} {refused.why}"
         elif not _is_equal(sent, arrived):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import collections
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from pydantic import BaseModel
@@ -25,8 +25,11 @@ _MAY_BE_EMPTY = SIMPLE | {list, tuple, dict, *SETS}
 class Marker:
     """With is_explicit, all objects name their class. Without it, only those of declared classes do."""
 
-    def __init__(self, classes: Classes, declared: Mapping[type, Declared], is_explicit: bool) -> None:
+    def __init__(
+        self, classes: Classes, declared: Mapping[type, Declared], is_explicit: bool, names: Collection[str]
+    ) -> None:
         self._classes, self._declared, self._is_explicit = classes, declared, is_explicit
+        self._names = names  # The classes of libraries that it may name. Within their objects, it may name all.
         self._is_inside = False  # Whether it is within an object of a library, where no annotation applies.
 
     def mark(self, value: Any, dumped: Any) -> Any:
@@ -41,8 +44,8 @@ class Marker:
             return self._record(value, dumped)
         if not self._is_explicit:
             return self._items(value, dumped)
-        if dumped is value and (name := _libraries.name_of(value)):
-            return self._of_library(name, value)
+        if (name := _libraries.name_of(value)) and (self._is_inside or name in self._names):
+            return self._of_library(name, value) if dumped is value else dumped
         if not (name := self._classes.name_of(kind)):
             return self._items(value, dumped)
         if isinstance(value, SECRETS):

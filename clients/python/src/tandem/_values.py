@@ -15,13 +15,13 @@ import functools
 import inspect
 import json
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 import pydantic
 import pydantic_core
 
-from . import _libraries, _schema, _tagged
+from . import _frames, _libraries, _schema, _tagged
 from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same, matches
 from ._errors import BadValue
@@ -45,11 +45,16 @@ class _Form(NamedTuple):
     mode: Mode  # A type may have a serializer only for JSON.
     is_explicit: bool = False  # Whether objects name their class.
     only_set: bool = False  # Whether unset fields are left out. No note reaches a model behind a serializer.
+    is_last_resort: bool = False  # Whether objects of libraries name their class even if the annotation converts them.
 
 
 _EXPLICIT = _Form("python", is_explicit=True)
-# Released packages do not read the explicit ones.
-_FORMS = _Form("python"), _Form("json"), _EXPLICIT, _EXPLICIT._replace(mode="json"), _Form("python", only_set=True)
+_LAST_RESORT = _EXPLICIT._replace(is_last_resort=True)
+# The order keeps each value in the form in which released packages send it. _needs_json relies on that.
+_FORMS = (
+    *(_Form("python"), _Form("json"), _EXPLICIT, _EXPLICIT._replace(mode="json"), _Form("python", only_set=True)),
+    *(_LAST_RESORT, _LAST_RESORT._replace(mode="json")),
+)
 
 
 class Codec:
@@ -123,6 +128,8 @@ class Codec:
         """Returns the first form in which value arrives without any difference, or else the first equal one."""
         refusals, equal = {}, None
         for form in _FORMS:
+            if equal and form.is_last_resort:
+                break
             try:
                 written = self._write_as(value, parts, form, for_plain)
             except Refused as refused:
@@ -134,7 +141,7 @@ class Codec:
                 return written
             equal = equal or written
         if not equal:
-            raise refusals[_EXPLICIT]  # That form takes the most values, so it blames no field that could travel.
+            raise refusals[_LAST_RESORT]  # That form takes the most values, so it blames no field that could travel.
         return equal
 
     def _write_as(self, value: Any, parts: list[Any], form: _Form, for_plain: bool) -> _Written:
@@ -166,7 +173,7 @@ class Codec:
             return self._refuses_bool(Reader(parts, self._make, is_own=True).read(written.data))
 
         comparison = self._comparison(refuses_bool)
-        comparison.exact_frames = form.is_explicit
+        comparison.exact = self._library_names(form)
         comparison.check(value, written.arrived, written.arrived)
         written.difference = comparison.difference
         depends_on_type = form.mode == "json" or self._classes.has_serializer
@@ -187,11 +194,18 @@ class Codec:
 
     def _marked(self, value: Any, form: _Form) -> Any:
         """Returns pydantic's dump of value, with the notes and class names of _marks."""
-        mode, is_explicit, only_set = form
+        mode, is_explicit, only_set, _ = form
         dumped = self._dump_or_keep(value, mode) if is_explicit else self._dump(value, mode, True, only_set)
         if is_explicit or self._classes.fields or self._declared:
-            return Marker(self._classes, self._declared, is_explicit).mark(value, dumped)
+            return Marker(self._classes, self._declared, is_explicit, self._library_names(form)).mark(value, dumped)
         return dumped
+
+    def _library_names(self, form: _Form) -> Collection[str]:
+        """Returns the classes of libraries that a form names. Released packages know only the names of frames."""
+        if not form.is_explicit:
+            return ()
+        may_convert = self._classes.has_serializer or self._classes.sees_all_keys or self._classes.wanted
+        return _frames.NAMES if may_convert and not form.is_last_resort else _libraries.NAMES
 
     def read(self, data: Any, parts: Sequence[Any], dropped: set[str] | None = None) -> Any:
         """Undoes write. With dropped, it adds the names of unknown fields to that, and does not refuse them."""
