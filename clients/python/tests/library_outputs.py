@@ -27,6 +27,7 @@ def of_numpy():
     np.timedelta64(1, "ns")
     np.histogram([1, 2, 2])
     np.ones(2).dtype
+    np.ones(2, [("m/s", "f4", (2,)), ("b", [("c", "i1")])])
     np.ones(2, [("a", "i2")])[0]
     np.ones(2, np.float32).mean()
     """

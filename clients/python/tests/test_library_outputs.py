@@ -2,10 +2,11 @@
 
 import re
 from datetime import datetime
-from typing import Any
+from typing import Annotated, Any, Union
 
 import numpy as np
 import pandas as pd
+import pydantic
 import pytest
 from drawn import answer, signature
 from library_outputs import LIBRARIES, outputs, sales
@@ -54,6 +55,40 @@ def test_what_released_packages_read_gets_no_new_name():
     assert re.findall(r"\$is:([\w.]+)", str(_tagged.unpack(message)[0])) == ["pandas.DataFrame"]
 
 
+TO_TIME = pydantic.BeforeValidator(pd.Timestamp)
+AS_TEXT = pydantic.PlainSerializer(lambda time: time.isoformat())
+TO_INDEX = pydantic.BeforeValidator(lambda items: pd.Index(items))
+AS_LIST = pydantic.PlainSerializer(lambda index: index.tolist(), when_used="json")
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (Annotated[pd.Timestamp, TO_TIME], pd.Timestamp("2024")),
+        (Annotated[pd.Timestamp, TO_TIME, AS_TEXT], pd.Timestamp("2024", tz="Asia/Tokyo")),
+        (Annotated[pd.Index, TO_INDEX, AS_LIST], pd.Index([1], dtype="int8")),
+        (Union[np.float64, float], np.float64(1)),
+    ],
+)
+def test_what_its_annotation_converts_gets_no_new_name_beside_a_secret(annotation, value):
+    both, sent = signature(tuple[annotation, pydantic.SecretStr]), (value, pydantic.SecretStr("a"))
+    message = both.write_result(sent, True)
+    assert re.findall(r"\$is:([\w.]+)", str(_tagged.unpack(message)[0])) == ["SecretStr"]
+    assert both.read_result(message) == sent
+
+
+def test_a_tuple_that_a_released_package_sends_as_a_list_is_read():
+    message = _tagged.pack(["2024-01-01T00:00:00", {"$is:SecretStr": {"$secret": 0}}], [b'"a"'])
+    arrived = signature(tuple[Annotated[pd.Timestamp, TO_TIME], pydantic.SecretStr]).read_result(message)
+    assert arrived == (pd.Timestamp("2024"), pydantic.SecretStr("a"))
+
+
+@pytest.mark.parametrize("dtype", ["M8[s/0]", [["a", "m8[s/0]"]], [["a", "i8", "M8[s/0]"]]])
+def test_a_dtype_that_would_crash_numpy_is_refused(dtype):
+    with pytest.raises(tandem.BadValue, match="no valid dtype"):
+        signature(Any).read_result(_tagged.pack({"$array": [0, [0], dtype]}, [b""]))
+
+
 def test_other_languages_get_predictions_and_records():
     value = [np.array(["a"], dtype=object), {"day": pd.Timestamp("2024-01-02")}]
     assert signature(Any).write_result(value, False) == [["a"], {"day": "2024-01-02T00:00:00"}]
@@ -77,8 +112,34 @@ def test_a_refusal_says_what_works(annotation, value, advice):
         answer(annotation, value)
 
 
-def test_large_objects_without_bytes_are_refused():
-    index = {"names": [None], "range": [0, 10**7, 1]}
-    for message in {"$is:numpy.ndarray": [[], [10**7, 0], False]}, {"$is:pandas.Index": [index]}:
-        with pytest.raises(tandem.BadValue, match="empty items"):
-            signature(Any).read_result(message)
+def objects(*items):
+    return {"$is:numpy.ndarray": [list(items), [len(items)], False]}
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "why"),
+    [
+        ("numpy.ndarray", [[], [10**7, 0], False], "empty items"),
+        ("numpy.ndarray", [[objects("a")], [1], True], "wants str"),
+        ("numpy.generic", [objects(1)], "would arrive as ndarray"),
+        ("pandas.Index", [{"names": [None], "range": [0, 10**7, 1]}], "to_numpy"),
+        ("pandas.Period", [1, "1" * 100], "no valid frequency"),
+        ("pandas.Timestamp", ["now", "s", None], "wants int"),
+        ("pandas.StringArray", [objects(["a"]), "python", {"$is:pandas.NAType": []}], "wants str"),
+        ("pandas.Categorical", [[0], ["a"], False], "wants Index"),
+        ("pandas.SparseArray", [objects(1), [[1], [2]]], "wants a scalar"),
+        ("pandas.SparseArray", [["a", "bc"], 0], "wants an array"),
+    ],
+)
+def test_content_that_no_sender_writes_is_refused(name, content, why):
+    with pytest.raises(tandem.BadValue, match=why):
+        signature(Any).read_result({f"$is:{name}": content})
+
+
+@pytest.mark.parametrize("columns", [{}, {"a": [1, 2]}])
+def test_a_column_that_is_too_short_is_not_filled_up(columns):
+    pytest.importorskip("pyarrow")
+    data, parts = _tagged.unpack(signature(Any).write_result(pd.DataFrame(columns, index=range(2)), True))
+    data["$is:pandas.DataFrame"]["objects"] = {"0": [1]}
+    with pytest.raises(tandem.BadValue, match="does not fit"):
+        signature(Any).read_result(_tagged.pack(data, parts))

@@ -95,6 +95,8 @@ def _to_pandas(table: Any, written: dict[str, Any]) -> Any:
     pandas, index = need("pandas"), read_axis(written["index"])
     frame = table.to_pandas().copy() if table.num_columns else pandas.DataFrame(index=index)  # A copy is writable.
     for key, items in written["objects"].items():
+        if key not in frame or (items is not None and len(items) != len(frame)):  # pandas would fill the column up.
+            raise ValueError("a column does not fit its frame")
         frame[key] = pandas.Series(frame[key] if items is None else items, dtype=getattr(items, "dtype", object))
     frame.index, frame.columns, frame.attrs = index, read_axis(written["columns"]), written["attrs"]
     return frame
@@ -121,10 +123,16 @@ def read_axis(written: dict[str, Any]) -> Any:
     axis = pandas.MultiIndex.from_arrays(levels) if written["multi"] else levels[0]
     if written["freq"]:
         try:
-            axis.freq = written["freq"]
+            axis.freq = frequency(written["freq"])
         except ValueError:
             raise Refused("has an index with a custom frequency: set index.freq = None", is_final=True) from None
     return axis.set_names(written["names"])
+
+
+def frequency(text: Any) -> str:
+    if type(text) is not str or len(text) > 64:  # pandas takes quadratic time to parse it. Its own are much shorter.
+        raise ValueError("it has no valid frequency")
+    return text
 
 
 def _check_size(stream: bytes) -> None:

@@ -7,13 +7,13 @@ a name refuses the message.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import timezone
 from typing import Any
 
 from . import _frames
-from ._frames import need
-from ._tagged import Reader, Refused, is_array
+from ._frames import frequency, need
+from ._tagged import MAX_FREE_ITEMS, Reader, Refused, is_array
 
 _PACKAGES = "numpy", "pandas", "polars", "pyarrow"
 TIMES = "pandas.Timestamp", "pandas.Timedelta"  # Without nanoseconds, the types of datetime can stand for them.
@@ -44,12 +44,17 @@ def write(name: str, value: Any, mark: Callable[[Any], Any] = list) -> Any:
 
 
 def read(reader: Reader, name: str, content: Any) -> Any:
+    """Undoes write. Anybody can send any content, so a reader checks what its library would convert."""
     if name in _frames.NAMES:
         return _frames.read(name, content)
     if name == "numpy.ndarray":
         return _read_objects(reader, *content)
     value = _KINDS[name][1](need(name.partition(".")[0]), *content)
+    if name_of(value) != name:
+        raise Refused(f"cannot be read as {name}: it would arrive as {type(value).__name__}", is_final=True)
     if type(value).__name__ == "RangeIndex":
+        if len(value) > MAX_FREE_ITEMS:
+            raise Refused(f"is a range of more than {MAX_FREE_ITEMS} items: use value.to_numpy()", is_final=True)
         reader.count_free(len(value))
     return value
 
@@ -62,14 +67,30 @@ def check(name: str, sent: Any, arrived: Any, check_value: Callable[[Any, Any], 
         _frames.check_column(sent, arrived, check_value)
     elif getattr(sent, "dtype", None) != getattr(arrived, "dtype", None):
         raise Refused(f"has the dtype {sent.dtype}, but would arrive as {arrived.dtype}: use value.astype(object)")
+    elif name == "pandas.Timestamp" and write(name, sent) != write(name, arrived):
+        raise Refused("would arrive with another time, zone or unit")
     elif name == "numpy.ndarray":
         check_value(sent.tolist(), arrived.tolist())
     else:
         check_value(write(name, sent), write(name, arrived))
 
 
+def _expect(items: Iterable[Any], *kinds: type) -> None:
+    """Libraries convert other types, at any cost. The text of nested arrays, for one, doubles with each level."""
+    if not all(issubclass(kind, kinds) for kind in set(map(type, items))):
+        raise TypeError(f"its content wants {kinds[0].__name__}")
+
+
+def _column(array: Any) -> Any:
+    if not is_array(array) or array.ndim != 1:
+        raise TypeError("its content wants an array with one dimension")
+    return array
+
+
 def _read_objects(reader: Reader, items: list[Any], shape: list[int], is_text: bool) -> Any:
-    array = need("numpy").fromiter(list.copy(items), object).reshape(shape)  # numpy.array would look into lists.
+    _expect([items, shape], list)
+    _expect(items, str if is_text else object)
+    array = need("numpy").fromiter(items, object).reshape(shape)  # numpy.array would look into lists.
     reader.count_free(math.prod(filter(None, array.shape)) - array.size)
     return array.astype("T") if is_text else array
 
@@ -81,6 +102,8 @@ def _write_timestamp(stamp: Any) -> list[Any]:
 
 
 def _read_timestamp(pandas: Any, count: int, unit: str, zone: Any) -> Any:
+    if type(count) is not int or unit not in ("s", "ms", "us", "ns"):
+        raise TypeError("its content wants int and a unit")
     stamp = pandas.Timestamp(need("numpy").datetime64(count, unit))
     if zone is None:
         return stamp
@@ -94,8 +117,20 @@ def _write_text(array: Any) -> list[Any]:
 
 
 def _read_text(pandas: Any, items: Any, storage: str, missing: Any) -> Any:
+    _expect(_column(items), str, type(None))
     options = {} if missing is pandas.NA else {"na_value": missing}  # pandas has this option from version 2.3 on.
     return pandas.array(items, pandas.StringDtype(storage, **options))
+
+
+def _read_categorical(pandas: Any, codes: Any, categories: Any, ordered: bool) -> Any:
+    _expect([categories], pandas.Index)
+    return pandas.Categorical.from_codes(_column(codes), categories, ordered)
+
+
+def _read_sparse(pandas: Any, items: Any, fill: Any) -> Any:
+    if not pandas.api.types.is_scalar(fill):  # Each item would be compared with each of its items.
+        raise TypeError("its content wants a scalar")
+    return pandas.arrays.SparseArray(_column(items), fill_value=fill)
 
 
 # For each class, one function returns the content. The other gets the package and the items of the content.
@@ -106,7 +141,7 @@ _KINDS: dict[str, tuple[Callable[[Any], list[Any]], Callable[..., Any]]] = {
     "pandas.NAType": (lambda _: [], lambda pd: pd.NA),
     "pandas.Timestamp": (_write_timestamp, _read_timestamp),
     "pandas.Timedelta": (lambda span: [span.asm8], lambda pd, span: pd.Timedelta(span)),
-    "pandas.Period": (lambda p: [p.ordinal, p.freqstr], lambda pd, n, freq: pd.Period(ordinal=n, freq=freq)),
+    "pandas.Period": (lambda p: [p.ordinal, p.freqstr], lambda pd, n, f: pd.Period(ordinal=n, freq=frequency(f))),
     "pandas.Interval": (lambda i: [i.left, i.right, i.closed], lambda pd, *content: pd.Interval(*content)),
     "pandas.Index": (lambda index: [_frames.write_axis(index)], lambda _, axis: _frames.read_axis(axis)),
     "pandas.ExtensionDtype": (lambda dtype: [need("pandas").array([], dtype)], lambda _, array: array.dtype),
@@ -118,13 +153,7 @@ _KINDS: dict[str, tuple[Callable[[Any], list[Any]], Callable[..., Any]]] = {
         lambda array: [need("pyarrow").table({"values": array.__arrow_array__()})],
         lambda pd, table: pd.arrays.ArrowExtensionArray(table["values"]),
     ),
-    "pandas.Categorical": (
-        lambda array: [array.codes, array.categories, array.ordered],
-        lambda pd, codes, categories, ordered: pd.Categorical.from_codes(codes, categories, ordered),
-    ),
-    "pandas.SparseArray": (
-        lambda array: [array.to_dense(), array.fill_value],
-        lambda pd, items, fill: pd.arrays.SparseArray(items, fill_value=fill),
-    ),
+    "pandas.Categorical": (lambda array: [array.codes, array.categories, array.ordered], _read_categorical),
+    "pandas.SparseArray": (lambda array: [array.to_dense(), array.fill_value], _read_sparse),
 }
 NAMES = frozenset((*_KINDS, *_frames.NAMES, "numpy.ndarray"))

@@ -429,7 +429,7 @@ class Reader:
         """Counts items that take no bytes in the message, and refuses too many."""
         self._free_items += max(0, items)
         if self._free_items > MAX_FREE_ITEMS:
-            raise Refused(f"has more than {MAX_FREE_ITEMS} empty items, or is such a long range", is_final=True)
+            raise Refused(f"has more than {MAX_FREE_ITEMS} empty items", is_final=True)
 
     def _array(self, index: int, shape: list[int], description: Any) -> Any:
         if len(shape) > 64 or not all(type(length) is int and length >= 0 for length in shape):
@@ -451,10 +451,22 @@ def _count(shape: tuple[int, ...], dtype: Any) -> int:
     return math.prod(shape) * max(1, sum(_count(dtype[name].shape, dtype[name].base) for name in dtype.names or ()))
 
 
+def _check_dtype(description: Any) -> None:
+    """Requires a description as numpy writes it. A unit with a divisor, as in M8[s/0], crashes the process."""
+    if type(description) is list:
+        for _, dtype, *shape in description:
+            _check_dtype((dtype, *shape) if shape else dtype)
+    elif type(description) is tuple and type(description[1]) is tuple and {int}.issuperset(map(type, description[1])):
+        _check_dtype(description[0])
+    elif type(description) is not str or "/" in description:
+        raise ValueError("an array has no valid dtype")
+
+
 def _read_array(part: Any, shape: list[int], description: Any) -> Any:
     import numpy
     from numpy.lib.format import descr_to_dtype
 
+    _check_dtype(description)
     dtype, part = descr_to_dtype(description), part.getbuffer() if type(part) is io.BytesIO else part
     if dtype.hasobject or math.prod(shape) * dtype.itemsize != len(part):
         raise ValueError("an array does not fit its bytes")
