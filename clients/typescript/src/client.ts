@@ -85,7 +85,7 @@ export class Client {
    * `client.typed<{ images: typeof endpoints }>()`. It checks nothing at run time.
    */
   typed<Pools>(): TypedClient<Pools> {
-    return this as unknown as TypedClient<Pools>;
+    return this;
   }
 
   /**
