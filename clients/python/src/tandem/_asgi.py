@@ -89,7 +89,7 @@ class Middleware:
 @functools.cache
 def _wrap_executors() -> None:
     """Makes a function in a thread pool belong to the visit that submits it. Pools pass on no context variables."""
-    submit = concurrent.futures.ThreadPoolExecutor.submit
+    submit: Callable[..., Any] = concurrent.futures.ThreadPoolExecutor.submit
 
     @functools.wraps(submit)
     def submit_in_scope(pool: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
