@@ -7,7 +7,7 @@ import { protocolsFor } from "./pin.js";
 import { builtin } from "./platform.js";
 import type { Saved } from "./saved.js";
 import { encode, itemsOf } from "./streams.js";
-import type { Upload } from "./upload.js";
+import { poll, type Upload } from "./upload.js";
 import { after, onAbort } from "./waiting.js";
 
 /** How many milliseconds a connection and its TLS handshake may take, as with fetch. */
@@ -73,7 +73,10 @@ export async function fetchTrusting(
       reject(isConnected ? error : Object.assign(error, { syscall: "connect" }));
     });
   });
-  return responseOf(answer);
+  const response = responseOf(answer);
+  // TLS reports a write one turn later, and a fast answer can come first. Until then, the connection cannot be reused.
+  if (!request.writableFinished) await poll();
+  return response;
 }
 
 /** Ends the request with the last bytes of data. If the answer came before that end, the connection would be lost. */

@@ -24,7 +24,7 @@ const { setImmediate, setTimeout } = globalThis; // The fake timers of a user's 
 let polledAt = -Infinity;
 
 /** Resolves after the event loop has read its sockets. A single immediate may run before that. */
-const poll = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
+export const poll = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
 
 /** The progress of one request. */
 export class Upload {
