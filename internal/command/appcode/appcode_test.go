@@ -91,9 +91,9 @@ func TestOfCommand_changesOnlyWithWhatIsImported(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	command := []string{"node", "main.mjs"}
-	save(t, filepath.Join(dir, "main.mjs"), `import a from "./a.js"; import "@b/c/d"; require('./e'); writeFile("./data.json"); fork(join(here, "child.js"))`)
+	save(t, filepath.Join(dir, "main.mjs"), `import a from "./a.js"; import "./m.mjs"; import "@b/c/d"; require('./e'); writeFile("./data.json"); fork(join(here, "child.js"))`)
 	for file, counts := range map[string]bool{
-		"a.ts": true, "node_modules/@b/c/lib/x.js": true, "e/index.js": true, "child.js": true,
+		"a.ts": true, "m.mts": true, "node_modules/@b/c/lib/x.js": true, "e/index.js": true, "child.js": true,
 		"data.json": false, "caller.mjs": false, "node_modules/other/x.js": false,
 	} {
 		before := OfCommand(command, dir)
@@ -108,5 +108,24 @@ func TestOfCommand_changesOnlyWithWhatIsImported(t *testing.T) {
 	save(t, filepath.Join(dir, "a.ts"), "await import(name)")
 	if OfCommand(command, dir).IsComplete() {
 		t.Error("code with a computed import counts as complete")
+	}
+}
+
+func TestOfCommand_followsAnNPMScriptOfOneStep(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	save(t, filepath.Join(dir, "package.json"), `{"scripts": {"start": "tsx w.ts", "quoted": "tsx 'w.ts'",
+		"steps": "tsc && node w.js", "prebuilt": "tsc", "built": "node w.js"}}`)
+	file := filepath.Join(dir, "w.ts")
+	save(t, file, "1")
+	for _, command := range [][]string{{"npm", "start"}, {"npm", "run", "--silent", "quoted"}} {
+		if code := OfCommand(command, dir); code == nil || code.Sources[file] == nil || code.IsComplete() {
+			t.Errorf("the code of %v is %+v; want partial code with w.ts", command, code)
+		}
+	}
+	for _, command := range [][]string{{"npm"}, {"npm", "run", "steps"}, {"npm", "run", "built"}, {"make", "start"}} {
+		if code := OfCommand(command, dir); code != nil {
+			t.Errorf("the code of %v is %+v; want none", command, code)
+		}
 	}
 }

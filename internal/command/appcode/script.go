@@ -2,6 +2,7 @@ package appcode
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -30,7 +31,7 @@ var (
 // TypeScript import. It returns nil if the command names no script.
 func OfCommand(command []string, dir string) *Code {
 	s := scanner{Code{Sources: map[string][]byte{}, IsPartial: !isNodeJS(command)}, map[string]bool{}}
-	for _, arg := range command {
+	for _, arg := range slices.Concat(command, npmScript(command, dir)) {
 		s.IsPartial = s.IsPartial || loadingFlag().MatchString(arg) // Such code may also give imports another meaning.
 		if ext := filepath.Ext(arg); !slices.Contains(javaScript, ext) && !slices.Contains(otherScripts, ext) {
 			continue
@@ -48,6 +49,26 @@ func OfCommand(command []string, dir string) *Code {
 	}
 	s.Libraries = stamp(slices.Sorted(maps.Keys(s.libraries)))
 	return &s.Code
+}
+
+// npmScript returns the words of the script in dir's package.json that command runs, or nil. It leaves out a script with
+// several steps, which may build the file that it runs: each start of a worker would look like an edit.
+func npmScript(command []string, dir string) []string {
+	words := slices.DeleteFunc(slices.Clone(command), func(word string) bool {
+		return word == "run" || strings.HasPrefix(word, "-")
+	})
+	if len(words) < 2 || filepath.Base(words[0]) != "npm" {
+		return nil
+	}
+	var manifest struct {
+		Scripts map[string]string `json:"scripts"`
+	}
+	_ = json.Unmarshal(read(filepath.Join(dir, "package.json")), &manifest) // npm reports a bad file.
+	script := manifest.Scripts[words[1]]
+	if strings.ContainsAny(script, "&;") || manifest.Scripts["pre"+words[1]] != "" {
+		return nil
+	}
+	return strings.FieldsFunc(script, func(r rune) bool { return strings.ContainsRune(` "'`, r) })
 }
 
 // isNodeJS reports whether command starts Node.js.
@@ -105,8 +126,12 @@ func (s *scanner) addImport(dir, name string) {
 		}
 		s.IsPartial = s.IsPartial || read(filepath.Join(path, "package.json")) != nil
 		s.addFile(path + ".json")
+		stem := path
+		if ext := filepath.Ext(path); slices.Contains(javaScript, ext) {
+			stem = strings.TrimSuffix(path, ext) // TypeScript imports a.ts as a.js, and a.mts as a.mjs.
+		}
 		for _, ext := range javaScript {
-			s.addFile(strings.TrimSuffix(path, ".js") + ext) // TypeScript imports a.ts as a.js.
+			s.addFile(stem + ext)
 			s.addFile(filepath.Join(path, "index"+ext))
 		}
 	case packageName().MatchString(name):
