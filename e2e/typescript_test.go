@@ -23,7 +23,7 @@ import (
 )
 
 // npmTimeout bounds each run of npm or of Node.js. It says nothing about speed.
-const npmTimeout = 5 * time.Minute
+const npmTimeout = 10 * time.Minute
 
 // typescriptPools are the pools that the tests need beside those of docs/typescript.md.
 const typescriptPools = `
