@@ -346,13 +346,16 @@ function findLauncher() {
 
 /** Returns the descriptors for calls and answers. Launchers such as npm and tsx keep them open, but do not pass them on. */
 function openChannel() {
+  let mode = 0;
   try {
     if (isChannel(3) && isChannel(4)) return [3, 4];
     const launcher = findLauncher();
     if (!launcher) throw new Error("/proc shows no launcher that has them");
+    mode = statSync(`${launcher}/3`).mode;
     const { O_NONBLOCK, O_RDONLY, O_WRONLY } = constants;
     return [openSync(`${launcher}/3`, O_RDONLY | O_NONBLOCK), openSync(`${launcher}/4`, O_WRONLY | O_NONBLOCK)];
   } catch (cause) {
+    refuseIfTaken(mode); // In a pool with `user`, a pipe that is taken cannot be opened.
     throw launcherError(cause);
   }
 }
@@ -363,13 +366,18 @@ function launcherError(cause) {
     + "command tsx, as in: node worker.js, or node --import tsx worker.ts", { cause });
 }
 
-/** Makes this process the only worker on a channel. To its children, a worker looks like a launcher. @param {number} calls */
-function takeChannel(calls) {
-  const { mode } = fstatSync(calls);
+/** @param {number} mode That of the pipe for calls. */
+function refuseIfTaken(mode) {
   if (mode & takenBit) {
     throw new Error("another process already is this worker: call serve only once, not in a program that the worker starts, "
       + "and not under a launcher that restarts it, such as tsx watch");
   }
+}
+
+/** Makes this process the only worker on a channel. To its children, a worker looks like a launcher. @param {number} calls */
+function takeChannel(calls) {
+  const { mode } = fstatSync(calls);
+  refuseIfTaken(mode);
   try {
     fchmodSync(calls, (mode & 0o777) | takenBit);
   } catch {
