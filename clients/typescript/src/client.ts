@@ -16,7 +16,9 @@ import * as runs from "./runs.js";
 import * as schedules from "./schedules.js";
 import type { Source } from "./streams.js";
 import { inherit } from "./trace.js";
-import type { TypedClient } from "./typed.js";
+import type {
+  ArgumentAnd, ArgumentField, ArgumentOf, AsJSON, ItemOf, Names, Received, ResultOf, RunOf, TypedRun,
+} from "./typed.js";
 import { actorRequest, type InstanceOptions, type LogOptions, openWork, type Target, type WorkOptions } from "./work.js";
 
 /**
@@ -324,4 +326,55 @@ async function call<Result>(
   if (!job.isStream || isQueued) return job.result();
   await job.close("the client has called an endpoint that streams");
   throw new BadRequest({ code: "streams", detail: `${String(target)} returns a stream; use stream or exec` });
+}
+
+/**
+ * A client that knows the endpoints of pools; see `Client.typed`. `Pools` maps the name of each pool to the type of the
+ * object that its worker passes to `serve`. The methods work like those of `Client`.
+ */
+export interface TypedClient<Pools>
+  extends Omit<Client, "call" | "stream" | "map" | "start" | "getRun" | "wait" | "attach" | "retry" | "addSchedule"> {
+  call<Name extends Names<Pools, false>>(
+    target: Name,
+    ...rest: ArgumentAnd<ArgumentOf<Pools, Name>, CallOptions>
+  ): Promise<Received<ResultOf<Pools, Name>>>;
+
+  stream<Name extends Names<Pools, true>>(
+    target: Name,
+    ...rest: ArgumentAnd<ArgumentOf<Pools, Name>, StreamOptions>
+  ): Promise<Job<Received<ItemOf<Pools, Name>>, Received<ResultOf<Pools, Name>>>>;
+
+  map<Input, Result, Errors extends boolean = false>(
+    work: (input: Input, signal: AbortSignal) => Promise<Result>,
+    inputs: Inputs<Input>,
+    options?: MapCallOptions & { returnErrors?: Errors },
+  ): AsyncGenerator<Errors extends true ? Result | Error : Result, void>;
+  map<Name extends Names<Pools, false>, Errors extends boolean = false>(
+    work: Name,
+    inputs: Inputs<ArgumentOf<Pools, Name>>,
+    options?: MapCallOptions & { returnErrors?: Errors },
+  ): AsyncGenerator<Received<ResultOf<Pools, Name>> | (Errors extends true ? Error : never), void>;
+
+  start<Name extends Names<Pools>>(
+    target: Name,
+    ...rest: ArgumentAnd<ArgumentOf<Pools, Name>, runs.StartOptions>
+  ): Promise<TypedRun<Pools, Name>>;
+
+  getRun<Name extends Names<Pools> = never>(run: RunOf<Name>, options?: { signal?: AbortSignal }): Promise<TypedRun<Pools, Name>>;
+
+  /** A run from `start` knows its endpoint. With only an id, name the endpoint: `wait<"images/resize">(id)`. */
+  wait<Name extends Names<Pools> = never>(run: RunOf<Name>, options?: runs.WaitOptions): Promise<TypedRun<Pools, Name>>;
+
+  attach<Name extends Names<Pools> = never>(
+    run: RunOf<Name>,
+    options?: runs.AttachOptions,
+  ): Promise<Job<Received<ItemOf<Pools, Name>>, AsJSON<ResultOf<Pools, Name>>>>;
+
+  retry<Name extends Names<Pools> = never>(run: RunOf<Name>, options?: Parameters<Client["retry"]>[1]): Promise<TypedRun<Pools, Name>>;
+
+  addSchedule<Name extends Names<Pools>>(
+    name: string,
+    target: Name,
+    options: Omit<schedules.AddScheduleOptions, "arg"> & ArgumentField<ArgumentOf<Pools, Name>>,
+  ): Promise<schedules.Schedule>;
 }

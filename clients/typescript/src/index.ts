@@ -1,7 +1,7 @@
 // Runs work in a Tandem cluster and stops it reliably. docs/typescript.md is the manual.
 
 export type { Batch, BatchOptions, Retried, RetryOptions } from "./batches.js";
-export { type CallOptions, Client, type StreamOptions } from "./client.js";
+export { type CallOptions, Client, type StreamOptions, type TypedClient } from "./client.js";
 export {
   BadRequest, Canceled, type Completed, ConnectionLost, Denied, type Exit, ExitError, FetchConflict, NotFound,
   OutputLost, RemoteError, TandemError, Timeout, Unavailable,
@@ -22,5 +22,5 @@ export type { AddScheduleOptions, Schedule, ScheduleOptions } from "./schedules.
 export { newRunId } from "./start.js";
 export type { Sink, Source } from "./streams.js";
 export type { Entry } from "./tar.js";
-export type { TypedClient, TypedRun } from "./typed.js";
+export type { TypedRun } from "./typed.js";
 export type { InstanceOptions, LogOptions, Target, WorkOptions } from "./work.js";

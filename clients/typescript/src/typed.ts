@@ -1,60 +1,6 @@
 // The types with which the compiler checks requests against the endpoints of workers. This module has no code.
 
-import type { CallOptions, Client, Inputs, MapCallOptions, StreamOptions } from "./client.js";
-import type { Job } from "./job.js";
-import type { AttachOptions, Run, StartOptions, WaitOptions } from "./runs.js";
-import type { AddScheduleOptions, Schedule } from "./schedules.js";
-
-/**
- * A client that knows the endpoints of pools; see `Client.typed`. `Pools` maps the name of each pool to the type of the
- * object that its worker passes to `serve`. The methods work like those of `Client`.
- */
-export interface TypedClient<Pools>
-  extends Omit<Client, "call" | "stream" | "map" | "start" | "getRun" | "wait" | "attach" | "retry" | "addSchedule"> {
-  call<Name extends Names<Pools, false>>(
-    target: Name,
-    ...rest: ArgumentAnd<ArgumentOf<Pools, Name>, CallOptions>
-  ): Promise<Received<ResultOf<Pools, Name>>>;
-
-  stream<Name extends Names<Pools, true>>(
-    target: Name,
-    ...rest: ArgumentAnd<ArgumentOf<Pools, Name>, StreamOptions>
-  ): Promise<Job<Received<ItemOf<Pools, Name>>, Received<ResultOf<Pools, Name>>>>;
-
-  map<Input, Result, Errors extends boolean = false>(
-    work: (input: Input, signal: AbortSignal) => Promise<Result>,
-    inputs: Inputs<Input>,
-    options?: MapCallOptions & { returnErrors?: Errors },
-  ): AsyncGenerator<Errors extends true ? Result | Error : Result, void>;
-  map<Name extends Names<Pools, false>, Errors extends boolean = false>(
-    work: Name,
-    inputs: Inputs<ArgumentOf<Pools, Name>>,
-    options?: MapCallOptions & { returnErrors?: Errors },
-  ): AsyncGenerator<Received<ResultOf<Pools, Name>> | (Errors extends true ? Error : never), void>;
-
-  start<Name extends Names<Pools>>(
-    target: Name,
-    ...rest: ArgumentAnd<ArgumentOf<Pools, Name>, StartOptions>
-  ): Promise<TypedRun<Pools, Name>>;
-
-  getRun<Name extends Names<Pools> = never>(run: RunOf<Name>, options?: { signal?: AbortSignal }): Promise<TypedRun<Pools, Name>>;
-
-  /** A run from `start` knows its endpoint. With only an id, name the endpoint: `wait<"images/resize">(id)`. */
-  wait<Name extends Names<Pools> = never>(run: RunOf<Name>, options?: WaitOptions): Promise<TypedRun<Pools, Name>>;
-
-  attach<Name extends Names<Pools> = never>(
-    run: RunOf<Name>,
-    options?: AttachOptions,
-  ): Promise<Job<Received<ItemOf<Pools, Name>>, AsJSON<ResultOf<Pools, Name>>>>;
-
-  retry<Name extends Names<Pools> = never>(run: RunOf<Name>, options?: Parameters<Client["retry"]>[1]): Promise<TypedRun<Pools, Name>>;
-
-  addSchedule<Name extends Names<Pools>>(
-    name: string,
-    target: Name,
-    options: Omit<AddScheduleOptions, "arg"> & ArgumentField<ArgumentOf<Pools, Name>>,
-  ): Promise<Schedule>;
-}
+import type { Run } from "./runs.js";
 
 /** A run of the endpoint `Name`. */
 export interface TypedRun<Pools, Name> extends Run<AsJSON<ResultOf<Pools, Name>>> {
@@ -63,10 +9,10 @@ export interface TypedRun<Pools, Name> extends Run<AsJSON<ResultOf<Pools, Name>>
 }
 
 /** A run of the endpoint `Name`, or its id. */
-type RunOf<Name> = string | { id: string; "~target"?: Name };
+export type RunOf<Name> = string | { id: string; "~target"?: Name };
 
 /** Each "pool/endpoint". `Streams` selects the endpoints that stream, or the others. */
-type Names<Pools, Streams = boolean> = {
+export type Names<Pools, Streams = boolean> = {
   [Pool in keyof Pools & string]: {
     [Key in keyof Pools[Pool] & string]: Signature<Pools[Pool][Key]>["streams"] & Streams extends never ? never : `${Pool}/${Key}`;
   }[keyof Pools[Pool] & string];
@@ -77,9 +23,9 @@ type SignatureOf<Pools, Name> = [Name] extends [never] ? Signature<(arg: unknown
   : Name extends `${infer Pool extends keyof Pools & string}/${infer Key}` ? Signature<Pools[Pool][Key & keyof Pools[Pool]]>
   : never;
 
-type ArgumentOf<Pools, Name> = SignatureOf<Pools, Name>["arg"];
-type ItemOf<Pools, Name> = SignatureOf<Pools, Name>["item"];
-type ResultOf<Pools, Name> = SignatureOf<Pools, Name>["result"];
+export type ArgumentOf<Pools, Name> = SignatureOf<Pools, Name>["arg"];
+export type ItemOf<Pools, Name> = SignatureOf<Pools, Name>["item"];
+export type ResultOf<Pools, Name> = SignatureOf<Pools, Name>["result"];
 
 /** What a function takes, yields and returns. It looks through marks such as `stream` and `defaults`. */
 type Signature<F, IsMarkedStream = false> = "~marked" extends keyof F
@@ -100,8 +46,8 @@ type Outcome<T, IsMarkedStream> = [T] extends [never] ? { streams: boolean; item
 type OnlyResult<T, IsMarkedStream> = { streams: true extends IsMarkedStream ? true : false; item: never; result: T };
 
 /** The argument may be left out if the function does not need it. */
-type ArgumentAnd<T, Options> = [Extract<null | undefined, T>] extends [never] ? [arg: T, options?: Options] : [arg?: T, options?: Options];
-type ArgumentField<T> = [Extract<null | undefined, T>] extends [never] ? { arg: T } : { arg?: T };
+export type ArgumentAnd<T, Options> = [Extract<null | undefined, T>] extends [never] ? [arg: T, options?: Options] : [arg?: T, options?: Options];
+export type ArgumentField<T> = [Extract<null | undefined, T>] extends [never] ? { arg: T } : { arg?: T };
 
 /** What a caller may pass for a parameter of the type T. */
 type Argument<T> = T extends Uint8Array ? Uint8Array | ArrayBuffer | Blob : Sent<T>;
@@ -114,10 +60,10 @@ type Sent<T> = unknown extends T ? T
   : { [Key in keyof T]: Sent<T[Key]> };
 
 /** How a result or an item of the type T arrives. */
-type Received<T> = T extends Uint8Array | ArrayBuffer ? Uint8Array : AsJSON<T>;
+export type Received<T> = T extends Uint8Array | ArrayBuffer ? Uint8Array : AsJSON<T>;
 
 /** What JSON makes of T. `Missing` is what becomes of undefined. */
-type AsJSON<T, Missing = null> = unknown extends T ? T
+export type AsJSON<T, Missing = null> = unknown extends T ? T
   : T extends string | number | boolean | null ? T
   : T extends void ? Missing
   : T extends bigint ? number | bigint
