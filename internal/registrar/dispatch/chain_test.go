@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
@@ -98,6 +99,33 @@ func TestList_Q26IsLostWithAMember(t *testing.T) {
 		if got := w.ask(wants(a, 1)).Assigned[0].Waiting.AfterEnd.State; got != journal.RunLost {
 			w.Errorf("the list has ended as %s, want lost", got)
 		}
+	})
+}
+
+func TestList_Q26AreReadOverSeveralRounds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.Past = goodPast{}
+		var member, last identity.UUID
+		for range 2 * roundLists {
+			member = w.add()
+			last = w.add(afterAll(false, member))
+		}
+		w.newTerm()
+		w.onGet = func([]identity.UUID, bool) { time.Sleep(reviewFor / 4) }
+		dependent := start(after(last, queue.Plan{}))
+		got := w.round(start(), start(by("bob"), inGroup), dependent, cancelsChain(member))
+		if len(w.queueState.waits.lists.unread) == 0 || w.queueState.needsRound() == nil {
+			w.Fatal("no lists are left for a further round")
+		}
+		for i, want := range []bool{true, true, false, false} {
+			if (got[i] != nil) != want {
+				w.Errorf("request %d gets %+v, want an answer: %t", i, got[i], want)
+			}
+		}
+		w.is(journal.RunQueued, member)
+		w.expect(0, dependent)
+		w.expect(0, cancelsChain(member))
+		w.is(journal.RunCanceled, member, last)
 	})
 }
 

@@ -17,6 +17,8 @@ import (
 const (
 	memberCost = 160  // Roughly the bytes of memory for each member of a list.
 	readAtOnce = 2048 // How many entries one read of a list or a chain has.
+	// roundLists is how many awaited lists a new dispatcher reads before it serves the requests of a round.
+	roundLists = 64
 	// renewList is how often the record of an awaited list is written again, because the history lets it age.
 	renewList = 30 * time.Minute
 	// namedMembers is how many open members an answer names.
@@ -159,12 +161,45 @@ func (wt *waitTable) readLists(ctx context.Context, calls []*call) error {
 		}
 		wt.markDue(t)
 	}
+	return wt.readUnread(ctx, calls)
+}
+
+// readUnread reads some of the lists for which stored runs wait. The others are due, so further rounds follow at once.
+// A call that needs one of those gets no answer, and its sender repeats it.
+func (wt *waitTable) readUnread(ctx context.Context, calls []*call) error {
+	if len(wt.lists.unread) == 0 {
+		return nil
+	}
+	count, before := 0, wt.lists.members
+	hasUnread := make(map[string]bool) // By owner.
 	for t := range wt.lists.unread {
+		if count == roundLists || wt.lists.members-before >= queue.MaxList {
+			hasUnread[t.owner] = true
+			continue
+		}
+		count++
 		if err := wt.readList(ctx, t, nil); err != nil {
 			return err
 		}
 	}
+	for _, c := range calls {
+		if owner, ok := wt.needsLists(c.request); ok && hasUnread[owner] {
+			c.reply, c.answer = "", refusal(queue.Full, "the awaited lists have not been read yet")
+		}
+	}
 	return nil
+}
+
+// needsLists reports whether request may search the lists of owner, for a cycle, a chain or open members.
+func (wt *waitTable) needsLists(request queue.Request) (owner string, ok bool) {
+	switch r := request.(type) {
+	case *queue.Add:
+		run := &r.Record.Run
+		return spread.OwnerOf(run.By), run.After != identity.UUID{} || run.Group != ""
+	case *queue.Tree:
+		return wt.trees.ownerOf(r), r.IsChain() || queue.IsList(r.Root)
+	}
+	return "", false
 }
 
 // checkList refuses the new run r if its list t names something else than runs of its owner. A retry is accepted, and
@@ -180,7 +215,7 @@ func (wt *waitTable) checkList(r *journal.Run, t target) queue.Answer {
 	}
 }
 
-// keepList has the store keep the list t, for which a run waits. An unknown one is read in the next round.
+// keepList has the store keep the list t, for which a run waits. An unknown one is read in a later round.
 func (wt *waitTable) keepList(t target) {
 	l := wt.lists.all[t]
 	if l == nil {
