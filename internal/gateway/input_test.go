@@ -178,6 +178,25 @@ func TestInput_bodyStreamsWhileTheAnswerDoes(t *testing.T) {
 	}
 }
 
+func TestSend_wholeMessageThatBreaksOffCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{})
+	w.spawnPrograms()
+	s := w.frames(w.request("POST", "/v1/actors/sh/count", "", acceptFrames))
+	path := pathContexts + "/" + s.next().Context + "/messages?whole=true&end=true"
+	for _, length := range []string{"3", "500000"} {
+		c := w.dial(path, "a", sendsBytes, "Content-Length: "+length)
+		_ = c.CloseWrite()
+		if _, got := w.answerOn(c); !strings.Contains(got, `"begun":false`) {
+			t.Errorf("a part of %s bytes gets %s, want a refusal", length, got)
+		}
+	}
+	w.expect(200, `"sent":1`, "POST "+path, "abc", sendsBytes)
+	if _, end := s.rest(); string(end.Result) != "[3]" {
+		t.Errorf("the messages have the lengths %s, want [3]", end.Result)
+	}
+}
+
 func TestInput_incompleteBodyCancelsTheWork(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Config{})

@@ -197,6 +197,9 @@ func (b *body) readWhole(w http.ResponseWriter, r *http.Request, kind string, is
 		cost = costBytes
 	}
 	if err := b.Load(w, r, b.g.cfg.MaxBody, cost); err != nil {
+		if p := api.Problem(err); job.Code(p.Code) == job.CodeBody { // Nothing was sent, so the client may try again.
+			err = api.NotBegun(p)
+		}
 		return nil, "", err
 	}
 	if kind == web.Lines { // They are parsed twice, because a slice of short lines would take many times their size.
