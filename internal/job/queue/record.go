@@ -45,3 +45,24 @@ func RetryIn(record *journal.RunRecord) (again identity.UUID) {
 	}
 	return again
 }
+
+// AttemptLogID returns the id of the log of one attempt of run.
+func AttemptLogID(run identity.UUID, attempt int) identity.UUID {
+	return asLogID(AttemptID(run, attempt), run)
+}
+
+// TextLogID returns the id of the log that has the frames of the log main together with printed text.
+func TextLogID(main identity.UUID) identity.UUID {
+	sum := sha256.Sum256(main[:])
+	return asLogID(identity.UUID(sum[:]), main)
+}
+
+func asLogID(hash, run identity.UUID) identity.UUID {
+	copy(hash[:6], run[:]) // The timestamp, by which old logs are removed.
+	hash[6] |= 0x80
+	return hash
+}
+
+// MayBeLogID reports whether id has a UUID version from 8 on, as all derived ids of logs do. A client may choose such an
+// id for a run, too, so a node must never look for that run among its logs.
+func MayBeLogID(id identity.UUID) bool { return id[6]&0x80 != 0 }

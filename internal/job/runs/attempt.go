@@ -28,19 +28,11 @@ func FramesBefore(run *journal.Run) uint64 { return uint64(max(run.Attempt-1, 0)
 // of the run. So does a run whose own id may be that of another run's log.
 func LogID(run *journal.Run) identity.UUID {
 	// Retries is how many are allowed. Attempt counts from 1, and is 0 for a run that never allowed any.
-	if run.Retries == 0 && run.Attempt <= 1 && !MayBeLogID(run.ID) {
+	if run.Retries == 0 && run.Attempt <= 1 && !queue.MayBeLogID(run.ID) {
 		return run.ID
 	}
-	id := queue.AttemptID(run.ID, attemptOf(run))
-	// Keep the timestamp of the run's id, by which old logs are removed.
-	copy(id[:6], run.ID[:])
-	id[6] |= 0x80 // See MayBeLogID.
-	return id
+	return queue.AttemptLogID(run.ID, attemptOf(run))
 }
-
-// MayBeLogID reports whether id has a UUID version from 8 on, as all derived ids of logs do. A client may choose such an
-// id for a run, too, so a node must never look for that run among its logs.
-func MayBeLogID(id identity.UUID) bool { return id[6]&0x80 != 0 }
 
 // firstAttempt returns the number of the first attempt of run whose output a reader with view v gets.
 func (v View) firstAttempt(run *journal.Run) int {

@@ -161,7 +161,7 @@ type Attachment struct {
 	View View
 	// The reader answers each announcement with a message; see [Large]. Only readers before release 0.4 do not.
 	Paced bool `cbor:",omitempty"`
-	// IsRun says that ID names a run, although it looks like the id of a log; see [MayBeLogID].
+	// IsRun says that ID names a run, although it looks like the id of a log; see [queue.MayBeLogID].
 	IsRun bool `cbor:",omitempty"`
 }
 

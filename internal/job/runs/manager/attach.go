@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -81,7 +82,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 
 // findOutput returns the run or the attempt that a reader asks for, from memory or from its log.
 func findOutput(ctx context.Context, m *Manager, a runs.Attachment) (*run, error) {
-	mayBeLog := runs.MayBeLogID(a.ID)
+	mayBeLog := queue.MayBeLogID(a.ID)
 	if mayBeLog && !a.IsRun { // A run with the same id must not hide the attempt.
 		if r := findAttempt(m, a.ID); r != nil {
 			return r, nil

@@ -2,12 +2,12 @@ package manager
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"slices"
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/journal"
@@ -57,15 +57,11 @@ func (l *logFiles) writeFrame(r *run, kind runs.Kind, data []byte, isText bool) 
 }
 
 // logID returns the id of the log with the frames that n counts. main is the id of the log without text.
-func (n numbering) logID(main identity.UUID) (id identity.UUID) {
+func (n numbering) logID(main identity.UUID) identity.UUID {
 	if n == withoutText {
 		return main
 	}
-	sum := sha256.Sum256(main[:])
-	copy(id[:], sum[:])
-	copy(id[:6], main[:]) // The timestamp, by which old logs are removed.
-	id[6] |= 0x80         // See runs.MayBeLogID.
-	return id
+	return queue.TextLogID(main)
 }
 
 // writeEnd writes the outcome, the result and the frame counts of r to its log, and closes the log. It does nothing if
