@@ -261,4 +261,5 @@
 //
 // The query parameter part is "results", which is the default, "result" or "error"; see
 // [Results], [Result] and [AfterErr]. It may also be the id of one of those runs.
+// A node that cannot open the port sends after_problem instead, a text that says why.
 package worker

@@ -122,8 +122,9 @@ type Frame struct {
 	After   *After `json:"after,omitempty"`
 	TickMS  int64  `json:"tick_ms,omitempty"` // the Unix time of Job.Tick, in milliseconds
 
-	AfterURL   string `json:"after_url,omitempty"` // where the job reads the results of After
-	AfterToken string `json:"after_token,omitempty"`
+	AfterURL     string `json:"after_url,omitempty"` // where the job reads the results of After
+	AfterToken   string `json:"after_token,omitempty"`
+	AfterProblem string `json:"after_problem,omitempty"` // why there is no AfterURL
 
 	Value json.RawMessage `json:"value,omitempty"`
 	End   bool            `json:"end,omitempty"` // no more messages come

@@ -51,7 +51,7 @@ type Job struct {
 	streams bool
 	window  int // 0 if the job has no flow control
 
-	afterURL, afterToken string
+	afterURL, afterToken, afterProblem string
 
 	canReport bool // whether the node takes progress
 
@@ -81,7 +81,8 @@ func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
 		Traceparent: call.Traceparent, Tracestate: call.Tracestate, Baggage: call.Baggage, MaxBytes: call.MaxBytes,
 		Attempt: max(1, call.Attempt), Retries: call.Retries, After: call.After,
 		id: call.ID, info: Info{call.JobID, call.Node, call.Caller, call.CallerID, call.Token}, conn: conn, streams: streams,
-		window: call.Window, credit: call.Window, afterURL: call.AfterURL, afterToken: call.AfterToken, Function: call.Endpoint,
+		window: call.Window, credit: call.Window, Function: call.Endpoint,
+		afterURL: call.AfterURL, afterToken: call.AfterToken, afterProblem: call.AfterProblem,
 	}
 	if call.TickMS != 0 {
 		j.Tick = time.UnixMilli(call.TickMS).UTC()

@@ -119,7 +119,7 @@ func hasHelloMembers(f *Frame) bool {
 func hasRareJobMembers(f *Frame) bool {
 	hasFailure := f.Type+f.Message+f.Trace+f.Code != "" || f.NoRetry || f.RetryMS != 0
 	hasCancel := f.Canceller+f.Reason+f.Left != "" || f.GraceMS != 0 || f.Safe
-	hasOtherWork := len(f.Others)+len(f.Helpers) > 0 || f.After != nil || f.AfterURL+f.AfterToken != ""
+	hasOtherWork := len(f.Others)+len(f.Helpers) > 0 || f.After != nil || f.AfterURL+f.AfterToken+f.AfterProblem != ""
 	return hasFailure || hasCancel || hasOtherWork
 }
 

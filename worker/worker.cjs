@@ -123,6 +123,7 @@ function afterOf(call, signal) {
 
 /** Asks the node about the work for which a run has waited. @param {any} call @param {string} part @param {AbortSignal} signal */
 async function readAfter(call, part, signal) {
+  if (call.after_problem) throw new Error(`read the results of earlier work: ${call.after_problem}`);
   if (!call.after_url) throw new Error("the node does not offer the results of earlier work: upgrade the node");
   const options = { agent: false, signal, headers: { Authorization: `Bearer ${call.after_token}` } };
   const http = builtin("node:http") ?? require("node:http");

@@ -22,7 +22,7 @@ class After(_Ended):
     The first use of result, results or error asks the node, and blocks meanwhile.
     """
 
-    _url = _token = ""
+    _url = _token = _problem = ""
     _parse: Callable[[bytes], Any] | None = None  # An app sets it, to give results and errors their types.
 
     @functools.cached_property
@@ -55,7 +55,8 @@ class After(_Ended):
         from http.client import HTTPConnection
 
         if not self._url:
-            raise RuntimeError("the node does not offer the results of earlier work: upgrade the node")
+            why = self._problem or "the node does not offer them: upgrade the node"
+            raise RuntimeError(f"read the results of earlier work: {why}")
         _, _, host, path = self._url.split("/", 3)
         connection = HTTPConnection(host, timeout=_AFTER_SILENCE)
         try:
@@ -87,4 +88,5 @@ def _parse_after(text: bytes) -> Any:
 def _after_of(call: dict[str, Any]) -> After:
     after = After._make(call["after"].get(name, "") for name in After._fields)
     after._url, after._token = call.get("after_url", ""), call.get("after_token", "")
+    after._problem = call.get("after_problem", "")
     return after

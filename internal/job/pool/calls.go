@@ -107,14 +107,15 @@ func (j *job) revoke(hasFailed bool) {
 }
 
 // issueAfterToken lets j read the work for which its run has waited, if there is any. The token allows nothing else, so it
-// needs no Calls, and outlasts the token that has started the run. It must precede issueToken.
-func (s *settings) issueAfterToken(j *job) (url, token string) {
+// needs no Calls, and outlasts the token that has started the run. It must precede issueToken. problem says why there
+// is no token, and fails only a job that reads the results.
+func (s *settings) issueAfterToken(j *job) (url, token, problem string) {
 	if j.tracker == nil || j.tracker.attempt.Awaited == nil || s.Grants == nil {
-		return "", ""
+		return "", "", ""
 	}
 	url, release, err := s.Grants.Hold()
-	if err != nil { // Only a job that reads the results fails for that.
-		return "", ""
+	if err != nil {
+		return "", "", fmt.Sprintf("the node cannot listen on its loopback interface: %v; check its network and its limit of open files", err)
 	}
 	j.grant.Awaited = j.tracker.attempt.Awaited
 	reader := &grant.Grant{Job: j.grant.Job, Pool: j.grant.Pool, Caller: j.grant.Caller, Awaited: j.grant.Awaited}
@@ -123,5 +124,5 @@ func (s *settings) issueAfterToken(j *job) (url, token string) {
 		reader.Revoke(false)
 		release()
 	}
-	return url + attempt.AfterPath, token
+	return url + attempt.AfterPath, token, ""
 }

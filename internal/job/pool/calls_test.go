@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 )
@@ -67,5 +68,15 @@ func TestOwner_onlyItsJobsGainRights(t *testing.T) {
 		if got := (rights{g.IsOwner, strings.Join(g.Calls, " "), g.Origin}); got != c.want {
 			t.Errorf("with the owner %q, a job of %q has %+v, want %+v", c.owner, c.caller, got, c.want)
 		}
+	}
+}
+
+func TestAfter_jobLearnsWhyTheNodeCannotListen(t *testing.T) {
+	t.Parallel()
+	grants := grant.NewTable(func() (string, func(), error) { return "", nil, os.ErrPermission })
+	s := &settings{Config: Config{Grants: grants}}
+	j := &job{tracker: &Tracker{attempt: Attempt{Awaited: new(attempt.Awaited)}}}
+	if url, _, problem := s.issueAfterToken(j); url != "" || !strings.Contains(problem, os.ErrPermission.Error()) {
+		t.Errorf("got the URL %q and the problem %q, want only the error of the listener", url, problem)
 	}
 }

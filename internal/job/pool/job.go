@@ -302,7 +302,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		return
 	}
 	// The token lets the job call other actors until it ends.
-	call.AfterURL, call.AfterToken = w.cfg.issueAfterToken(j)
+	call.AfterURL, call.AfterToken, call.AfterProblem = w.cfg.issueAfterToken(j)
 	call.Token = w.cfg.issueToken(j)
 	w.beginJob(j)
 	w.beginOutput(j)

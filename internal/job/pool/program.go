@@ -132,8 +132,10 @@ func (p *Pool) startProgram(ctx context.Context, w *proc, j *job) (process.Stdio
 	c.Linger = true
 	c.Env = append(c.Env, "TANDEM_JOB_ID="+j.info.ID, "TANDEM_JOB_NODE="+j.info.Node, "TANDEM_JOB_CALLER="+j.info.Caller, "TANDEM_JOB_CALLER_ID="+j.info.CallerID)
 	c.Env = append(c.Env, j.attemptEnv()...)
-	if url, token := w.cfg.issueAfterToken(j); url != "" {
+	if url, token, problem := w.cfg.issueAfterToken(j); url != "" {
 		c.Env = append(c.Env, "TANDEM_AFTER_URL="+url, "TANDEM_AFTER_TOKEN="+token)
+	} else if problem != "" {
+		c.Env = append(c.Env, "TANDEM_AFTER_PROBLEM="+problem)
 	}
 	if token := w.cfg.issueToken(j); token != "" {
 		c.Env = append(c.Env, grant.EnvToken+"="+token)
