@@ -2,6 +2,7 @@
 
 import re
 from datetime import datetime
+from types import MappingProxyType
 from typing import Annotated, Any, Union
 
 import numpy as np
@@ -100,7 +101,11 @@ def test_other_languages_get_predictions_and_records():
     ("annotation", "value", "advice"),
     [
         (list[str], np.array(["a"], dtype=object), "value.tolist()"),
-        (Any, np.ma.array([1]), "value.filled()"),
+        (Any, np.ma.array([1]), "value.tolist()"),
+        (Any, sales().groupby("shop"), "list(value)"),
+        (Any, MappingProxyType({}), "dict(value.items())"),
+        (dict, sales().n, "type Series: convert it, or annotate it with Any"),
+        (pd.Timestamp, pd.NaT, "type NaTType: convert it, or annotate it with Any"),
         (Any, object(), "app.type(object, write="),
         (Any, pd.date_range("2024", periods=2, freq=pd.DateOffset(months=1)), "index.freq = None"),
         (Any, pd.date_range("2024", periods=2, tz="dateutil/Asia/Tokyo"), "tz_convert('Asia/Tokyo')"),

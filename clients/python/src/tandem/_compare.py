@@ -21,13 +21,12 @@ from pydantic_core import SchemaValidator, ValidationError, to_jsonable_python
 
 from . import _libraries
 from ._classes import SECRETS, Classes, Declared, ignores_extra, is_record, origin
-from ._marks import SEQUENCES, SETS, is_empty, member, members
+from ._marks import COLLECTIONS, SETS, is_empty, member, members
 from ._tagged import SIMPLE, WRITERS, Reader, Refused, at, each, is_array, is_built_in, is_scalar, step
 
 _HINT = "the sender may have another version of the app"
 UNKNOWN = f"is unknown to the receiver, and would be lost: {_HINT}"
 _CHANGED = "would arrive with another value: a validator changes it, or it is not sent"
-_COLLECTIONS = SEQUENCES + SETS
 _DATETIME = SchemaValidator({"type": "datetime"})
 _MISSING = object()
 
@@ -64,7 +63,7 @@ class Comparison:
             self._record(sent, arrived, dumped)
         elif _are_all(Mapping, sent, arrived, dumped):
             self._mapping(sent, arrived, dumped)
-        elif _are_all(_COLLECTIONS, sent, arrived, dumped):
+        elif _are_all(COLLECTIONS, sent, arrived, dumped):
             self._items(sent, arrived, dumped)
         elif not reader:
             self._object(sent, arrived)
@@ -136,7 +135,7 @@ class Comparison:
 
     def _record(self, sent: Any, arrived: Any, dumped: Any) -> None:
         if not self.reader:
-            for name, item in _state(sent).items():
+            for name, item in _state(sent, arrived).items():
                 if item is not (other := getattr(arrived, name, _MISSING)):
                     at(name, self.check, item, other, other)
             self.difference = self.difference or _difference_in_set_fields(sent, arrived)
@@ -258,12 +257,14 @@ def _are_identical(sent: Any, arrived: Any) -> bool:
     return len(sent) == len(arrived) and all(map(operator.is_, sent, arrived))
 
 
-def _state(record: Any) -> dict[str, Any]:
-    """Returns all that a record holds, except for its cached properties."""
+def _state(record: Any, other: Any) -> dict[str, Any]:
+    """Returns all that a record holds and the other must have, too. Cached properties do not count."""
     kind, state = type(record), getattr(record, "__dict__", {})
     if BaseModel in kind.__mro__:  # isinstance takes longer.
         if state.keys() != kind.__pydantic_fields__.keys():
             state = {name: state.get(name, _MISSING) for name in kind.__pydantic_fields__}
+        if record.__pydantic_private__ is record.__pydantic_extra__ is other.__pydantic_extra__ is None:
+            return state
         return {**state, **(record.__pydantic_private__ or {}), "model_extra": record.__pydantic_extra__}
     names = kind.__dataclass_fields__
     if state.keys() != names.keys():
@@ -286,7 +287,7 @@ def _keeps_type(sent: Any, arrived: Any) -> bool:
     was, becomes = origin(type(sent)), origin(type(arrived))
     if was is becomes:
         return True
-    if isinstance(sent, BaseModel) or dataclasses.is_dataclass(sent) or sent is _MISSING:
+    if is_record(was) or sent is _MISSING:
         return False
     if becomes is bytes:
         return was in (bytearray, memoryview) or isinstance(sent, bytes)
@@ -355,7 +356,7 @@ def _leaves(item: Any, path: str = "") -> Iterator[tuple[str, str]]:
     elif isinstance(item, dict):
         for key in sorted(item, key=repr):
             yield from _leaves(item[key], path + step(key))
-    elif isinstance(item, SEQUENCES + SETS):
+    elif isinstance(item, COLLECTIONS):
         yield path, f"{len(item)} items"
         for inner in item:
             yield from _leaves(inner, path)

@@ -13,62 +13,61 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from . import _libraries
+from . import _libraries, _tagged
 from ._classes import SECRETS, Classes, Declared, is_record, origin
-from ._tagged import SIMPLE, Hidden, Named, Noted, Refused, at, attempt, each, is_scalar, write
+from ._tagged import SIMPLE, Marked, Refused, at, attempt, each, is_scalar, named
 
 SEQUENCES = list, tuple, collections.deque
 SETS = set, frozenset
+COLLECTIONS = SEQUENCES + SETS
 _MAY_BE_EMPTY = SIMPLE | {list, tuple, dict, *SETS}
 
 
+@dataclasses.dataclass
 class Marker:
     """With is_explicit, all objects name their class. Without it, only those of declared classes do."""
 
-    def __init__(
-        self, classes: Classes, declared: Mapping[type, Declared], is_explicit: bool, names: Collection[str]
-    ) -> None:
-        self._classes, self._declared, self._is_explicit = classes, declared, is_explicit
-        self._names = names  # The classes of libraries that it may name. Within their objects, it may name all.
-        self._is_inside = False  # Whether it is within an object of a library, where no annotation applies.
+    classes: Classes
+    declared: Mapping[type, Declared]
+    is_explicit: bool
+    names: Collection[str]  # The classes of libraries that it may name. Within their objects, it may name all.
+    is_inside: bool = False  # Whether it is within an object of a library, where no annotation applies.
 
     def mark(self, value: Any, dumped: Any) -> Any:
         """Returns dumped with marks. If pydantic cannot dump value, dumped is value."""
         kind = type(value)
-        if kind in SIMPLE or kind is Named:
+        if kind in SIMPLE or kind is Marked:
             return dumped
-        if own := self._declared.get(kind):
+        if own := self.declared.get(kind):
             written = attempt(f"cannot be written as {own.name}", own.write, value)
-            return Named(own.name, written, own.codec().encode)
+            return named(own.name, written, own.codec().encode)
         if is_record(kind):
             return self._record(value, dumped)
-        if not self._is_explicit:
+        if not self.is_explicit:
             return self._items(value, dumped)
-        if (name := _libraries.name_of(value)) and (self._is_inside or name in self._names):
+        if (name := _libraries.name_of(value)) and (self.is_inside or name in self.names):
             return self._of_library(name, value) if dumped is value else dumped
-        if not (name := self._classes.name_of(kind)):
+        if not (name := self.classes.name_of(kind)):
             return self._items(value, dumped)
         if isinstance(value, SECRETS):
-            return Named(name, Hidden(self.mark(value.get_secret_value(), value.get_secret_value())))
+            return named(name, self.mark(value.get_secret_value(), value.get_secret_value()), _tagged.write_secret)
         if type(dumped) is kind or isinstance(value, (*SEQUENCES, dict)) or str(value) == str(dumped):
-            return Named(name, self._items(value, dumped))
+            return named(name, self._items(value, dumped))
         return dumped  # It has a serializer.
 
     def _of_library(self, name: str, value: Any) -> Any:
         """Names the class of value, unless an equal value of a built-in type will do. Released packages read that."""
-        if self._is_inside or self._classes.wanted.isdisjoint(type(value).__mro__):
-            may_be_time = name in _libraries.TIMES and self._classes.has_times and not self._is_inside
+        if self.is_inside or self.classes.wanted.isdisjoint(type(value).__mro__):
+            may_be_time = name in _libraries.TIMES and self.classes.has_times and not self.is_inside
             if is_scalar(value) or (may_be_time and not _libraries.has_nanoseconds(value)):
                 return value
-        was_inside, self._is_inside = self._is_inside, True
-        content = attempt(f"cannot be written as {name}", _libraries.write, name, value, self._objects)
-        named = Named(name, self.mark(content, content))
-        self._is_inside = was_inside
-        return named
+        inside = dataclasses.replace(self, is_inside=True)
+        content = attempt(f"cannot be written as {name}", _libraries.write, name, value, inside._objects)
+        return named(name, inside.mark(content, content))
 
     def _objects(self, items: list[Any]) -> Any:
         """Marks the objects in a column or an array. It tries to write them now, while an error can say where."""
-        write(marked := self.mark(items, items), [])
+        _tagged.write(marked := self.mark(items, items), [])
         return marked
 
     def _items(self, value: Any, dumped: Any) -> Any:
@@ -77,7 +76,7 @@ class Marker:
                 return dumped
             keys = dumped if value.keys() == dumped.keys() and SIMPLE.issuperset(map(type, value)) else value
             return {self.mark(k, key): at(k, self.mark, value[k], dumped[key]) for k, key in zip(keys, dumped)}
-        if not isinstance(value, SEQUENCES + SETS) or SIMPLE.issuperset(map(type, value)):
+        if not isinstance(value, COLLECTIONS) or SIMPLE.issuperset(map(type, value)):
             return dumped
         if isinstance(dumped, SETS) and dumped == value:
             return type(dumped)(self.mark(item, item) for item in value)
@@ -94,25 +93,25 @@ class Marker:
             marked = self._fields(value, members(value) if dumped is value else dumped)
         else:
             return dumped
-        name = self._is_explicit and self._classes.name_of(kind)
+        name = self.is_explicit and self.classes.name_of(kind)
         if not name and dumped is value:
             raise Refused(f"has the type {kind.__name__}, which its annotation does not have")
-        return Named(name, marked) if name else marked
+        return named(name, marked) if name else marked
 
     def _fields(self, value: Any, dumped: dict[str, Any]) -> Any:
         kind = origin(type(value))
-        if (names := self._classes.fields.get(kind)) is None:
+        if (names := self.classes.fields.get(kind)) is None:
             return dumped
         marked = dumped
-        if self._is_explicit or not is_flat(value):
+        if self.is_explicit or not _is_flat(value):
             marked = {}
             for key, item in dumped.items():
                 name = names.get(key, key)
-                marked[name if self._is_explicit else key] = at(name, self.mark, member(value, name), item)
-        note = _note_of(value, marked, {} if self._is_explicit else names)
-        if kind in self._classes.in_unions and not self._is_explicit:
+                marked[name if self.is_explicit else key] = at(name, self.mark, member(value, name), item)
+        note = _note_of(value, marked, {} if self.is_explicit else names)
+        if kind in self.classes.in_unions and not self.is_explicit:
             note["class"] = kind.__name__
-        return Noted(marked, note, self._classes.sees_all_keys) if note and marked else marked
+        return Marked(_tagged.write_noted, marked, note, self.classes.sees_all_keys) if note and marked else marked
 
 
 def _note_of(record: Any, sent: dict[str, Any], names: dict[str, str]) -> dict[str, Any]:
@@ -137,7 +136,7 @@ def empty_default(field: Any) -> type | None:
     return type(field.default) if is_empty(field.default) else None
 
 
-def is_flat(record: Any) -> bool:
+def _is_flat(record: Any) -> bool:
     """Reports quickly whether a record has only simple fields. Most have."""
     fields = getattr(record, "__dict__", None)
     if not fields or getattr(record, "__pydantic_extra__", None):

@@ -376,7 +376,7 @@ class _Compiler:
     def _of_typed_dict(self, schema: Any, x: str) -> str:
         """A message has the keys in the order of the value, and a value that is read has those of its class."""
         fields, names = schema["fields"], self._constant(schema["fields"])
-        body = ["row = value.copy(); count = len(walk.parts)" if self._is_writing else "row = {}"]
+        body = ["row = value.copy()" if self._is_writing else "row = {}"]
         for name, _, item in self._fields(fields):
             field = fields[name]  # A default would add a key.
             is_required = field.get("required", schema.get("total", True)) or field["schema"]["type"] == "default"
@@ -384,8 +384,9 @@ class _Compiler:
             body.append(statement if is_required else f"if {name!r} in value: {statement}")
         if self._is_writing:
             body += "for key in row:", f"    if type(key) is not str or key not in {names}: unusual()"
-            # Parts must be in the order of the message.
-            body.append(f"if len(walk.parts) > count: require(list(row) == list(filter(row.__contains__, {names})))")
+            if sum("walk" in statement for statement in body) > 1:  # Parts must be in the order of the message.
+                body.insert(0, "count = len(walk.parts)")
+                body += "if len(walk.parts) > count:", f"    require([*row] == [*filter(row.__contains__, {names})])"
         else:
             body.append("if len(row) != len(value): unusual()")
         return self._call(dict, [*body, "return row"], x)
@@ -402,7 +403,7 @@ class _Compiler:
         statements = self._write_record if self._is_writing else self._read_record
         body = statements(kind, self._fields(schemas, has_aliases=is_model), is_model)
         check = self._check_class(kind, list(schemas))
-        return self._call(kind if self._is_writing else dict, [check, "row = {}", *body], x)
+        return self._call(kind if self._is_writing else dict, [check, *body], x)
 
     def _write_record(self, kind: Any, fields: list[_Field], is_model: bool) -> Iterator[str]:
         """Yields the statements that write a record, with the same note as _marks."""
@@ -413,7 +414,7 @@ class _Compiler:
             yield "if not value.__pydantic_extra__ is value.__pydantic_private__ is None: unusual()"
             yield f"if not (given := value.__pydantic_fields_set__) <= {self._constant(set(names))}: unusual()"
             yield f"if tuple(fields) != {tuple(names)!r}: unusual()"  # The message has their order.
-        yield "unset = []"
+        yield "row = {}; unset = []"
         for name, key, item in fields:
             yield f"item = fields[{name!r}]" if kind.__dictoffset__ else f"item = getattr(value, {name!r})"
             yield f"row[{key!r}] = {item}"
@@ -431,10 +432,12 @@ class _Compiler:
         """Yields the statements that make a record. Like pydantic, they call no __init__."""
         has_note = "False" if self._classes.sees_all_keys else f"len(value) == {len(fields) + 1}"
         yield f"unset = () if len(value) == {len(fields)} else {_only_if(has_note, f'unset_keys(value[{NOTE!r}])')}"
+        yield f"record = new({self._constant(kind)})"
+        yield "row = record.__dict__" if kind.__dictoffset__ else "row = {}"
         for name, key, item in fields:
             yield f"item = value[{key!r}]; row[{name!r}] = {item}"
-        yield f"record = new({self._constant(kind)})"
-        yield "put(record, '__dict__', row)" if kind.__dictoffset__ else "for key in row: put(record, key, row[key])"
+        if not kind.__dictoffset__:
+            yield "for key in row: put(record, key, row[key])"
         if is_model:
             yield "put(record, '__pydantic_fields_set__', given := set(row))"
             yield "if unset: given.difference_update(unset)"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import collections
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -17,6 +16,7 @@ from . import _frames, _libraries
 from ._classes import SECRETS, Declared, ignores_extra, is_users, keys_of, sees_input
 from ._compare import UNKNOWN
 from ._errors import BadValue
+from ._marks import COLLECTIONS
 from ._tagged import (
     MAX_DECIMAL_DIGITS,
     MAX_DIGITS,
@@ -31,7 +31,6 @@ from ._tagged import (
 )
 
 _JSON_TYPES: dict[type, str] = {str: "string", list: "array", dict: "object"}
-_COLLECTIONS = list, tuple, set, frozenset, collections.deque
 # Clients check these formats, and Python has values that fail: a time without a zone, 1.5 seconds, a URL with a "|".
 _NARROW_FORMATS = "date-time", "time", "duration", "uri", "email", "regex", "ipv6"
 _LONG_EXPONENT = re.compile(r"[eE][-+_]*\d[\d_]{4,}\s*$")
@@ -121,7 +120,7 @@ class ForReading(Generator):
 
 def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool) -> bool:
     """Reports whether built-in values have NaN, an infinity, or an object that pydantic cannot write as JSON."""
-    if isinstance(value, (dict, *_COLLECTIONS)):
+    if isinstance(value, (dict, *COLLECTIONS)):
         items = value.values() if isinstance(value, dict) else value
         return any(has_special(item, declared, is_explicit) for item in items)
     if is_explicit and _libraries.name_of(value):
@@ -143,7 +142,7 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
         raise Refused(f"is {value}, which JSON does not have")
     if isinstance(value, (bytes, bytearray, memoryview)):
         return base64.b64encode(value).decode()
-    if isinstance(value, _COLLECTIONS):
+    if isinstance(value, COLLECTIONS):
         return [at(i, flatten, item, declared) for i, item in enumerate(value)]
     if not isinstance(value, dict):
         return to_jsonable_python(value)
@@ -188,9 +187,8 @@ class Reviver:
             return self._own(name, data)
         if schema.get("anyOf") or schema.get("oneOf"):
             choices = list(_choices([schema], self._definitions))
-            is_open |= sum(_has_type(data, c) for c in choices) > 1 and not all(
-                "x-keys" in c and "x-open" not in c for c in choices if _has_type(data, c)
-            )
+            fitting = [choice for choice in choices if _has_type(data, choice)]
+            is_open |= len(fitting) > 1 and not all("x-keys" in c and "x-open" not in c for c in fitting)
             return self.revive(data, {**_choose(data, choices), "anyOf": None}, is_open)
         if isinstance(data, dict):
             return self._object(data, schema, is_open)
@@ -232,7 +230,7 @@ def has_long_number(data: Any) -> bool:
         return any(map(has_long_number, data.items()))
     if isinstance(data, Decimal):
         return is_long(data)
-    return isinstance(data, _COLLECTIONS) and any(map(has_long_number, data))
+    return isinstance(data, COLLECTIONS) and any(map(has_long_number, data))
 
 
 def check_numbers(data: Any, schemas: list[Any], definitions: dict[str, Any]) -> None:
@@ -313,9 +311,8 @@ def _choose(data: Any, choices: list[dict[str, Any]]) -> dict[str, Any]:
         if not _has_type(data, choice):
             return False, -1
         if not isinstance(data, dict):
-            return True, choice.keys().isdisjoint(("contentEncoding", "x-declared")) and choice.get(
-                "format"
-            ) != "ndarray"
+            stays = choice.keys().isdisjoint(("contentEncoding", "x-declared")) and choice.get("format") != "ndarray"
+            return True, stays
         known = choice.get("properties", {})
         has_tags = all(data.get(key, of["const"]) == of["const"] for key, of in known.items() if "const" in of)
         return has_tags and data.keys() >= set(choice.get("required", ())), len(data.keys() & known)

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 import base64
 import collections
-import dataclasses
 import enum
+import functools
 import io
 import itertools
 import json
@@ -57,9 +57,12 @@ _CONVERSIONS = {
     "toarray": "value.toarray()",
     "collect": "value.collect()",
     "requires_grad_": "value.detach().cpu().numpy()",
-    "filled": "value.filled()",
+    "filled": "value.tolist()",  # It has None for what is masked.
     "to_pylist": "value.to_pylist()",
     "__array__": "numpy.asarray(value)",
+    "base_type": "str(value)",
+    "items": "dict(value.items())",
+    "__iter__": "list(value)",
 }
 
 
@@ -70,32 +73,8 @@ class Refused(Exception):
         self.why, self.path, self.is_final = why, path, is_final  # With is_final, no other way must be tried.
 
 
-@dataclasses.dataclass(eq=False)
-class Named:
-    """An object that names its class. encode takes the place of write for its content."""
-
-    name: str
-    content: Any
-    encode: Callable[[Any, list[Any]], Any] | None = None
-
-
-@dataclasses.dataclass(eq=False)
-class Noted:
-    """The fields of a record with a note, which is one more member. Older packages drop it as an unknown field.
-
-    With is_hidden, they would not drop it. The note then comes first in a $dict, under a key that occurs again.
-    """
-
-    fields: dict[str, Any]
-    note: dict[str, Any]
-    is_hidden: bool
-
-
-@dataclasses.dataclass(eq=False)
-class Hidden:
-    """The content of a secret. Its JSON is a part, so that lists of runs do not show it as text."""
-
-    content: Any
+class Marked(functools.partial[Any]):
+    """Stands for a value that has its own writer. It lacks only that function's last argument, the parts."""
 
 
 def attempt(what: str, function: Callable[..., Any], *args: Any) -> Any:
@@ -161,17 +140,13 @@ def write(value: Any, parts: list[Any]) -> Any:
         return value if math.isfinite(value) else {"$float": repr(value)}
     if kind is list:
         return _write_items(value, parts)
+    if kind is Marked:
+        return value(parts)
     if isinstance(value, dict):
         return _write_dict(value, parts)
     if kind in WRITERS:
         tag, convert = WRITERS[kind]
         return {tag: convert(value)}
-    if kind is Noted:
-        return _write_noted(value, parts)
-    if kind is Named:
-        return {_NAMED + value.name: (value.encode or write)(value.content, parts)}
-    if kind is Hidden:
-        return _write_secret(value.content, parts)
     if isinstance(value, enum.Enum):
         return write(value.value, parts)
     if is_scalar(value) and not is_scalar(item := value.item()):
@@ -189,16 +164,27 @@ def write(value: Any, parts: list[Any]) -> Any:
     return write(_simplified(value), parts)
 
 
-def _write_noted(record: Noted, parts: list[Any]) -> Any:
-    data = _write_dict(record.fields, parts)
+def named(name: str, content: Any, encode: Callable[[Any, list[Any]], Any] = write) -> Marked:
+    """Returns an object that names its class. encode writes its content."""
+    return Marked(lambda parts: {_NAMED + name: encode(content, parts)})
+
+
+def write_noted(fields: dict[str, Any], note: dict[str, Any], is_hidden: bool, parts: list[Any]) -> Any:
+    """Writes the fields of a record with a note, which is one more member. Older packages drop it as an unknown field.
+
+    With is_hidden, they would not drop it. The note then comes first in a $dict, under a key that occurs again.
+    """
+    data = _write_dict(fields, parts)
     has_pairs = len(data) == 1 and "$dict" in data
-    if not record.is_hidden and not has_pairs:
-        return {**data, NOTE: record.note}
+    if not is_hidden and not has_pairs:
+        data[NOTE] = note
+        return data
     pairs = data["$dict"] if has_pairs else [list(pair) for pair in data.items()]
-    return {"$dict": [[pairs[0][0], record.note], *pairs]}
+    return {"$dict": [[pairs[0][0], note], *pairs]}
 
 
-def _write_secret(content: Any, parts: list[Any]) -> Any:
+def write_secret(content: Any, parts: list[Any]) -> Any:
+    """Writes the JSON of a secret as a part, so that lists of runs do not show it as text."""
     try:
         parts.append(json.dumps(write(content, parts)).encode())
     except Refused as refused:
@@ -281,7 +267,7 @@ def _write_time(value: datetime | time) -> list[Any]:
 
 
 def _read_time(kind: type[datetime | time], text: str, fold: int, zone: str | None) -> datetime | time:
-    value = kind.fromisoformat(text).replace(fold=fold)
+    value = kind.fromisoformat(text) if fold == 0 else kind.fromisoformat(text).replace(fold=fold)  # replace is slow.
     if not zone:
         return value
     import zoneinfo
@@ -339,7 +325,7 @@ class Reader:
     """Undoes write. parts are those of write or of unpack. make gets the reader, the name of a class, and its JSON."""
 
     def __init__(self, parts: Sequence[Any], make: Callable[[Reader, str, Any], Any], is_own: bool = False) -> None:
-        self._parts, self._make = parts, make
+        self._parts, self.make = parts, make
         self.is_own = is_own  # Whether the sender checks its own message.
         self._used: set[int] = set()
         self._free_items = 0
@@ -349,7 +335,7 @@ class Reader:
         self.dropped: set[str] | None = None  # The unknown fields of a result. If None, such fields are refused.
 
     def note_of(self, fields: Any) -> dict[str, Any]:
-        return self.notes[id(fields)][1] if id(fields) in self.notes else {}
+        return found[1] if (found := self.notes.get(id(fields))) else {}
 
     def read(self, data: Any) -> Any:
         kind = type(data)
@@ -361,7 +347,7 @@ class Reader:
             return data
         if len(data) == 1 and (tag := next(iter(data))).startswith("$"):
             return self._read_tag(tag, data[tag])
-        fields = dict(data)
+        fields = data.copy()
         if NOTE in fields:
             self.notes[id(fields)] = fields, fields.pop(NOTE)
         if not _NESTING.isdisjoint(map(type, fields.values())):
@@ -382,17 +368,9 @@ class Reader:
             self.notes[id(fields)] = fields, note
         return fields
 
-    def read_with(self, make: Callable[[Reader, str, Any], Any], data: Any) -> Any:
-        """Reads a part of the message that has an annotation of its own."""
-        outer, self._make = self._make, make
-        try:
-            return self.read(data)
-        finally:
-            self._make = outer
-
     def _read_tag(self, tag: str, content: Any) -> Any:
         if tag.startswith(_NAMED):
-            return self._make(self, tag[len(_NAMED) :], content)
+            return self.make(self, tag[len(_NAMED) :], content)
         if tag == "$bytes":
             return part.getvalue() if type(part := self._take(content)) is io.BytesIO else bytes(part)
         if tag == "$secret":
@@ -410,7 +388,7 @@ class Reader:
         return value
 
     def _dict(self, pairs: list[Any]) -> dict[Any, Any]:
-        """Reads the pairs of a $dict. If its first key occurs again, the first pair has a note; see Noted."""
+        """Reads the pairs of a $dict. If its first key occurs again, the first pair has a note; see write_noted."""
         fields: dict[Any, Any] = {}
         if len(pairs) > 1 and type(pairs[0][0]) is str and pairs[0][0] == pairs[1][0] and type(pairs[0][1]) is dict:
             self.notes[id(fields)] = fields, pairs[0][1]

@@ -25,7 +25,7 @@ from . import _frames, _libraries, _schema, _tagged
 from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same, matches
 from ._errors import BadValue
-from ._marks import SEQUENCES, SETS, Marker
+from ._marks import COLLECTIONS, Marker
 from ._plan import UNUSUAL, Plan
 from ._tagged import DAMAGE, Reader, Refused, at, attempt, is_plain, step
 from ._walk import Unusual
@@ -157,26 +157,26 @@ class Codec:
             arrived = self._read(reader, data)
             written = _Written(data, parts[count:], arrived, bool(reader.secrets), form)
             if not (plan and plan.writes_alike(arrived, data, parts, count)):
-                self._compare(value, written, parts, form)
+                self._compare(value, written, parts)
             return written
         except RecursionError:
             raise Refused("is nested too deeply", is_final=True) from None
         finally:
             del parts[count:]
 
-    def _compare(self, value: Any, written: _Written, parts: list[Any], form: _Form) -> None:
+    def _compare(self, value: Any, written: _Written, parts: list[Any]) -> None:
         """Raises Refused unless value has arrived equal, and records lesser differences in written."""
 
         def refuses_bool() -> bool:
-            if form.is_explicit:  # Reading makes its records, so pydantic would not see their fields.
+            if written.form.is_explicit:  # Reading makes its records, so pydantic would not see their fields.
                 return True
             return self._refuses_bool(Reader(parts, self._make, is_own=True).read(written.data))
 
         comparison = self._comparison(refuses_bool)
-        comparison.exact = self._library_names(form)
+        comparison.exact = self._library_names(written.form)
         comparison.check(value, written.arrived, written.arrived)
         written.difference = comparison.difference
-        depends_on_type = form.mode == "json" or self._classes.has_serializer
+        depends_on_type = written.form.mode == "json" or self._classes.has_serializer
         written.may_look_changed = comparison.has_converted if depends_on_type else comparison.has_converted_text
 
     def _comparison(self, refuses_bool: Callable[[], bool], reader: Reader | None = None) -> Comparison:
@@ -222,8 +222,7 @@ class Codec:
 
     def _read(self, reader: Reader, data: Any) -> Any:
         try:
-            data = reader.read_with(self._make, data)
-            return self._accept(reader, data, self._validate)
+            return self._accept(reader, reader.read(data), self._validate)
         except Refused as error:
             refused = error
         except DAMAGE as error:
@@ -276,7 +275,10 @@ class Codec:
     def _make(self, reader: Reader, name: str, content: Any) -> Any:
         """Returns an object that names its class. The validation of the value around it then takes it as it is."""
         if own := next((own for own in self._declared.values() if own.name == name), None):
-            return attempt(f"cannot be read as {name}", own.read, own.codec()._read(reader, content))
+            reader.make = own.codec()._make  # The content has its own annotation. No reader is used after a refusal.
+            content = own.codec()._read(reader, content)
+            reader.make = self._make
+            return attempt(f"cannot be read as {name}", own.read, content)
         if name in _libraries.NAMES:
             return attempt(f"cannot be read as {name}", _libraries.read, reader, name, reader.read(content))
         if not (kind := self._classes.by_name.get(name)):
@@ -404,7 +406,7 @@ class Codec:
                 return self._adapter.validator.validate_json(json.dumps([data]), **_BY_NAME)[0]
             return self._adapter.validator.validate_python((data,), **_LAX)[0]
         except pydantic.ValidationError as error:
-            refused = _invalid(error.errors(include_url=False, include_input=False))
+            refused = _invalid(error.errors(include_url=False))
         raise refused  # Without a context, since pydantic's error quotes the value.
 
     def _bad(self, refused: Refused) -> BadValue:
@@ -433,7 +435,7 @@ def _warn_once(text: str) -> None:
 def _has_bool(data: Any) -> bool:
     if isinstance(data, dict):
         return any(map(_has_bool, data.items()))
-    return any(map(_has_bool, data)) if isinstance(data, SEQUENCES + SETS) else type(data) is bool
+    return any(map(_has_bool, data)) if isinstance(data, COLLECTIONS) else type(data) is bool
 
 
 def warn_of(dropped: set[str], where: str) -> None:
@@ -446,6 +448,8 @@ def warn_of(dropped: set[str], where: str) -> None:
 def _invalid(errors: list[pydantic_core.ErrorDetails]) -> Refused:
     first, *others = errors
     more = f" (and {len(others)} more)" if others else ""
+    if _libraries.name_of(first["input"]):
+        more += f"; it has the type {type(first['input']).__name__}: convert it, or annotate it with Any"
     return Refused(f"is not valid: {first['msg']}{more}", "".join(map(step, first["loc"][1:])))
 
 
