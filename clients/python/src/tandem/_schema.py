@@ -108,7 +108,7 @@ class ForReading(Generator):
             inner.pop("x-keys", None)
         if sees_input(schema):
             (inner if "ref" in schema else found)["x-open"] = True
-        if form == "decimal" or inner.get("format") == "fraction":
+        if form in ("decimal", "fraction") or inner.get("format") == "fraction":
             inner["x-number"] = "decimal" if form == "decimal" else "fraction"
         if form == "dict" and "keys_schema" in schema:
             inner["propertyNames"] = self.generate_inner(schema["keys_schema"])
