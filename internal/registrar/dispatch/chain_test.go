@@ -106,25 +106,20 @@ func TestList_Q26AreReadOverSeveralRounds(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Past = goodPast{}
 		var member, last identity.UUID
-		for range 2 * roundLists {
+		for range 4 * roundLists {
 			member = w.add()
 			last = w.add(afterAll(false, member))
 		}
 		w.newTerm()
 		w.onGet = func([]identity.UUID, bool) { time.Sleep(reviewFor / 4) }
-		dependent := start(after(last, queue.Plan{}))
-		got := w.round(start(), start(by("bob"), inGroup), dependent, cancelsChain(member))
+		w.round(start(), start(by("bob"), inGroup))
 		if len(w.queueState.waits.lists.unread) == 0 || w.queueState.needsRound() == nil {
 			w.Fatal("no lists are left for a further round")
 		}
-		for i, want := range []bool{true, true, false, false} {
-			if (got[i] != nil) != want {
-				w.Errorf("request %d gets %+v, want an answer: %t", i, got[i], want)
-			}
+		w.round(cancelsChain(member))
+		if n := len(w.queueState.waits.lists.unread); n != 0 {
+			w.Errorf("a chain was searched without %d lists of its owner", n)
 		}
-		w.is(journal.RunQueued, member)
-		w.expect(0, dependent)
-		w.expect(0, cancelsChain(member))
 		w.is(journal.RunCanceled, member, last)
 	})
 }

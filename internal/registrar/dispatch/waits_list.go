@@ -165,26 +165,26 @@ func (wt *waitTable) readLists(ctx context.Context, calls []*call) error {
 }
 
 // readUnread reads some of the lists for which stored runs wait. The others are due, so further rounds follow at once.
-// A call that needs one of those gets no answer, and its sender repeats it.
+// If a call needs the lists of its owner, all of those are read now.
 func (wt *waitTable) readUnread(ctx context.Context, calls []*call) error {
 	if len(wt.lists.unread) == 0 {
 		return nil
 	}
+	isNeeded := make(map[string]bool) // By owner.
+	for _, c := range calls {
+		if owner, ok := wt.needsLists(c.request); ok {
+			isNeeded[owner] = true
+		}
+	}
 	count, before := 0, wt.lists.members
-	hasUnread := make(map[string]bool) // By owner.
 	for t := range wt.lists.unread {
-		if count == roundLists || wt.lists.members-before >= queue.MaxList {
-			hasUnread[t.owner] = true
+		isFull := count >= roundLists || wt.lists.members-before >= queue.MaxList
+		if isFull && !isNeeded[t.owner] {
 			continue
 		}
 		count++
 		if err := wt.readList(ctx, t, nil); err != nil {
 			return err
-		}
-	}
-	for _, c := range calls {
-		if owner, ok := wt.needsLists(c.request); ok && hasUnread[owner] {
-			c.reply, c.answer = "", refusal(queue.Full, "the awaited lists have not been read yet")
 		}
 	}
 	return nil
