@@ -21,18 +21,18 @@ const (
 
 // refuseLogIDs refuses each new run whose id is that of another owner's log. Nodes and gateways of release 0.5.0 would
 // confuse the two. The id of a log begins with the same six bytes as that of its run.
-func (rd *round) refuseLogIDs(ctx context.Context, calls []*call) error {
+func (s *queueState) refuseLogIDs(ctx context.Context, calls []*call) error {
 	for c, a := range callsOf[*queue.Add](calls) {
 		r := &a.Record.Run
 		// With six zero bytes, queue.ParseID has already refused all that looks like a hash.
-		if !queue.MayBeLogID(r.ID) || [6]byte(r.ID[:]) == [6]byte{} || rd.runAt(r.ID) != nil {
+		if !queue.MayBeLogID(r.ID) || [6]byte(r.ID[:]) == [6]byte{} || s.round.runAt(r.ID) != nil {
 			continue
 		}
 		after, last := r.ID, r.ID
 		for i := 6; i < len(r.ID); i++ {
 			after[i], last[i] = 0, 0xff
 		}
-		found, err := rd.store.Between(ctx, after, last, maxSamePrefix)
+		found, err := s.round.store.Between(ctx, after, last, maxSamePrefix)
 		if err != nil {
 			return err
 		}
@@ -43,6 +43,7 @@ func (rd *round) refuseLogIDs(ctx context.Context, calls []*call) error {
 		}
 		if isCut || slices.ContainsFunc(found, isTaken) {
 			c.answer = refuseID(r.ID)
+			s.parts.releaseLoose(a.Waiting.Parts...)
 		}
 	}
 	return nil

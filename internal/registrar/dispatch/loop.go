@@ -162,7 +162,7 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 	if err := s.keys.read(ctx, calls); err != nil {
 		return err
 	}
-	if err := s.round.refuseLogIDs(ctx, calls); err != nil {
+	if err := s.refuseLogIDs(ctx, calls); err != nil {
 		return err
 	}
 	if err := s.readRelatives(ctx, calls); err != nil {
