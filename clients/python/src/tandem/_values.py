@@ -448,7 +448,8 @@ def warn_of(dropped: set[str], where: str) -> None:
 def _invalid(errors: list[pydantic_core.ErrorDetails]) -> Refused:
     first, *others = errors
     more = f" (and {len(others)} more)" if others else ""
-    if _libraries.name_of(first["input"]):
+    is_from_validator = first["type"] in ("value_error", "assertion_error")
+    if _libraries.name_of(first["input"]) and not is_from_validator:
         more += f"; it has the type {type(first['input']).__name__}: convert it, or annotate it with Any"
     return Refused(f"is not valid: {first['msg']}{more}", "".join(map(step, first["loc"][1:])))
 
