@@ -19,7 +19,7 @@ class Canceled(BaseException):
     A child process that the handler waits for gets SIGINT. A query of psycopg, psycopg2, sqlite3 or duckdb is canceled.
     """
 
-    _on_drop: Callable[[types.TracebackType], None] | None = None  # Called when nothing refers to the exception.
+    _on_drop: Callable[[types.TracebackType | None], None] | None = None  # Called when the exception is dropped.
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Canceled if type(self) is _Interrupt else type(self), self.args  # A copy has no _on_drop.

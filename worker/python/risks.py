@@ -38,6 +38,7 @@ _RISKY_MODULES = (
     "concurrent.futures.",
     "multiprocessing.pool.",
     "multiprocessing.queues.",
+    "multiprocessing.util.",
     "http.client.",
     "httpx.",
     "httpcore.",

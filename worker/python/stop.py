@@ -129,16 +129,18 @@ class _Stop:
         self.unwatch()
         error = _Interrupt(self.job.canceled)
         error._on_drop = self.repeat_if_lost
+        if getattr(sys.unraisablehook, "func", None) is not _on_ignored:  # The program may set its hook at any time.
+            sys.unraisablehook = functools.partial(_on_ignored, sys.unraisablehook)
         self.thread = threading.get_ident()
         return error
 
-    def repeat_if_lost(self, last: types.TracebackType) -> None:
+    def repeat_if_lost(self, last: types.TracebackType | None) -> None:
         """Tries again if the exception is gone, although the last frame that it has reached has not caught it.
 
         Code in C can drop an exception: pandas and numpy do that when they look for an attribute, for example.
+        last is None if Python has reported the loss.
         """
-        is_caught = last.tb_frame.f_lasti != last.tb_lasti or last.tb_frame in _job_frames(sys._getframe())
-        if self.thread == threading.get_ident() and not is_caught:
+        if self.thread == threading.get_ident() and not (last and _has_caught(last)):
             self.job._exposed = self.thread
 
     def on_signal(self, frame: Any) -> None:
@@ -433,3 +435,21 @@ def _thread_tracer() -> Callable[[Any], Any] | None:
         return None
     trampoline = words[words.index(id(marker)) - 2]  # The state has c_tracefunc two words before c_traceobj.
     return functools.partial(set_trace, state, trampoline)
+
+
+def _has_caught(last: types.TracebackType) -> bool:
+    """Reports whether the frame of last has gone on after its exception."""
+    frame = last.tb_frame
+    if any(frame.f_code is raiser.__code__ for raiser in (_Stop.on_signal, _Stop.trace)):
+        return False  # Before Python 3.12, a traceback ends at the last try that the exception has met.
+    return frame.f_lasti != last.tb_lasti or frame in _job_frames(sys._getframe())
+
+
+def _on_ignored(report: Callable[[Any], object], ignored: Any) -> None:
+    """Wraps sys.unraisablehook. It repeats a cancel that was raised in a finalizer, whose exceptions Python ignores."""
+    try:
+        report(ignored)
+    finally:
+        if isinstance(error := ignored.exc_value, Canceled) and (repeat := error._on_drop):
+            error._on_drop = None
+            repeat(None)

@@ -124,6 +124,32 @@ def in_callback() -> None:
     reference = weakref.ref(target, callback)
     del target
 
+def in_callback_with_try() -> None:
+    def callback(_: Any) -> None:
+        done.append("stayed")
+        try:
+            ask_for_cancel()
+            spin()
+        except KeyError:  # The frame goes on after the exception, as if it had caught it.
+            pass
+    sys.unraisablehook = id
+    target = Job()
+    reference = weakref.ref(target, callback)
+    del target
+
+def in_finalizer() -> None:
+    importlib.import_module("multiprocessing.util").Finalize(Job(), stay, [False])
+
+def in_lookup() -> None:
+    import ctypes
+    class Slow:
+        def __hash__(self) -> int:
+            sys.unraisablehook = id
+            done.append("stayed")
+            ask_for_cancel()
+            spin()
+    ctypes.pythonapi.PyDict_GetItem(ctypes.py_object({}), ctypes.py_object(Slow()))  # Before 3.13, it tells no hook.
+
 def caught() -> None:
     try:
         ask_for_cancel()
