@@ -138,6 +138,8 @@ def _risk(frame: Any, offset: int) -> str | None:
         return _IMPORTING
     if module == "subprocess." and code.co_name == "__init__":  # The handler could not kill the child yet.
         return _STARTING
+    if module.endswith(("concurrent.futures.process.", "loky.process_executor.")) and code.co_name == "submit":
+        return _STARTING  # Nothing would end the future or the processes of an executor that has only half started.
     if module.startswith(("subprocess.", "concurrent.futures.")) and code.co_name == "__exit__":
         return _BUSY  # It only waits for the job's own work.
     of_name = _RISKY_FUNCTIONS.get(code.co_name)

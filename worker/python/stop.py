@@ -442,7 +442,13 @@ def _has_caught(last: types.TracebackType) -> bool:
     frame = last.tb_frame
     if any(frame.f_code is raiser.__code__ for raiser in (_Stop.on_signal, _Stop.trace)):
         return False  # Before Python 3.12, a traceback ends at the last try that the exception has met.
-    return frame.f_lasti != last.tb_lasti or frame in _job_frames(sys._getframe())
+    running = [each for each in _job_frames(sys._getframe()) if each.f_globals is not globals()]
+    if frame in running or not running:
+        return True
+    # A try lets the exception pass, or one that has replaced it. A caller frees that at the end of its except clause.
+    has_passed = _operation(frame) in ("RERAISE", "END_FINALLY")
+    is_freed = _operation(running[0]).startswith(("POP_", "DELETE_", "STORE_FAST", "RETURN_"))
+    return frame.f_lasti != last.tb_lasti and (is_freed or not has_passed)
 
 
 def _on_ignored(report: Callable[[Any], object], ignored: Any) -> None:

@@ -140,15 +140,28 @@ def in_callback_with_try() -> None:
 def in_finalizer() -> None:
     importlib.import_module("multiprocessing.util").Finalize(Job(), stay, [False])
 
-def in_lookup() -> None:
+def in_lookup_with_try() -> None:
+    in_lookup(has_try=True)
+
+def in_lookup(has_try: bool = False) -> None:
     import ctypes
     class Slow:
         def __hash__(self) -> int:
             sys.unraisablehook = id
             done.append("stayed")
+            try:
+                if has_try:
+                    ask_for_cancel()
+                    spin()
+            except KeyError:
+                pass
             ask_for_cancel()
             spin()
     ctypes.pythonapi.PyDict_GetItem(ctypes.py_object({}), ctypes.py_object(Slow()))  # Before 3.13, it tells no hook.
+
+def in_submit() -> None:
+    def submit() -> None: stay()
+    types.FunctionType(submit.__code__, {"__name__": "joblib.externals.loky.process_executor", "stay": stay})()
 
 def caught() -> None:
     try:
@@ -166,6 +179,8 @@ def translate() -> None:
         spin()
     except worker.Canceled as error:
         raise RuntimeError from error
+    finally:
+        pass
 
 def translated() -> None:
     try:
