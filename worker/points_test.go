@@ -74,7 +74,8 @@ func (h *helper) testContextVariables() {
 func (h *helper) testRiskyPoints() {
 	for _, point := range []string{
 		"in_enter", "in_exit", "in_finally", "in_except", "short_except", "before_try", "after_acquire", "in_import", "in_pool",
-		"in_callback", "in_callback_with_try", "in_finalizer", "in_lookup", "in_lookup_with_try", "in_submit", "caught", "translated",
+		"in_callback", "in_callback_with_try", "in_finalizer", "in_lookup", "in_lookup_with_try", "in_lookup_with_raise",
+		"in_submit", "translated_and_kept", "caught", "translated",
 	} {
 		h.Log(point)
 		if f := h.cancel(h.begin("risky", strconv.Quote(point)), time.Hour); !f.Clean || f.Safe {

@@ -82,6 +82,7 @@ class _Stop:
         self.looking = self.poked = self.traces = False
         self.was_blocked = False  # Whether a thread other than the main one was in a call that blocks.
         self.thread: int | None = None  # The handler's thread, from its exception until its end.
+        self.raised_at: set[tuple[int, int]] = set()  # The point of each frame at that exception.
         self.has_threads = _thread._count() > _OWN_THREADS  # Those of other jobs count.
         self.is_safe = True  # Whether the handler got its exception only where it had to expect one.
         self.damage: str | None = None  # Why the worker must retire.
@@ -129,6 +130,7 @@ class _Stop:
         self.unwatch()
         error = _Interrupt(self.job.canceled)
         error._on_drop = self.repeat_if_lost
+        self.raised_at = {(id(frame), frame.f_lasti) for frame in _job_frames(sys._getframe())}
         if getattr(sys.unraisablehook, "func", None) is not _on_ignored:  # The program may set its hook at any time.
             sys.unraisablehook = functools.partial(_on_ignored, sys.unraisablehook)
         self.thread = threading.get_ident()
@@ -140,8 +142,20 @@ class _Stop:
         Code in C can drop an exception: pandas and numpy do that when they look for an attribute, for example.
         last is None if Python has reported the loss.
         """
-        if self.thread == threading.get_ident() and not (last and _has_caught(last)):
+        if self.thread == threading.get_ident() and not (last and self.has_caught(last)):
             self.job._exposed = self.thread
+
+    def has_caught(self, last: types.TracebackType) -> bool:
+        """Reports whether the frame of last has handled the exception, or has given its caller another one."""
+        frame, running = last.tb_frame, _job_frames(sys._getframe())
+        if any(frame.f_code is raiser.__code__ for raiser in (_Stop.on_signal, _Stop.trace)):
+            return False  # Before Python 3.12, a traceback ends at the last try that the exception has met.
+        if frame in running:
+            return True
+        # A try moves its frame even if it lets the exception pass. Then the caller is still within the same call.
+        has_raised = _operation(frame) in ("RERAISE", "END_FINALLY", "RAISE_VARARGS")
+        points = {(id(each), each.f_lasti) for each in running if each.f_globals is not globals()}
+        return frame.f_lasti != last.tb_lasti and not (has_raised and points <= self.raised_at)
 
     def on_signal(self, frame: Any) -> None:
         """Raises Canceled in the main thread if frame is at a safe point. Otherwise it has the thread take steps."""
@@ -437,24 +451,10 @@ def _thread_tracer() -> Callable[[Any], Any] | None:
     return functools.partial(set_trace, state, trampoline)
 
 
-def _has_caught(last: types.TracebackType) -> bool:
-    """Reports whether the frame of last has gone on after its exception."""
-    frame = last.tb_frame
-    if any(frame.f_code is raiser.__code__ for raiser in (_Stop.on_signal, _Stop.trace)):
-        return False  # Before Python 3.12, a traceback ends at the last try that the exception has met.
-    running = [each for each in _job_frames(sys._getframe()) if each.f_globals is not globals()]
-    if frame in running or not running:
-        return True
-    # A try lets the exception pass, or one that has replaced it. A caller frees that at the end of its except clause.
-    has_passed = _operation(frame) in ("RERAISE", "END_FINALLY")
-    is_freed = _operation(running[0]).startswith(("POP_", "DELETE_", "STORE_FAST", "RETURN_"))
-    return frame.f_lasti != last.tb_lasti and (is_freed or not has_passed)
-
-
-def _on_ignored(report: Callable[[Any], object], ignored: Any) -> None:
+def _on_ignored(report: Callable[[Any], object] | None, ignored: Any) -> None:
     """Wraps sys.unraisablehook. It repeats a cancel that was raised in a finalizer, whose exceptions Python ignores."""
     try:
-        report(ignored)
+        (report or sys.__unraisablehook__)(ignored)
     finally:
         if isinstance(error := ignored.exc_value, Canceled) and (repeat := error._on_drop):
             error._on_drop = None

@@ -141,20 +141,23 @@ def in_finalizer() -> None:
     importlib.import_module("multiprocessing.util").Finalize(Job(), stay, [False])
 
 def in_lookup_with_try() -> None:
-    in_lookup(has_try=True)
+    in_lookup(catches=KeyError)
 
-def in_lookup(has_try: bool = False) -> None:
+def in_lookup_with_raise() -> None:
+    in_lookup(catches=BaseException)
+
+def in_lookup(catches: Any = None) -> None:
     import ctypes
     class Slow:
         def __hash__(self) -> int:
             sys.unraisablehook = id
             done.append("stayed")
             try:
-                if has_try:
+                if catches:
                     ask_for_cancel()
                     spin()
-            except KeyError:
-                pass
+            except catches:
+                raise
             ask_for_cancel()
             spin()
     ctypes.pythonapi.PyDict_GetItem(ctypes.py_object({}), ctypes.py_object(Slow()))  # Before 3.13, it tells no hook.
@@ -188,6 +191,17 @@ def translated() -> None:
     except RuntimeError:
         pass
     time.sleep(0.05)  # The first exception is freed by now. It was not lost, so no second one comes.
+    done.append("stayed")
+    raise worker.Canceled
+
+def translated_and_kept() -> None:
+    errors = []
+    try:
+        translate()
+    except RuntimeError as error:
+        errors.append(error)
+    errors.clear()
+    time.sleep(0.05)
     done.append("stayed")
     raise worker.Canceled
 
