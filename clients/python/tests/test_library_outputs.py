@@ -117,6 +117,15 @@ def test_a_refusal_says_what_works(annotation, value, advice):
         answer(annotation, value)
 
 
+def test_the_refusal_of_a_validator_advises_no_conversion():
+    def check(labels):
+        raise ValueError("too few labels")
+
+    with pytest.raises(tandem.BadValue, match="too few labels") as refusal:
+        answer(Annotated[Any, pydantic.AfterValidator(check)], np.array(["a"], dtype=object))
+    assert "convert it" not in str(refusal.value)
+
+
 def objects(*items):
     return {"$is:numpy.ndarray": [list(items), [len(items)], False]}
 
