@@ -180,7 +180,8 @@ func TestID_ofAnotherOwnersLogIsRefused(t *testing.T) {
 			w.add(withID(run))
 			first, later := queue.AttemptLogID(run, 1), queue.AttemptLogID(run, attemptsAhead)
 			for _, log := range []identity.UUID{first, later, queue.TextLogID(run), queue.TextLogID(later)} {
-				w.expect(taken, start(by("bob"), withID(log)))
+				w.expect(taken, start(by("bob"), withID(log), w.withPart))
+				w.hasParts(0)
 				log[15]++
 				w.add(by("bob"), withID(log))
 			}
