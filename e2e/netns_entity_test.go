@@ -198,12 +198,12 @@ func (h roomHost) busy() time.Duration {
 // fill lets caller enter its rooms.
 func (h roomHost) fill(caller *program, count int) {
 	caller.prints(1, "^ready$")
-	before := h.busy()
+	before, began := h.busy(), time.Now()
 	caller.signal(syscall.SIGHUP)
 	awaitEntered(h.T, caller)
 	h.Logf("%d keys, own calls: %v", count, caller == h.program)
 	if count == *idleEntities { // The first few wait until the registrars grant names.
-		h.Logf("a start and its call: %v of processor time", (h.busy()-before)/time.Duration(count))
+		h.Logf("a start and its call: %v, and %v of processor time", time.Since(began)/time.Duration(count), (h.busy()-before)/time.Duration(count))
 	}
 }
 
@@ -233,7 +233,9 @@ func (h roomHost) drain() {
 	peak := h.cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss
 	h.Logf("drain: %v, %d MB resident at most", time.Since(began).Round(time.Millisecond), peak*1024/1e6)
 	h.Logf("the node printed %.2000q", strings.Join(h.printed(), "\n"))
-	if starts := number(h.T, h.prints(1, `^starts (\d+)$`)[1]); starts != *idleEntities {
-		h.Errorf("%d keys had %d starts", *idleEntities, starts)
+	for _, what := range []string{"starts", "saves"} {
+		if got := number(h.T, h.prints(1, "^"+what+` (\d+)$`)[1]); got != *idleEntities {
+			h.Errorf("%d keys had %d %s", *idleEntities, got, what)
+		}
 	}
 }

@@ -23,23 +23,30 @@ const (
 	tell  = cluster.Task[cluster.None, cluster.None, cluster.None, string, cluster.None]("tell")
 )
 
+// roomTick is the period of a room's timer.
+const roomTick = 2 * time.Minute
+
 // rooms is a node that runs entities of the kind "room", or only uses them. On SIGHUP, it enters each room once. On
 // SIGALRM, it prints how much memory it uses.
 type rooms struct {
 	count  int  // How many keys it uses.
 	isHost bool // It has the kind.
 	starts atomic.Int64
+	saves  atomic.Int64
 }
 
-func (r *rooms) serve(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
+func (r *rooms) serve(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) {
 	r.starts.Add(1)
 	visits := 0
-	return new(cluster.Mailbox).Serve(
+	var box cluster.Mailbox
+	var timer *cluster.Timer
+	timer = box.After(ctx, roomTick, func(context.Context) error { timer.Reset(roomTick); return nil })
+	return box.Serve(
 		enter.Serve(func(context.Context, cluster.None) (int, error) { visits++; return visits, nil }),
 		tell.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, string], none cluster.None) (cluster.None, error) {
 			return none, errors.Join(c.Started(ctx, none), c.Send(ctx, cluster.Key(ctx)))
 		}),
-	), nil
+	), cluster.OnEnd(ctx, func(context.Context, error) error { r.saves.Add(1); return nil })
 }
 
 // run runs the node until SIGTERM, and then drains it.
@@ -72,7 +79,9 @@ func (r *rooms) run(cfg cluster.Config) (err error) {
 			fmt.Printf("live heap %d MB, stacks %d MB, %d goroutines\n", m.HeapAlloc/1e6, m.StackInuse/1e6, runtime.NumGoroutine())
 		case <-ctx.Done():
 			fmt.Println("starts", r.starts.Load())
-			return n.Drain(context.Background())
+			err = n.Drain(context.Background())
+			fmt.Println("saves", r.saves.Load())
+			return err
 		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
@@ -104,6 +106,9 @@ func serveBroker(ctx context.Context, answer func([]byte) error) error {
 		return err
 	}
 	if _, err = discovery.NewRegistrar(ctx, discovery.RegistrarConfig{Name: "bench", Bus: bus}); err != nil {
+		return err
+	}
+	if _, err = lease.Serve(lease.ServerConfig{Name: "bench", Bus: bus, Realm: identity.DefaultRealm, Fresh: true}); err != nil {
 		return err
 	}
 	_, err = bus.Subscribe(rawBroker, "", func(_, reply string, _ []byte) {
