@@ -7,6 +7,7 @@ process has up to 16 connections, so that no thread waits for one.
 River frees a worker before it has stored the end of its job, and Tandem does not.
 
 river-wide: 100 jobs at once, like tandem_go-wide. The 16 threads that queue the jobs may then limit the rate.
+river-wide-batched: a cooldown of 10 ms, for fewer and larger fetches. The better of the two counts for each figure.
 """
 
 import subprocess
@@ -21,10 +22,11 @@ class System(go_client.System):
         command = ["psql", "--no-psqlrc", "--quiet", "--tuples-only", "--no-align", url]
         self.psql = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         url += "&pool_max_conns=16"
-        self.spawn(["river-rival", "work", url, "100" if self.variant == "wide" else "2"])
+        cooldown = "10ms" if "batched" in self.options else "1ms"
+        self.spawn(["river-rival", "work", url, cooldown, "100" if "wide" in self.options else "2"])
         system.until(lambda: self.ask("to_regclass('river_queue') IS NOT NULL") == "t")
         system.until(lambda: self.ask("count(*) FROM river_queue") == "1")  # The worker has started.
-        self.spawn(["river-rival", "queue", url], go_client.PORT)
+        self.spawn(["river-rival", "queue", url, cooldown], go_client.PORT)
 
     def ask(self, query: str) -> str:
         assert self.psql.stdin
@@ -33,7 +35,11 @@ class System(go_client.System):
         return self.psql.stdout.readline().strip()
 
     def have_ended(self, n: int) -> bool:
-        return self.ask("EXISTS (SELECT FROM river_job WHERE state IN ('available', 'running'))") == "f"
+        # ORDER BY favors the index. A scan of the table at each poll would count as River's processor time.
+        if self.ask("(SELECT id FROM river_job WHERE state = 'available' ORDER BY queue, priority LIMIT 1)"):
+            return False
+        # River waits up to 250 ms before it stores fewer than 100 ends. That pause says nothing about its rate.
+        return int(self.ask("count(*) FROM river_job WHERE state = 'running'")) < 100
 
     def count_all_successes(self) -> int:
         return int(self.ask("count(*) FROM river_job WHERE state = 'completed'"))

@@ -24,6 +24,7 @@ class Base:
 
     def __init__(self, name: str, variant: str) -> None:
         self.name, self.variant = name, variant
+        self.options = variant.split("-")
         self.servers: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
