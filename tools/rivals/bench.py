@@ -27,6 +27,13 @@ def without(*lacking: str) -> list[str]:
     return [row for row in SPEED + PEAK + STOP if row not in lacking]
 
 
+FUNCS = [
+    f"tandem_func{store}{width}{mode}"
+    for width in ("", "-wide")
+    for store in ("", "-disk")
+    for mode in ("", "-prefetch", "-retry")
+]
+
 SYSTEMS = {
     "tandem": SPEED + PEAK + STOP,
     "tandem-hop": SPEED + PEAK,
@@ -35,9 +42,11 @@ SYSTEMS = {
     "tandem-kill": ["cancel", "next"],
     "tandem-fork": ["start", "next"],
     "tandem-disk": DURABLE,
+    "tandem-disk-prefetch": DURABLE,
     "tandem-postgres": DURABLE,
     "tandem_go": DURABLE,
     "tandem_go-wide": DURABLE,
+    **dict.fromkeys(FUNCS, DURABLE),
     "floor": without("entity", *STOP),
     "ray": SPEED + PEAK + STOP,
     "ray-force": ["cancel", "next"],
@@ -47,9 +56,17 @@ SYSTEMS = {
     "celery-fsync": DURABLE,
     "river": DURABLE,
     "river-wide": DURABLE,
+    "river-wide-batched": DURABLE,
     "temporal": without("stream", "typed", "array", "peak", "entity"),
     "parallel": ["program", "shell"],
 }
+
+# "-systems queue" stands for these.
+QUEUE = [
+    *("tandem_func", "tandem_func-prefetch", "river"),
+    *("tandem_func-wide", "tandem_func-wide-prefetch", "river-wide", "river-wide-batched"),
+    *("tandem-disk", "tandem-disk-prefetch", "celery-fsync"),
+]
 
 Figures = dict[str, dict[str, list[float]]]  # By figure and system, the value of each round.
 
@@ -107,12 +124,7 @@ def show(value: float) -> str:
 
 
 def compare(figure: str, of: dict[str, list[float]]) -> list[str]:
-    """Returns the best other system, and Tandem's cost relative to it and to the floor.
-
-    Of Tandem's two stores, the worse one counts.
-    """
-    if stores := [of[name] for name in ("tandem-disk", "tandem-postgres") if name in of]:
-        of = {**of, "tandem": max(stores, key=lambda values: cost(figure, statistics.median(values)))}
+    """Returns the best other system, and Tandem's cost relative to it and to the floor."""
     others = [name for name in of if not name.startswith(("tandem", "floor", BEFORE))]
     cells = ["-", "-", "-"]
     if "tandem" in of and others:
@@ -125,11 +137,37 @@ def compare(figure: str, of: dict[str, list[float]]) -> list[str]:
 
 
 def print_table(figures: Figures, names: list[str]) -> None:
+    names = [name for name in names if any(name in of for of in figures.values())]
     table = [["", *names, "best other", "tandem/best", "tandem/floor"]]
     for figure in in_order(figures):
         of = figures[figure]
         medians = [show(statistics.median(of[name])) if name in of else "-" for name in names]
         table.append([figure, *medians, *compare(figure, of)])
+    print_aligned(table)
+
+
+def rivals_of(name: str) -> list[str]:
+    """Returns the queues with the same language and as many jobs at once."""
+    if not name.startswith("tandem"):
+        return []
+    if name.startswith("tandem-"):
+        return ["celery-fsync"]
+    return ["river-wide", "river-wide-batched"] if "-wide" in name else ["river"]
+
+
+def print_queues(figures: Figures, names: list[str]) -> None:
+    """Prints a line for each queue, with Tandem's time and processor time relative to those of its best rival."""
+    ended, used = "queued: ended/s", "queued: cpu ms"
+    table = [["queued", *(figure.removeprefix("queued: ") for figure in figures), "range/s", "time/rival", "cpu/rival"]]
+    for name in filter(figures[ended].get, names):
+        cells = [show(statistics.median(of[name])) for of in figures.values()]
+        cells.append(f"{min(figures[ended][name]):.0f}-{max(figures[ended][name]):.0f}")
+        for figure in ended, used:
+            of = figures[figure]
+            ratios = [ratio(figure, of[name], of[each]) for each in rivals_of(name.removeprefix(BEFORE)) if each in of]
+            cells.append(f"{max(ratios):.2f}" if ratios else "-")
+        table.append([name, *cells])
+    print()
     print_aligned(table)
 
 
@@ -154,25 +192,32 @@ def print_aligned(table: list[list[str]]) -> None:
         print(first.ljust(widths[0]), *map(str.rjust, cells, widths[1:]), sep="  ")
 
 
+def is_built(directory: Path) -> bool:
+    return all((directory / name).is_file() for name in ("tandem", "tandem-rival"))
+
+
 def main() -> int:
     flags = argparse.ArgumentParser(description=__doc__)
     flags.add_argument("-rows", default=",".join(ROWS), help="default: %(default)s")
-    flags.add_argument("-systems", default=",".join(SYSTEMS), help="default: %(default)s")
+    flags.add_argument("-systems", default=",".join(SYSTEMS), help="queue is a short list; default: %(default)s")
     flags.add_argument("-rounds", type=int, default=5, help="default: %(default)s")
     flags.add_argument("-runs", type=int, default=10_000, help="for the row queued; default: %(default)s")
     flags.add_argument("-before", type=Path, help="another checkout, with its commands in bin/, to measure beside this")
     args = flags.parse_args()
-    rows, names = args.rows.split(","), args.systems.split(",")
+    rows = args.rows.split(",")
+    names = [each for name in args.systems.split(",") for each in (QUEUE if name == "queue" else [name])]
     if unknown := (set(rows) - set(ROWS)) | (set(names) - set(SYSTEMS)):
         flags.error(f"no such row or system: {', '.join(sorted(unknown))}; -h lists them")
     if args.runs < 1:
         flags.error("-runs must be 1 or more")
-    if not Path(os.environ.get("BIN", "/nonexistent"), "tandem").is_file():
-        flags.error("set $BIN to the directory that has tandem: go build -o bin/ ./cmd/...")
+    if not is_built(Path(os.environ.get("BIN", "/nonexistent"))):
+        flags.error(f"set $BIN to the directory that has tandem and tandem-rival; {HERE}/build puts them into bin/")
     if args.before:
-        if not (args.before / "bin/tandem").is_file():
-            flags.error(f"-before: there is no {args.before}/bin/tandem; in that checkout: go build -o bin/ ./cmd/...")
+        if not is_built(args.before / "bin"):
+            flags.error(f"-before: {args.before}/bin lacks tandem or tandem-rival; run {HERE}/build {args.before}")
         names = [each for name in names for each in ([BEFORE + name, name] if name.startswith("tandem") else [name])]
+        if "WithPrefetch" not in (args.before / "cluster/api.txt").read_text():
+            names = [name for name in names if not (name.startswith(BEFORE) and name.endswith("-prefetch"))]
 
     figures: Figures = defaultdict(lambda: defaultdict(list))
     failed, begun = set(), time.monotonic()
@@ -186,7 +231,11 @@ def main() -> int:
                 for figure, value in values.items():
                     figures[figure][name].append(value)
 
-    print_table(figures, names)
+    queued = {figure: of for figure, of in figures.items() if figure.startswith("queued:")}
+    if others := {figure: of for figure, of in figures.items() if figure not in queued}:
+        print_table(others, names)
+    if queued:
+        print_queues(queued, names)
     if args.before:
         print_changes(figures, [name for name in names if BEFORE + name in names])
     print(

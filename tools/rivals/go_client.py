@@ -1,4 +1,4 @@
-"""What on_river.py and on_tandem_go.py have in common: PostgreSQL as for tandem-postgres, and a client in Go.
+"""What the systems in Go have in common: PostgreSQL as for tandem-postgres, and a client in Go.
 
 Each thread that queues has a connection to that client. It sends a byte, and gets it back when the job is on disk.
 """

@@ -115,9 +115,9 @@ def row_queued(s: Base) -> None:
     accepted, ended = queue_all(s, n, warm_up)
     used = cpu() - before
     system.until(lambda: s.count_successes() == warm_up + n, 60)
-    note("queued: no-op runs, accepted/s", n / accepted)
-    note("queued: no-op runs, ended/s", n / ended)
-    note("queued: no-op runs, cpu ms", used / n * 1e3)
+    note("queued: accepted/s", n / accepted)
+    note("queued: ended/s", n / ended)
+    note("queued: cpu ms", used / n * 1e3)
 
 
 def row_program(s: Base) -> None:

@@ -7,6 +7,7 @@ tandem-plain, tandem-plain-hop: a registrar and one or two nodes without any of 
 tandem-kill: a cancel is a kill.
 tandem-fork: a cancel is a kill, and workers are forked from a parent that has imported the app.
 tandem-disk, tandem-postgres: tandem-plain with a state directory, or with a database in its default settings.
+tandem-disk-prefetch: the function asks for prefetch.
 """
 
 import functools
@@ -26,14 +27,21 @@ import tandem
 TANDEM = os.environ["BIN"] + "/tandem"
 
 
+def ask_registrar(path: str) -> Any:
+    with urllib.request.urlopen(f"http://127.0.0.1:8400/v1/{path}") as answer:
+        return json.load(answer)
+
+
 class System(system.Base):
     def start(self) -> None:
         if self.variant == "fork":
             os.environ["FORK"] = "1"
+        if "prefetch" in self.options:
+            os.environ["PREFETCH"] = "1"
         pools = {"program": {"command": ["/bin/true"], "protocol": "lines", "workers": 2}}
         Path("pools.yaml").write_text(json.dumps({"pools": pools}))
         workers = ["--config", "pools.yaml", "--app", "on_tandem_app:app"]
-        if self.variant in ("plain", "plain-hop", "disk", "postgres"):
+        if self.options[0] in ("plain", "disk", "postgres"):
             self.spawn([TANDEM, "registrar", "serve", *self.start_store()], 4222)
             gateway = ["--http", os.environ.setdefault("TANDEM_GATEWAY", "127.0.0.1:8080")]
             for flags in [workers, gateway] if self.variant == "plain-hop" else [workers + gateway]:
@@ -50,7 +58,7 @@ class System(system.Base):
     def start_store(self) -> list[str]:
         """Returns the flags of the registrar."""
         if self.variant != "postgres":
-            return ["--state-dir", "state"] if self.variant == "disk" else []
+            return ["--state-dir", "state"] if "disk" in self.options else []
         as_user = "unshare --user --map-user=1 --map-group=1"  # PostgreSQL does not run as root.
         subprocess.run(f"{as_user} initdb --no-sync --auth trust --username bench database".split(), check=True)
         self.spawn(f"{as_user} postgres -D database -h 127.0.0.1 -k {os.getcwd()}", 5432)
@@ -99,13 +107,18 @@ class System(system.Base):
         app.echo.queue(0)
 
     def have_ended(self, n: int) -> bool:
-        with urllib.request.urlopen("http://127.0.0.1:8400/v1/queues") as answer:
-            status = json.load(answer)
+        status = ask_registrar("queues")
         assert status["lasts"]
         return not any(queue["waiting"] or queue["running"] for queue in status["queues"])
 
     def count_successes(self) -> int:
-        return len(self.client.runs(state="ok", limit=None))
+        count, after = 0, ""
+        while True:
+            page = ask_registrar(f"runs?state=ok&limit=1000{after}")
+            count += len(page["runs"])
+            if "next" not in page:
+                return count
+            after = f"&after={page['next']}"
 
     def stream(self, n: int) -> Iterator[int]:
         return iter(app.count.stream(n))

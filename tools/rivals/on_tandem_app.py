@@ -8,9 +8,10 @@ import jobs
 import tandem
 
 app = tandem.App("py", workers=2, fork=True) if os.environ.get("FORK") else tandem.App("py", workers=2)
+options: dict[str, Any] = {"prefetch": True} if os.environ.get("PREFETCH") else {}
 
 
-@app.function
+@app.function(**options)
 def echo(arg: int) -> int:
     return jobs.echo(arg)
 

@@ -12,18 +12,20 @@ import on_tandem
 import system
 
 GATEWAY = "127.0.0.1:8080"
+PROGRAM = os.environ["BIN"] + "/tandem-rival"
 
 
 class System(go_client.System):
+    tandem = on_tandem.System("tandem-postgres", "postgres")
+
     def start(self) -> None:
         os.environ["TANDEM_GATEWAY"] = GATEWAY
-        self.tandem = on_tandem.System("tandem-postgres", "postgres")
-        pool = {"command": ["tandem-rival", "work"], "workers": 2, "concurrency": 50 if self.variant == "wide" else 1}
+        pool = {"command": [PROGRAM, "work"], "workers": 2, "concurrency": 50 if self.variant == "wide" else 1}
         Path("pools.yaml").write_text(json.dumps({"pools": {"py": pool}}))  # The name that has_pools calls.
         self.spawn([on_tandem.TANDEM, "registrar", "serve", "--database", self.start_database()], 4222)
         self.spawn([on_tandem.TANDEM, "run", "--config", "pools.yaml", "--http", GATEWAY])
         system.until(self.tandem.has_pools)
-        self.spawn(["tandem-rival", "queue", f"http://{GATEWAY}/v1/actors/py/echo"], go_client.PORT)
+        self.spawn([PROGRAM, "queue", f"http://{GATEWAY}/v1/actors/py/echo"], go_client.PORT)
 
     def have_ended(self, n: int) -> bool:
         return self.tandem.have_ended(n)

@@ -86,7 +86,12 @@ class Base:
         """Starts a server, and waits until it listens on the port."""
         self.servers.append(subprocess.Popen(command.split() if isinstance(command, str) else command))
         if port:
-            until(lambda: listens(port))
+            until(lambda: listens(port) or self.has_exited())
+            assert not self.has_exited(), f"a server has exited before the port {port} was open"
+
+    def has_exited(self) -> bool:
+        """Reports whether any of the servers has exited."""
+        return any(server.poll() is not None for server in self.servers)
 
 
 class Launcher(Base):

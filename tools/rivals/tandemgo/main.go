@@ -1,9 +1,12 @@
-// Command tandem-rival is the worker and the client in Go for on_tandem_go.py.
+// Command tandem-rival is the worker and the client in Go for on_tandem_go.py and on_tandem_func.py.
 //
-//	tandem-rival work         is a worker of a pool
-//	tandem-rival queue URL    queues a run there for each byte that arrives at the port 7000, and then returns that byte
+//	tandem-rival work                 is a worker of a pool
+//	tandem-rival serve [OPTION...]    is a service with a Func; on_tandem_func.py lists the options
+//	tandem-rival queue [URL]          queues a run for each byte that arrives at the port 7000, and then returns that byte
 //
-// It is a module of its own, like the program of a user.
+// With a URL, queue posts to a gateway. Without one, it is a service that calls Func.Queue.
+//
+// ../build compiles this file with the packages and dependencies of the checkout that is measured.
 package main
 
 import (
@@ -13,9 +16,12 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/service"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -23,14 +29,58 @@ type echo struct {
 	Arg int `json:"arg"`
 }
 
+const echoFunc = cluster.Func[echo, int]("echo")
+
+func handle(_ context.Context, e echo) (int, error) { return e.Arg, nil }
+
 func main() {
-	if os.Args[1] == "queue" {
+	args := os.Args[2:]
+	switch os.Args[1] {
+	case "work":
+		if err := worker.Serve(worker.Func("echo", handle)); err != nil {
+			log.Fatal(err)
+		}
+	case "serve":
+		service.Main(cluster.FromEnv(), func(ctx context.Context, node *cluster.Node) error {
+			_, err := node.Spawn(ctx, "echo", endpoint(args))
+			return err
+		})
+	case "queue":
+		if len(args) == 0 {
+			service.Main(cluster.FromEnv(), setUpClient)
+		}
 		client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
-		serve(func() { queue(client, os.Args[2]) })
+		serve(func() { queue(client, args[0]) })
 	}
-	if err := worker.Serve(worker.Func("echo", func(_ context.Context, e echo) (int, error) { return e.Arg, nil })); err != nil {
-		log.Fatal(err)
+}
+
+// endpoint returns the endpoint for the options in the name of a system.
+func endpoint(options []string) cluster.Endpoint {
+	e := echoFunc.Serve(handle).WithLimit(2)
+	if slices.Contains(options, "wide") {
+		e = e.WithLimit(100)
 	}
+	if slices.Contains(options, "retry") {
+		e = e.WithDefaults(cluster.RunOptions{Retries: 3, RetryOn: "error,drained,lost"})
+	}
+	if slices.Contains(options, "prefetch") {
+		// The assertion lets this file compile with an earlier checkout, which lacks the method.
+		e = any(e).(interface{ WithPrefetch(bool) cluster.Endpoint }).WithPrefetch(true)
+	}
+	return e
+}
+
+// setUpClient opens the port when the worker has joined. The task ignores a stop, because the benchmark kills the process.
+func setUpClient(ctx context.Context, node *cluster.Node) error {
+	if _, err := node.WaitFor(ctx, "echo"); err != nil {
+		return err
+	}
+	portal := node.Named("echo")
+	service.Go(ctx, func(ctx context.Context) error {
+		serve(func() { must(echoFunc.Queue(ctx, portal, echo{}, cluster.RunOptions{})) })
+		return nil
+	})
+	return nil
 }
 
 func queue(client *http.Client, url string) {
