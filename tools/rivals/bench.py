@@ -71,7 +71,7 @@ QUEUE = [
 Figures = dict[str, dict[str, list[float]]]  # By figure and system, the value of each round.
 
 
-def measure(name: str, rows: list[str], runs: int, before: Path) -> tuple[dict[str, float], bool]:
+def measure(name: str, rows: list[str], runs: int, before: Path, profile: Path | None) -> tuple[dict[str, float], bool]:
     """Starts a system once. Returns its figures, and whether all rows ran.
 
     Some systems listen on all addresses or ask servers elsewhere, so each gets a network with nothing but loopback.
@@ -90,6 +90,7 @@ def measure(name: str, rows: list[str], runs: int, before: Path) -> tuple[dict[s
             "LANG": "C.UTF-8",
             "USER": "bench",
             "RUNS": str(runs),
+            "PROFILE": str(profile.absolute() / name) if profile else "",
             "BIN": str(commands.absolute()),
             "PYTHONPATH": f"{HERE}:{tree.absolute()}/clients/python/src:{home}",
         }
@@ -203,6 +204,7 @@ def main() -> int:
     flags.add_argument("-rounds", type=int, default=5, help="default: %(default)s")
     flags.add_argument("-runs", type=int, default=10_000, help="for the row queued; default: %(default)s")
     flags.add_argument("-before", type=Path, help="another checkout, with its commands in bin/, to measure beside this")
+    flags.add_argument("-profile", type=Path, help="a directory for CPU profiles of the row queued; needs perf")
     args = flags.parse_args()
     rows = args.rows.split(",")
     names = [each for name in args.systems.split(",") for each in (QUEUE if name == "queue" else [name])]
@@ -222,10 +224,11 @@ def main() -> int:
     figures: Figures = defaultdict(lambda: defaultdict(list))
     failed, begun = set(), time.monotonic()
     for number, part in enumerate([STOP, PEAK] + [SPEED + DURABLE] * args.rounds):
+        profile = args.profile if number == args.rounds + 1 else None  # Only the last round.
         for name in names[::-1] if number % 2 else names:
             if mine := [row for row in part if row in rows and row in SYSTEMS[name.removeprefix(BEFORE)]]:
                 print(f"{time.monotonic() - begun:4.0f} s  round {number}  {name}", file=sys.stderr, flush=True)
-                values, is_done = measure(name, mine, args.runs, args.before)
+                values, is_done = measure(name, mine, args.runs, args.before, profile)
                 if not is_done:
                     failed.add(name)
                 for figure, value in values.items():

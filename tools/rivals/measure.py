@@ -26,6 +26,7 @@ from time import perf_counter as now
 from typing import Any
 
 import jobs
+import parts
 import system
 from system import Base
 
@@ -111,13 +112,18 @@ def queue_all(s: Base, n: int, earlier: int) -> tuple[float, float]:
 def row_queued(s: Base) -> None:
     warm_up, n = 32, int(os.environ["RUNS"])
     queue_all(s, warm_up, 0)
-    before = cpu()
+    before = parts.cpu()
     accepted, ended = queue_all(s, n, warm_up)
-    used = cpu() - before
+    used = {part: (seconds - before[part]) / n * 1e3 for part, seconds in parts.cpu().items()}
     system.until(lambda: s.count_successes() == warm_up + n, 60)
     note("queued: accepted/s", n / accepted)
     note("queued: ended/s", n / ended)
-    note("queued: cpu ms", used / n * 1e3)
+    note("queued: cpu ms", sum(used.values()))
+    for part, ms in used.items():
+        note(f"queued: {part}", ms)
+    if directory := os.environ["PROFILE"]:  # Sampling slows the system, so it gets runs of its own.
+        with parts.profile(Path(directory)):
+            queue_all(s, n, warm_up + n)
 
 
 def row_program(s: Base) -> None:
