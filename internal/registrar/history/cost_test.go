@@ -4,9 +4,11 @@ package history
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -154,5 +157,102 @@ func TestLongCost_ofTenThousandSchedules(t *testing.T) {
 			stopped := slices.DeleteFunc(all, func(c queue.ScheduleState) bool { return !c.Paused || c.LastState != journal.RunCanceled })
 			s.want("paused schedules with a canceled run", []any{len(stopped), err}, []any{total, nil})
 		})
+	})
+}
+
+// A countingStore counts what its leader terms do.
+type countingStore struct {
+	Store
+	reads, commits, entries atomic.Int64
+}
+
+type countingTerm struct {
+	dispatch.LeaderTerm
+	of *countingStore
+}
+
+func (m *countingStore) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
+	term, err := m.Store.Lead(ctx)
+	return countingTerm{term, m}, err
+}
+
+func (t countingTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+	t.of.reads.Add(1)
+	return t.LeaderTerm.Get(ctx, ids, whole)
+}
+
+func (t countingTerm) Commit(ctx context.Context, entries []*store.Entry) error {
+	t.of.commits.Add(1)
+	t.of.entries.Add(int64(len(entries)))
+	return t.LeaderTerm.Commit(ctx, entries)
+}
+
+// startMany queues n runs, 16 at a time.
+func (s served) startMany(n int, p *queue.Plan, hasKeys bool) {
+	var starting errgroup.Group
+	starting.SetLimit(16)
+	for range n {
+		a := startOf(journal.Run{}, p)
+		if hasKeys {
+			copy(a.Record.Key[:], a.Record.Run.ID[:])
+		}
+		starting.Go(func() error {
+			_, err := s.client.Ask(s.Context(), a)
+			return err
+		})
+	}
+	if err := starting.Wait(); err != nil {
+		s.Fatal(err)
+	}
+}
+
+// finishAll acts as a node whose runs succeed at once, until the queue is empty. It returns how many runs it has got.
+func (s served) finishAll(workers int, hasKeys bool) (n int) {
+	x := &queue.Exchange{Node: nodeA, Wants: []queue.Want{{
+		Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Actor: identity.ActorID{Name: "farm", Node: nodeA},
+		Workers: workers, Endpoints: []string{"job"},
+	}}}
+	for given := s.ask(x).Assigned; len(given) > 0; given = s.ask(x).Assigned {
+		n += len(given)
+		x.Ended = nil
+		for _, a := range given {
+			end := journal.RunRecord{Run: a.Run, Result: []byte("1")}
+			end.Run.State = journal.RunOK
+			end.Run.Moves += queue.ReportVersionStep
+			if hasKeys {
+				copy(end.Key[:], end.Run.ID[:])
+			}
+			x.Ended = append(x.Ended, end)
+		}
+	}
+	return n
+}
+
+// Neither store syncs here, and the processor time lacks that of PostgreSQL.
+func TestLongCost_ofQueuedRuns(t *testing.T) {
+	n := 1000 * testkit.Long(t)
+	eachStore(t, func(sub subject) {
+		m := &countingStore{Store: sub.Store}
+		s := subject{sub.T, m}.serve()
+		defer s.close()
+		s.awaitWaiting(0)
+		measure := func(what string, f func()) {
+			s.measure(what, f)
+			s.Logf("%d reads, %d commits, %d entries", m.reads.Swap(0), m.commits.Swap(0), m.entries.Swap(0))
+		}
+		for _, c := range []struct {
+			name    string
+			workers int
+			plan    *queue.Plan
+			hasKeys bool
+		}{
+			{name: "plain", workers: 2},
+			{name: "plain", workers: 100},
+			{name: "retries", workers: 2, plan: &queue.Plan{Retries: new(3)}},
+			{name: "keys", workers: 2, hasKeys: true},
+		} {
+			measure(fmt.Sprintf("%s, %d starts", c.name, n), func() { s.startMany(n, c.plan, c.hasKeys) })
+			measure(fmt.Sprintf("%s, %d workers", c.name, c.workers), func() { s.want("runs", s.finishAll(c.workers, c.hasKeys), n) })
+		}
 	})
 }
