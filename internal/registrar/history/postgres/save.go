@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -118,19 +119,19 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 	return changed, nil
 }
 
-// upsert writes rows. It writes nothing if the leader term $1 is over, and returns the rows that need another look, and
-// the ended runs that it has written.
+// upsert writes rows. It writes nothing if the leader term $1 is over, and returns the ids that it has written.
 //
 // A row that follows none replaces the table's only where [store.Merge] would surely take it as it is. The bits of a
 // version above the eighth are the moves of a run, and those of a restored run may still rise below the fourth. Nor does
 // such a row replace one end of a run by another, because its writer would count the run again.
 //
-// All statements lock rows in the order of their ids, so they do not wait for each other in a circle.
+// For a few rows, starting the plan costs more than writing them. So the statement has no step that stores its rows, as
+// WITH, ORDER BY and an unnest in FROM would.
 var upsert = sync.OnceValue(func() string {
 	var names, arrays, updates []string
 	for i, c := range columns {
 		names = append(names, c.name)
-		arrays = append(arrays, fmt.Sprintf("$%d::%s[]", i+3, c.typ))
+		arrays = append(arrays, fmt.Sprintf("unnest($%d::%s[])", i+3, c.typ))
 		value := "excluded." + c.name
 		if c.name == "sort_id" || c.name == "requested" { // The reports of nodes lack the sort id, and so its time.
 			value = fmt.Sprintf("CASE WHEN e.sort_id IS NULL THEN %s ELSE e.%s END", value, c.name)
@@ -138,25 +139,19 @@ var upsert = sync.OnceValue(func() string {
 		updates = append(updates, c.name+" = "+value)
 	}
 	return fmt.Sprintf(`
-		WITH term AS (SELECT $1::uuid IS NULL OR EXISTS (SELECT FROM tandem_term WHERE id = $1 FOR KEY SHARE) AS lasts),
-		n AS (
-			SELECT * FROM unnest($2::interval[], %[2]s) n (age, %[1]s)
-			WHERE follows IS NOT NULL OR version > coalesce((SELECT version FROM tandem_entries WHERE id = n.id), 0)
-		), written AS (
-			INSERT INTO tandem_entries AS e (changed, epoch, tails, %[1]s)
-			SELECT now() - age, (SELECT epoch FROM tandem_meta),
-				(SELECT array_agg(right(s, %[4]d)) FROM unnest(string_to_array(rtrim(subjects), ' ')) s), %[1]s
-			FROM n WHERE (SELECT lasts FROM term) ORDER BY id
-			ON CONFLICT (id) DO UPDATE SET %[3]s, epoch = excluded.epoch,
-				changed = CASE WHEN e.pinned THEN excluded.changed ELSE greatest(e.changed, excluded.changed) END
-			WHERE e.version = excluded.follows OR excluded.follows IS NULL AND e.kind = excluded.kind AND e.state IS DISTINCT FROM 'lost'
-				AND excluded.version > (e.version | CASE WHEN e.epoch < excluded.epoch THEN 15 ELSE 0 END)
-				AND (e.node IS NOT DISTINCT FROM excluded.node OR excluded.version >> 8 > e.version >> 8)
-				AND (e.key IS NULL OR excluded.key IS NOT NULL)
-				AND (e.kind <> 'run' OR e.pinned OR excluded.pinned)
-			RETURNING id, kind = 'run' AND NOT pinned AS is_over
-		)
-		SELECT ARRAY (SELECT id FROM n EXCEPT SELECT id FROM written), ARRAY (SELECT id FROM written WHERE is_over)`,
+		INSERT INTO tandem_entries AS e (changed, epoch, tails, %[1]s)
+		SELECT now() - age, (SELECT epoch FROM tandem_meta),
+			CASE WHEN subjects IS NOT NULL THEN ARRAY (SELECT right(unnest(string_to_array(rtrim(subjects), ' ')), %[4]d)) END, %[1]s
+		FROM (SELECT unnest($2::interval[]), %[2]s) n (age, %[1]s)
+		WHERE $1::uuid IS NULL OR EXISTS (SELECT FROM tandem_term WHERE id = $1 FOR KEY SHARE)
+		ON CONFLICT (id) DO UPDATE SET %[3]s, epoch = excluded.epoch,
+			changed = CASE WHEN e.pinned THEN excluded.changed ELSE greatest(e.changed, excluded.changed) END
+		WHERE e.version = excluded.follows OR excluded.follows IS NULL AND e.kind = excluded.kind AND e.state IS DISTINCT FROM 'lost'
+			AND excluded.version > (e.version | CASE WHEN e.epoch < excluded.epoch THEN 15 ELSE 0 END)
+			AND (e.node IS NOT DISTINCT FROM excluded.node OR excluded.version >> 8 > e.version >> 8)
+			AND (e.key IS NULL OR excluded.key IS NOT NULL)
+			AND (e.kind <> 'run' OR e.pinned OR excluded.pinned)
+		RETURNING id`,
 		strings.Join(names, ", "), strings.Join(arrays, ", "), strings.Join(updates[1:], ", "), tailDigits)
 })
 
@@ -164,6 +159,8 @@ var upsert = sync.OnceValue(func() string {
 // stored version and must be merged again. If s writes for the leading registrar (leaderTerm is set), the same
 // transaction checks that it still leads and that no idempotency key changed hands.
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
+	// All writers lock rows in the order of their ids, so that they do not deadlock.
+	slices.SortFunc(rows, func(a, b row) int { return bytes.Compare(new(a.ID())[:], new(b.ID())[:]) })
 	// The statement takes one array for each column.
 	ages := make([]pgtype.Interval, len(rows))
 	var arrays [len(columns)][]any
@@ -184,7 +181,7 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 	for _, array := range arrays {
 		args = append(args, array)
 	}
-	var conflicts, ended [][16]byte
+	var written [][16]byte
 	statements := func(b *pgx.Batch) {
 		if s.leaderTerm != nil {
 			for _, r := range rows {
@@ -194,24 +191,23 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 			s.leaderTerm.addStamp(b)
 			args[0] = uuid(s.leaderTerm.id)
 		}
-		b.Queue(upsert(), args...).QueryRow(func(r pgx.Row) error { return r.Scan(&conflicts, &ended) })
+		b.Queue(upsert(), args...).Query(func(ids pgx.Rows) (err error) {
+			written, err = pgx.CollectRows(ids, pgx.RowTo[[16]byte])
+			return err
+		})
 	}
 	if err := retryOnLockError(ctx, s.db, func() error { return s.db.send(ctx, statements) }); err != nil {
 		return nil, err
 	}
-	s.reportEnds(rows, ended)
-	isLeft := idSet(conflicts)
-	return slices.DeleteFunc(slices.Clone(entries), func(e *store.Entry) bool { return len(conflicts) == 0 || !isLeft[e.ID()] }), nil
-}
-
-// reportEnds calls onEnd for each row that ends a run, if its id is among written.
-func (s saver) reportEnds(rows []row, written [][16]byte) {
-	isWritten := idSet(written)
+	isWritten, isLeft := idSet(written), make(map[identity.UUID]bool)
 	for _, r := range rows {
-		if s.onEnd != nil && r.isEnd && isWritten[r.ID()] {
+		if id := r.ID(); !isWritten[id] {
+			isLeft[id] = true
+		} else if r.isEnd && s.onEnd != nil {
 			s.onEnd(&r.Record.Run)
 		}
 	}
+	return slices.DeleteFunc(slices.Clone(entries), func(e *store.Entry) bool { return len(isLeft) == 0 || !isLeft[e.ID()] }), nil
 }
 
 func idSet(ids [][16]byte) map[identity.UUID]bool {
