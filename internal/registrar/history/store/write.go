@@ -9,8 +9,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // Limits and intervals of writing.
@@ -279,7 +281,11 @@ func (s *Store) probeFailedDisk(f *file) error {
 // skipped.
 func (t *txn) apply(writes []write) error {
 	result := errUnchanged
-	for _, w := range writes {
+	isSuperseded := superseded(writes)
+	for i, w := range writes {
+		if isSuperseded[i] {
+			continue
+		}
 		// A function always counts as a change. A write with neither entry nor function only waits for earlier ones.
 		changed, err := w.apply != nil, error(nil)
 		ownEnds := len(t.ends)
@@ -299,6 +305,39 @@ func (t *txn) apply(writes []write) error {
 		}
 	}
 	return result
+}
+
+// superseded reports for each write of a transaction whether a later one makes it unnecessary. A short run is queued,
+// assigned and ended between two transactions, and only its end needs to be encoded and indexed.
+func superseded(writes []write) []bool {
+	is := make([]bool, len(writes))
+	latest := make(map[identity.UUID]int)
+	for i, w := range writes {
+		if !w.isStaged { // It may read what is before it.
+			clear(latest)
+			continue
+		}
+		id := w.entry.ID()
+		if earlier, ok := latest[id]; ok {
+			is[earlier] = w.entry.supersedes(writes[earlier].entry)
+		}
+		latest[id] = i
+	}
+	return is
+}
+
+// supersedes reports whether storing e alone gives the same entry as storing earlier first, whatever the file has.
+// Registrars divide the log into different transactions, and must still agree.
+func (e *Entry) supersedes(earlier *Entry) bool {
+	if e.Age != 0 || Merge(earlier, e) != e {
+		return false
+	}
+	if !earlier.IsUnbegun() {
+		return earlier.Note != nil
+	}
+	// Partial records and lost runs inherit from the entry that they replace.
+	r := &e.Record.Run
+	return e.Source == FromReport && r.State != journal.RunLost && r.Moves > earlier.Record.Run.Moves
 }
 
 // recordWriteResult records the result of the last write, and logs when writing starts to fail or recovers.
