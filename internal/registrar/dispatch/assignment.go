@@ -66,6 +66,13 @@ func (at *assignmentTable) ids() []identity.UUID { return slices.Collect(maps.Ke
 
 func (at *assignmentTable) remove(run identity.UUID) { delete(at.byRun, run) }
 
+// isSuccess reports whether end is the success of the attempt that node has now. No retry can follow that.
+func (at *assignmentTable) isSuccess(node identity.NodeID, end *journal.Run) bool {
+	a := at.of(end.ID)
+	isCurrent := a != nil && a.run.Node == node && end.Moves == a.version+queue.ReportVersionStep
+	return isCurrent && end.State == journal.RunOK
+}
+
 // addJoined records a run that is about to start without the queue, so that the store does not have it yet.
 func (at *assignmentTable) addJoined(r *journal.Run) {
 	at.byRun[r.ID] = &assignment{run: *r, since: at.round.now}

@@ -49,7 +49,7 @@ func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 }
 
 // endAttempt either stores the result of an attempt as final, or queues a retry, and reports whether the run is
-// retried. Both take one commit, so no client sees a result that is retried later. If the run has retries, the current
+// retried. Both take one commit, so no client sees a result that is retried later. If a retry may follow, the current
 // transaction (s.round) must have read its entry.
 //
 // If the stored run has earlier attempts and a higher version (Moves), the report is a duplicate whose retry is already

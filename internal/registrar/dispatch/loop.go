@@ -244,7 +244,7 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 		// A node reports runs that ended, and gives back others unstarted. An ended run is read only if it may be
 		// retried, because a final result can be written without the old entry.
 		for i := range r.Ended {
-			if run := &r.Ended[i].Run; run.MayRetry() {
+			if run := &r.Ended[i].Run; run.MayRetry() && !s.assigned.isSuccess(r.Node, run) {
 				ids = append(ids, run.ID)
 			}
 		}

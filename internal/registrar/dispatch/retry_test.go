@@ -275,3 +275,17 @@ func TestRetry_Q9RemovesTheRequestAfterAnEarlySuccess(t *testing.T) {
 		w.hasParts(0)
 	})
 }
+
+func TestRetry_costsNoReadAfterASuccess(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		id := w.add(retries(2, 0), w.withPart)
+		success := w.ends(w.takes(a, id)[0], journal.RunOK)
+		before := w.reads
+		if retried := w.ask(success).Retried; len(retried) > 0 || w.reads != before {
+			w.Errorf("%v are retried after %d reads, want neither", retried, w.reads-before)
+		}
+		w.is(journal.RunOK, id)
+		w.hasParts(0)
+	})
+}
