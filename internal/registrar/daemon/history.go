@@ -64,6 +64,7 @@ func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error)
 	for _, n := range r.discovery.Nodes() {
 		isAlive[n.Node] = n.State != discovery.StateEvicted
 	}
+	r.nodeCount.Store(int64(len(isAlive)))
 	return isAlive, incomplete
 }
 

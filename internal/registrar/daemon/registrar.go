@@ -125,11 +125,12 @@ type registrar struct {
 	machines    *machines.Tracker // nil without Config.Server
 	clocks      *clocks.Monitor
 	oldNodes    oldNodes
-	hasMet      atomic.Bool // whether another registrar has been alive since the start
-	stopService func()      // stops the NATS API on data
-	stopBatches func()      // stops the answers about batches
-	served      chan error  // receives the result of the HTTP server, once for each port
-	failed      chan error  // receives why the registrar cannot go on, at most once
+	nodeCount   atomic.Int64 // size of the registry; the history reads its nodes every second
+	hasMet      atomic.Bool  // whether another registrar has been alive since the start
+	stopService func()       // stops the NATS API on data
+	stopBatches func()       // stops the answers about batches
+	served      chan error   // receives the result of the HTTP server, once for each port
+	failed      chan error   // receives why the registrar cannot go on, at most once
 	wg          sync.WaitGroup
 
 	hasDefaultDir    bool
@@ -332,7 +333,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		},
 		// NATS helps to detect failures: it shows whether a silent node still subscribes (Oracle), which connections
 		// ended, and whether its servers are cut off from each other (Split).
-		Oracle: r.bus, Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
+		Oracle: &limitedOracle{next: r.bus, nodes: &r.nodeCount}, Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
 	})
 	if err != nil {
 		return err
