@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/directory"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -60,10 +61,8 @@ func (r *registrar) startHistory() (err error) {
 // nodes returns whether each node in the registry may be alive, and why some may be missing. A node that is merely
 // silent may be alive; only an evicted one is not.
 func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error) {
-	incomplete, isAlive = uncertain.Because(r.whyNodesMayBeMissing()), make(map[identity.NodeID]bool)
-	for _, n := range r.discovery.Nodes() {
-		isAlive[n.Node] = n.State != discovery.StateEvicted
-	}
+	incomplete, isAlive = uncertain.Because(r.whyNodesMayBeMissing()), make(map[identity.NodeID]bool, r.nodeCount.Load())
+	directory.EachNode(r.discovery, func(node identity.NodeID, _ string, isEvicted bool) { isAlive[node] = !isEvicted })
 	r.nodeCount.Store(int64(len(isAlive)))
 	return isAlive, incomplete
 }

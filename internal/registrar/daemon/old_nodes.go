@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/directory"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
@@ -32,6 +33,15 @@ const (
 // refuseOldNodes finds out which processes of unsupported releases are Tandem's own nodes, and drains those. Programs
 // of users may be of any release, and are left alone. After a failure, the next call tries again.
 func (r *registrar) refuseOldNodes(ctx context.Context) {
+	hasOld := !r.oldNodes.isEmpty()
+	directory.EachNode(r.discovery, func(_ identity.NodeID, version string, _ bool) {
+		if version != release.Version && release.IsTooOld(version) {
+			hasOld = true
+		}
+	})
+	if !hasOld { // The sorted list is costly in a large cluster.
+		return
+	}
 	// update returns the old processes that are due to be asked what they are.
 	forEachNode(ctx, r.oldNodes.update(time.Now(), r.discovery.Nodes()), func(ctx context.Context, node identity.NodeID) {
 		r.oldNodes.record(node, r.kindOf(ctx, node.UUID))
@@ -112,6 +122,12 @@ func (n *oldNode) isDue(now time.Time) bool {
 type oldNodes struct {
 	mu   sync.Mutex // Guards byID.
 	byID map[identity.NodeID]*oldNode
+}
+
+func (o *oldNodes) isEmpty() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.byID) == 0
 }
 
 // update tracks the registry's nodes of unsupported releases, and returns those that should now be asked whether they

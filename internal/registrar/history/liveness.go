@@ -53,7 +53,11 @@ func (s *livenessMonitor) checkNodes() error {
 	if err != nil {
 		return err
 	}
-	c := s.nodeSnapshot()
+	hasCancels, err := s.entries.NodesWithCancels(s.lifetime)
+	if err != nil {
+		return err
+	}
+	c := s.snapshotOf(func(id identity.NodeID, _ *node) bool { return busy[id.UUID] || hasCancels[id.UUID] })
 	if c.incomplete != nil { // A registrar that has just started, or is cut off itself, does not know who is silent.
 		return nil
 	}
@@ -74,7 +78,11 @@ func (s *livenessMonitor) checkNodes() error {
 	if err := s.tell(busy, answering); err != nil {
 		return err
 	}
-	return s.expireCancels(answering)
+	for id := range answering {
+		delete(hasCancels, id)
+	}
+	s.expireCancels(hasCancels)
+	return nil
 }
 
 // tell reports to the dispatcher which of the nodes with open runs (busy) are silent. Only the leader does so. The
@@ -120,14 +128,7 @@ func (s *livenessMonitor) tell(busy map[identity.UUID]bool, answering map[identi
 
 // expireCancels drops the stored cancels for nodes that have been silent for MaxSilence, by when all of their runs are
 // lost anyway. The time counts from the first call that finds a node silent, and restarts if the node answers.
-func (s *livenessMonitor) expireCancels(answering map[identity.UUID]node) error {
-	silent, err := s.entries.NodesWithCancels(s.lifetime)
-	if err != nil {
-		return err
-	}
-	for id := range answering {
-		delete(silent, id)
-	}
+func (s *livenessMonitor) expireCancels(silent map[identity.UUID]bool) {
 	maps.DeleteFunc(s.undeliverable, func(id identity.UUID, _ time.Time) bool { return !silent[id] })
 	for id := range silent {
 		if since := s.undeliverable[id]; since.IsZero() {
@@ -136,7 +137,6 @@ func (s *livenessMonitor) expireCancels(answering map[identity.UUID]node) error 
 			s.dropCancels(id)
 		}
 	}
-	return nil
 }
 
 // forecast asks the dispatcher when the runs of silent nodes will be declared lost, and stores that estimate in

@@ -51,6 +51,13 @@ func (n node) mustBeAsked() bool { return !n.answered || n.managesRuns && !n.rep
 // mayHaveRuns reports whether the node may have runs.
 func (n node) mayHaveRuns() bool { return !n.answered || n.managesRuns }
 
+// needsFetch reports whether the next poll asks the node for its runs.
+func (n node) needsFetch() bool {
+	// A young node that claims neither to manage runs nor to report them may not have started its service for runs yet.
+	mayBeStarting := !n.managesRuns && !n.reportsRuns && time.Since(n.since) < youngFor
+	return !n.areRunsFetched || n.isSilent || mayBeStarting
+}
+
 // A nodeTable holds the nodes that are alive.
 type nodeTable struct {
 	mu  sync.Mutex // Guards all, and the nodes in it.
@@ -106,13 +113,19 @@ type nodeSnapshot struct {
 
 // nodeSnapshot updates the table of live nodes from the registry, and returns a copy.
 func (h *History) nodeSnapshot() nodeSnapshot {
+	return h.snapshotOf(func(identity.NodeID, *node) bool { return true })
+}
+
+// snapshotOf updates the table of live nodes from the registry, and copies those for which keep returns true. keep runs
+// under the table's lock.
+func (h *History) snapshotOf(keep func(identity.NodeID, *node) bool) nodeSnapshot {
 	isAlive, incomplete := h.cfg.Nodes()
 	// The registry may lack nodes, because the registrar just started or is cut off. The results of runs may then reach
 	// the store late, so until backWait after that, snapshots carry a flag that results may be missing.
 	if incomplete != nil {
 		h.outage.prolong(backWait)
 	}
-	c := nodeSnapshot{make(map[identity.NodeID]node, len(isAlive)), incomplete, h.outage.lasts()}
+	c := nodeSnapshot{make(map[identity.NodeID]node), incomplete, h.outage.lasts()}
 	t := &h.nodes
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -124,7 +137,9 @@ func (h *History) nodeSnapshot() nodeSnapshot {
 	for id, n := range t.all {
 		// The first report of a node may arrive before the registry knows the node.
 		if alive, isKnown := isAlive[id]; alive || !isKnown && time.Since(n.reported) < longWait {
-			c.nodes[id] = *n
+			if keep(id, n) {
+				c.nodes[id] = *n
+			}
 		} else {
 			delete(t.all, id)
 		}
@@ -207,19 +222,14 @@ func forEachParallel[T any](all []T, f func(T)) {
 // when they are back.
 func (h *History) watchNodes() {
 	for sleep.For(h.lifetime, watchEvery) == nil {
-		c := h.nodeSnapshot()
 		hasCancels, err := h.entries.NodesWithCancels(h.lifetime)
+		c := h.snapshotOf(func(id identity.NodeID, n *node) bool { return hasCancels[id.UUID] || n.needsFetch() })
 		// This registrar's database may not be the cluster's. So its cancels wait until the other registrars are known
 		// to use the same one.
 		if err == nil && h.checkSameStore() == nil {
 			forEachParallel(slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(id identity.NodeID) bool { return !hasCancels[id.UUID] }), h.deliverCancels)
 		}
-		forEachParallel(c.where(func(n node) bool {
-			// A young node that claims neither to manage runs nor to report them may not have started its service for
-			// runs yet.
-			mayBeStarting := !n.managesRuns && !n.reportsRuns && time.Since(n.since) < youngFor
-			return !n.areRunsFetched || n.isSilent || mayBeStarting
-		}), h.copyRuns)
+		forEachParallel(c.where(node.needsFetch), h.copyRuns)
 	}
 }
 

@@ -53,11 +53,12 @@ func (h *History) HasUnbegun() bool {
 // last request, are left out.
 func (h *History) takers() map[identity.NodeID]bool {
 	takes := make(map[identity.NodeID]bool)
-	for id, n := range h.nodeSnapshot().nodes {
+	h.snapshotOf(func(id identity.NodeID, n *node) bool {
 		if n.answered && !n.isSilent {
 			takes[id] = n.takesQueued
 		}
-	}
+		return false // No copy is needed.
+	})
 	return takes
 }
 

@@ -1,0 +1,18 @@
+package discovery
+
+import (
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/directory"
+)
+
+func init() { directory.EachNode = eachNode }
+
+// eachNode implements [directory.EachNode].
+func eachNode(registrar any, f func(node identity.NodeID, version string, isEvicted bool)) {
+	r := registrar.(*Registrar)
+	r.onLoop(func() {
+		for _, inst := range r.core.list {
+			f(inst.head.Node, inst.head.Release, r.core.registry.state(inst) == StateEvicted)
+		}
+	})
+}
