@@ -19,11 +19,12 @@ func (n *NATS) startPings() {
 	ctx, stop := context.WithCancel(context.Background())
 	n.stopPings = stop
 	n.pinging.Go(func() {
-		tick := time.NewTicker(pingInterval)
+		tick := time.NewTimer(untilPing(time.Now()))
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
+				tick.Reset(untilPing(time.Now()))
 			case <-ctx.Done():
 				return
 			}
@@ -32,6 +33,15 @@ func (n *NATS) startPings() {
 			}
 		}
 	})
+}
+
+// pingGrid divides pingInterval. Pings are sent at its multiples on the wall clock. A node then wakes once for both of
+// its connections, and a broker once for many nodes, as far as their clocks agree.
+const pingGrid = 100 * time.Millisecond
+
+// untilPing returns the time from now to the next ping, which is at most pingInterval.
+func untilPing(now time.Time) time.Duration {
+	return pingInterval - time.Duration(now.Nanosecond())%pingGrid
 }
 
 // A watchingDialer makes each new connection the socket of its bus.
