@@ -89,6 +89,7 @@ type Client struct {
 	lastEndpoints  []string    // those of the last registration; the next one shares them if they are equal
 	unsent         unsent      // operations that were written but not sent
 	acks           ackTracker  // how much of the log each registrar has
+	pacer          *pacer      // which registrar gets the next heartbeat
 	waiters        []*waiter   // calls that wait for acknowledgments, sorted by seq
 	abandoned      int         // number of waiters that have given up
 	ackRequestedAt time.Time   // when requestAck last sent the head
@@ -118,6 +119,7 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 		started:   time.Now(),
 		head:      head{Node: cfg.Node, Epoch: epoch, Release: release.Version},
 		log:       newNodeLog(),
+		pacer:     newPacer(cfg.Node.UUID),
 		outbox:    make(chan outMsg, maxOutbox),
 		lookups:   lookups{view: newView(cfg.Node), flights: make(map[string]*flight)},
 	}
@@ -136,7 +138,7 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 		c.unsubscribe = append(c.unsubscribe, unsubscribe)
 	}
 	if bus, ok := cfg.Bus.(restorer); ok {
-		c.unsubscribe = append(c.unsubscribe, bus.OnRestore(c.handleReconnect))
+		c.unsubscribe = append(c.unsubscribe, bus.OnRestore(c.handleReconnect), bus.OnRestore(c.announceReturn))
 	}
 	// After Flush, the broker knows the subscriptions, so a probe that follows the first head is not refused. Its
 	// duration is also the first estimate of the round-trip time.
@@ -158,37 +160,6 @@ func (c *Client) unsubscribeAll() {
 	for _, unsubscribe := range c.unsubscribe {
 		unsubscribe()
 	}
-}
-
-// heartbeat sends the head at every heartbeat interval until the client is closed.
-func (c *Client) heartbeat() {
-	ticker := time.NewTicker(c.cfg.Heartbeat)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			c.sendHead("")
-		case <-c.done.Done():
-			return
-		}
-	}
-}
-
-// sendHead publishes the head of the log. Registrars that have the whole log acknowledge it on reply, unless that
-// is empty. The others pull a snapshot.
-func (c *Client) sendHead(reply string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.enqueueHead(reply)
-}
-
-// handleRollCall sends a heartbeat at once, for a registrar that is warming up. It also brings the refreshes of names
-// forward, because that registrar cannot report the actors that ended while it was away.
-func (c *Client) handleRollCall(_, _ string, _ []byte) {
-	c.sendHead(c.subjects.Ack(c.cfg.Node.UUID))
-	c.lookups.mu.Lock()
-	defer c.lookups.mu.Unlock()
-	c.lookups.view.refreshBy(time.Now().Add(refreshAfterRollCall))
 }
 
 // serve handles the messages on the node's probe subject. It answers probes and pulls, and refutes tombstones. It
@@ -228,7 +199,7 @@ func (c *Client) serve(_, reply string, data []byte) {
 		}
 	case kindUpdate, kindLeave, kindAck, kindAlive, kindState, kindEvidence,
 		kindQuery, kindAnswer, kindName, kindNode, kindVoteRequest, kindVote,
-		kindBye, kindIncompatible:
+		kindBye, kindOffer, kindSuspects, kindIncompatible:
 		// These kinds are not meant for this subject.
 	}
 }

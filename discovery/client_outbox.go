@@ -141,12 +141,17 @@ func (c *Client) sendLog(p outMsg) {
 		if len(c.unsent.ops) > 0 {
 			h, batch = c.unsent.take(c.head)
 		}
-		guestAddr := c.guestAddr
-		c.mu.Unlock()
 		// All operations are sent. Only the first pass sends a head without any, which is a heartbeat.
 		if len(batch) == 0 && !first {
+			c.mu.Unlock()
 			return
 		}
-		c.send(p, &message{Kind: kindUpdate, Update: &update{Head: h, Ops: batch}, GuestAddr: guestAddr, MayReconnect: reconnect.IsExpected(c.cfg.Bus)})
+		m := &message{Kind: kindUpdate, Update: &update{Head: h, Ops: batch}, GuestAddr: c.guestAddr}
+		if len(batch) == 0 {
+			m.Pace = c.pacer.pace(0)
+		}
+		c.mu.Unlock()
+		m.MayReconnect = reconnect.IsExpected(c.cfg.Bus)
+		c.send(p, m)
 	}
 }

@@ -46,6 +46,14 @@ type core struct {
 	// soundTime is the total time in which evictions were not blocked (rule 11). It measures that delay.
 	soundTime time.Duration
 
+	// hasAdvisories says that brokers report closed connections. Otherwise only missing heartbeats show that a
+	// process was killed, so this registrar needs all of them and takes no turns (rule 22).
+	hasAdvisories   bool
+	rotation        rotation
+	newSuspects     []sighting // paced instances that have become suspect since the last tick
+	severalFailedAt time.Time  // when more than massFailureMin instances were last failing
+	incompleteUntil time.Time  // until then, paced instances may appear that have long been up
+
 	postponed    []postponed           // queries that cannot be answered yet
 	behind       map[identity.UUID]lag // instances whose replica is incomplete, or was at the last check
 	swept        time.Time             // time of the last sweep
@@ -111,6 +119,7 @@ func newCore(now time.Time, id identity.UUID, name string, s subjects, beat time
 		behind:  make(map[identity.UUID]lag),
 	}
 	c.registrars.self = knownRegistrar{Member: Member{Name: name, ID: id}, alive: true, firstSeen: now}
+	c.rotation.takesTurns = make(map[string]bool)
 	c.warmUp(now)
 	return c
 }
@@ -170,6 +179,8 @@ func (c *core) tick(now time.Time, s *tickInfo) {
 	c.registrars.self.Addr = s.addr
 	c.registrars.update(now, s.alive)
 	c.registrars.forgetDead(s.gone)
+	c.updateRotation()
+	c.sendSuspects()
 	// No node can be heard now. Each tick extends the pause and the warm-up, so both count from the end of the
 	// outage.
 	if c.busError != "" {

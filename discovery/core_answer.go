@@ -31,12 +31,11 @@ type postponed struct {
 // actor does not exist.
 func (c *core) warmUp(now time.Time) { c.warmAt = now.Add(warmUpTime) }
 
-// rollCall asks all nodes for a heartbeat, at most once per probeWait. Nodes ignore the content of the message:
-// its subject is the request.
+// rollCall asks all nodes for a heartbeat, at most once per probeWait. The subject is the request.
 func (c *core) rollCall(now time.Time) {
 	if now.Sub(c.lastRollCall) >= probeWait {
 		c.lastRollCall = now
-		c.publish(c.subjects.RollCall(), "", &message{Kind: kindPull, Node: c.id})
+		c.publish(c.subjects.RollCall(), "", &message{Kind: kindPull, Node: c.id, Has: c.hasAdvisories})
 	}
 }
 
@@ -55,7 +54,7 @@ func (c *core) isUnsettled(now time.Time, name string) bool {
 			return true
 		}
 	}
-	return c.isCatchingUp(now)
+	return c.isCatchingUp(now) || now.Before(c.incompleteUntil)
 }
 
 // isCatchingUp reports whether the registry is known to be incomplete. It is if the replica of a live instance is

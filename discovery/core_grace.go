@@ -28,16 +28,16 @@ func (c *core) inGracePeriod(now time.Time, inst *instance) bool {
 	return now.Before(c.graceEnd(now, inst))
 }
 
-// graceEnd returns until when the network (rule 16) or a proxy (rule 21) may be at fault for the silence of inst, or
-// zero. An instance that was replaced gets no time, because the restart explains its silence.
+// graceEnd returns until when the network (rule 16), a proxy (rule 21) or a broker (rule 23) may be at fault for the
+// silence of inst, or zero. An instance that was replaced gets no time, because the restart explains its silence.
 func (c *core) graceEnd(now time.Time, inst *instance) time.Time {
 	switch {
-	case inst.replaced, now.Sub(inst.lastHeard) >= gracePeriod:
+	case inst.replaced, now.Sub(inst.silentSince()) >= gracePeriod:
 		return time.Time{}
-	case inst.wasLate(now), c.areManyLate(now):
-		return inst.lastHeard.Add(gracePeriod)
+	case inst.wasLate(now), c.mayHaveLostBroker(inst), c.areManyLate(now):
+		return inst.silentSince().Add(gracePeriod)
 	case inst.mayReconnect: // Its connection may have lasted until just before the next heartbeat.
-		return inst.lastHeard.Add(c.beat + nodeLease)
+		return inst.silentSince().Add(c.beat + nodeLease)
 	}
 	return time.Time{}
 }

@@ -34,17 +34,17 @@ func (c *core) handle(now time.Time, in input) {
 		}
 	case kindAck, kindProbe, kindAlive, kindAnswer, kindName, kindNode,
 		kindPull, kindTombstone, kindState, kindVoteRequest, kindVote, kindBye,
-		kindIncompatible:
+		kindOffer, kindSuspects, kindIncompatible:
 		// These kinds are meant for nodes, or are valid only in gossip.
 	}
 }
 
 // mayWrite reports whether a message about a log comes from the instance that owns the log. The subject proves
-// that: only the instance may publish on its log subject and, for snapshots, on its inbox subject.
+// that: only the instance may publish on its log subject and, for snapshots and turns, on its inbox subject.
 func (c *core) mayWrite(in input) bool {
 	node := in.Update.Head.Node.UUID
-	isSnapshot := in.Kind == kindUpdate && in.Update.Parts > 0
-	return isNodeSubject(in.subject, c.logPrefix, node) || isSnapshot && isNodeSubject(in.subject, c.inboxPrefix, node)
+	isForOne := in.Kind == kindUpdate && (in.Update.Parts > 0 || in.Pace.isTurn())
+	return isNodeSubject(in.subject, c.logPrefix, node) || isForOne && isNodeSubject(in.subject, c.inboxPrefix, node)
 }
 
 // handleGossip dispatches a message from another registrar.
@@ -54,7 +54,12 @@ func (c *core) handleGossip(now time.Time, in input) {
 		c.handleUpdate(now, in)
 	case kindPull:
 		c.handlePull(in)
+	case kindSuspects:
+		c.handleSuspects(now, in.Heads)
 	case kindTombstone, kindState:
+		if in.Kind == kindState {
+			c.rotation.takesTurns[in.via] = in.Has
+		}
 		for _, v := range in.Heads {
 			c.handleSighting(now, v, in.via)
 		}
@@ -71,7 +76,7 @@ func (c *core) handleGossip(now time.Time, in input) {
 		}
 	// These kinds pass between nodes and registrars, and are not valid in gossip.
 	case kindLeave, kindEvidence, kindQuery, kindAck, kindProbe, kindAlive,
-		kindAnswer, kindName, kindNode, kindIncompatible:
+		kindAnswer, kindName, kindNode, kindOffer, kindIncompatible:
 	}
 }
 
@@ -95,6 +100,12 @@ func (c *core) handleUpdate(now time.Time, in input) {
 	}
 	if heard && in.Update.Parts == 0 { // Snapshots do not say it.
 		inst.mayReconnect = in.MayReconnect
+		if len(in.Update.Ops) == 0 {
+			c.handlePace(now, inst, in.Pace)
+		}
+	}
+	if in.Pace.isTurn() { // Its reply subject is only for the broker.
+		in.reply = ""
 	}
 	if inst.isBehind() {
 		c.pull(now, inst)
@@ -167,6 +178,9 @@ func (c *core) handleLeave(now time.Time, in input) {
 // replaced, and while the instance keeps writing, every snapshot might arrive too late.
 func (c *core) handleEvidence(now time.Time, inst *instance, in input) {
 	if in.Actor == (identity.UUID{}) {
+		if in.subject == "" { // The report is not from a client.
+			inst.isReportedLost = true
+		}
 		c.requestProbe(inst)
 		c.probeDue(now)
 		return
@@ -278,7 +292,7 @@ const (
 // state returns the message for the next state exchange with another registrar. It leaves out the heads of diverged
 // replicas, whose hash is wrong, and those of instances with a tombstone.
 func (c *core) state(now time.Time) *message {
-	m := &message{Kind: kindState}
+	m := &message{Kind: kindState, Has: c.hasAdvisories}
 	for range c.list {
 		c.stateCursor++
 		inst := c.list[c.stateCursor%len(c.list)]

@@ -56,6 +56,11 @@ type liveness struct {
 
 	heldFrom     time.Duration // core.soundTime at suspectSince
 	mayReconnect bool          // its connection may end while it lives (rule 21)
+
+	pace           *pace     // from its last heartbeat, or nil (rule 22)
+	excusedUntil   time.Time // see silentSince; zero unless it is paced
+	reportedSilent time.Time // since when another registrar misses it, or zero
+	isReportedLost bool      // a broker or the ring has reported its end, and it has not answered since
 }
 
 // isSuspect reports whether the instance is hidden because it does not answer.
@@ -72,9 +77,9 @@ func (l *liveness) clearSuspicion() {
 	l.poll = nil
 }
 
-// isHeard reports whether this registrar has itself heard inst within the last missedBeats heartbeats.
+// isHeard reports whether this registrar has itself heard inst, and misses at most missedBeats heartbeats.
 func (r *registry) isHeard(now time.Time, inst *instance) bool {
-	return !inst.lastHeard.IsZero() && now.Sub(inst.lastHeard) <= missedBeats*r.beat
+	return !inst.lastHeard.IsZero() && now.Sub(inst.silentSince()) <= missedBeats*r.beat
 }
 
 // recordAlive records a message from the instance itself, and restores the instance if it was suspect. An evicted
@@ -82,8 +87,18 @@ func (r *registry) isHeard(now time.Time, inst *instance) bool {
 func (r *registry) recordAlive(now time.Time, inst *instance) {
 	restored := inst.isSuspect() && !r.hasTombstone(inst.head.Node.UUID)
 	// A gap in the heartbeats of a live instance is a sign of a poor network (rule 16), unless a proxy explains it.
-	if !inst.lastHeard.IsZero() && now.Sub(inst.lastHeard) > r.beat+lateBy && !inst.isReconnecting() {
+	isLate := !inst.lastHeard.IsZero() && now.Sub(inst.silentSince()) > r.beat+lateBy
+	if isLate && !inst.isReconnecting() {
 		inst.lastLate = now
+	}
+	// The time of the next turn is unknown now. Any other message leaves it as it is, or a node that freezes after
+	// writing to all registrars would be missed by none for a whole cycle.
+	if inst.isPaced() && (isLate || inst.isSuspect()) {
+		r.excuse(now, inst, inst.pace.Cycle)
+	}
+	inst.reportedSilent = time.Time{}
+	if !inst.needsProbe { // Otherwise the message may be older than the report.
+		inst.isReportedLost = false
 	}
 	inst.lastHeard, inst.replaced = now, false
 	inst.clearSuspicion()
@@ -213,6 +228,9 @@ func (c *core) handleProbeResult(now time.Time, res probeResult) {
 	// The answer carries the instance's head, so it counts as a heartbeat and ends a suspicion.
 	if res.answer != nil {
 		inst.needsProbe, inst.retryAt = false, now.Add(minProbeInterval)
+		if inst.isPaced() && !c.isHeard(now, inst) { // The node may have taken this registrar for dead.
+			c.sendOffer(now, inst)
+		}
 		c.merge(now, *res.answer, true)
 	}
 	c.finishEvictions(now, inst, res)
@@ -236,6 +254,9 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	if !inst.isSuspect() {
 		inst.suspectSince, inst.noResponders = now, res.noResponders
 		inst.heldFrom = c.soundTime
+		if inst.isPaced() {
+			c.suspectPaced(now, inst)
+		}
 		c.emit(now, Event{Type: EventNodeSuspect, Node: res.node, Reason: res.reason, isMinor: true})
 	}
 	// The cases at the end of this function may move the next probe.
@@ -249,6 +270,10 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 		}
 		inst.reason = fmt.Sprintf("%s, but %s sees it", res.reason, res.seenBy)
 		if now.Sub(inst.presentSince) < nodeLease {
+			// A paced instance was missed later. A probe that ends with the lease makes up for that.
+			if inst.isPaced() {
+				inst.retryAt = earlierOf(inst.retryAt, inst.presentSince.Add(nodeLease-maxProbeTries*probeWait))
+			}
 			return
 		}
 	} else {

@@ -60,10 +60,13 @@ func (c *core) isMassFailure(now time.Time) bool {
 		case inst.isSuspect():
 			suspects++
 			c.failing++
-		case !inst.lastHeard.IsZero() && (inst.needsProbe || now.Sub(inst.lastHeard) > massFailureBeats*c.beat):
+		case !inst.lastHeard.IsZero() && (inst.needsProbe || now.Sub(inst.silentSince()) > massFailureBeats*c.beat):
 			c.failing++
 		}
 		c.live++
+	}
+	if c.failing > massFailureMin {
+		c.severalFailedAt = now
 	}
 	// Without a suspect there is no eviction to hold back, so recent evictions alone are no mass failure.
 	c.massFailure = suspects > 0 && c.failing > max(massFailureMin, c.live*3/10)

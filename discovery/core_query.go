@@ -206,7 +206,7 @@ func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 // mayHaveStalled reports whether an instance that was evicted at that time may only be paused. A crash is noticed
 // sooner than a pause. An instance whose eviction waited for a mass failure or a proxy has had its time to return.
 func (r *registry) mayHaveStalled(inst *instance, evicted time.Time) bool {
-	silence := evicted.Sub(inst.lastHeard)
+	silence := evicted.Sub(inst.silentSince())
 	return silence >= r.beat+stallTime && silence < massFailureHold && !inst.isReconnecting()
 }
 

@@ -95,6 +95,13 @@
 //  21. Proxies. An instance says in its heartbeats if its connection may end while it lives: something stands
 //     between it and its broker, or it is about to move to another. It is then evicted only after 10 s of
 //     silence, unless it was restarted. Its actors are still hidden at once.
+//  22. Pacing. From 128 instances on, registrars offer nodes to send each heartbeat to only one of them, in turn.
+//     The interval grows with the cluster, to 2 s from 512 instances on, unless rule 21 applies. Each heartbeat says
+//     when its receiver gets the next, and silence counts from then. So no registrar relies on another to hear a
+//     node. One that suspects a paced instance asks the others to probe it. No node is paced while a registrar is of
+//     an earlier release, or gets no reports of closed connections.
+//  23. Lost brokers. If a paced instance vanishes while more than three are failing, and neither a broker nor the
+//     ring reports its end, its broker may have died. It is evicted only after 20 s of silence.
 //
 // # How a death is noticed
 //
@@ -104,6 +111,7 @@
 //
 //	the broker reports a closed connection    at once           registrar_probe.go
 //	three heartbeats are missing              after 1.5 s       core_liveness.go
+//	a paced heartbeat is a second late        within 3 s        core_pace.go
 //	a node has lost a link or failed a probe  at once           client_find.go, core_handle.go
 //	the ring loses a member                   within seconds    registrar_ring.go
 //	a newer instance has the node's name      at the next tick  core_registry.go
@@ -141,6 +149,7 @@
 //	core_registry.go     how updates merge into replicas; core_replica.go has their layout
 //	core_liveness.go     when an instance is probed, suspect and evicted; core_confirm.go has the votes
 //	core_massfailure.go  how long evictions wait when many instances fail at once
+//	core_pace.go         which heartbeats a large cluster sends; client_pacer.go is the node's part
 //	core_answer.go       when a lookup may get a negative answer
 //	registrar.go         the loop around the core
 //	registrar_probe.go   the probe itself, and the broker's reports of closed connections

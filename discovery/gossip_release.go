@@ -34,7 +34,7 @@ func (g *gossipGroup) introduce(ctx context.Context) {
 	for {
 		for _, p := range g.members() {
 			if p.name != g.self {
-				g.Send(p.name, &message{Kind: kindState})
+				g.Send(p.name, &message{Kind: kindState, Has: g.host.TakesTurns})
 			}
 		}
 		select {

@@ -168,12 +168,14 @@ func NewRegistrar(ctx context.Context, cfg RegistrarConfig) (*Registrar, error) 
 // start joins the gossip and subscribes to the registrar's subjects. peers are the saved addresses of other
 // registrars.
 func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
+	r.watchDisconnects()
 	if r.cfg.Gossip != nil {
 		r.gossip, err = joinGossip(r.done, *r.cfg.Gossip, gossipHost{
 			ID: r.id, Name: r.cfg.Name, Realm: r.subjects.Realm(), Release: release.Version, Peers: peers, Logger: r.cfg.Logger,
-			Receive: func(m *message) { r.enqueue(input{message: m, via: m.From}) },
-			State:   r.gossipState,
-			Servers: serverlist.In(ctx),
+			Receive:    func(m *message) { r.enqueue(input{message: m, via: m.From}) },
+			State:      r.gossipState,
+			Servers:    serverlist.In(ctx),
+			TakesTurns: r.core.hasAdvisories,
 		})
 		if err != nil {
 			return err
@@ -203,7 +205,6 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 	}
 	r.leaveQueries = sync.OnceFunc(func() { unsubscribe(); leaveDiffs() })
 	r.unsubscribe = append(r.unsubscribe, r.leaveQueries)
-	r.watchDisconnects()
 	if err := errors.Join(r.serveRing(), r.serveDirectory()); err != nil {
 		return err
 	}
@@ -212,7 +213,7 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 
 // gossipState returns the message for a state exchange. It has no heads once the registrar is closed.
 func (r *Registrar) gossipState() *message {
-	m := &message{Kind: kindState}
+	m := &message{Kind: kindState, Has: r.core.hasAdvisories} // That field never changes after the start.
 	r.onLoop(func() { m = r.core.state(time.Now()) })
 	return m
 }

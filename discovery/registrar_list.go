@@ -40,7 +40,18 @@ func (r *Registrar) Nodes() []NodeRecord {
 	return records
 }
 
-func init() { directory.HasLeft = nodeHasLeft }
+func init() { directory.HasLeft, directory.HeardAt = nodeHasLeft, nodeHeardAt }
+
+// nodeHeardAt implements [directory.HeardAt].
+func nodeHeardAt(registrar any, node identity.UUID) (at time.Time) {
+	r := registrar.(*Registrar)
+	r.onLoop(func() {
+		if inst := r.core.instances[node]; inst != nil {
+			at = earlierOf(inst.silentSince(), time.Now())
+		}
+	})
+	return at
+}
 
 // nodeHasLeft implements [directory.HasLeft].
 func nodeHasLeft(registrar any, node identity.UUID) (hasLeft bool) {

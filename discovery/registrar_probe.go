@@ -35,7 +35,7 @@ func (r *Registrar) watchDisconnects() {
 		r.advisories = "off: " + err.Error()
 		return
 	}
-	r.advisories = "on"
+	r.advisories, r.core.hasAdvisories = "on", true
 	r.unsubscribe = append(r.unsubscribe, stop)
 }
 

@@ -41,3 +41,11 @@ func laterOf(a, b time.Time) time.Time {
 	}
 	return b
 }
+
+// earlierOf returns the earlier of two times.
+func earlierOf(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}

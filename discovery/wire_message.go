@@ -47,9 +47,9 @@ const (
 	kindAck                                // registrar to node: the head of its replica; State counts the live registrars
 	kindProbe                              // any process to node: is the instance alive, and does it have Actor?
 	kindAlive                              // answer to kindProbe; Has is set if the node has the actor
-	kindPull                               // registrar to node or registrar: request for a snapshot
+	kindPull                               // registrar to node or registrar: request for a snapshot; in a roll call, Has means that it takes turns
 	kindTombstone                          // registrar to registrar or node: these instances are dead
-	kindState                              // registrar to registrar: periodic exchange of heads and tombstones
+	kindState                              // registrar to registrar: periodic exchange of heads and tombstones; Has means that it takes turns
 	kindEvidence                           // node to registrars: Node does not answer, or does not have Actor
 	kindQuery                              // Node to one registrar: look up Name; Has means that it reads answerDoubtful
 	kindAnswer                             // answer to kindQuery: the actors, newest first; Has means that the name is expected (rule 20)
@@ -58,6 +58,8 @@ const (
 	kindVoteRequest                        // registrar to registrar: probe Node and vote; Has means that its lease expired
 	kindVote                               // answer to kindVoteRequest; State is the vote
 	kindBye                                // registrar to registrars: the sender shuts down
+	kindOffer                              // registrar to node: how to pace its heartbeats
+	kindSuspects                           // registrar to registrar: the paced instances in Heads have failed a probe
 
 	// kindIncompatible answers a message in a version that the receiver cannot read. Reads has the versions that
 	// it can. This message is the same in all versions.
@@ -103,7 +105,9 @@ type message struct {
 	GuestAddr  string        `cbor:"16,keyasint,omitempty"` // in a node's own updates: where it answers pings (rule 18)
 	Release    string        `cbor:"17,keyasint,omitempty"` // in kindState: the version of Tandem that the sender runs
 
-	MayReconnect bool `cbor:"18,keyasint,omitempty"` // in a node's own heartbeats and operations (rule 21)
+	MayReconnect bool   `cbor:"18,keyasint,omitempty"` // in a node's own heartbeats and operations (rule 21)
+	Pace         *pace  `cbor:"19,keyasint,omitempty"` // in a node's own heartbeats (rule 22)
+	Offer        *offer `cbor:"20,keyasint,omitempty"`
 }
 
 // A tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).
@@ -212,7 +216,7 @@ func (m *message) check() error {
 	if len(m.GuestAddr) > maxAddr {
 		return errors.New("address is too long")
 	}
-	if err := checkRelease(m.Release); err != nil {
+	if err := errors.Join(checkRelease(m.Release), m.Pace.check()); err != nil {
 		return err
 	}
 	switch m.Kind {
@@ -231,7 +235,9 @@ func (m *message) check() error {
 		}
 	case kindQuery, kindName:
 		return errors.Join(identity.CheckName(m.Name), m.CheckLists())
-	case kindTombstone, kindState, kindAnswer:
+	case kindOffer:
+		return m.Offer.check()
+	case kindTombstone, kindState, kindAnswer, kindSuspects:
 		return m.CheckLists()
 	default: // A kind from a later release is valid. Handlers ignore it.
 	}

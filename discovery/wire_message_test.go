@@ -39,6 +39,9 @@ func samples() []*message {
 		{Kind: kindAnswer, Found: []foundActor{{identity.ActorID{Name: "bob", UUID: testActor, Node: id}, 7}}},
 		{Kind: kindName, Name: "bob"},
 		{Kind: kindNode, Node: id.UUID, State: nodeGone},
+		{Kind: kindUpdate, Update: &update{Head: h}, Pace: &pace{Stride: 4, Sum: 1, Cycle: 12, Next: 12}},
+		{Kind: kindOffer, Offer: offerOf(1, 2)},
+		{Kind: kindSuspects, Heads: []sighting{{h, time.Second}}},
 	}
 }
 
@@ -47,6 +50,8 @@ func TestDecode_refusesInvalidMessages(t *testing.T) {
 		"without":         func(m *message) { m.Update = nil },
 		"has no uuid":     func(m *message) { m.Update.Head.Node.UUID = identity.UUID{} },
 		"is empty":        func(m *message) { m.Update.Ops[0].Name = "" },
+		"pace of":         func(m *message) { m.Pace = &pace{Cycle: 255} },
+		"offer is":        func(m *message) { m.Kind = kindOffer },
 		"U+0007":          func(m *message) { m.Update.Ops[0].Endpoints = []string{"a\ab"} },
 		"after 0":         func(m *message) { m.Update.Ops[0].Seq = 0 },
 		"in a log of":     func(m *message) { m.Update.Ops[0].Seq = 3 },

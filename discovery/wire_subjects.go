@@ -34,8 +34,8 @@ func (s subjects) Realm() string {
 // "" to get the prefix of these subjects.
 func (s subjects) Log(node string) string { return s.prefix + "reg.log." + node }
 
-// Inbox is where a registrar gets the snapshots that it requested from a node. node is as for Log. It is part of the
-// subject so that brokers can keep one node from sending another's snapshot.
+// Inbox is where a registrar gets a node's paced heartbeats, and the snapshots that it requested. node is as for Log.
+// It is part of the subject so that brokers can keep one node from sending in another's name.
 func (s subjects) Inbox(registrar identity.UUID, node string) string {
 	return s.prefix + "reg.in." + registrar.String() + "." + node
 }

@@ -69,12 +69,7 @@ func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error)
 
 // heardAt returns when the last heartbeat of a node has arrived, or zero.
 func (r *registrar) heardAt(id identity.NodeID) time.Time {
-	for _, n := range r.discovery.Nodes() {
-		if n.Node == id {
-			return n.LastSeen
-		}
-	}
-	return time.Time{}
+	return directory.HeardAt(r.discovery, id.UUID)
 }
 
 // actors returns the live actors for which is returns true.

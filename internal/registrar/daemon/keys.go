@@ -169,7 +169,7 @@ func nodeAccess(realm string, node identity.UUID) *broker.Access {
 			all + "n.*.dat." + id,  // Data for other nodes.
 			all + "n.*.probe",      // Liveness probes of other nodes.
 			all + "reg.log." + id,  // The node's own registrations.
-			all + "reg.in.*." + id, // A copy of them for a registrar that asks, and requests to reserve names.
+			all + "reg.in.*." + id, // Heartbeats and snapshots for one registrar, and requests to reserve names.
 			// Lookups of actors and of gossip addresses, and reports that a node or an actor seems to be gone.
 			all + "reg.query", all + "reg.ring", all + "reg.evidence",
 			all + "events." + id, // The node's journal events.

@@ -171,7 +171,7 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 	heard := make(map[identity.UUID]bool)
 	members := r.ring.Members()
 	for _, n := range r.discovery.Nodes() {
-		heard[n.Node.UUID] = n.State == discovery.StateUp || time.Since(n.LastSeen) < silentAfter
+		heard[n.Node.UUID] = n.State == discovery.StateUp || time.Since(r.heardAt(n.Node)) < silentAfter
 		// A guest is a node for which the gossip ring had no room. It is not a member, but answers pings at GuestAddr.
 		if _, err := netip.ParseAddrPort(n.GuestAddr); err == nil {
 			members = append(members, discovery.RingMember{ID: n.Node.UUID, Name: n.Node.Name, Role: discovery.RoleNode, Addr: n.GuestAddr})

@@ -1,0 +1,88 @@
+package discovery
+
+import (
+	"testing"
+	"time"
+)
+
+// takeTurn delivers a paced heartbeat of a, which announces the next in that many beats.
+func (b *bench) takeTurn(a *author, next uint8) *instance {
+	id := a.head.Node.UUID
+	m := &message{Kind: kindUpdate, Update: &update{Head: a.head}, Pace: &pace{Stride: maxStride, Cycle: 3 * maxStride, Next: next}}
+	b.step(input{message: m, subject: b.subjects.Inbox(b.id, id.String())})
+	return b.instances[id]
+}
+
+func TestCore_silenceCountsFromTheAnnouncedTurn(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 0), newAuthor(1)
+	b.takeTurn(a, 12)
+	b.pass(12 * benchBeat)
+	inst := b.takeTurn(a, 12)
+	if inst.wasLate(b.now) {
+		t.Error("a turn on time counts as late")
+	}
+	b.pass(5 * benchBeat)
+	b.recordAlive(b.now, inst) // Other messages do not move the turn.
+	b.pass(9 * benchBeat)
+	b.wantProbes("two beats after the turn", 0)
+	b.pass(1)
+	b.wantProbes("a moment later", 1)
+}
+
+func TestCore_anotherRegistrarsSuspicionOnlyStartsAProbe(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 2), newAuthor(1)
+	inst := b.takeTurn(a, 12)
+	b.pass(5 * benchBeat)
+	b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindSuspects, Heads: []sighting{{a.head, time.Minute}}}})
+	b.wantProbes("after the report", 1)
+	b.wantState("after the report", a, StateUp)
+	b.step(input{probeResult: &probeResult{probe: probe{node: a.head.Node}, answer: &update{Head: a.head}}})
+	if inst.wasLate(b.now) || !inst.reportedSilent.IsZero() {
+		t.Error("the report still counts after the node has answered")
+	}
+}
+
+func TestCore_strideFollowsTheSizeOfTheCluster(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		live          int
+		age           time.Duration
+		peer          *message // the state of the other registrar
+		current, want uint8
+	}{
+		"small":              {127, countTime, &message{Has: true}, 0, 0},
+		"large":              {128, countTime, &message{Has: true}, 0, 1},
+		"very large":         {40_000, countTime, &message{Has: true}, 1, 4},
+		"slightly smaller":   {500, countTime, &message{Has: true}, 4, 4},
+		"small again":        {63, countTime, &message{Has: true}, 4, 0},
+		"just restarted":     {1, 0, nil, 4, 4},
+		"an unknown release": {1000, countTime, nil, 0, 0},
+		"an earlier release": {1000, 0, &message{}, 4, 0},
+	} {
+		b := newBench(t, 1)
+		b.hasAdvisories = true
+		if tt.peer != nil {
+			tt.peer.Kind = kindState
+			b.step(input{via: testUUID('r', 1).String(), message: tt.peer})
+		}
+		b.pass(tt.age)
+		b.live = tt.live
+		if got := b.strideFor(b.now, tt.current); got != tt.want {
+			t.Errorf("%s: the stride is %d, want %d", name, got, tt.want)
+		}
+	}
+}
+
+func TestCore_givesNoNegativeAnswerWhilePacedNodesAppear(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 0)
+	for _, want := range []bool{true, false} {
+		b.pass(12 * benchBeat)
+		b.takeTurn(newAuthor(1), 12)
+		if got := b.isUnsettled(b.now, "bob"); got != want {
+			t.Errorf("isUnsettled = %t, want true only after the first heartbeat", got)
+		}
+	}
+}
