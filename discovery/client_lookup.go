@@ -257,12 +257,17 @@ func (c *Client) wasOffline() bool {
 // about this node, which knows its own actors better.
 func (c *Client) handleNodeState(_, _ string, data []byte) {
 	m, err := decodeMessage(data)
-	if err != nil || m.Kind != kindNode || m.Node == c.cfg.Node.UUID {
+	if err != nil || m.Kind != kindNode {
 		return
 	}
 	c.lookups.mu.Lock()
 	defer c.lookups.mu.Unlock()
-	c.lookups.view.applyNodeState(time.Now(), m.Node, m.State)
+	now := time.Now()
+	for _, node := range append(m.Others, m.Node) {
+		if node != c.cfg.Node.UUID {
+			c.lookups.view.applyNodeState(now, node, m.State)
+		}
+	}
 	c.lookups.backoffUntil = time.Time{} // The message shows that a registrar is up.
 }
 

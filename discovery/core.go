@@ -54,6 +54,9 @@ type core struct {
 	severalFailedAt time.Time  // when more than massFailureMin instances were last failing
 	incompleteUntil time.Time  // until then, paced instances may appear that have long been up
 
+	hasSentGone bool            // all nodes were told of an instance's end since the last tick
+	gone        []identity.UUID // further ends, which wait for the next tick (rule 19)
+
 	postponed    []postponed           // queries that cannot be answered yet
 	behind       map[identity.UUID]lag // instances whose replica is incomplete, or was at the last check
 	swept        time.Time             // time of the last sweep
@@ -194,6 +197,7 @@ func (c *core) tick(now time.Time, s *tickInfo) {
 		c.swept = now
 		c.sweep(now)
 	}
+	c.flushGone()
 	// Repeat pulls that got no answer, and end polls whose votes are overdue.
 	for _, inst := range c.list {
 		if inst.isBehind() {

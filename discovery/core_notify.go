@@ -1,6 +1,10 @@
 package discovery
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+)
 
 // Limits of notifications that go to all nodes (rule 19).
 const (
@@ -8,6 +12,8 @@ const (
 	largeCluster = 128
 	// maxNotifiedNames is the most actors of an instance whose names get a notification each instead.
 	maxNotifiedNames = 16
+	// maxGone is the most instances in one notification.
+	maxGone = 1024
 )
 
 // notifyNodes tells nodes what has changed, for their caches.
@@ -18,7 +24,7 @@ func (c *core) notifyNodes(e Event) {
 	case EventNodeSuspect:
 		c.notifyState(e, nodeSuspect)
 	case EventNodeEvicted, EventNodeLeft:
-		c.notifyState(e, nodeGone)
+		c.notifyGone(e)
 	case EventActorRegistered, EventActorDeregistered, EventActorCanceled, EventActorEvicted:
 		// The actors of a whole instance are covered by the message about that instance.
 		if !e.bulk {
@@ -35,6 +41,37 @@ func (c *core) notifyNodes(e Event) {
 			}
 		}
 	case EventNodeUp, eventNodeDraining: // Separate events report the actors.
+	}
+}
+
+// notifyGone tells nodes that an instance is gone. In a large cluster, only the first of a tick gets a message of its
+// own, because the deliveries would grow with the square of the number of nodes.
+func (c *core) notifyGone(e Event) {
+	switch {
+	case e.isMinor, len(c.list) < largeCluster:
+		c.notifyState(e, nodeGone)
+	case !c.hasSentGone:
+		c.hasSentGone = true
+		c.notifyState(e, nodeGone)
+	default:
+		c.gone = append(c.gone, e.Node.UUID)
+	}
+}
+
+// flushGone sends the notifications that notifyGone has postponed.
+func (c *core) flushGone() {
+	gone := slices.DeleteFunc(c.gone, func(id identity.UUID) bool { return c.instances[id] != nil && !c.hasTombstone(id) }) // It is back.
+	c.gone, c.hasSentGone = nil, false
+	if len(gone) == 0 {
+		return
+	}
+	size := maxGone
+	mayBeEarlier := func(inst *instance) bool { return inst.pace == nil && !c.hasTombstone(inst.head.Node.UUID) }
+	if slices.ContainsFunc(c.list, mayBeEarlier) { // Nodes of earlier releases read only one instance.
+		size = 1
+	}
+	for ids := range slices.Chunk(gone, size) {
+		c.publish(c.subjects.Node(), "", &message{Kind: kindNode, Node: ids[0], Others: ids[1:], State: nodeGone})
 	}
 }
 

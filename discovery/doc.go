@@ -89,7 +89,7 @@
 //  19. Large clusters. Registrars tell all nodes when an instance is suspect, back or gone. From 128 instances
 //     on, that would add load just when a busy cluster makes nodes late. So only the nodes that use its names
 //     learn that an instance with few actors is suspect or back, and none learns that an instance has left
-//     that never had an actor, such as a command.
+//     that never had an actor, such as a command. Instances that go within 100 ms share a message.
 //  20. Absence. When an actor goes with its node, registrars expect its name back for a minute.
 //     They do not if it has ended otherwise. Lookups fail all the same; only [Client.Expects] tells the difference.
 //  21. Proxies. An instance says in its heartbeats if its connection may end while it lives: something stands

@@ -61,3 +61,41 @@ func TestRegistrar_tellsAllOfALargeClusterOnlyWhatAllNeed(t *testing.T) {
 		want("it has left", 1, 1)
 	})
 }
+
+func TestRegistrar_tellsALargeClusterOfManyEndsAtOnce(t *testing.T) {
+	inBubble(t, func(w *world) {
+		r := w.fresh()
+		defer r.bus.Kill() // Otherwise it would tell every node about the end of every other.
+		for i := range largeCluster {
+			w.node(fmt.Sprint("n", i))
+		}
+		caller := w.node("caller")
+		var toAll atomic.Int32
+		if _, err := caller.bus.Subscribe(caller.subjects.Node(), "", func(_, _ string, _ []byte) { toAll.Add(1) }); err != nil {
+			w.Fatal(err)
+		}
+		wantMessages := func(when string, want int32) {
+			leaving := []*testNode{w.node("a"), w.node("b"), w.node("c"), w.node("d")}
+			for _, n := range leaving {
+				n.register("pool")
+				if err := n.Close(w.Context()); err != nil {
+					w.Error(err)
+				}
+			}
+			wait(defaultHeartbeat)
+			for _, n := range leaving {
+				if !caller.IsGone(n.id.UUID) {
+					w.Errorf("%s: the caller does not know that %v is gone", when, n.id)
+				}
+			}
+			if got := toAll.Swap(0); got != want {
+				w.Errorf("%s: %d messages to all nodes, want %d", when, got, want)
+			}
+		}
+		wait(0)
+		wantMessages("in one release", 2)
+		w.release = func(m map[uint64]any) { delete(m, 19) } // That is the pace.
+		w.node("earlier")
+		wantMessages("with a node of an earlier release", 4)
+	})
+}

@@ -108,6 +108,9 @@ type message struct {
 	MayReconnect bool   `cbor:"18,keyasint,omitempty"` // in a node's own heartbeats and operations (rule 21)
 	Pace         *pace  `cbor:"19,keyasint,omitempty"` // in a node's own heartbeats (rule 22)
 	Offer        *offer `cbor:"20,keyasint,omitempty"`
+
+	// Others are further instances to which a kindNode message applies. Only nodes that send a Pace read it.
+	Others []identity.UUID `cbor:"21,keyasint,omitempty"`
 }
 
 // A tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).
