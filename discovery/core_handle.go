@@ -181,8 +181,7 @@ func (c *core) handleEvidence(now time.Time, inst *instance, in input) {
 		if in.subject == "" { // The report is not from a client.
 			inst.isReportedLost = true
 		}
-		c.requestProbe(inst)
-		c.probeDue(now)
+		c.probeSoon(now, inst)
 		return
 	}
 	if _, ok := inst.log.slots[in.Actor]; ok {
@@ -225,8 +224,7 @@ func (c *core) handleTombstone(now time.Time, ts tombstone, via string) {
 		c.send(via, &message{Kind: kindUpdate, Update: &update{Head: inst.replicaHead()}})
 	case inst != nil && !ts.IsFinal() && c.isHeard(now, inst):
 		// This registrar still hears the instance, so it checks for itself.
-		c.requestProbe(inst)
-		c.probeDue(now)
+		c.probeSoon(now, inst)
 		c.sendTombstone(ts, "") // A live instance will refute it.
 	case c.addTombstone(now, ts):
 		c.gossipTombstone(ts)

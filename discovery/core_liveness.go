@@ -162,12 +162,28 @@ func (c *core) probeDue(now time.Time) {
 			c.nextProbe = at
 			return
 		}
-		inst := c.list[at]
-		// Skip an instance while a probe or a poll about it is open, during its backoff, and once it is evicted.
-		isDue := !inst.probing && inst.poll == nil && !now.Before(inst.retryAt)
-		if isDue && !c.hasTombstone(inst.head.Node.UUID) && c.isSuspicious(now, inst) {
-			c.probe(now, inst)
-		}
+		c.probeIfDue(now, c.list[at])
+	}
+}
+
+// probeSoon requests a probe of inst, and starts it if it is due. A large cluster leaves all other instances to the
+// next tick, because thousands of reports may come at once.
+func (c *core) probeSoon(now time.Time, inst *instance) {
+	c.requestProbe(inst)
+	switch {
+	case len(c.list) < largeCluster:
+		c.probeDue(now)
+	case c.probes < maxProbes && !now.Before(c.pausedUntil):
+		c.probeIfDue(now, inst)
+	}
+}
+
+// probeIfDue probes inst if there is a reason. It does not while a probe or a poll about inst is open, during its
+// backoff, and once it is evicted.
+func (c *core) probeIfDue(now time.Time, inst *instance) {
+	isDue := !inst.probing && inst.poll == nil && !now.Before(inst.retryAt)
+	if isDue && c.isSuspicious(now, inst) && !c.hasTombstone(inst.head.Node.UUID) {
+		c.probe(now, inst)
 	}
 }
 
@@ -283,6 +299,10 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 		}
 	}
 	if inst.refuted && now.Sub(inst.lastSeen) < lastSeenTTL { // Other registrars hear it, so keep it.
+		return
+	}
+	// No vote could evict it yet, and each would cost two more probes and several passes over all instances.
+	if len(c.list) >= largeCluster && c.massFailure && !c.hasWaited(inst) {
 		return
 	}
 	switch {

@@ -56,3 +56,22 @@ func TestCore_lateHeartbeatsOfAnEvictedNodeDelayNoEviction(t *testing.T) {
 		t.Error("the late node counts after its eviction")
 	}
 }
+
+func TestCore_largeClusterVotesOnlyAfterTheDelayOfAMassFailure(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 2), newAuthor(0)
+	for n := range byte(largeCluster) {
+		b.heartbeat(newAuthor(n))
+	}
+	b.pass(missedBeats*benchBeat + 1)
+	b.failProbe(a, true, "")
+	b.pass(secondRoundDelay)
+	for _, want := range []int{0, maxVoters} {
+		b.instances[a.head.Node.UUID].probedAt = b.now
+		b.failProbe(a, true, "")
+		if got := len(b.asked()); got != want {
+			t.Errorf("after %v, %d registrars are asked, want %d", b.soundTime, got, want)
+		}
+		b.soundTime += massFailureHold
+	}
+}

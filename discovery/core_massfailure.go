@@ -22,8 +22,12 @@ const (
 // isHeldBack reports whether a mass failure delays the eviction of inst, which may be nil. Each instance has its own
 // deadline, so further failures neither extend it nor get less time themselves.
 func (c *core) isHeldBack(now time.Time, inst *instance) bool {
-	hasWaited := inst != nil && inst.isSuspect() && c.soundTime-inst.heldFrom >= massFailureHold
-	return !hasWaited && c.isMassFailure(now)
+	return !c.hasWaited(inst) && c.isMassFailure(now)
+}
+
+// hasWaited reports whether inst, which may be nil, has been suspect for as long as a mass failure delays its eviction.
+func (c *core) hasWaited(inst *instance) bool {
+	return inst != nil && inst.isSuspect() && c.soundTime-inst.heldFrom >= massFailureHold
 }
 
 // countSoundTime adds the time since the last tick to c.soundTime, unless the registrar's own view may have been wrong.
