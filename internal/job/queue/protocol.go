@@ -199,6 +199,8 @@ type Notice struct {
 	StandIn *Selection `cbor:"4,keyasint,omitempty"`
 	// AsksPosition asks for an [Exchange] with Seen, even if the node has nothing else to send.
 	AsksPosition bool `cbor:"10,keyasint,omitempty"`
+	// Recalls asks the node to return the runs of these subqueues that it has prefetched. It is not repeated.
+	Recalls []Subqueue `cbor:"70,keyasint,omitempty"`
 }
 
 // An Offer says that runs of a subqueue could begin now.
@@ -257,6 +259,8 @@ type Want struct {
 	Reloads     int    `cbor:"60,keyasint,omitempty"`
 	IsReloading bool   `cbor:"61,keyasint,omitempty"`
 	CodeHash    string `cbor:"62,keyasint,omitempty"`
+	// Prefetch is how many runs the node takes beyond Workers.
+	Prefetch int `cbor:"70,keyasint,omitempty"`
 }
 
 // A Waiter describes a run that is due and waits, so that the dispatcher need not read its entry.
@@ -284,6 +288,8 @@ type Assignment struct {
 	Waiting Waiting     `cbor:"3,keyasint"`
 	// MayMismatch lets the node return the run with a [Mismatch]. Without it, such a run fails.
 	MayMismatch bool `cbor:"60,keyasint,omitempty"`
+	// MayPrefetch says that the options of the run allow a prefetch, so the node may ask for more of its kind.
+	MayPrefetch bool `cbor:"70,keyasint,omitempty"`
 }
 
 // A Selection selects the runs for which all of its fields hold that are not zero.

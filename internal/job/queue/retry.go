@@ -59,7 +59,8 @@ type Policy struct {
 	Timeout    time.Duration `cbor:"4,keyasint,omitempty"` // Of each attempt.
 	DeployWait time.Duration `cbor:"-"`                    // Only nodes need it.
 
-	RequeueOnDrain bool `cbor:"50,keyasint,omitempty"`
+	RequeueOnDrain bool  `cbor:"50,keyasint,omitempty"`
+	Prefetch       *bool `cbor:"70,keyasint,omitempty"` // If nil, only runs that are retried after a loss are prefetched.
 }
 
 // Under returns the effective retry policy of a run. The client's options in plan, which may be nil, override p, the

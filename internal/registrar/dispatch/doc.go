@@ -46,7 +46,7 @@
 //	Q3  An assigned run waits again only if its node returns it, or by Q14 or Q30.
 //	    If that node dies, the run is lost.
 //	Q4  A node has no more runs than workers, counting those whose end is not
-//	    committed.
+//	    committed, except by Q34.
 //	Q5  A run that was canceled on its way to a node ends if the node returns it.
 //	Q6  The cancel of a batch also ends the runs that are added while it lasts.
 //	Q7  A run from a backup is on hold until it is released, also if its node
@@ -108,6 +108,10 @@
 //	    gives it its position and its age, in the queue and in lists.
 //	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs
 //	    of those actors, and lists and changes only their schedules.
+//	Q34 A node may prefetch the next runs of a subqueue, if they are retried after a loss
+//	    or their function allows it. Free workers are served first.
+//	Q35 Prefetched runs are recalled for a higher priority, for a pause or a limit of
+//	    their batch, and when the queue has none of their kind left for other actors.
 //
 // Schedules have these rules:
 //
@@ -149,6 +153,7 @@
 //	partTable        parts.go       the pieces of large requests
 //	poolTable        pools*.go      what pools have declared, and which actors are alive
 //	offerTable       offer.go       which actors know of ready runs, and which refuse them
+//	prefetchTable    node_prefetch.go  the runs that wait at nodes for workers
 //	batchTable       batches.go     pauses, limits and sizes of batches
 //	readerTable      await.go       clients that wait for a run to begin; unattended.go notices when they leave
 //	alarmTable       alarms.go      delays and expiries

@@ -101,6 +101,7 @@ func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 	// Store the cancel with the runs that must start no others. false says that onNodes lists the selected runs
 	// themselves, and not the roots of a tree of runs to cancel.
 	s.markers.add(c, false, onNodes)
+	s.prefetch.noteCancel(c)
 	// So far, ids has the runs that are assigned but not started. Their nodes may not have received them yet.
 	onTheirWay := len(ids)
 	// Take the waiting runs out of the dispatch order, so that none starts before its turn to be canceled.

@@ -25,6 +25,7 @@ type pick struct {
 // Each answer says how many more runs the actor could take. For a throttled node that is zero, so that it stops asking.
 func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 	taken := make(map[identity.UUID]pick)
+	var prefetches []prefetchWant
 	for c, x := range callsOf[*queue.Exchange](calls) {
 		// Each assignment carries a request of up to MaxInline bytes. As much again is allowed for the rest of it.
 		roomInAnswer := max(1, s.cfg.Bus.MaxPayload()/(2*queue.MaxInline))
@@ -57,7 +58,13 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 			c.answer.Left = append(c.answer.Left, left)
 			// An actor that emptied the subqueue stops asking, and must be notified again when more runs arrive.
 			s.offers.noteWant(&w, isFree && left == 0)
+			if w.Prefetch > 0 && left > 0 {
+				prefetches = append(prefetches, prefetchWant{pick{call: c, exchange: x, want: i}, w.Endpoints, &roomInAnswer})
+			}
 		}
+	}
+	for _, p := range prefetches {
+		s.prefetch.take(p, taken)
 	}
 	return taken
 }
@@ -151,6 +158,7 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		// An actor takes the run, which proves that the endpoint exists.
 		s.pools.noteEndpoint(subqueueOf(&e.Record.Run).Actor, waiting.Endpoint, true)
 		x := picked.exchange
+		mayPrefetch := allowsPrefetch(&x.Wants[picked.want], waiting.Endpoint, prefetchTermsOf(e))
 		// Change a copy with the next version, which supersedes the stored entry.
 		e = revise(e, 1)
 		run := &e.Record.Run
@@ -169,6 +177,8 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		mismatched, _ := deployNeeds(&waiting)
 		isLastTry := isMismatched(mismatched, x.Wants[picked.want].Code())
 		// publicRun omits the summary of the arguments, which only the owner may read.
-		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{Want: picked.want, Run: *publicRun(e), Waiting: waiting, MayMismatch: !isLastTry})
+		picked.call.answer.Assigned = append(picked.call.answer.Assigned, queue.Assignment{
+			Want: picked.want, Run: *publicRun(e), Waiting: waiting, MayMismatch: !isLastTry, MayPrefetch: mayPrefetch,
+		})
 	}
 }

@@ -331,6 +331,7 @@ func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
 	if !s.witnesses.isWaiting() {
 		s.offers.announce(isMaintenanceDue)
 	}
+	s.prefetch.recall(isMaintenanceDue)
 	for node, n := range s.round.notices {
 		// A lost notice does no harm, because maintenance repeats whatever still applies.
 		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n))

@@ -39,6 +39,7 @@ type queueState struct {
 	keys      *keyTable        // Idempotency keys.
 	pools     *poolTable       // Which actors take which runs.
 	offers    *offerTable      // What actors have been offered.
+	prefetch  *prefetchTable   // Runs that wait at nodes.
 	batches   *batchTable      // Pauses and limits of batches.
 	parts     *partTable       // Pieces of large requests.
 	schedules *scheduleTable   // Runs that are queued at regular times.
@@ -69,6 +70,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
 	s.pools = newPoolTable(cfg, s.round, s.order)
 	s.offers = newOfferTable(s.round, s.order, &s.health, s.pools)
+	s.prefetch = newPrefetchTable(s.round, s.order, &s.health, s.pools, s.offers)
 	s.batches = newBatchTable(s.round, s.order)
 	s.parts = newPartTable(s.round)
 	s.timeline = &timeline{round: s.round}
@@ -313,6 +315,7 @@ func orderOf(e *store.Entry) *order.Run {
 		// options such as retries. Avoid names a node that must not get it.
 		o.Needs = order.Needs{Lease: w.Limits.NeedsLease(), Plan: w.Plan != nil, Avoid: w.Avoid}
 		o.Needs.Mismatched, o.Needs.Deploy = deployNeeds(w)
+		o.Prefetch = prefetchTermsOf(e)
 		// Later means not due, as during a delay or an unfinished dependency.
 		o.Later = isLater(e)
 		// Ids begin with a timestamp, so the time is given as an id. Runs with equal facts share one list (lane), and

@@ -1,0 +1,149 @@
+package dispatch
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// sparePerActor is how many runs a prefetch leaves in the queue for each other actor of the name. With a shorter
+// backlog, most prefetched runs would be recalled.
+const sparePerActor = 16
+
+// A prefetchTable gives nodes runs for which they have no worker yet, and recalls these when they must not wait there.
+// It stores nothing and repeats no recall, because a node returns such a run by itself after [queue.PrefetchTimeout].
+type prefetchTable struct {
+	round  *round
+	order  *order.Machine
+	health *order.Health
+	pools  *poolTable
+	offers *offerTable
+
+	given map[order.Kind]map[identity.NodeID]time.Time // When each node last got runs of a kind.
+}
+
+func newPrefetchTable(rd *round, o *order.Machine, health *order.Health, pools *poolTable, offers *offerTable) *prefetchTable {
+	return &prefetchTable{round: rd, order: o, health: health, pools: pools, offers: offers, given: make(map[order.Kind]map[identity.NodeID]time.Time)}
+}
+
+// A prefetchWant is a Want with Prefetch.
+type prefetchWant struct {
+	pick
+	endpoints []string // As the order names them.
+	room      *int     // How many more runs fit into the answer.
+}
+
+// take adds runs for p to taken. It follows the picks for all free workers of the round, which must not lose room to it.
+func (pt *prefetchTable) take(p prefetchWant, taken map[identity.UUID]pick) {
+	w := &p.exchange.Wants[p.want]
+	subqueue := order.Subqueue(w.Subqueue)
+	if pt.health.IsSuspect(subqueue, w.Actor.Node) {
+		return
+	}
+	spare := sparePerActor * pt.otherActors(subqueue.Actor)
+	accepts := func(k *order.Kind) bool {
+		return allowsPrefetch(w, k.Endpoint, k.Prefetch) && pt.order.MayPrefetch(k, spare+1)
+	}
+	left := &p.call.answer.Left[p.want]
+	for range min(w.Prefetch, queue.MaxPrefetch, *p.room, roundAssigned-len(taken)) {
+		id, kind, ok := pt.order.TakeIf(subqueue, p.endpoints, accepts)
+		if !ok {
+			break
+		}
+		taken[id] = pick{p.call, p.exchange, p.want, len(taken)}
+		*p.room--
+		*left = max(0, *left-1)
+		if pt.given[kind] == nil {
+			pt.given[kind] = make(map[identity.NodeID]time.Time)
+		}
+		pt.given[kind][p.exchange.Node] = pt.round.now
+	}
+	pt.offers.noteWant(w, *left == 0)
+}
+
+func (pt *prefetchTable) otherActors(name string) int { return max(0, len(pt.pools.actorsOf(name))-1) }
+
+// recall asks nodes for the prefetched runs that may no longer wait there. An idle actor does not say that it is idle,
+// so runs are recalled as soon as the queue has none of their kind left for it.
+func (pt *prefetchTable) recall(isMaintenanceDue bool) {
+	isOld := func(_ identity.NodeID, at time.Time) bool { return pt.round.now.Sub(at) > queue.PrefetchTimeout }
+	for kind, nodes := range pt.given {
+		if isMaintenanceDue {
+			maps.DeleteFunc(nodes, isOld)
+		}
+		if len(nodes) > 0 && pt.order.MayPrefetch(&kind, min(1, pt.otherActors(kind.Actor))) {
+			continue
+		}
+		delete(pt.given, kind)
+		subqueue := queue.Subqueue{Actor: kind.Actor, Owner: kind.Owner()}
+		for node := range nodes {
+			if n := pt.round.noticeFor(node); !slices.Contains(n.Recalls, subqueue) {
+				n.Recalls = append(n.Recalls, subqueue)
+			}
+		}
+	}
+}
+
+// noteCancel leaves the runs that c selects at their nodes, where the canceller stops and counts them.
+func (pt *prefetchTable) noteCancel(c *queue.Cancel) {
+	for kind := range pt.given {
+		if c.Selects(&journal.Run{By: kind.By, Batch: kind.Batch}) {
+			delete(pt.given, kind)
+		}
+	}
+}
+
+// prefetchTermsOf returns the terms of the waiting run e.
+func prefetchTermsOf(e *store.Entry) (t order.PrefetchTerms) {
+	r, w := &e.Record.Run, e.Waiting
+	// A parent may need to lend its worker to the run, which works only while that is in the queue.
+	holdsUpOthers := r.Group != "" || r.Ancestors != ""
+	// Only the queue enforces an expiry. A later attempt may have no retry left, and a large request is costly to return.
+	needsQueue := !r.Expires.IsZero() || r.Attempt > 1 || len(w.Parts) > 0
+	if holdsUpOthers || needsQueue || w.Limits == nil {
+		return t
+	}
+	t.IsPossible = true
+	if w.Limits.LostAfter != 0 {
+		t.Lease = sign(w.Limits.LostAfter > 0)
+	}
+	if w.Plan != nil && w.Plan.Retries != nil {
+		t.Retries = sign(*w.Plan.Retries > 0)
+	}
+	if w.Plan != nil && w.Plan.RetryOn != 0 {
+		t.OnLost = sign(w.Plan.RetryOn&queue.OnLost != 0)
+	}
+	return t
+}
+
+func sign(isYes bool) int8 {
+	if isYes {
+		return 1
+	}
+	return -1
+}
+
+// allowsPrefetch reports whether the actor of w may prefetch a run of endpoint with the terms t. If its node never
+// returns, nobody can tell whether that run has begun. So unless the function decides, the run must be retried after a
+// loss, which also takes a lease.
+func allowsPrefetch(w *queue.Want, endpoint string, t order.PrefetchTerms) bool {
+	policy, e := w.Defaults[endpoint], w.Enforces
+	switch {
+	case !t.IsPossible:
+		return false
+	case policy.Prefetch != nil:
+		return *policy.Prefetch
+	case e == nil || !e.Leases:
+		return false
+	}
+	holds := func(ofClient int8, byDefault bool) bool { return cmp.Or(ofClient, sign(byDefault)) > 0 }
+	lease := cmp.Or(e.ByEndpoint[endpoint], e.LostAfter, e.InGroup)
+	return holds(t.Retries, policy.Retries > 0) && holds(t.OnLost, policy.RetryOn&queue.OnLost != 0) && holds(t.Lease, lease > 0)
+}
