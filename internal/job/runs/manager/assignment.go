@@ -35,6 +35,10 @@ type assignment struct {
 	entity     string            // The address of its entity, or empty.
 	waitParent trace.SpanContext // The parent of the span of its wait; zero unless that is recorded.
 
+	isPrefetched bool // It has come without a worker.
+	mayPrefetch  bool
+	started      process.Instant // When it got its worker. It is set only with mayPrefetch.
+
 	code        queue.Code // That of its actor when the node asked for it.
 	mayMismatch bool
 	mismatch    *queue.Mismatch // Nil unless it returns for that reason.
@@ -52,9 +56,9 @@ type assignment struct {
 // fails for a reason that may pass, it returns the run to the queue. After any other failure, the run ends as failed.
 func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
 	// req lists the queues from which the node wants runs, with reserved workers for each. a.Want is an index into that
-	// list. Without a worker reserved there, the run is ignored. The dispatcher asks about it later, and then gets it
-	// back.
-	if a.Want < 0 || a.Want >= len(req.reservations) || len(req.reservations[a.Want]) == 0 {
+	// list. A run that was not asked for is ignored. The dispatcher asks about it later, and then gets it back.
+	reserved, isPrefetched := req.takeReservation(a.Want)
+	if reserved == nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		// Stop renewing the run's lease, which tells the registrars that this node has the run.
@@ -64,16 +68,15 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	// after is the outcome of the work that the run waited for. confirmed is the last time at which the run was known
 	// to be this node's. promised is how long the run may go without a reader before it is canceled.
 	taken := &assignment{
-		reservation: req.reservations[a.Want][0], version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
+		reservation: reserved, version: a.Run.Moves, run: a.Run, after: a.Waiting.AfterEnd, isPrivate: a.Waiting.Private,
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
 		client:      clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
-		mayMismatch: a.MayMismatch, code: req.Wants[a.Want].Code(),
+		mayMismatch: a.MayMismatch, code: req.Wants[a.Want].Code(), isPrefetched: isPrefetched, mayPrefetch: a.MayPrefetch,
 	}
 	// Entries that release 0.4 stored have no limits.
 	if limits := a.Waiting.Limits; limits != nil {
 		taken.timeout = limits.Timeout
 	}
-	req.reservations[a.Want] = req.reservations[a.Want][1:]
 	stored, err := runs.RequestOf(ctx, c.dispatcher, &a.Waiting)
 	taken.waiting, taken.hasOwnTimeout = a.Waiting, stored.Spec.Timeout != 0
 	taken.awaited = awaitedBy(a, &stored.Spec)
@@ -84,11 +87,11 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	c.mu.Lock()
 	// The node is now responsible for the run, and the reservation turns into a starting run.
 	c.held[s.ID] = true
-	c.busy[taken.reserver.pool]++
 	c.lastStart = time.Now()
-	taken.reserver.reservations--
-	taken.reserver.starting++
-	chans.Signal(taken.reserver.changed)
+	if !isPrefetched {
+		taken.reserver.reservations--
+		c.countStart(taken)
+	}
 	c.mu.Unlock()
 	// Such a run never fits on this node. If it were returned as busy, it would come back forever.
 	if size := s.Spec.Size(); size > c.maxArgs {
@@ -108,18 +111,51 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 			span.End()
 		}
 	}
-	if err == nil {
-		return
+	if err != nil {
+		c.refuse(ctx, taken, err)
 	}
+}
+
+// takeReservation uses up one of the runs that a Want asks for, and returns nil if none is left. The reservation for a
+// prefetched run has no worker.
+func (req *request) takeReservation(want int) (p *reservation, isPrefetched bool) {
+	switch {
+	case want < 0 || want >= len(req.reservers):
+		return nil, false
+	case len(req.reservations[want]) > 0:
+		p, req.reservations[want] = req.reservations[want][0], req.reservations[want][1:]
+		return p, false
+	case req.Wants[want].Prefetch > 0:
+		req.Wants[want].Prefetch--
+		return &reservation{reserver: req.reservers[want]}, true
+	}
+	return nil, false
+}
+
+// countStart counts a run as being on its way to a worker. c.mu is held.
+func (c *consumer) countStart(taken *assignment) {
+	if taken.mayPrefetch {
+		taken.started = c.now()
+	}
+	c.busy[taken.reserver.pool]++
+	taken.reserver.starting++
+	chans.Signal(taken.reserver.changed)
+}
+
+// refuse returns a run that the node has not admitted because of err, or fails it if err will not pass.
+func (c *consumer) refuse(ctx context.Context, taken *assignment, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if taken.isPrefetched { // Its return or its end undoes this count.
+		c.countStart(taken)
+	}
 	taken.releaseWorker()
 	isTemporary := errors.Is(err, cluster.ErrBusy) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
 	if isTemporary || ctx.Err() != nil {
-		c.giveBack(s.ID, taken)
+		c.giveBack(taken.run.ID, taken)
 		return
 	}
-	run := a.Run
+	run := taken.run
 	run.State = journal.RunFailed
 	run.Reason = fmt.Sprintf("never begun: %v", err)
 	run.Ended = time.Now().UTC()
@@ -150,7 +186,9 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version, Mismatch: taken.mismatch})
 	// The run no longer counts among those that this node has taken for the pool.
 	c.decrementBusy(taken.reserver.pool)
-	if taken.mismatch == nil { // After a mismatch, the dispatcher withholds the run, and others need not wait.
+	taken.reserver.prefetched.successes = nil
+	wasRefused := !taken.isPrefetched || taken.worker != nil
+	if wasRefused && taken.mismatch == nil { // After a mismatch, the dispatcher withholds the run, and others need not wait.
 		taken.reserver.pause = true
 	}
 	chans.Signal(c.wake)
@@ -169,7 +207,8 @@ func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 		// The flags say that this copy lacks the arguments, the result and the output.
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}
-	c.ended = append(c.ended, ended{record: record, pool: taken.reserver.pool, requeue: taken.takeRequeue()})
+	c.ended = append(c.ended, ended{record: record, reserver: taken.reserver, requeue: taken.takeRequeue()})
+	c.prefetch.noteEnd(taken, record.Run.State)
 	chans.Signal(c.wake)
 }
 

@@ -23,7 +23,7 @@ import (
 
 // A manager takes runs from the queue of the registrars in exchanges, one at a time. Each exchange also carries the
 // ends of earlier runs, and a worker counts as free only with that. So a crash loses no more runs than there are
-// workers.
+// workers, besides those that the node has prefetched.
 
 const (
 	// holdLasts is how long a pool holds a worker. An older reservation is of no use.
@@ -57,6 +57,7 @@ type consumer struct {
 	leases     *leaseTable
 	outbox     *outbox
 	position   *positionKeeper
+	prefetch   *prefetcher
 	now        func() process.Instant
 	maxArgs    int             // A run with larger arguments can never start on this node.
 	working    *sync.WaitGroup // Waits for the goroutine of each reserver.
@@ -78,7 +79,7 @@ type consumer struct {
 	owesPosition bool                  // The dispatcher has asked for it.
 
 	held          map[identity.UUID]bool // The runs whose end or return the dispatcher has not confirmed.
-	busy          map[*pool.Pool]int     // How many of them each pool has.
+	busy          map[*pool.Pool]int     // How many of them each pool has, without those in prefetch buffers.
 	lastRoundTrip time.Duration          // How long the last exchange has taken.
 	lastStart     time.Time              // When the last run was started.
 	pending       chan struct{}          // Closed when the exchange that may bring runs is over; nil if there is none.
@@ -87,7 +88,7 @@ type consumer struct {
 // An ended is the end of a run that was taken.
 type ended struct {
 	record     journal.RunRecord
-	pool       *pool.Pool
+	reserver   *reserver
 	isReported bool           // The journal has it, too.
 	requeue    *queue.Requeue // Nil unless the run is to wait again without a retry.
 }
@@ -98,6 +99,13 @@ type ended struct {
 func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	for _, o := range n.Offers {
 		c.takeOffer(ctx, o, "")
+	}
+	for _, subqueue := range n.Recalls {
+		for key, s := range c.reservers {
+			if key.Subqueue == subqueue {
+				c.prefetch.recall(s)
+			}
+		}
 	}
 	if n.AsksPosition {
 		c.owesPosition = true
@@ -115,6 +123,7 @@ func (c *consumer) close() {
 	c.isClosed.Store(true)
 	for _, s := range c.reservers {
 		s.stop()
+		c.prefetch.recall(s)
 	}
 	chans.Signal(c.wake)
 }
@@ -125,9 +134,13 @@ func (c *consumer) isOpen() bool { return !c.isClosed.Load() }
 // holds reports whether a run is from the queue, and the dispatcher has yet to confirm its end or return. c.mu is held.
 func (c *consumer) holds(id identity.UUID) bool { return c.held[id] }
 
-// addReservation makes the next request ask for a run for the reserved worker. c.mu is held.
+// addReservation gives the reserved worker to a prefetched run, or makes the next request ask for a run. c.mu is held.
 func (c *consumer) addReservation(p *reservation) {
 	c.reservations = append(c.reservations, p)
+	c.prefetch.startRuns()
+	if last := len(c.reservations) - 1; last < 0 || c.reservations[last] != p {
+		return
+	}
 	if p.reserver.key.lane != "" {
 		time.AfterFunc(holdLasts, func() { c.dropUnsent(p) })
 	}
@@ -157,9 +170,33 @@ func (c *consumer) exchangeAll(ctx context.Context) {
 // A request is an exchange with what it was made of.
 type request struct {
 	queue.Exchange
+	reservers    []*reserver      // For each Want that asks for runs.
 	reservations [][]*reservation // For each Want.
 	offers       []int            // For each Want, how many offers its reserver had got.
 	sent         process.Instant
+}
+
+// wantOf returns the index of the Want of s, which it adds if necessary. The manager's lock is held.
+func (req *request) wantOf(s *reserver) int {
+	if i := slices.Index(req.reservers, s); i >= 0 {
+		return i
+	}
+	// Plans tells a dispatcher of release 0.5.0 not to withhold runs with options such as retries.
+	w := queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Plans: true, Entities: s.isForEntities()}
+	w.Enforces, w.Defaults = s.terms()
+	s.describeCode(&w)
+	req.Wants, req.reservers = append(req.Wants, w), append(req.reservers, s)
+	// The number of offers so far later shows whether another offer overtook the answer.
+	req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offerCount)
+	return len(req.Wants) - 1
+}
+
+// workers returns for how many reserved workers req asks for runs.
+func (req *request) workers() (n int) {
+	for _, reserved := range req.reservations {
+		n += len(reserved)
+	}
+	return n
 }
 
 // exchange sends the dispatcher one request with the ended runs, the runs that the node gives back unstarted, and the
@@ -173,6 +210,9 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	c.mu.Lock()
 	// Ends may fill half of a message, which leaves room for the rest.
 	req := c.nextRequest(q.Bus.MaxPayload() / 2)
+	if req == nil { // A reservation may have been dropped that was ahead of a prefetched run.
+		c.prefetch.startRuns()
+	}
 	c.mu.Unlock()
 	if req == nil {
 		return false
@@ -197,6 +237,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	c.mu.Lock()
 	// Free the workers that got no run, and wake those who wait for the answer.
 	c.endRequest(req, err != nil)
+	c.prefetch.startRuns()
 	if err != nil {
 		c.reportEnded()
 	}
@@ -220,8 +261,9 @@ func (c *consumer) linger(ctx context.Context) {
 		// Nothing more can come if all runs of the node ended or were returned, and each freed worker is reserved
 		// again.
 		isFull := len(c.ended)+len(c.returned) >= len(c.held) && len(c.reservations) >= len(c.ended)
+		isLow := c.prefetch.isLow
 		c.mu.Unlock()
-		if left <= 0 || isFull {
+		if left <= 0 || isFull || isLow {
 			return
 		}
 		select {
@@ -279,11 +321,12 @@ func (c *consumer) nextRequest(room int) *request {
 		if e.requeue != nil {
 			req.Requeues = append(req.Requeues, *e.requeue)
 		}
-		busy[e.pool]--
+		busy[e.reserver.pool]--
 	}
 	if !c.hasLostAnswer {
 		// Ask for runs for the workers that are reserved, and list those workers in req.reservations.
 		c.addWants(req, busy)
+		c.prefetch.addWants(req)
 	}
 	// These Wants ask for nothing. They tell the dispatcher why offered runs are not taken.
 	for _, w := range c.declined {
@@ -308,34 +351,22 @@ func (c *consumer) nextRequest(room int) *request {
 //
 // busy counts the runs of each pool, without those that req ends. c.mu is held.
 func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
-	wants := make(map[*reserver]int)
 	c.reservations = slices.DeleteFunc(c.reservations, func(p *reservation) bool {
 		s := p.reserver
-		i, isWanted := wants[s]
 		// A job that waits for a run (s.lentTo) may lend that run its place in the pool. The run then needs no capacity
 		// of its own, and starts even in a drain, which waits for that job.
 		isDraining := c.isClosed.Load() && !s.isLent()
 		switch {
-		case isDraining || time.Since(p.since) >= holdLasts || s.offer.Runs == 0:
+		case isDraining || time.Since(p.since) >= holdLasts || s.demand() == 0:
 			p.giveUp()
 			return true
+		case len(s.prefetched.runs) > 0: // These come first.
+			return false
 		// s.pool is nil unless the actor is a pool of this node.
 		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity():
 			return false
-		// This is the reserver's first worker in req. Plans tells a dispatcher of release 0.5.0 not to withhold runs
-		// with options such as retries. Enforces says which time limits this node can enforce, and Defaults has the
-		// retries and timeouts that the endpoints declare.
-		case !isWanted:
-			i, wants[s] = len(req.Wants), len(req.Wants)
-			enforces, defaults := s.terms()
-			req.Wants = append(req.Wants, queue.Want{
-				Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Enforces: enforces,
-				Plans: true, Defaults: defaults, Entities: s.isForEntities(),
-			})
-			s.describeCode(&req.Wants[i])
-			// The number of offers so far later shows whether another offer overtook the answer.
-			req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offerCount)
 		}
+		i := req.wantOf(s)
 		req.Wants[i].Workers++
 		req.reservations[i] = append(req.reservations[i], p)
 		busy[s.pool]++
@@ -360,7 +391,7 @@ func (p *reservation) giveUp() {
 func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	for _, e := range c.ended[:len(req.Ended)] {
 		delete(c.held, e.record.Run.ID)
-		c.decrementBusy(e.pool)
+		c.decrementBusy(e.reserver.pool)
 		if !e.record.Partial {
 			c.outbox.confirm(e.record.Run.ID)
 		}
@@ -389,7 +420,7 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	// The dispatcher also sends the number unasked, as an offer. If one arrived during the request, it is unknown which
 	// is newer, so the larger one counts.
 	for i, left := range a.Left[:min(len(a.Left), len(req.reservations))] {
-		s := req.reservations[i][0].reserver
+		s := req.reservers[i]
 		if s.offerCount != req.offers[i] {
 			left = max(left, s.offer.Runs)
 		}

@@ -25,6 +25,9 @@
 //	    A run counts as drained if only the stop of its node has canceled it.
 //	R17 The latest output of an open run is saved in the history, at a bounded rate,
 //	    unless the run is private. The work never waits for that.
+//	R18 A node prefetches only while runs are short and succeed. A prefetched run waits
+//	    its turn for a worker. It returns to the queue after a recall, a drain or half
+//	    a second, and never begins after a cancel.
 //
 // # Inside
 //
@@ -39,7 +42,7 @@
 // Five parts change together with the state of a run, and so share the manager's lock:
 //
 //   - The consumer (consumer.go) takes runs from the queue. It reserves workers first (reserver.go), and then starts or
-//     returns the runs that it gets (assignment.go).
+//     returns the runs that it gets (assignment.go). Short runs may come before their workers (prefetch.go).
 //   - The outbox (outbox.go) keeps each run on disk until the store has its end.
 //   - The leaseTable (lease.go) renews leases.
 //   - The outputCache (output.go) decides which output stays in memory.

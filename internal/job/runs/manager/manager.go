@@ -169,7 +169,7 @@ func (m *Manager) createParts() {
 		maxArgs: min(limits.Memory, cmp.Or(limits.OwnerArgs, limits.Memory)), working: &m.working, wake: make(chan struct{}, 1),
 		mu: &m.mu, reservers: make(map[offerKey]*reserver), declined: make(map[offerKey]queue.Want),
 		unbegun: make(map[identity.UUID]int), held: make(map[identity.UUID]bool), busy: make(map[*pool.Pool]int),
-		position: newPositionKeeper(m.outbox.notes),
+		position: newPositionKeeper(m.outbox.notes), prefetch: &prefetcher{m: m},
 	}
 }
 
@@ -246,7 +246,7 @@ func (m *Manager) findArriving(ctx context.Context, id identity.UUID) (*run, err
 	if r, err := m.find(id); err == nil {
 		return r, nil
 	}
-	m.consumer.awaitMismatch(ctx, id)
+	m.consumer.awaitReturn(ctx, id)
 	m.consumer.awaitRequest(ctx)
 	return m.find(id)
 }

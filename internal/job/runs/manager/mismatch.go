@@ -96,13 +96,13 @@ func (c *consumer) findMismatched(id identity.UUID) (_ journal.Run, ok bool) {
 	return journal.Run{}, false
 }
 
-// awaitMismatch waits briefly while a mismatch of the run id is on its way to the dispatcher. Until then, a client that
+// awaitReturn waits briefly while a return of the run id is on its way to the dispatcher. Until then, a client that
 // misses the run on this node would not find it in the queue. c.mu is not held.
-func (c *consumer) awaitMismatch(ctx context.Context, id identity.UUID) {
+func (c *consumer) awaitReturn(ctx context.Context, id identity.UUID) {
 	const pause = 10 * time.Millisecond
 	for range queue.AnswerTimeout / pause {
 		c.mu.Lock()
-		_, isPending := c.findMismatched(id)
+		isPending := slices.ContainsFunc(c.returned, func(r queue.Return) bool { return r.Run == id })
 		c.mu.Unlock()
 		if !isPending || sleep.For(ctx, pause) != nil {
 			return

@@ -9,8 +9,10 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -18,7 +20,7 @@ import (
 )
 
 // withPool is inWorld in real time, for an actor that is a pool of cat. There is one node, so no link can time out.
-func withPool(t *testing.T, f func(w *world)) {
+func withPool(t *testing.T, f func(w *world), options ...Option) {
 	c := simcluster.New(t, simcluster.Options{Config: cluster.Config{LinkTimeout: testkit.Timeout, OpenTimeout: testkit.Timeout}})
 	n := c.Node("far")
 	w := &world{T: t, Client: runs.Client{Node: n}, cluster: c, far: n}
@@ -28,7 +30,8 @@ func withPool(t *testing.T, f func(w *world)) {
 	w.spawn(n, p.Endpoints()...)
 	w.keepHistory()
 	pools := map[identity.UUID]*pool.Pool{w.actor.ID().UUID: p}
-	w.manager, err = New(n, Limits{}, slog.New(slog.DiscardHandler), WithPools(func(id identity.UUID) *pool.Pool { return pools[id] }))
+	options = append(options, WithPools(func(id identity.UUID) *pool.Pool { return pools[id] }))
+	w.manager, err = New(n, Limits{}, slog.New(slog.DiscardHandler), options...)
 	w.must(err)
 	defer w.manager.Wait()
 	defer w.manager.Stop(errors.New("the test is over"))
@@ -57,6 +60,28 @@ func TestPool_runsAProgramWithALeaseAndATimeout(t *testing.T) {
 			w.Errorf("got %q, then %s", got, end.Run.Verdict())
 		}
 	})
+}
+
+func TestPrefetch_R18_feedsAPool(t *testing.T) {
+	t.Parallel()
+	const total = 12
+	start := process.Now()
+	// With this clock, runs are short on a busy machine, too.
+	frozen := func(m *Manager) { m.now = func() process.Instant { return start } }
+	withPool(t, func(w *world) {
+		spec := job.Spec{Endpoint: "run", Program: new(job.ExecArgs), NoInput: true, Unattended: runs.Forever}
+		q := queue.ClientOf(w.far.Journal())
+		b := &backlog{Bus: q.Bus, spec: &spec, waiting: map[string][]int{"alice": naps(total, 0)}}
+		q.Bus = b
+		var got backlogCounts
+		for end := time.Now().Add(testkit.Timeout); got.ended+got.returned < total && time.Now().Before(end); {
+			w.offerRuns("alice", total-got.assigned, spec.Wanted())
+			got, _ = b.after(20 * time.Millisecond)
+		}
+		if got.ended+got.returned != total || got.prefetched <= got.returned {
+			w.Errorf("got %+v, want ends of prefetched runs, and none of %d left", got, total)
+		}
+	}, frozen)
 }
 
 func TestWatchOutput_findsOnlyPools(t *testing.T) {

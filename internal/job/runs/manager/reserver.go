@@ -18,7 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
-// A manager asks for a queued run only when it has a worker for it. For each subqueue that the dispatcher offers to an
+// A manager starts a queued run only when it has a worker for it. For each subqueue that the dispatcher offers to an
 // actor, a reserver waits in that actor's queue like any other caller. So owners take turns there, and so do queued
 // runs and other jobs.
 
@@ -58,6 +58,7 @@ type reserver struct {
 	described    goworker.Description // Empty unless it is a Go actor. It is set once, before the first reservation.
 	isDescribed  bool
 	codeHash     string // That of described.
+	prefetched   prefetchBuffer
 
 	changed chan struct{}   // Signals that the fields above have changed.
 	parent  context.Context // That of all reservers.
@@ -132,6 +133,12 @@ func (c *consumer) takeLent(l lend.Loan, worker lend.Hold) {
 // isLent reports whether r holds a worker that a waiting job lends to one specific run.
 func (r *reserver) isLent() bool { return r.lentTo != identity.UUID{} }
 
+// demand returns for how many runs r could use workers. The manager's lock is held.
+func (r *reserver) demand() int { return r.offer.Runs + len(r.prefetched.runs) }
+
+// isActive reports whether r still reserves workers. The manager's lock is held.
+func (r *reserver) isActive() bool { return r.consumer.isOpen() && r.consumer.reservers[r.key] == r }
+
 // run reserves one worker after another while the dispatcher offers runs, and passes each to r.consumer, which asks the
 // dispatcher for a run for it. It pauses after a failure, unless the offer merely expired. It first fetches pending
 // cancels, so that these cannot hit runs that were queued later.
@@ -164,18 +171,21 @@ func (r *reserver) awaitDemand() bool {
 			r.offer.Runs = 0
 		}
 		// r.pause is set after the actor refused a run or a reservation.
-		mustPause, isWanted := r.pause, r.reservations < r.offer.Runs && r.hasRoom()
+		mustPause, isWanted := r.pause, r.reservations < r.demand() && r.hasRoom()
 		// r.starting counts the runs that this node was given and has not begun yet.
-		isIdle := r.offer.Runs == 0 && r.reservations+r.starting == 0
+		isIdle := r.demand() == 0 && r.reservations+r.starting == 0
 		isDone := isIdle && !mustPause || r.ctx.Err() != nil
 		r.pause = false
 		if isDone {
 			delete(r.consumer.reservers, r.key)
 		}
 		// The node is at its limit, or cordoned. Nothing signals new room, so tell the dispatcher and poll.
-		if isWanted && (r.isCordoned() || r.consumer.host.roomFor(r.key.Owner) <= 0) {
+		if isWanted && (r.isCordoned() || r.isAtLimit()) {
 			mustPause = true
 			r.reportFull()
+		}
+		if mustPause || isDone {
+			r.consumer.prefetch.recall(r)
 		}
 		r.consumer.mu.Unlock()
 		switch {
@@ -193,6 +203,12 @@ func (r *reserver) awaitDemand() bool {
 		case <-r.ctx.Done():
 		}
 	}
+}
+
+// isAtLimit reports whether the limits of the node leave r no run to start. Prefetched runs are counted already. The
+// manager's lock is held.
+func (r *reserver) isAtLimit() bool {
+	return len(r.prefetched.runs) == 0 && r.consumer.host.roomFor(r.key.Owner) <= 0
 }
 
 // reportFull tells the dispatcher that the node's limits or its cordon keep it from taking the offered runs, at most once in

@@ -133,7 +133,11 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	r.ctx, r.stop = context.WithCancelCause(m.node.As(detached(ctx), by, s.ID))
 	m.all[s.ID] = r
 	m.argBytes += size
-	m.launch(r, s)
+	if t != nil && t.isPrefetched {
+		m.consumer.prefetch.add(r, s)
+	} else {
+		m.launch(r, s)
+	}
 	return r, nil
 }
 
