@@ -77,6 +77,9 @@ func (h *history) verifyTasks(lists map[string]historyList, allowed map[allowanc
 		}
 	}
 	h.checkProof("tasks", ofPools, "attempt error", "long ok", "unique ok", "schedule ok", "queued by jobs")
+	if *historyPrefetch {
+		h.verifyPrefetch()
+	}
 	if h.hasServers {
 		h.checkProof("Go tasks", ofGo, "attempt error", "unique ok", "queued by jobs")
 	}

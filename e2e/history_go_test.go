@@ -47,6 +47,7 @@ func (h *history) bootGo(m *historyMachine) {
 		env = append(env, "TANDEM_DIRECT=off")
 	}
 	m.goProcess = launch(h.T, env, m.command("gotasks", "--dir", h.dir, "--host", m.name))
+	h.goServices = append(h.goServices, m.goProcess)
 }
 
 // isGoRunning reports whether m has a Go service that has not exited.

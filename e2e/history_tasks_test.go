@@ -56,7 +56,7 @@ fi
 // own. Only that client uses it until all clients have ended.
 type historyTask struct {
 	label string
-	kind  string // retried, long, tree, unique, after or schedule
+	kind  string // retried, long, short, tree, unique, after or schedule
 	isGo  bool   // Its client and its endpoint are in Go.
 
 	lines, failures, retries, depth int
@@ -93,7 +93,7 @@ func (t *historyTask) body() string {
 }
 
 func (r *historyRun) isTask() bool {
-	return slices.Contains([]string{taskPool, longTaskPool, goTaskActor}, r.Actor.Name)
+	return slices.Contains([]string{taskPool, longTaskPool, shortTaskPool, goTaskActor}, r.Actor.Name)
 }
 
 // askFor sends a request about a task to any gateway, and records it. Only a wrong clock may make it the client's mistake.

@@ -100,6 +100,7 @@ type history struct {
 
 	spans       faultLog       // The faults that are healed. Only the goroutine of the test uses it.
 	workers     []*program     // All that have run. Only the goroutine of the test uses it.
+	goServices  []*program     // The same for the Go services.
 	database    *pgtest.Server // Nil with the embedded store.
 	databaseURL string
 	deaths      map[string]int // How many nodes of each name have ended. Only the goroutine of the test uses it.
@@ -182,6 +183,7 @@ const historyPools = `pools:
   bulk: {command: [bash, job.sh], dir: ., protocol: lines, workers: 2}
   long: {command: [bash, job.sh], dir: ., protocol: lines, workers: 1, env: {QUIET: y}}
   task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 4, calls: [task]}
+  short-task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 1, env: {QUIET: y}}
   long-task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 1, env: {QUIET: y}}
 `
 
@@ -495,6 +497,9 @@ func (h *history) record(seed uint64) map[string]historyList {
 		slices.Repeat([]step{h.runInGroup}, groupClients-1), slices.Repeat([]step{h.runBulk}, bulkClients),
 		[]step{h.runRetried, h.runLongTasks},
 	)...)
+	if *historyPrefetch {
+		startClients(h.runBursts)
+	}
 	h.awaitLongJobs()
 	h.injectFaults(rand.New(rand.NewPCG(seed, uint64(len(h.machines))<<32))) // Each kind of cluster gets other faults.
 	healed := time.Now()
