@@ -21,6 +21,9 @@ type Defaults struct {
 
 	// RequeueOnDrain queues a run again that the stop of its node has canceled, without using up a retry.
 	RequeueOnDrain bool `json:"requeue_on_drain,omitempty"`
+	// Prefetch says whether the node may take short runs before workers are free. If it is nil, the pool decides.
+	// A run cannot override it.
+	Prefetch *bool `json:"prefetch,omitempty"`
 }
 
 // WithDefaults returns e with defaults for its runs. Under nodes of earlier releases,

@@ -235,6 +235,9 @@
 //	hello    defaults: {ENDPOINT: {requeue_on_drain: true}}, schedules: [{unique, expires}]
 //	error    snooze: true, with the delay in retry_ms; see [Snooze]
 //
+// The defaults of an endpoint may also have prefetch: true or false. A node that does not know
+// this member prefetches nothing.
+//
 // # Deploys
 //
 //	hello    defaults: {ENDPOINT: {deploy_wait}}, code_hash

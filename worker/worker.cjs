@@ -1118,14 +1118,16 @@ const scheduleMark = Symbol.for("tandem.schedule");
 
 /**
  * Sets options for the queued runs of an endpoint: `serve({ ocr: defaults({ retries: 3, timeout: "10m" }, ocr) })`.
- * Times are milliseconds, or texts like "5s". A run can override each option.
+ * Times are milliseconds, or texts like "5s". A run can override each option but prefetch, which says whether the node
+ * may take short runs before workers are free.
  * @param {{retries?: number, retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[],
- *   retryDelay?: number | string, deployWait?: number | string, timeout?: number | string, requeueOnDrain?: boolean}} options
+ *   retryDelay?: number | string, deployWait?: number | string, timeout?: number | string, requeueOnDrain?: boolean,
+ *   prefetch?: boolean}} options
  * @template {(arg: any, job: Job) => any} E
  * @param {E} endpoint
  * @returns {Marked<E>}
  */
-function defaults({ retries, retryOn, retryDelay, deployWait, timeout, requeueOnDrain, ...rest }, endpoint) {
+function defaults({ retries, retryOn, retryDelay, deployWait, timeout, requeueOnDrain, prefetch, ...rest }, endpoint) {
   if (Object.keys(rest).length > 0 || !Number.isSafeInteger(retries ?? 0) || retryOn?.length === 0 || typeof endpoint !== "function") {
     throw new TypeError('defaults takes options like { retries: 3, retryOn: ["error"], retryDelay: "5s", timeout: "10m" }, '
       + "and then the function of an endpoint");
@@ -1133,7 +1135,7 @@ function defaults({ retries, retryOn, retryDelay, deployWait, timeout, requeueOn
   const time = (/** @type {number | string | undefined} */ t) => (typeof t === "number" ? `${t}ms` : t);
   return marked(endpoint, defaultsMark, {
     retries, retry_on: retryOn?.toString(), retry_delay: time(retryDelay), deploy_wait: time(deployWait), timeout: time(timeout),
-    requeue_on_drain: requeueOnDrain || undefined,
+    requeue_on_drain: requeueOnDrain || undefined, prefetch,
   });
 }
 

@@ -34,12 +34,14 @@ def defaults(
     retry_on: str | None = None,
     retry_delay: str | None = None,
     requeue_on_drain: bool = False,
+    prefetch: bool | None = None,
     deploy_wait: str | None = None,
     timeout: str | None = None,
 ) -> Callable[[Handler], Handler]:
     """Sets options for the queued runs of a handler: `@worker.defaults(retries=3, timeout="10m")`.
 
-    The texts are as for the flags with these names. A run can override each option.
+    The texts are as for the flags with these names. A run can override each option but prefetch, which says whether
+    the node may take short runs before workers are free.
     """
     if retries is not None and type(retries) is not int:
         raise TypeError(f"retries is a whole number, unlike {retries!r}")
@@ -48,6 +50,10 @@ def defaults(
         raise TypeError(f"requeue_on_drain is True or False, unlike {requeue_on_drain!r}")
     if requeue_on_drain:
         texts["requeue_on_drain"] = True
+    if prefetch is not None:
+        if not isinstance(prefetch, bool):
+            raise TypeError(f"prefetch is True or False, unlike {prefetch!r}")
+        texts["prefetch"] = prefetch
     return _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
 
 
@@ -90,7 +96,8 @@ def _declarations() -> dict[str, Any]:
     def marks(mark: str, kind: type) -> dict[str, Any]:
         return {name: v for name, h in _worker.handlers.items() if isinstance(v := getattr(h, mark, None), kind)}
 
-    options = {name: given for name, given in marks("_tandem_defaults", dict).items() if any(given.values())}
+    marked = marks("_tandem_defaults", dict)
+    options = {name: given for name, given in marked.items() if any(given.values()) or "prefetch" in given}
     schedules = [{"endpoint": name, **given} for name, given in marks("_tandem_schedule", dict).items() if given]
     if (options or schedules) and not _worker.can_report:
         sys.exit(

@@ -88,6 +88,15 @@ def test_an_app_has_a_default_for_drains(given, want):
     assert work.options()._endpoint.defaults.get("requeue_on_drain") is want
 
 
+@pytest.mark.parametrize("prefetch", [True, False])
+def test_prefetch_is_declared_and_not_sent_with_runs(prefetch):
+    @tandem.App("quick").function(prefetch=prefetch, retries=1)
+    def work() -> None: ...
+
+    assert work.options()._endpoint.defaults["prefetch"] is prefetch
+    assert "prefetch" not in work.options()._options.background
+
+
 def test_a_program_snoozes_and_each_attempt_has_its_output(client):
     script = 'echo $TANDEM_ATTEMPT; [ $TANDEM_ATTEMPT = 2 ] || { echo "$TANDEM_JOB_REPORT snooze 1ms" >&2; exit 1; }'
     run = client.wait(client.start_exec("sh", [script], retries=0))

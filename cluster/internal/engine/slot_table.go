@@ -50,6 +50,7 @@ func (a *Actor) Describe() goworker.Description {
 		d.Lane, _ = a.laneOf(e)
 		if e.Runs != nil {
 			d.IsDeclared, d.Defaults = true, e.Runs.Defaults
+			d.Prefetch = e.Runs.Prefetch
 		}
 		all[e.Name] = d
 	}

@@ -10,6 +10,7 @@ import (
 // A Policy is what a program declares for the runs of an endpoint.
 type Policy struct {
 	Limit    int
+	Prefetch *bool
 	Defaults Options
 	Schedule *Schedule
 	Err      error // The first mistake in it.

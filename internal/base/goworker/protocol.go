@@ -41,6 +41,7 @@ type Endpoint struct {
 	Grace      time.Duration // How long it may take to end after a cancel.
 
 	ArgumentHash uint64 // It identifies the type of its argument. Zero is unknown.
+	Prefetch     *bool  `cbor:",omitempty"`
 }
 
 // An Ask asks for a slot in the lane of an endpoint. Older nodes refuse an unknown field, so a new one must be omitted

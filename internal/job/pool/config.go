@@ -97,6 +97,9 @@ type Config struct {
 	// confirmed its machine for that long. With `never`, they have none. A run or a function can override it. Default:
 	// that of the machine, or else 15m for a run in a group.
 	LostAfter jobs.LostAfter `yaml:"lost_after"`
+	// Prefetch lets the node take short queued runs before workers are free. If the machine never returns, they are
+	// lost like those that had begun. A function can override it. Default: only runs that are retried after a loss.
+	Prefetch *bool `yaml:"prefetch"`
 
 	// PerKey runs one worker for each key in the cluster. [Config.Workers] is then how many keys a node runs: by
 	// default 100, as far as memory and a range of users allow. [Config.Queue] applies to each key, and [Config.Tmp]

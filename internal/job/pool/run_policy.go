@@ -19,6 +19,7 @@ type RunPolicy struct {
 	IsEnforced bool          // A shim enforces [Deadlines], so they also hold while this process is frozen.
 	Grace      time.Duration // How long a canceled job may take to end.
 	LostAfter  time.Duration // That of the function, or else of the pool. Zero is unset, and negative is never.
+	Prefetch   *bool         // That of the function, or else of the pool.
 
 	// These are the [worker.Defaults] of the function. Zero is unset.
 	Retries             int
@@ -38,6 +39,7 @@ func (p *Pool) RunPolicy(endpoint string) RunPolicy {
 	policy := cfg.runPolicies[endpoint]
 	policy.IsEnforced, policy.Grace = process.EnforcesDeadlines, cfg.cancelGrace()
 	policy.LostAfter = cmp.Or(policy.LostAfter, time.Duration(cfg.LostAfter))
+	policy.Prefetch = cmp.Or(policy.Prefetch, cfg.Prefetch)
 	return policy
 }
 
@@ -83,6 +85,7 @@ func checkDeclared(hello *worker.Frame, what, endpoint string) error {
 // leaves its setting unset.
 func parseDefaults(d worker.Defaults) (policy RunPolicy, err error) {
 	policy.Retries, policy.RequeueOnDrain = d.Retries, d.RequeueOnDrain
+	policy.Prefetch = d.Prefetch
 	if err = jobs.CheckRetries(d.Retries); err != nil {
 		return policy, fmt.Errorf("retries %d: %w", d.Retries, err)
 	}

@@ -127,6 +127,7 @@ class App(_AppState):
         retry_on: str | Collection[str] | None = None,
         retry_delay: Seconds | None = None,
         requeue_on_drain: bool | None = None,
+        prefetch: bool | None = None,
         deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
         cron: str | Cron | None = None,
@@ -145,6 +146,7 @@ class App(_AppState):
         retry_on: str | Collection[str] | None = None,
         retry_delay: Seconds | None = None,
         requeue_on_drain: bool | None = None,
+        prefetch: bool | None = None,
         deploy_wait: Seconds | None = None,
         timeout: Seconds | None = None,
         cron: str | Cron | None = None,
@@ -163,6 +165,9 @@ class App(_AppState):
         So with retries, remote, stream, map and start use the queue. They also hold for runs that others queue.
         deploy_wait and requeue_on_drain are defaults for queued runs, too. They override those of the app.
 
+        prefetch lets a machine take short queued runs before its workers are free. If it never returns, they are lost
+        like those that had begun. By default, only runs that are retried after a loss are prefetched.
+
         cron has the cluster queue a run without arguments at these times, like "0 3 * * *" or "@every 5m".
         timezone is like "Europe/Berlin"; the default is UTC.
         overlap applies if the last run is still open: "skip" the new one (default), let it "wait", or "replace" that.
@@ -173,10 +178,11 @@ class App(_AppState):
             marks.append(helper().lost_after(lease))
         wait = time_text(self._deploy_wait if deploy_wait is None else deploy_wait)
         requeue = self._requeue_on_drain if requeue_on_drain is None else requeue_on_drain
-        if requeue or any(option is not None for option in (retries, retry_on, retry_delay, timeout, wait)):
+        if requeue or any(option is not None for option in (retries, retry_on, retry_delay, timeout, wait, prefetch)):
             times = {"retry_delay": time_text(retry_delay), "timeout": time_text(timeout), "deploy_wait": wait}
             ends = list_text(retry_on)
-            marks.append(helper().defaults(retries=retries, retry_on=ends, requeue_on_drain=requeue, **times))
+            flags = {"requeue_on_drain": requeue, "prefetch": prefetch}
+            marks.append(helper().defaults(retries=retries, retry_on=ends, **flags, **times))
         if isinstance(cron, Cron):
             if timezone is not None or overlap is not None:
                 raise TypeError("give timezone and overlap to the Cron")

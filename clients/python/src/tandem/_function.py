@@ -478,6 +478,7 @@ def add_members(endpoint: Endpoint) -> None:
     """Makes the endpoint's function look like a Function or a StreamFunction."""
     declared = dict(endpoint.defaults)
     timeout = declared.pop("timeout", None)
+    declared.pop("prefetch", None)  # It is no option of a run.
     defaults = Options(timeout, background=declared if declared.get("retries") else {})  # Only retries need the queue.
     remote: Any = (StreamFunction if endpoint.streams else Function)(endpoint, defaults)
     for name in dir(remote):

@@ -29,7 +29,7 @@ func policyOf(local enforcer, endpoint string) queue.Policy {
 		return queue.Policy{}
 	}
 	p := local.RunPolicy(endpoint)
-	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.DeployWait, Timeout: p.Timeout, RequeueOnDrain: p.RequeueOnDrain}
+	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.DeployWait, Timeout: p.Timeout, RequeueOnDrain: p.RequeueOnDrain, Prefetch: p.Prefetch}
 }
 
 // prepareAttempt completes the new run r and its spec with its state from the queue and the defaults of its endpoint.

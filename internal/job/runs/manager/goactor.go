@@ -71,7 +71,7 @@ func (c *actorCatalog) goEndpointOf(ctx context.Context, s *runs.StartRequest, t
 func goPolicy(e *goworker.Endpoint) queue.Policy {
 	o := &e.Defaults
 	on, _ := queue.ParseRetryOn(o.RetryOn) // The actor's node has checked it, so it fails only if it is unset.
-	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout), DeployWait: o.DeployWait, RequeueOnDrain: o.RequeueOnDrain}
+	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout), DeployWait: o.DeployWait, RequeueOnDrain: o.RequeueOnDrain, Prefetch: e.Prefetch}
 }
 
 // slotFor returns the slot that was reserved for r. If there is none, it asks for a new one.
