@@ -222,13 +222,15 @@ func (r *reserver) reportFull() {
 
 // hasRoom reports whether r may reserve another worker. A local pool allows as many as it has, and an actor without a
 // queue a fixed number. Any other actor cannot hold a worker, and so gets one run at a time. The manager's lock is
-// held. Runs that were assigned but have not begun (r.starting) count, too, unless a local pool holds their workers.
+// held. Runs that were assigned but have not begun (r.starting) count, too, unless they have workers or slots.
 func (r *reserver) hasRoom() bool {
 	switch {
 	case r.pool != nil:
 		return r.reservations < r.pool.Capacity()
 	case r.isForEntities():
 		return r.reservations+r.starting < maxAwaitingEntities
+	case r.key.lane != "": // Its slots bound the starting runs.
+		return r.reservations < maxStarting
 	case r.isUnlimited:
 		return r.reservations+r.starting < maxStarting
 	}

@@ -134,3 +134,24 @@ func TestTakeLent_releasesTheWorkerOfAPoolThatIsGone(t *testing.T) {
 		}
 	})
 }
+
+func TestSeek_fillsALargeLimitWithShortRuns(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		const limit = maxStarting + 8
+		var working atomic.Int64
+		var wasFull atomic.Bool
+		w.spawn(w.far, cluster.Func[int, int]("nap").Serve(func(ctx context.Context, _ int) (int, error) {
+			defer working.Add(-1)
+			wasFull.CompareAndSwap(false, working.Add(1) == limit)
+			return 0, pause(ctx, refusalTimeout-time.Millisecond)
+		}).WithLimit(limit))
+		q := queue.ClientOf(w.far.Journal())
+		q.Bus = &backlog{Bus: q.Bus, waiting: map[string][]int{"alice": naps(limit, 0)}, forbidden: "alice"}
+		w.offerRuns("alice", limit, "nap")
+		time.Sleep(offerLasts)
+		if !wasFull.Load() {
+			w.Errorf("%d runs have never worked at once", limit)
+		}
+	})
+}
