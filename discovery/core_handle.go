@@ -107,6 +107,9 @@ func (c *core) handleUpdate(now time.Time, in input) {
 	if in.Pace.isTurn() { // Its reply subject is only for the broker.
 		in.reply = ""
 	}
+	if heard && inst.isLarge() && inst.hasApplied(in.Update) {
+		inst.pulledAt = now // Gossip often overtakes the operations of a busy node, which cost far less than a snapshot.
+	}
 	if inst.isBehind() {
 		c.pull(now, inst)
 	} else if in.reply != "" {

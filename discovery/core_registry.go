@@ -63,7 +63,7 @@ type instance struct {
 	liveness
 	guestAddr     string    // where the instance answers pings, if it is a guest of the ring (rule 18)
 	source        string    // registrar to pull from if the instance is not heard here
-	pulledAt      time.Time // when a snapshot was last requested, or a part of one arrived
+	pulledAt      time.Time // when a snapshot was last requested, or something arrived that postpones the next
 	isDropped     bool      // forget has removed the instance
 	gossiped      head      // the head that was last gossiped
 	gossipedAt    time.Time

@@ -69,6 +69,14 @@ func compareSlots(a, b *slot) int {
 	return cmp.Or(cmp.Compare(b.registered, a.registered), compareUUIDs(b.actor, a.actor))
 }
 
+// isLarge reports whether inst has so many actors that their changes come in bursts, and a snapshot is expensive.
+func (inst *instance) isLarge() bool { return len(inst.log.slots) > maxBulkEvents }
+
+// hasApplied reports whether u has operations, and the replica equals the log after them.
+func (inst *instance) hasApplied(u *update) bool {
+	return len(u.Ops) > 0 && !inst.diverged && inst.log.progress == progress{u.Head.Seq, u.Head.Hash}
+}
+
 // sorted returns the entries of an instance by name and uuid. The order keeps events independent of map order.
 func (inst *instance) sorted() []*slot {
 	return slices.SortedFunc(maps.Values(inst.log.slots), func(a, b *slot) int {

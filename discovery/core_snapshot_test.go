@@ -155,3 +155,20 @@ func TestCore_aLargeSnapshotCausesFewOutputs(t *testing.T) {
 	}
 	pull(1)
 }
+
+func TestCore_pullsNoLargeLogWhileItsOperationsArrive(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 1), authorWith(1, maxBulkEvents+1)
+	b.receiveLog(a)
+	for i := range byte(3) {
+		a.write(op{Actor: testUUID('a', i), Name: "bob"})
+	}
+	b.take()
+	b.now = b.now.Add(pullEvery)
+	b.receive(a.deltas[0])
+	b.hearOf(a.deltas[2].Head)
+	b.wantSent("when gossip is ahead of the operations", kindPull, 0)
+	b.now = b.now.Add(pullEvery)
+	b.receive(a.deltas[2])
+	b.wantSent("after a gap", kindPull, 1)
+}
