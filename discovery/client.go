@@ -98,6 +98,8 @@ type Client struct {
 	incompatible error                          // set while a registrar reports that it cannot read our version
 	guestAddr    string                         // the node's address in the ring, if that was full; see OpenRingPort
 
+	snapshotsFor []string // subjects for which the outbox has a snapshot of several parts
+
 	lookups lookups
 }
 
@@ -183,8 +185,7 @@ func (c *Client) serve(_, reply string, data []byte) {
 		_, has := c.log.Entries[m.Actor]
 		c.enqueue(reply, "", &message{Kind: kindAlive, Has: has, Update: &update{Head: c.log.Stamp(c.head)}})
 	case kindPull:
-		// The parts carry a reply subject, so that the registrar acknowledges the log once it has them all.
-		c.enqueue(reply, c.subjects.Ack(c.cfg.Node.UUID), updateMessages(c.log.Snapshot(c.head, payloadLimit(partSize, c.cfg.Bus)))...)
+		c.enqueueSnapshot(reply)
 	case kindTombstone:
 		for _, ts := range m.Tombstones {
 			// A tombstone for an older incarnation is refuted already, and one for a newer incarnation cannot be

@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/reconnect"
@@ -95,6 +96,19 @@ func (c *Client) enqueueLog() {
 	}
 }
 
+// enqueueSnapshot queues the whole log for subject, unless a large snapshot already waits for it: a registrar repeats
+// its pull until the first part arrives. c.mu must be held.
+func (c *Client) enqueueSnapshot(subject string) {
+	if slices.Contains(c.snapshotsFor, subject) {
+		return
+	}
+	parts := updateMessages(c.log.Snapshot(c.head, payloadLimit(partSize, c.cfg.Bus)))
+	// The parts carry a reply subject, so that the registrar acknowledges the log once it has them all.
+	if c.enqueue(subject, c.subjects.Ack(c.cfg.Node.UUID), parts...) && len(parts) > 1 {
+		c.snapshotsFor = append(c.snapshotsFor, subject)
+	}
+}
+
 // sendLoop publishes the outbox in order, until the client is closed and the outbox is empty. It drops messages
 // while the bus is down. It also drops those that remain leaveWait after Close, because the leave message that
 // follows makes them obsolete.
@@ -106,6 +120,11 @@ func (c *Client) sendLoop() {
 		}
 		for _, m := range p.messages {
 			c.send(p, m)
+		}
+		if len(p.messages) > 1 {
+			c.mu.Lock()
+			c.snapshotsFor = slices.DeleteFunc(c.snapshotsFor, func(subject string) bool { return subject == p.subject })
+			c.mu.Unlock()
 		}
 	}
 }
