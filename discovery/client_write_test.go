@@ -127,8 +127,14 @@ func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 		if err := n.Register(w.Context(), eve, nil); !errors.Is(err, fault.ErrMisuse) {
 			w.Errorf("Register under another name = %v, want %v", err, fault.ErrMisuse)
 		}
+		if got := n.MaxActors(); got != maxEntries {
+			w.Errorf("MaxActors() = %d, want %d", got, maxEntries)
+		}
+		n.mu.Lock()
+		n.limit.record(time.Now(), false)
+		n.mu.Unlock()
 		n.lookups.mu.Lock()
-		for at := n.lookups.view.ownByID[bob.UUID]; len(n.lookups.view.ownByID) < maxEntries; {
+		for at := n.lookups.view.ownByID[bob.UUID]; len(n.lookups.view.ownByID) < oldMaxEntries; {
 			var id identity.UUID
 			binary.BigEndian.PutUint32(id[:], uint32(len(n.lookups.view.ownByID)))
 			n.lookups.view.ownByID[id] = at // Only the number of actors matters.

@@ -35,11 +35,12 @@ func TestRegistry_limitsTheActorsOfAnInstance(t *testing.T) {
 	t.Parallel()
 	r := newRegistry(benchBeat)
 	inst := r.observe(epoch, newAuthor(1).head, true)
-	for i := range maxEntries + 1 {
+	r.maxActors = 100
+	for i := range r.maxActors + 1 {
 		r.insert(inst, op{Actor: countedUUID(i), Name: "a"})
 	}
-	if len(inst.log.slots) != maxEntries {
-		t.Errorf("%d actors, want %d", len(inst.log.slots), maxEntries)
+	if len(inst.log.slots) != r.maxActors {
+		t.Errorf("%d actors, want %d", len(inst.log.slots), r.maxActors)
 	}
 }
 

@@ -33,6 +33,7 @@ const (
 // It is not safe for concurrent use.
 type registry struct {
 	beat          time.Duration // heartbeat interval
+	maxActors     int           // of one instance
 	answerLimit   int           // bytes of actors that fit into an answer
 	instances     map[identity.UUID]*instance
 	list          []*instance                 // the same instances, in a deterministic order
@@ -90,6 +91,7 @@ type partial struct {
 func newRegistry(beat time.Duration) *registry {
 	return &registry{
 		beat:        beat,
+		maxActors:   maxEntries,
 		answerLimit: maxAnswer,
 		instances:   make(map[identity.UUID]*instance),
 		byName:      make(map[string][]*instance),
@@ -278,7 +280,7 @@ func (r *registry) assemble(now time.Time, inst *instance, u update) {
 	}
 	p.touched, inst.pulledAt = now, now // While parts arrive, pull requests no further snapshot.
 	// Ignore a duplicate, and a part that would make the snapshot larger than any log can be.
-	if _, known := p.ops[u.Part]; known || p.entries+len(u.Ops) > maxEntries {
+	if _, known := p.ops[u.Part]; known || p.entries+len(u.Ops) > r.maxActors {
 		return
 	}
 	p.ops[u.Part] = u.Ops
@@ -350,7 +352,7 @@ func (r *registry) insert(inst *instance, step op) *slot {
 		r.remove(inst, old)
 	}
 	// A correct node never exceeds this limit, because its client refuses such a registration.
-	if len(inst.log.slots) >= maxEntries {
+	if len(inst.log.slots) >= r.maxActors {
 		return nil
 	}
 	s := &slot{instance: inst, actor: step.Actor, name: step.Name, seq: step.Seq, registered: step.Registered}

@@ -348,7 +348,8 @@ func TestRegistry_fullLogChanges(t *testing.T) {
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	o := r.merge(epoch, a.deltas[0], true)
 	bob := o.log.slots[testUUID('a', 1)]
-	for range maxEntries - 1 {
+	r.maxActors = 100
+	for range r.maxActors - 1 {
 		o.log.slots[identity.New()] = bob // Only their number matters.
 	}
 	a.write(op{Actor: testUUID('a', 1), Name: "bob", Endpoints: []string{"greet"}})

@@ -164,7 +164,7 @@ func BenchmarkCore_coldSync(b *testing.B) {
 // BenchmarkCore_heartbeat measures a heartbeat of an instance with 250,000 actors: it
 // must not cost more than that of a small one.
 func BenchmarkCore_heartbeat(b *testing.B) {
-	for _, actors := range []int{1, maxEntries} {
+	for _, actors := range []int{1, 250_000} {
 		b.Run(fmt.Sprint(actors), func(b *testing.B) {
 			l := newLoader(b)
 			l.instances = 1

@@ -111,6 +111,8 @@ type message struct {
 
 	// Others are further instances to which a kindNode message applies. Only nodes that send a Pace read it.
 	Others []identity.UUID `cbor:"21,keyasint,omitempty"`
+
+	TakesMore bool `cbor:"30,keyasint,omitempty"` // in kindAck: a log may have more than oldMaxEntries actors
 }
 
 // A tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).

@@ -85,7 +85,7 @@ func perEntity(b *testing.B, figure string, count int, f func() error) {
 // share of a drain, which also waits about a second for late callers.
 func BenchmarkEntities(b *testing.B) {
 	const callers = 64
-	few, many := fixed(1000), fixed(*entities)
+	few, many := fixed(1000), fixed(max(*entities-1000, 1))
 	d := &devices{fired: make(chan struct{}, few+many)}
 	ctx, stop := context.WithTimeout(b.Context(), 15*timeout)
 	defer stop()

@@ -22,7 +22,10 @@ import (
 // maxEntities is how many entities a node runs. The registry takes a few more actors than that.
 //
 // Limit (go): Entities on a node: {}. Further ones start on other nodes, or their calls wait.
-const maxEntities = 250_000
+const maxEntities = 1_000_000
+
+// oldMaxEntities takes the place of maxEntities beside a registrar of release 0.5.0.
+const oldMaxEntities = 250_000
 
 // isCordoned ends the reason of a cordoned host. Routers of release 0.5.0 would not ask another host after a new verdict.
 const isCordoned = " is cordoned"
@@ -203,8 +206,8 @@ func (h *Host) add(k *hosted, r *Route, wants []string, isNeeded bool) (_ *entit
 		return nil, false, fmt.Errorf("node %v drains", h.node.ID)
 	case h.node.IsCordoned.Load() && !isNeeded:
 		return nil, false, fmt.Errorf("the machine of node %v"+isCordoned, h.node.ID)
-	case len(h.entities) >= maxEntities:
-		return nil, false, fmt.Errorf("node %v has %d entities", h.node.ID, maxEntities)
+	case h.isFull():
+		return nil, false, fmt.Errorf("node %v has %d entities", h.node.ID, len(h.entities))
 	}
 	e := &entity{kind: k, key: r.Key, actor: h.node.NewActor(r.Name, k.Name)}
 	if r.Arg != nil || r.Owner != "" {
@@ -216,6 +219,14 @@ func (h *Host) add(k *hosted, r *Route, wants []string, isNeeded bool) (_ *entit
 	k.count++
 	h.alive.Add(1)
 	return e, true, nil
+}
+
+// isFull reports whether the node has as many entities as it may. h.mu is held.
+func (h *Host) isFull() bool {
+	if len(h.entities) < oldMaxEntities {
+		return false
+	}
+	return len(h.entities) >= maxEntities || h.node.Registry.MaxActors() < maxEntities
 }
 
 // refusesStarts reports whether the node starts no entity. While it drains, it starts only those that its work needs.
