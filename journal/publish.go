@@ -55,6 +55,7 @@ type Node struct {
 	realm     string
 	subjects  subjects
 	ring      *Ring[Event]
+	burst     endBurst
 	running   func(limit int) (oldest []Event, total int)
 	waiting   func() []work.Item // Lists the jobs that wait for a worker. It may be nil.
 	published uint64             // The number of the last published event. Only Publish uses it.
@@ -102,7 +103,7 @@ func (n *Node) Add(e *Event) {
 	e.Reason = clip(e.Reason)
 	e.Cause = clip(e.Cause)
 	e.OriginReason = clip(e.OriginReason)
-	n.ring.Add(e, e.isRoutine())
+	n.ring.Add(e, e.isRoutine() || n.burst.isExcess(e))
 }
 
 // Events returns the events that are kept, in order.
