@@ -134,3 +134,24 @@ func TestAfter_belongsToTheActorOfItsMailbox(t *testing.T) {
 		l.want(w)
 	})
 }
+
+func TestAfter_isCanceledAfterATimerOfAnotherMailboxHasReturned(t *testing.T) {
+	t.Parallel()
+	eachSortOfActor(t, func(w *world, start func(actorSetup) booth) {
+		var l stepList
+		d := start(func(ctx context.Context, box *cluster.Mailbox) error {
+			box.After(ctx, time.Second, l.turn("before"))
+			box.After(ctx, 3*time.Second, l.turn("meanwhile"))
+			new(cluster.Mailbox).After(ctx, 2*time.Second, func(ctx context.Context) error {
+				<-ctx.Done()
+				l.add("canceled")
+				return nil
+			})
+			return nil
+		})
+		<-time.After(5 * time.Second)
+		check(d.Cancel(w.ctx(), nil))
+		<-time.After(time.Second)
+		l.want(w, "before", "meanwhile", "canceled")
+	})
+}

@@ -19,6 +19,7 @@ type extras struct {
 	isEntered bool         // Timers may fire, and hooks will run.
 	isStopped bool         // No timer fires any more.
 	isOver    bool         // No hook can be added any more.
+	awake     int32        // How many goroutines of firings run or have failed.
 	failure   error        // See [Actor.Failure].
 	hooks     []Hook       // The oldest first.
 	holdsTerm bool         // The hooks count as a user of the term.
@@ -26,7 +27,7 @@ type extras struct {
 
 	queues  map[*mailbox.Box]*timerQueue
 	armed   int              // How many timers are in the queues.
-	firings *nurseries.Scope // Runs the timers that are due. It is nil until the first one is.
+	firings *nurseries.Scope // Runs the timers that are due. It is nil while none is.
 }
 
 // needExtras returns the extras of a, and creates them if it has none.

@@ -141,10 +141,15 @@ func (q *timerQueue) wake() {
 		x.firings = x.actor.newScope()
 	}
 	q.isRunning = true
+	x.awake++
 	scope, a := x.firings, x.actor
 	scope.Run(false, func() error { return q.run(scope) }, func(err error) {
+		if err == nil {
+			x.releaseFirings()
+			return
+		}
 		// A closing node refuses the calls of a timer before it cancels the actor.
-		if err == nil || a.node.IsClosed() && isTurnedAway(err) {
+		if a.node.IsClosed() && isTurnedAway(err) {
 			return
 		}
 		if _, isPanic := err.(*fault.Panic); isPanic || !a.IsCanceled() { //nolint:errorlint // Only its own panic.
@@ -154,6 +159,17 @@ func (q *timerQueue) wake() {
 		<-scope.Ctx.Done() // The cancel is about to arrive, and err may only repeat it.
 		scope.Fail(err)
 	})
+}
+
+// releaseFirings follows the success of a goroutine of x.firings. The last one drops the scope, which is larger than
+// all else that an idle timer needs. A stopped actor keeps it, because [Actor.Conclude] reads it without the mutex.
+func (x *extras) releaseFirings() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.awake--
+	if x.awake == 0 && !x.isStopped {
+		x.firings = nil
+	}
 }
 
 // run gives each due timer a turn, until none is due or one fails.
