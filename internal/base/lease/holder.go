@@ -125,7 +125,7 @@ func (h *holder) remove(t *term, why string) {
 
 // isValid reports whether the node holds the name of t at that time.
 func (h *holder) isValid(now time.Duration, t *term) bool {
-	return t.state == holding && (now < t.until || now < h.extend(t))
+	return t.state == holding && (now < max(t.until, h.expiry) || now < h.extend(t))
 }
 
 // receive handles an answer of a voter.
@@ -255,6 +255,11 @@ func (h *holder) lacksVoters() bool {
 func (h *holder) expire(now time.Duration) {
 	if now < h.expiry {
 		return
+	}
+	if len(h.terms) > manyTerms {
+		if h.expiry = h.commonExpiry(); now < h.expiry {
+			return
+		}
 	}
 	h.expiry = never
 	for _, t := range h.terms {

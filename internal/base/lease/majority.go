@@ -44,6 +44,24 @@ func (h *holder) extend(t *term) time.Duration {
 	return t.until
 }
 
+// manyTerms is the number of terms above which a holder avoids visiting all. Every call of an entity waits meanwhile.
+const manyTerms = 1024
+
+// commonExpiry returns a time before which no held term runs out. A held term that the present grant of a voter lacks is
+// in one of that peer's lists, so one made-up term stands for all that are in none.
+func (h *holder) commonExpiry() time.Duration {
+	until, usual := never, new(term)
+	for _, p := range h.peers {
+		usual.ballots = append(usual.ballots, ballot{peer: p, granted: p.grant})
+		for _, t := range slices.Concat(p.todo, p.later, p.claims) {
+			if t.state == holding {
+				until = min(until, h.extend(t))
+			}
+		}
+	}
+	return min(until, h.extend(usual))
+}
+
 // votesWith reports whether a grant of q counts for a majority of the group of p (rule 11).
 func (p *peer) votesWith(q *peer) bool { return q.size <= p.size && p.accepts(q) && q.accepts(p) }
 

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"strconv"
 	"testing"
 	"time"
 )
@@ -155,4 +156,30 @@ func TestRule6_theWaitBeginsWhenATwinIsGone(t *testing.T) {
 	b.voters["a"].sees = nil
 	b.pass(Default)
 	b.refused("x", Starting)
+}
+
+func TestRule4_holdsWithoutAVisitToEachOfManyTerms(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a", "b", "c")
+	n := b.node()
+	usual := b.hold(n, "usual")
+	for i := range manyTerms {
+		n.take(b.now, strconv.Itoa(i), false)
+	}
+	b.voters["c"].names["odd"] = &entry{owner: &lessee{until: never}} // This voter has granted it to another node.
+	odd := b.hold(n, "odd")
+	b.pass(2 * Default)
+	if !n.isValid(b.now, usual) || !n.isValid(b.now, odd) || usual.until > b.now {
+		t.Fatalf("at %v, want both valid, and no visit to the first: %+v, %+v", b.now, usual, odd)
+	}
+	n.reaches = []string{"b", "c"}
+	b.pass(Default)
+	if odd.state != lost || !n.isValid(b.now, usual) {
+		t.Errorf("without a, want only the second lost: %+v, %+v", usual, odd)
+	}
+	n.reaches = []string{"c"}
+	b.pass(Default)
+	if usual.state != lost {
+		t.Errorf("without a majority, want it lost: %+v", usual)
+	}
 }
