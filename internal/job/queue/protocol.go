@@ -111,6 +111,9 @@ type Add struct {
 	Pool    *Pool `cbor:"4,keyasint,omitempty"`
 	// Key 5 is retired.
 
+	// GoActor, unless it is zero, is a Go actor that has the endpoint. While it lives, further runs need no check.
+	GoActor identity.UUID `cbor:"80,keyasint,omitzero"`
+
 	// Abandoned is the attempt of a claim whose node may have begun the run. The run is only listed, as one of that
 	// node.
 	Abandoned identity.UUID `cbor:"6,keyasint,omitzero"`

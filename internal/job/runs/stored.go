@@ -40,6 +40,8 @@ type Addition struct {
 	IsPrivate bool        // Its pool keeps arguments out of the history.
 	IsChecked bool        // See [queue.Add].Checked.
 	Pool      *queue.Pool // It may be nil.
+
+	GoActor identity.UUID // See [queue.Add].GoActor.
 }
 
 // PrepareAdd builds the request that adds r to the queue, without sending it. Arguments that are too large to go inline
@@ -85,6 +87,7 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 		Record:  *RecordOf(r.ID, identity.ActorID{Name: name}, r.By, &r.Spec, r.IsPrivate),
 		Checked: r.IsChecked,
 		Pool:    r.Pool,
+		GoActor: r.GoActor,
 		Waiting: queue.Waiting{
 			Request: data, Size: len(data), Endpoint: r.Spec.Wanted(), Replace: r.Spec.Replace, AtOnce: r.Spec.AtOnce, Private: r.IsPrivate,
 			Limits: &queue.Limits{LostAfter: r.Spec.LostAfter, Timeout: cmp.Or(r.Spec.Timeout, DefaultTimeout), IsDefault: r.Spec.Timeout == 0},

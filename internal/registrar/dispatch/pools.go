@@ -38,7 +38,8 @@ type poolTable struct {
 	round *round
 	order *order.Machine
 
-	names map[string]nameNote
+	names    map[string]nameNote
+	goActors map[goEndpoint]identity.UUID // An actor that has each endpoint. It may have ended.
 
 	actors    map[string][]identity.ActorID // By name.
 	takers    map[identity.NodeID]bool

@@ -89,3 +89,11 @@ func (c *endpointCache) check(ctx context.Context, p *cluster.Portal, endpoint s
 	}
 	return names.Check(p.ID().Name, endpoint)
 }
+
+// hasAnswered reports whether check has learned the endpoints of actor.
+func (c *endpointCache) hasAnswered(actor identity.UUID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, ok := c.byActor[actor]
+	return ok
+}

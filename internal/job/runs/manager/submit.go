@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -45,6 +46,9 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	next := runs.Addition{ID: s.ID, By: caller(ctx).Name, Actor: s.Actor.Name, Spec: s.Spec, IsPrivate: m.actors.isPrivate(s.Actor), IsChecked: true}
 	// If the actor is a pool of this node, send its settings along, so that the dispatcher can check later runs itself.
 	next.Pool = m.declarer.find(s.Actor.Name)
+	if m.actors.isGoEndpoint(ctx, s.Actor, s.Spec.Wanted()) {
+		next.GoActor = s.Actor.UUID
+	}
 	added, err := runs.Starter{Node: m.node}.Add(ctx, &next)
 	switch {
 	// The outcome is uncertain, or another request holds the idempotency key. A lost link makes the client ask the
@@ -56,4 +60,18 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.
 	}
 	return added.Run, err
+}
+
+// describeTimeout is how long a start waits for the description of its actor, which only makes later starts cheaper.
+const describeTimeout = time.Second
+
+// isGoEndpoint reports whether actor is known to be a Go actor with that endpoint.
+func (c *actorCatalog) isGoEndpoint(ctx context.Context, actor identity.ActorID, endpoint string) bool {
+	if !c.endpoints.hasAnswered(actor.UUID) { // Do not wait for a silent actor a second time.
+		return false
+	}
+	ctx, stop := context.WithTimeout(ctx, describeTimeout)
+	defer stop()
+	d, err := c.describe(ctx, actor)
+	return err == nil && d[endpoint] != nil
 }

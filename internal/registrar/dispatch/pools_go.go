@@ -1,0 +1,40 @@
+package dispatch
+
+import (
+	"slices"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+// Unlike a pool, a Go actor declares no endpoints to the queue, so a node must check its runs. But its endpoints never
+// change, and it admits all owners. So one check holds for as long as the actor lives.
+
+// maxGoEndpoints is how many checks a leader term remembers. At the limit, it forgets all of them.
+const maxGoEndpoints = 16384
+
+// A goEndpoint is an endpoint of the Go actors with one name.
+type goEndpoint struct{ actor, name string }
+
+func goEndpointOf(a *queue.Add) goEndpoint {
+	return goEndpoint{a.Record.Run.Actor.Name, a.Waiting.Endpoint}
+}
+
+// noteGoActor remembers the Go actor against which a node has checked a, if there is one.
+func (pt *poolTable) noteGoActor(a *queue.Add) {
+	e := goEndpointOf(a)
+	if a.GoActor == (identity.UUID{}) || max(len(e.actor), len(e.name)) >= maxExists {
+		return
+	}
+	if pt.goActors == nil || len(pt.goActors) >= maxGoEndpoints {
+		pt.goActors = make(map[goEndpoint]identity.UUID)
+	}
+	pt.goActors[e] = a.GoActor
+}
+
+// hasGoActor reports whether a live Go actor is known to have the endpoint of a.
+func (pt *poolTable) hasGoActor(a *queue.Add) bool {
+	e := goEndpointOf(a)
+	id, ok := pt.goActors[e]
+	return ok && slices.ContainsFunc(pt.actorsOf(e.actor), func(live identity.ActorID) bool { return live.UUID == id })
+}

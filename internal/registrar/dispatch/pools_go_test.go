@@ -1,0 +1,21 @@
+package dispatch
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+func TestName_Q10OneCheckHoldsWhileAGoActorLives(t *testing.T) {
+	inWorld(t, func(w *world) {
+		old := w.join("old")
+		w.add(checked) // Its node may not have answered.
+		w.expect(queue.AskNode, start())
+		w.add(checked, func(a *queue.Add) { a.GoActor = old.UUID })
+		w.add(by("bob"))
+		w.expect(queue.AskNode, start(at("jbo")))
+		w.join("new")
+		w.leave(old)
+		w.expect(queue.AskNode, start())
+	})
+}
