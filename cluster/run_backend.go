@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/identity"
 	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/journal"
@@ -24,8 +25,9 @@ const (
 	backendSearchTimeout = 10 * time.Second
 )
 
-// init sets the functions of package runapi.
+// init sets the functions by which internal packages do runs.
 func init() {
+	goworker.OpenLocal = openLocalSlot
 	runapi.Attach = attachBackends
 	runattempt.Decode = decodeResult
 	runapi.ReasonOf = reasonOf

@@ -37,6 +37,23 @@ type Slot struct {
 	report  goworker.Report
 }
 
+// TryGrant grants or revokes the new slot s, if that needs no wait. It must precede Serve. It passes no waiter, because a
+// lane with waiters is full.
+func (s *Slot) TryGrant() {
+	isEnding := s.table.node.IsDraining() || s.lane != nil && s.key.actor.IsCanceled()
+	s.change(func() {
+		if isEnding {
+			s.revoke()
+		} else if s.lane != nil {
+			select {
+			case s.lane.taken <- struct{}{}:
+				s.report.IsGranted = true
+			default:
+			}
+		}
+	})
+}
+
 // Serve waits until s is granted, and passes its reports to send. It returns when ctx is done or the node closes.
 func (s *Slot) Serve(ctx context.Context, send func(goworker.Report) error) error {
 	n := s.table.node
@@ -45,6 +62,9 @@ func (s *Slot) Serve(ctx context.Context, send func(goworker.Report) error) erro
 	s.change(func() {
 		if s.lane != nil {
 			taken, actorEnds = s.lane.taken, s.key.actor.Canceled()
+		}
+		if s.report.IsGranted {
+			taken = nil
 		}
 	})
 	drains, progressed := n.notDraining.Done(), s.progressed
@@ -71,7 +91,7 @@ func (s *Slot) Serve(ctx context.Context, send func(goworker.Report) error) erro
 		case <-n.monitor.closed:
 			isOpen = false
 		}
-		if next := s.snapshot(); next != last {
+		if next := s.Report(); next != last {
 			last = next
 			if err := send(next); err != nil {
 				return err
@@ -89,7 +109,8 @@ func (s *Slot) change(f func()) {
 	chans.Signal(s.changed)
 }
 
-func (s *Slot) snapshot() goworker.Report {
+// Report returns the current state of s.
+func (s *Slot) Report() goworker.Report {
 	s.table.mu.Lock()
 	defer s.table.mu.Unlock()
 	return s.report

@@ -1,12 +1,12 @@
 // Package goworker is the protocol by which the endpoints of Go actors do runs.
 //
 // The work of a run is an ordinary call or task, which its manager opens under the id of the run. All else passes
-// through two endpoints that each node answers for its actors, whether the manager is on that node or on another:
+// through two endpoints that each node answers for its actors:
 //
 //   - [DescribeEndpoint] says what an actor declares.
 //   - [SlotEndpoint] holds one slot, which is the right to do one run. The actor's node grants it, because several
 //     managers may feed one actor. The manager then names the attempt, and makes the call. The node reports how far the
-//     handler is, until the manager closes its stream.
+//     handler is, until the manager closes its stream. A manager on the same node uses a [LocalSlot] instead.
 //
 // Nodes of release 0.5.0 refuse both, and get only the call. A node sends its schedules to the dispatcher itself, as a
 // [Declaration], because no manager may ever have heard of the actor.

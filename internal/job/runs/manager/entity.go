@@ -47,6 +47,11 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (end r
 	if err != nil {
 		return end, errors.Is(err, errNoEntity), err
 	}
+	var s *slot
+	if endpoint != nil {
+		s = m.openSlot(p, spec.Wanted())
+		defer context.AfterFunc(waiting, s.revoke)()
+	}
 	m.mu.Lock()
 	// The run keeps its name. That of the actor may also have the owner, and would lead a retry to another entity.
 	r.Run.Actor.UUID, r.Run.Actor.Node = p.ID().UUID, p.ID().Node
@@ -54,8 +59,6 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (end r
 		m.outbox.addBegin(r)
 	}
 	if endpoint != nil {
-		s := m.openSlot(p, spec.Wanted())
-		defer context.AfterFunc(waiting, s.revoke)()
 		r.assignment.worker, r.inGo.IsTask = s, endpoint.IsTask
 	}
 	m.mu.Unlock()

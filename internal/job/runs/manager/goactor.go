@@ -163,6 +163,9 @@ func (r *run) waitsAtActor() bool {
 
 // handlerBegun starts the timers that count from the begin of the handler of r. They stop when working is done.
 func (m *Manager) handlerBegun(working context.Context, r *run, spec *job.Spec) {
+	if working.Err() != nil { // A short handler has returned before its begin is reported.
+		return
+	}
 	after := func(d time.Duration, f func()) {
 		timer := time.AfterFunc(d, f)
 		context.AfterFunc(working, func() { timer.Stop() })

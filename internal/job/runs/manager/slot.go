@@ -24,7 +24,11 @@ type slot struct {
 	done     chan struct{} // Closed when the stream has ended.
 	err      error         // Why it has. It may be read after done is closed.
 
-	mu       sync.Mutex // Guards what follows. No other lock is taken while it is held.
+	local      goworker.LocalSlot // Nil unless the actor is on this node. There is no stream then.
+	endLocal   func()             // Makes its Serve return.
+	refreshing sync.Mutex         // Keeps its reports in order. It is locked before the manager's lock.
+
+	mu       sync.Mutex // Guards what follows. Only the locks of local are taken while it is held.
 	order    goworker.Order
 	leaseEnd time.Time // Zero without a lease.
 	isUsed   bool
@@ -33,16 +37,58 @@ type slot struct {
 	onReport func(before, now goworker.Report)
 }
 
-// openSlot asks for a slot at an endpoint of actor, and does not wait. The caller must close or release it.
+// openSlot asks for a slot at an endpoint of actor, and does not wait. The caller must close or release it. m.mu is
+// not held.
 func (m *Manager) openSlot(actor *cluster.Portal, endpoint string) *slot {
 	s := &slot{ordered: make(chan struct{}, 1), reported: make(chan struct{}, 1), done: make(chan struct{})}
+	ask := goworker.Ask{Actor: actor.ID().UUID, Endpoint: endpoint}
+	if actor.ID().Node == m.node.ID().Node {
+		m.openLocal(s, ask)
+		return s
+	}
 	actor = actor.WithBuffer(cluster.Buffer{Size: 16, Overrun: cluster.OverrunBlocks})
 	m.working.Go(func() {
 		defer close(s.done)
 		defer context.AfterFunc(m.taking, s.revoke)()
-		_, s.err = slotTask.Open(m.left, actor, goworker.Ask{Actor: actor.ID().UUID, Endpoint: endpoint}, s.converse)
+		_, s.err = slotTask.Open(m.left, actor, ask, s.converse)
 	})
 	return s
+}
+
+// openLocal connects s to an actor of this node. Its orders apply at once, and await reads its state directly, so a run
+// with a free slot waits for no other goroutine.
+func (m *Manager) openLocal(s *slot, ask goworker.Ask) {
+	if s.local, s.err = goworker.OpenLocal(m.node, ask); s.err != nil {
+		close(s.done)
+		return
+	}
+	var open context.Context
+	open, s.endLocal = context.WithCancel(m.left)
+	if m.taking.Err() != nil { // The run could begin before the goroutine below.
+		s.revoke()
+	}
+	m.working.Go(func() {
+		defer close(s.done)
+		defer context.AfterFunc(m.taking, s.revoke)()
+		s.err = s.local.Serve(open, func(goworker.Report) error {
+			s.refresh()
+			return nil
+		})
+		s.close()
+		s.local.Close()
+	})
+}
+
+// refresh receives the current report of a local slot, if that is new.
+func (s *slot) refresh() {
+	if s.local == nil {
+		return
+	}
+	s.refreshing.Lock()
+	defer s.refreshing.Unlock()
+	if now := s.local.Report(); now != s.latest() {
+		s.receive(now)
+	}
 }
 
 // converse sends orders and receives reports, until the actor's node ends the stream.
@@ -66,10 +112,7 @@ func (s *slot) converse(ctx context.Context, c *slotStream, _ cluster.None) erro
 func (s *slot) sendOrders(ctx context.Context, c *slotStream) {
 	for awaitSignal(ctx, s.ordered) {
 		s.mu.Lock()
-		order, isClosed := s.order, s.isClosed
-		if !s.leaseEnd.IsZero() {
-			order.Lease = max(1, time.Until(s.leaseEnd))
-		}
+		order, isClosed := s.currentOrder(), s.isClosed
 		s.mu.Unlock()
 		if isClosed {
 			_ = c.CloseSend(ctx) // It fails only if the stream has ended.
@@ -78,6 +121,27 @@ func (s *slot) sendOrders(ctx context.Context, c *slotStream) {
 		if c.Send(ctx, order) != nil {
 			return
 		}
+	}
+}
+
+// currentOrder returns the order with what is left of the lease. s.mu is held.
+func (s *slot) currentOrder() goworker.Order {
+	order := s.order
+	if !s.leaseEnd.IsZero() {
+		order.Lease = max(1, time.Until(s.leaseEnd))
+	}
+	return order
+}
+
+// deliver passes on a change of the order or of isClosed. s.mu is held.
+func (s *slot) deliver() {
+	switch {
+	case s.local == nil:
+		chans.Signal(s.ordered)
+	case s.isClosed:
+		s.endLocal()
+	default:
+		s.local.Apply(s.currentOrder())
 	}
 }
 
@@ -107,6 +171,7 @@ func (s *slot) latest() goworker.Report {
 // await waits for a report that isWanted accepts. The error is the cause of ctx, or else a refusal that may pass.
 func (s *slot) await(ctx context.Context, isWanted func(goworker.Report) bool) error {
 	for {
+		s.refresh()
 		switch r := s.latest(); {
 		case r.IsRevoked:
 			return fmt.Errorf("%w: the actor or its node is stopping", cluster.ErrDraining)
@@ -128,7 +193,7 @@ func (s *slot) change(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
-	chans.Signal(s.ordered)
+	s.deliver()
 }
 
 // bind gives s to an attempt. onReport gets each later report.
@@ -160,6 +225,6 @@ func (s *slot) Release() {
 	defer s.mu.Unlock()
 	if !s.isUsed {
 		s.isClosed = true
-		chans.Signal(s.ordered)
+		s.deliver()
 	}
 }

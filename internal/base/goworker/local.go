@@ -1,0 +1,18 @@
+package goworker
+
+import "context"
+
+// OpenLocal returns a slot at an actor of node, a *cluster.Node, for the manager on that node. Package cluster sets it.
+var OpenLocal func(node any, ask Ask) (LocalSlot, error)
+
+// A LocalSlot is what [SlotEndpoint] serves, without the stream. Only Serve blocks.
+type LocalSlot interface {
+	// Serve waits for the grant, and passes new reports to send, until ctx is done or the node closes.
+	Serve(ctx context.Context, send func(Report) error) error
+	// Apply carries out an order.
+	Apply(Order)
+	// Report returns the current state.
+	Report() Report
+	// Close follows Serve and the last Apply.
+	Close()
+}
