@@ -37,18 +37,28 @@ func senderOf(ctx context.Context) runapi.Sender {
 // ForPrograms returns the gateway at which Go programs use runs through n. It has no socket, and needs no closing. Unlike
 // [InProcess], it answers exactly as any gateway answers a token with the scope call; [WithSender] names the owner.
 // When mayWait is done, it refuses the work that waits for a worker.
-func ForPrograms(mayWait context.Context, n *cluster.Node) http.RoundTripper {
-	return pipeTransport(sync.OnceValue(func() http.Handler { // Building the routes takes milliseconds.
+func ForPrograms(mayWait context.Context, n *cluster.Node) *Programs {
+	gateway := sync.OnceValue(func() *Gateway {
 		g := newGateway(Config{MaxContexts: maxProgramRequests, MaxBody: int64(n.MaxMessage())})
 		g.node.Store(n)
 		g.jobs.Draining = mayWait
-		mux := http.NewServeMux()
+		return g
+	})
+	routes := sync.OnceValue(func() http.Handler { // Building them takes milliseconds.
+		g, mux := gateway(), http.NewServeMux()
 		g.register(web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version, ""))
 		mux.Handle("GET "+attempt.AfterPath, handler(g.serveAfter))
 		mux.HandleFunc("/", web.NotFound(mux))
 		guard := &web.Guard{Where: "node", Delegates: admitSender}
 		return guard.Protect(web.Traced(mux), g.cfg.Logger)
-	}))
+	})
+	return &Programs{pipeTransport(routes), gateway}
+}
+
+// Programs is the gateway of [ForPrograms].
+type Programs struct {
+	http.RoundTripper
+	gateway func() *Gateway
 }
 
 // admitSender implements [web.Guard].Delegates.

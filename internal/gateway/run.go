@@ -242,26 +242,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		return request, err
 	}
 	if in.Key != "" || in.mode.Run != (identity.UUID{}) {
-		hash := sha256.New()
-		// A write to a hash never fails.
-		if in.Key == "" { // Unlike keys, ids are common to all owners.
-			_, _ = fmt.Fprintf(hash, "owner %q ", keyOwner(r.Context()))
-		}
-		_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.mode.Unattended > 0)
-		if in.program != nil {
-			query := r.URL.Query()
-			query.Del(api.ParamOrdered)
-			query.Del(api.ParamBackground)
-			query.Del(api.ParamExtras)
-			query.Del(api.ParamCall)
-			query.Del(api.ParamRun)
-			query.Del(api.ParamFresh)
-			query.Del(api.ParamLostAfter)
-			_, _ = fmt.Fprintf(hash, "program %q ", query.Encode())
-		}
-		in.mode.AddTo(hash)
-		_, _ = hash.Write(b.Data)
-		hash.Sum(request[:0])
+		request = in.hash(keyOwner(r.Context()), r.URL, b.Data)
 	}
 	switch in.Type {
 	case web.Bytes: // Bytes are passed on as they are.
@@ -275,6 +256,31 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		}
 	}
 	return request, err
+}
+
+// hash returns a hash of all that must be the same when owner repeats the request. Only that of a program needs its URL.
+func (in *runInput) hash(owner string, u *url.URL, body []byte) (request [sha256.Size]byte) {
+	hash := sha256.New()
+	// A write to a hash never fails.
+	if in.Key == "" { // Unlike keys, ids are common to all owners.
+		_, _ = fmt.Fprintf(hash, "owner %q ", owner)
+	}
+	_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.mode.Unattended > 0)
+	if in.program != nil {
+		query := u.Query()
+		query.Del(api.ParamOrdered)
+		query.Del(api.ParamBackground)
+		query.Del(api.ParamExtras)
+		query.Del(api.ParamCall)
+		query.Del(api.ParamRun)
+		query.Del(api.ParamFresh)
+		query.Del(api.ParamLostAfter)
+		_, _ = fmt.Fprintf(hash, "program %q ", query.Encode())
+	}
+	in.mode.AddTo(hash)
+	_, _ = hash.Write(body)
+	hash.Sum(request[:0])
+	return request
 }
 
 // work describes the job of in. arg is its argument, and timeout may be zero.

@@ -155,6 +155,12 @@ func (m *Mode) Spec() (spec job.Spec) {
 	return spec
 }
 
+// QueueMode returns the mode of a request that queues spec, as far as [Mode.AddTo] reads it.
+func QueueMode(spec *job.Spec) Mode {
+	order := Order{Priority: spec.Priority, Group: spec.Group, Replace: spec.Replace, AtOnce: spec.AtOnce}
+	return Mode{Unattended: spec.Unattended, Queue: true, LostAfter: spec.LostAfter, Order: order, plan: spec}
+}
+
 // ParamLostAfter is the name of the query parameter [Headers.LostAfter]. It is no header, because gateways of release 0.4
 // would ignore that.
 const ParamLostAfter = "lost_after"

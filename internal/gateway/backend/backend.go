@@ -32,7 +32,8 @@ const answerTimeout = 20 * time.Second
 // Attach lets n, which has a manager of runs, carry out its own requests and those of other nodes.
 func Attach(n *cluster.Node) error {
 	return runapi.Attach(n, func(mayWait context.Context, isForMachines bool) runapi.Backend {
-		return nodeBackend{Backend{client.ForPrograms(mayWait, n)}, n, isForMachines}
+		local := gateway.ForPrograms(mayWait, n)
+		return nodeBackend{Backend{client.ForPrograms(local), local}, n, isForMachines}
 	})
 }
 
@@ -73,17 +74,21 @@ func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 
 // A Backend implements [runapi.Backend]. If a request has an Owner, it sees only that owner's runs and schedules, whatever
 // the token of Gateway allows.
-type Backend struct{ Gateway *client.Client }
+type Backend struct {
+	Gateway *client.Client
+	local   *gateway.Programs // Nil unless Gateway is in this process.
+}
 
 // A try is one request on its way.
 type try struct {
 	runapi.Request
-	gw *client.Client
+	gw    *client.Client
+	local *gateway.Programs // It may be nil.
 }
 
 // Try implements [runapi.Backend].
 func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
-	t := &try{r, b.Gateway}
+	t := &try{r, b.Gateway, b.local}
 	ctx = client.WithHeader(gateway.WithSender(ctx, r.Sender), t.header(ctx))
 	if r.Op != runapi.Call && r.Op != runapi.Cancel { // These last as long as the work, which the gateway limits.
 		limited, stop := lag.WithTimeout(ctx, r.Poll+answerTimeout)

@@ -27,6 +27,11 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 	if spec.BypassesQueue(t.Actor) { // Queue promises a stored run. This option needs the queue, and changes nothing else.
 		spec.Retries = new(0)
 	}
+	if t.local != nil {
+		if isDone, err := t.local.TryQueue(ctx, &t.Request, spec); isDone {
+			return runapi.Answer{Run: t.Run}, err
+		}
+	}
 	run, err := t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
 	if err == nil && run.ID != t.Run && !t.isFor(run.By, run.Actor.Name, run.Endpoint) { // Its result may have another type.
 		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"

@@ -9,16 +9,15 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/gateway"
 )
 
-// ForPrograms returns a client of [gateway.ForPrograms]. It need not be closed.
-func ForPrograms(mayWait context.Context, n *cluster.Node) *Client {
-	return &Client{base: "http://in-process", inProcess: gateway.ForPrograms(mayWait, n)}
+// ForPrograms returns a client of p. It need not be closed.
+func ForPrograms(p *gateway.Programs) *Client {
+	return &Client{base: "http://in-process", inProcess: p}
 }
 
 // headerKey is the context key of [WithHeader].

@@ -201,7 +201,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 // Find returns [ErrNoQueue] if the registrars have no usable queue, and [ErrNoDispatcher] if the bus is closed or ctx
 // is done. ctx must have a deadline.
 func (c *Client) Find(ctx context.Context) error {
-	if at := c.answered.Load(); at != nil && time.Since(*at) < trustFor && ctx.Err() == nil {
+	if c.HasDispatcher() && ctx.Err() == nil {
 		return nil
 	}
 	for timeout := pingTimeout; ctx.Err() == nil; timeout = min(timeout+pingTimeout/2, AnswerTimeout) {
@@ -218,6 +218,12 @@ func (c *Client) Find(ctx context.Context) error {
 		}
 	}
 	return ErrNoDispatcher
+}
+
+// HasDispatcher reports whether the dispatcher has just answered, so that a request needs no search.
+func (c *Client) HasDispatcher() bool {
+	at := c.answered.Load()
+	return at != nil && time.Since(*at) < trustFor
 }
 
 // hasRegistrarWithoutQueue reports whether a registrar answers, although none listens to requests about the queue. A
