@@ -17,7 +17,7 @@ from support import SLEEPER, are_gone, eventually
 import tandem
 from tandem import _route
 from tandem._dial import Dialer
-from tandem._http import ProtocolError, Response
+from tandem._http import ProtocolError, Response, _parse_head
 from tandem._io_asyncio import AsyncIO
 
 END = b'{"type":"end","result":"done"}\n'
@@ -349,3 +349,12 @@ def test_behind_nginx(connect, cluster, tmp_path):
         with client.spawn("sh", [SLEEPER]) as job:
             pids = next(job).data
         assert are_gone(pids)
+
+
+def test_answers_to_starts_are_parsed_once():
+    head = b"HTTP/1.1 202 Accepted\r\nLocation: /v1/runs/@\r\nX-Tandem-Context: @\r\nX-Tandem-Run: @\r\n"
+    misses = _parse_head.cache_info().misses
+    for id in range(100):
+        response, body = parse(head.replace(b"@", b"%d" % id) + b"Content-Length: 2\r\n\r\n{}", 1000)
+        assert (response.status, response.id, body) == (202, str(id), b"{}")
+    assert _parse_head.cache_info().misses - misses < 50  # Other threads may use it, too.

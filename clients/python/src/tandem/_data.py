@@ -12,6 +12,7 @@ from urllib.parse import quote
 T = TypeVar("T")
 
 _ZEROS = {"str": "", "int": 0, "bool": False}  # By annotation. A gateway leaves out members with these values.
+_empty: dict[type, dict[str, object]] = {}  # The fields of each dataclass, with those values.
 
 
 def entity(kind: str, key: str | bytes) -> str:
@@ -320,14 +321,17 @@ def parse_schedule(schedule: dict[str, Any]) -> Schedule:
 
 def _parse(kind: type[T], members: dict[str, Any], /, **given: Any) -> T:
     """Makes a dataclass from a JSON object. Each field that is not given comes from the member with its name."""
-    for name, annotation in kind.__annotations__.items():
-        if name in given:
-            continue
-        if (value := members.get(name)) is None:
-            given[name] = _ZEROS.get(annotation)
-        else:
-            given[name] = _time(value) if annotation == "datetime | None" else value
-    return kind(**given)
+    types = kind.__annotations__
+    if kind not in _empty:
+        _empty[kind] = {name: _ZEROS.get(annotation) for name, annotation in types.items()}
+    parsed = object.__new__(kind)  # The __init__ of a frozen dataclass makes a call for each field.
+    fields = vars(parsed)
+    fields.update(_empty[kind])
+    for name, value in members.items():
+        if name in types and name not in given and value is not None:
+            fields[name] = _time(value) if types[name] == "datetime | None" else value
+    fields.update(given)
+    return parsed
 
 
 def _time(text: str | None) -> datetime | None:

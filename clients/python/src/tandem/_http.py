@@ -16,6 +16,7 @@ _HEADER = re.compile(
     r"\n(content-length|content-type|connection|transfer-encoding|x-tandem-context|x-tandem-instance):[ \t]*([^\r\n]*)"
 )
 _ID = b"\r\nX-Tandem-Context: "
+_OF_RUN = re.compile(rb"\n(?:Location|X-Tandem-Run):[^\r\n]*")  # These repeat the id.
 _CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,16})[ \t]*(?:;.*)?\r")
 
 # What an answer waits for.
@@ -106,9 +107,11 @@ class Response:
             # Apart from their ids, most answers of a second have the same headers. Those are parsed once.
             before, name, rest = head.partition(_ID)
             id, _, after = rest.partition(b"\n")
-            status, self.type, other_id, self.instance, self.keeps_alive, state, self._missing = _parse_head(
-                b"%b\n%b" % (before, after) if name else head
-            )
+            if name:
+                head = b"%b\n%b" % (before, after)
+            if head.startswith(b"HTTP/1.1 202 "):
+                head = _OF_RUN.sub(b"\nUnused:", head)
+            status, self.type, other_id, self.instance, self.keeps_alive, state, self._missing = _parse_head(head)
             if status >= 200:  # The answer itself follows an informational one.
                 self.id, self._state, self.status = id.decode("latin-1").strip() or other_id, state, status
                 return data

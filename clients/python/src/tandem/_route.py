@@ -42,8 +42,13 @@ class Route:
         common = {"Host": address.authority, "User-Agent": "tandem-python", "X-Tandem-Part": "gateway"}
         if proxy and proxy.scheme.startswith("http") and not self._tls:  # The proxy reads each request.
             prefix, common = address.url, {**proxy.credentials("Proxy-Authorization"), **common}
-        # Most requests of a program differ only in their bodies.
-        self.head = functools.lru_cache(maxsize=256)(functools.partial(_head, prefix, tuple(common.items())))
+        # Most requests of a program have the same headers. The path of a start has the id of its run.
+        self._prefix = prefix
+        self._lines = functools.lru_cache(maxsize=256)(functools.partial(_lines, tuple(common.items())))
+
+    def head(self, method: str, path: str, *headers: Headers) -> bytes:
+        """Returns a request up to its Content-Length."""
+        return f"{method} {self._prefix}{path} HTTP/1.1\r\n".encode() + self._lines(*headers)
 
     async def connect(self, io: IO, deadline: float, peer: str = "", pin: str = "") -> tuple[Stream, str, str]:
         """Returns a connection that is ready for a request, and the IP address of its peer. It raises OSError.
@@ -112,10 +117,10 @@ def _due(deadline: float) -> float:
 Headers = tuple[tuple[str, str], ...]
 
 
-def _head(prefix: str, common: Headers, method: str, path: str, *headers: Headers) -> bytes:
-    """Returns a request up to its Content-Length. Of two headers with the same name, the later one counts."""
-    distinct = {name.lower(): (name, value) for group in (common, *headers) for name, value in group}
-    return f"{method} {prefix}{path} HTTP/1.1\r\n".encode() + header_lines(distinct.values())
+def _lines(*headers: Headers) -> bytes:
+    """Returns the lines of headers. Of two with the same name, the later one counts."""
+    distinct = {name.lower(): (name, value) for group in headers for name, value in group}
+    return header_lines(distinct.values())
 
 
 async def _check_open(stream: Stream, seconds: float) -> None:
@@ -127,7 +132,7 @@ async def _check_open(stream: Stream, seconds: float) -> None:
 
 async def _open_tunnel(stream: Stream, proxy: Address, to: Address, deadline: float) -> None:
     headers = {"Host": to.host_and_port, **proxy.credentials("Proxy-Authorization")}
-    head = _head("", (), "CONNECT", to.host_and_port, tuple(headers.items()))
+    head = f"CONNECT {to.host_and_port} HTTP/1.1\r\n".encode() + header_lines(headers.items())
     await stream.send(head + b"\r\n", deadline - time.monotonic())
     response = Response()
     while not response.status:  # In TLS the client speaks first, so nothing follows the headers.

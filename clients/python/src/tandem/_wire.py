@@ -80,10 +80,15 @@ def path(*segments: str, **query: object) -> str:
     for segment in segments:
         if not isinstance(segment, str) or not segment:
             raise ValueError(f"{segment!r} is neither a name nor an id")
-    # URLs drop the segments "." and "..", unless they are escaped.
-    escaped = "/".join(quote(s, safe="") if s.strip(".") else "%2E" * len(s) for s in segments)
+    escaped = _escape(segments)
     given = {name: "true" if v is True else v for name, v in query.items() if v is not None and v is not False}
     return f"/v1/{escaped}?{urlencode(given, errors='replace')}" if given else f"/v1/{escaped}"
+
+
+@functools.lru_cache(maxsize=256)
+def _escape(segments: tuple[str, ...]) -> str:
+    # URLs drop the segments "." and "..", unless they are escaped.
+    return "/".join(quote(s, safe="") if s.strip(".") else "%2E" * len(s) for s in segments)
 
 
 def split(target: Target) -> tuple[str, str]:
