@@ -40,7 +40,8 @@ type Slot struct {
 // TryGrant grants or revokes the new slot s, if that needs no wait. It must precede Serve. It passes no waiter, because a
 // lane with waiters is full.
 func (s *Slot) TryGrant() {
-	isEnding := s.table.node.IsDraining() || s.lane != nil && s.key.actor.IsCanceled()
+	isLeaving := s.table.node.IsDraining() || s.table.node.IsClosed()
+	isEnding := isLeaving || s.lane != nil && s.key.actor.IsCanceled()
 	s.change(func() {
 		if isEnding {
 			s.revoke()
