@@ -121,6 +121,8 @@ def row_queued(s: Base) -> None:
     note("queued: cpu ms", sum(used.values()))
     for part, ms in used.items():
         note(f"queued: {part}", ms)
+    # The option only allows prefetch. The log of Tandem's node tells how often it happened.
+    note("queued: prefetched %", Path("log").read_bytes().count(b'"prefetched":true') / (warm_up + n) * 100)
     if directory := os.environ["PROFILE"]:  # Sampling slows the system, so it gets runs of its own.
         with parts.profile(Path(directory)):
             queue_all(s, n, warm_up + n)

@@ -1,6 +1,7 @@
 """Tandem beside River: tandem-postgres with two workers and a client in Go (tandemgo/main.go).
 
 tandem_go-wide: each worker runs 50 jobs at once.
+tandem_go-prefetch, tandem_go-wide-prefetch: the pool asks for prefetch.
 """
 
 import json
@@ -20,7 +21,9 @@ class System(go_client.System):
 
     def start(self) -> None:
         os.environ["TANDEM_GATEWAY"] = GATEWAY
-        pool = {"command": [PROGRAM, "work"], "workers": 2, "concurrency": 50 if self.variant == "wide" else 1}
+        pool = {"command": [PROGRAM, "work"], "workers": 2, "concurrency": 50 if "wide" in self.options else 1}
+        if "prefetch" in self.options:
+            pool["prefetch"] = True
         Path("pools.yaml").write_text(json.dumps({"pools": {"py": pool}}))  # The name that has_pools calls.
         self.spawn([on_tandem.TANDEM, "registrar", "serve", "--database", self.start_database()], 4222)
         self.spawn([on_tandem.TANDEM, "run", "--config", "pools.yaml", "--http", GATEWAY])

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/service"
@@ -61,7 +62,7 @@ func endpoint(options []string) cluster.Endpoint {
 		e = e.WithLimit(100)
 	}
 	if slices.Contains(options, "retry") {
-		e = e.WithDefaults(cluster.RunOptions{Retries: 3, RetryOn: "error,drained,lost"})
+		e = e.WithDefaults(cluster.RunOptions{Retries: 3, RetryOn: "error,drained,lost", LostAfter: time.Minute})
 	}
 	if slices.Contains(options, "prefetch") {
 		// The assertion lets this file compile with an earlier checkout, which lacks the method.
