@@ -28,7 +28,6 @@ func (t *Tree) AddDeadline(id uint64, at Instant) error {
 // ExtendDeadline moves a deadline to a later moment. It does nothing for an earlier one, or for an unknown id.
 func (t *Tree) ExtendDeadline(id uint64, at Instant) {
 	t.sendLone()
-	t.extendShared(id, at)
 	t.order(shim.DeadlineOrder{Kind: shim.Extend, ID: id, At: int64(at)}.Encode()...)
 }
 
@@ -39,7 +38,7 @@ func (t *Tree) HasExpired(id uint64) bool {
 
 // RemoveDeadline removes a deadline, if the tree has it.
 func (t *Tree) RemoveDeadline(id uint64) {
-	if !t.removeLone(id) && !t.shared.remove(id) {
+	if !t.removeLone(id) {
 		t.order(shim.DeadlineOrder{Kind: shim.Remove, ID: id}.Encode()...)
 	}
 }

@@ -8,21 +8,19 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// awaitAlarm waits until the first deadline of the shim is so many hours away. Zero is none.
-func awaitAlarm(t *testing.T, tree watched, hours int) {
-	t.Helper()
-	testkit.Eventually(t, fmt.Sprint("an alarm in hours: ", hours), func() bool {
-		seconds := 0
-		for _, path := range glob(procPath(tree.cmd.Process.Pid, "fdinfo/*")) {
-			fmt.Sscanf(field(path, "it_value:"), "(%d", &seconds)
-		}
-		return (seconds+1800)/3600 == hours
-	})
-}
-
 func TestAddLoneDeadline_shimGetsThatOfTheLastJob(t *testing.T) {
 	t.Parallel()
 	tree := start(t, newGroup(t), withDescendants, Command{})
+	awaitAlarm := func(hours int) {
+		t.Helper()
+		testkit.Eventually(t, fmt.Sprint("an alarm in hours: ", hours), func() bool {
+			seconds := 0
+			for _, path := range glob(procPath(tree.cmd.Process.Pid, "fdinfo/*")) {
+				fmt.Sscanf(field(path, "it_value:"), "(%d", &seconds)
+			}
+			return (seconds+1800)/3600 == hours
+		})
+	}
 	id := uint64(0)
 	runJobs := func(hours ...time.Duration) { // The last one goes on.
 		t.Helper()
@@ -37,13 +35,13 @@ func TestAddLoneDeadline_shimGetsThatOfTheLastJob(t *testing.T) {
 	}
 	runJobs(2, 2, 2)
 	tree.ExtendDeadline(id, Now().Add(3*time.Hour))
-	awaitAlarm(t, tree, 3)
+	awaitAlarm(3)
 	runJobs(2, 2, 1)
-	awaitAlarm(t, tree, 1)
+	awaitAlarm(1)
 	runJobs(2, 2)
-	awaitAlarm(t, tree, 2)
+	awaitAlarm(2)
 	tree.RemoveDeadline(id)
-	awaitAlarm(t, tree, 0)
+	awaitAlarm(0)
 }
 
 func TestTree_onlyASlightlyEarlierFarDeadlineStandsIn(t *testing.T) {

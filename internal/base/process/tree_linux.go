@@ -43,7 +43,6 @@ type sysTree struct {
 	added    chan bool  // Gets that answer.
 	expired  []uint32   // The values of shim.Expired. Only watch uses it until the tree is done.
 	lone     loneDeadline
-	shared   sharedDeadlines
 
 	hasDeadline bool // Whether the shim has a deadline to end the tree. Guarded by mu.
 	isDetached  bool // Whether the shim takes no more orders, because it may have another tree. Guarded by mu.

@@ -156,9 +156,6 @@ func (t *Tree) AddLoneDeadline(id uint64, at Instant) error {
 	return t.AddDeadline(id, at)
 }
 
-// AddSharedDeadline only returns [ErrExpired] here, if the moment has passed. Zero is no deadline.
-func (t *Tree) AddSharedDeadline(id uint64, at Instant) error { return t.AddLoneDeadline(id, at) }
-
 // RemoveDeadline does nothing, because [Tree.AddDeadline] keeps no deadline here.
 func (t *Tree) RemoveDeadline(uint64) {}
 

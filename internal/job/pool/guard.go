@@ -174,24 +174,21 @@ func (g *Guard) deadlineError(w *proc) error {
 }
 
 // registerDeadline registers the kill deadline of j with the shim, the process that supervises w. After an error, j
-// must not begin. A deadline may stay with the shim briefly after its job. So even a job without one is registered,
-// which that deadline could otherwise kill.
+// must not begin. A worker with one job at a time uses a cheaper call, whose deadline may stay with the shim briefly
+// after its job. So that call is made even for a job without a deadline, which the previous job's deadline could
+// otherwise kill.
 func (j *job) registerDeadline(w *proc) error {
 	// The guard keeps the returned process tree, so that it can extend or remove the deadline later.
 	return j.guard.begin(j.id, func(kill process.Instant) (*process.Tree, error) {
-		if w.cfg.Concurrency <= 1 {
+		switch {
+		case w.cfg.Concurrency <= 1:
 			return w.tree, w.tree.AddLoneDeadline(j.id, kill)
+		// The job has no deadline, so there is nothing to register.
+		case kill == 0:
+			return nil, nil
 		}
-		return w.tree, w.tree.AddSharedDeadline(j.id, kill)
+		return w.tree, w.tree.AddDeadline(j.id, kill)
 	})
-}
-
-// unregisterDeadline undoes registerDeadline, when j has ended.
-func (j *job) unregisterDeadline(w *proc) {
-	j.guard.removeDeadline()
-	if j.guard == nil && w.cfg.Concurrency > 1 {
-		w.tree.RemoveDeadline(j.id)
-	}
 }
 
 // noteTimeout records the run of j as timed out if the job failed with Go's deadline error at about its deadline. A

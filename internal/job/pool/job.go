@@ -283,8 +283,8 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	}
 	if err == nil {
 		err = j.registerDeadline(w)
-		defer j.unregisterDeadline(w)
 	}
+	defer j.guard.removeDeadline()
 	// The worker is already dead, so the job fails with it.
 	if errors.Is(err, os.ErrProcessDone) {
 		close(j.callSent)
