@@ -6,11 +6,6 @@ ALTER TABLE tandem_entries ADD COLUMN sort_id uuid; -- It orders a run whose id 
 CREATE OR REPLACE FUNCTION tandem_tally() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE zero uuid = '00000000-0000-0000-0000-000000000000';
 BEGIN
-	-- Each write calls this three times, and starting the INSERT is costly even without rows.
-	PERFORM FROM entries WHERE batch IS NOT NULL OR label IS NOT NULL LIMIT 1;
-	IF NOT FOUND THEN
-		RETURN NULL;
-	END IF;
 	INSERT INTO tandem_tallies
 	SELECT coalesce(batch, zero), coalesce(label, ''), coalesce(tandem_repeats(head), zero), coalesce(owner, ''), coalesce(actor, ''),
 		coalesce(state, ''), count(*) * TG_ARGV[0]::int, max(coalesce(sort_id, id)::text COLLATE "C"), min(requested), max(ended)
