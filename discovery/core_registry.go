@@ -3,6 +3,7 @@ package discovery
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,9 +13,9 @@ import (
 // Size limits of a registry.
 const (
 	// Limit (cluster): Nodes: {}. Further ones are not registered.
-	maxInstances  = 64 << 10 // instances, including evicted ones whose replica is still kept
-	maxAhead      = 1024     // operations of one instance that wait for a gap to close
-	maxTombstones = 64 << 10 // tombstones in the archive; beyond that, the oldest are dropped
+	maxInstances  = 64 << 10  // instances, including evicted ones whose replica is still kept
+	maxAhead      = 128 << 10 // operations of one instance that wait for a gap to close, which takes seconds in a large log
+	maxTombstones = 64 << 10  // tombstones in the archive; beyond that, the oldest are dropped
 )
 
 const (
@@ -156,11 +157,11 @@ func (r *registry) merge(now time.Time, u update, heard bool) *instance {
 		r.assemble(now, inst, u)
 		return inst
 	}
-	// All new operations pass through ahead, from which advance applies them in order. Those that do not fit are
-	// dropped. The replica then stays behind, and a snapshot repairs it.
+	// All new operations pass through ahead, from which advance applies them in order. If it is full, the
+	// earlier ones are dropped, because the next snapshot covers those.
 	for _, step := range u.Ops {
-		if step.Seq > inst.log.Seq && len(inst.ahead) < maxAhead {
-			if inst.ahead == nil {
+		if step.Seq > inst.log.Seq {
+			if inst.ahead == nil || len(inst.ahead) >= maxAhead {
 				inst.ahead = make(map[uint64]op)
 			}
 			inst.ahead[step.Seq] = step
@@ -242,12 +243,6 @@ func (r *registry) add(now time.Time, h head) *instance {
 
 // advance applies the buffered operations that continue the replica without a gap.
 func (r *registry) advance(now time.Time, inst *instance) {
-	// Drop the operations that a snapshot has covered meanwhile.
-	for seq := range inst.ahead {
-		if seq <= inst.log.Seq {
-			delete(inst.ahead, seq)
-		}
-	}
 	for len(inst.ahead) > 0 {
 		step, ok := inst.ahead[inst.log.Seq+1]
 		if !ok {
@@ -294,7 +289,11 @@ func (r *registry) assemble(now time.Time, inst *instance, u update) {
 	}
 	*p = partial{}
 	r.replace(now, inst, u.Head, steps)
+	maps.DeleteFunc(inst.ahead, func(seq uint64, _ op) bool { return seq <= inst.log.Seq })
 	r.advance(now, inst)
+	if len(inst.ahead) == 0 {
+		inst.ahead = nil // A map keeps its memory.
+	}
 }
 
 // replace makes the replica equal to a snapshot, and emits events for the differences. h is the snapshot's head, and

@@ -172,3 +172,27 @@ func TestCore_pullsNoLargeLogWhileItsOperationsArrive(t *testing.T) {
 	b.receive(a.deltas[2])
 	b.wantSent("after a gap", kindPull, 1)
 }
+
+func TestRegistry_catchesUpWithABusyNodeByOneSnapshot(t *testing.T) {
+	t.Parallel()
+	r, a := newRegistry(benchBeat), authorWith(1, 1)
+	write := func(count int) {
+		for range count {
+			a.log.Seq++
+			step := op{Seq: a.log.Seq, Actor: countedUUID(0), Name: "bob"}
+			a.log.Put(&step)
+			r.merge(epoch, update{Head: a.log.Stamp(a.head), Ops: []op{step}}, true)
+		}
+	}
+	write(maxAhead + 1)
+	inst := r.instances[a.head.Node.UUID]
+	if len(inst.ahead) > maxAhead {
+		t.Errorf("%d operations wait, want at most %d", len(inst.ahead), maxAhead)
+	}
+	snapshot := a.log.Snapshot(a.head, partSize)[0]
+	write(5000)
+	r.merge(epoch, snapshot, true)
+	if inst.log.progress != a.log.progress || inst.ahead != nil {
+		t.Errorf("the replica is at %v, want %v; %d operations wait", inst.log.progress, a.log.progress, len(inst.ahead))
+	}
+}
