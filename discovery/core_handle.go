@@ -53,7 +53,7 @@ func (c *core) handleGossip(now time.Time, in input) {
 	case kindUpdate:
 		c.handleUpdate(now, in)
 	case kindPull:
-		c.handlePull(in)
+		c.handlePull(now, in)
 	case kindSuspects:
 		c.handleSuspects(now, in.Heads)
 	case kindTombstone, kindState:
@@ -251,11 +251,19 @@ func (c *core) sendTombstone(ts tombstone, via string) {
 	}
 }
 
+// servePause is the time between two snapshots of a large replica, for each of its actors. A snapshot blocks the loop,
+// and the other registrar repeats its pull meanwhile.
+const servePause = 5 * time.Microsecond
+
 // handlePull answers another registrar's pull with a snapshot or a tombstone. It never sends a diverged replica.
-func (c *core) handlePull(in input) {
+func (c *core) handlePull(now time.Time, in input) {
 	if ts, isDead := c.tombstones[in.Node]; isDead {
 		c.sendTombstone(ts, in.via)
 	} else if inst := c.instances[in.Node]; inst != nil && !inst.diverged {
+		if inst.isLarge() && now.Sub(inst.servedAt) < time.Duration(len(inst.log.slots))*servePause {
+			return
+		}
+		inst.servedAt = now
 		c.send(in.via, updateMessages(inst.log.snapshot(inst.head))...)
 	}
 }

@@ -66,6 +66,7 @@ type instance struct {
 	guestAddr     string    // where the instance answers pings, if it is a guest of the ring (rule 18)
 	source        string    // registrar to pull from if the instance is not heard here
 	pulledAt      time.Time // when a snapshot was last requested, or something arrived that postpones the next
+	servedAt      time.Time // when a snapshot was last sent to another registrar
 	isDropped     bool      // forget has removed the instance
 	gossiped      head      // the head that was last gossiped
 	gossipedAt    time.Time

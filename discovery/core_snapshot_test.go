@@ -196,3 +196,17 @@ func TestRegistry_catchesUpWithABusyNodeByOneSnapshot(t *testing.T) {
 		t.Errorf("the replica is at %v, want %v; %d operations wait", inst.log.progress, a.log.progress, len(inst.ahead))
 	}
 }
+
+func TestCore_pausesBetweenSnapshotsOfALargeReplica(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 1), authorWith(1, maxBulkEvents+1)
+	b.receiveLog(a)
+	b.take()
+	for range 2 {
+		for range 3 {
+			b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindPull, Node: a.head.Node.UUID}})
+		}
+		b.wantSent("after three pulls at once", kindUpdate, 1)
+		b.now = b.now.Add(pullEvery)
+	}
+}
