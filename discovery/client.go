@@ -99,7 +99,7 @@ type Client struct {
 	incompatible error                          // set while a registrar reports that it cannot read our version
 	guestAddr    string                         // the node's address in the ring, if that was full; see OpenRingPort
 
-	snapshotsFor []string // subjects for which the outbox has a snapshot of several parts
+	snapshotsFor []string // subjects for which a snapshot of several parts is under way
 
 	lookups lookups
 }

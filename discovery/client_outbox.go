@@ -1,11 +1,13 @@
 package discovery
 
 import (
+	"maps"
 	"runtime"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/reconnect"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
 // maxOutbox limits the entries that wait for a stalled bus. Further ones are dropped. That is safe: the next
@@ -102,11 +104,47 @@ func (c *Client) enqueueSnapshot(subject string) {
 	if slices.Contains(c.snapshotsFor, subject) {
 		return
 	}
+	if len(c.log.Entries) > oldMaxEntries { // Earlier registrars drop most operations that overtake a snapshot.
+		c.streamSnapshot(subject)
+		return
+	}
 	parts := updateMessages(c.log.Snapshot(c.head, payloadLimit(partSize, c.cfg.Bus)))
 	// The parts carry a reply subject, so that the registrar acknowledges the log once it has them all.
 	if c.enqueue(subject, c.subjects.Ack(c.cfg.Node.UUID), parts...) && len(parts) > 1 {
 		c.snapshotsFor = append(c.snapshotsFor, subject)
 	}
+}
+
+// partPause is the time that a registrar gets to decode partSize bytes. The bus would not buffer a whole large log for it.
+const partPause = 10 * time.Millisecond
+
+// streamSnapshot sends the whole log to subject from a goroutine of its own. In the outbox, it would delay heartbeats
+// and the answers to probes for seconds. c.mu must be held.
+func (c *Client) streamSnapshot(subject string) {
+	if c.closed || subject == "" || len(c.snapshotsFor) >= maxAckers {
+		return
+	}
+	c.snapshotsFor = append(c.snapshotsFor, subject)
+	h, log := c.head, nodeLog{c.log.progress, maps.Clone(c.log.Entries)}
+	c.wg.Go(func() {
+		defer c.endSnapshot(subject)
+		bus, size := c.cfg.Bus, payloadLimit(partSize, c.cfg.Bus)
+		for _, m := range updateMessages(log.Snapshot(h, size)) {
+			if bus.Err() != nil || bus.Publish(subject, c.subjects.Ack(h.Node.UUID), m.Encode()) != nil {
+				return // The registrar pulls again.
+			}
+			if sleep.For(c.done, partPause*time.Duration(size)/partSize) != nil {
+				return
+			}
+		}
+	})
+}
+
+// endSnapshot allows the next snapshot for subject.
+func (c *Client) endSnapshot(subject string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.snapshotsFor = slices.DeleteFunc(c.snapshotsFor, func(s string) bool { return s == subject })
 }
 
 // sendLoop publishes the outbox in order, until the client is closed and the outbox is empty. It drops messages
@@ -122,9 +160,7 @@ func (c *Client) sendLoop() {
 			c.send(p, m)
 		}
 		if len(p.messages) > 1 {
-			c.mu.Lock()
-			c.snapshotsFor = slices.DeleteFunc(c.snapshotsFor, func(subject string) bool { return subject == p.subject })
-			c.mu.Unlock()
+			c.endSnapshot(p.subject)
 		}
 	}
 }

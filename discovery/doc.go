@@ -132,8 +132,8 @@
 // # Goroutines
 //
 // One goroutine of a registrar owns the registry, and all others send it messages. A client has three
-// goroutines: one sends heartbeats, one publishes its outbox, and one refreshes its cache. Close ends
-// these goroutines and waits for them.
+// goroutines: one sends heartbeats, one publishes its outbox, and one refreshes its cache. Another one sends
+// each snapshot of a very large log. Close ends these goroutines and waits for them.
 //
 // # Where to look
 //

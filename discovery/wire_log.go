@@ -153,13 +153,13 @@ func snapshotParts[E any](h head, entries map[identity.UUID]E, toOp func(E) op, 
 	room := size
 	// Receivers reject operations that are out of order; see update.check.
 	slices.SortFunc(ops, func(a, b op) int { return cmp.Compare(a.Seq, b.Seq) })
-	for _, o := range ops {
+	for i, o := range ops {
 		if room -= o.Size(); room < 0 {
 			parts = append(parts, update{Head: h, Part: len(parts)})
 			room = size - o.Size()
 		}
 		last := &parts[len(parts)-1]
-		last.Ops = append(last.Ops, o)
+		last.Ops = ops[i-len(last.Ops) : i+1 : i+1]
 	}
 	for i := range parts {
 		parts[i].Parts = len(parts)

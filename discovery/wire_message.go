@@ -33,7 +33,7 @@ const (
 	maxWhy       = 512      // bytes of a reason or a canceller, so that a tombstone fits into a broadcast
 	maxAddr      = 128      // bytes of an IP address and a port
 	maxRelease   = 32       // bytes of a version of Tandem
-	maxParts     = 4096     // parts of one snapshot
+	maxParts     = 16 << 10 // parts of one snapshot
 )
 
 // A messageKind says what a message is for. Never change a number, because other releases use it. The package comment
