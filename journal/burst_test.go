@@ -21,6 +21,7 @@ func TestNode_endsOfManyEntitiesEvictNoOtherEvent(t *testing.T) {
 	missing := map[string]Event{
 		"busy":       {Actor: room, Canceller: self, Count: 1},
 		"by another": {Actor: room, Canceller: identity.ActorID{UUID: identity.New()}},
+		"passed on":  {Actor: room, Canceller: self, Origin: identity.ActorID{Name: "eve", UUID: identity.New()}},
 		"no entity":  {Actor: identity.ActorID{Name: "bob", Node: id}, Canceller: self},
 	}
 	drain()
@@ -36,7 +37,8 @@ func TestNode_endsOfManyEntitiesEvictNoOtherEvent(t *testing.T) {
 	if len(missing) > 0 {
 		t.Errorf("the node has lost %v", missing)
 	}
-	if n.burst.isExcess(&Event{Time: now.Add(burstWindow), Kind: ActorGone, Actor: room}) {
-		t.Error("the limit outlasts its window")
+	n.published.Store(1 + maxBatch)
+	if n.isExcess(&Event{Kind: ActorCanceled, Actor: room, Canceller: self}) {
+		t.Error("an end is left out although the ring has room again")
 	}
 }

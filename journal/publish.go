@@ -55,10 +55,9 @@ type Node struct {
 	realm     string
 	subjects  subjects
 	ring      *Ring[Event]
-	burst     endBurst
 	running   func(limit int) (oldest []Event, total int)
 	waiting   func() []work.Item // Lists the jobs that wait for a worker. It may be nil.
-	published uint64             // The number of the last published event. Only Publish uses it.
+	published atomic.Uint64      // The number of the last published event. Only Publish sets it.
 	unflushed atomic.Int64       // Bytes that may not have reached the broker.
 	polled    chan struct{}      // Signals that a collector has polled for that number.
 
@@ -103,7 +102,7 @@ func (n *Node) Add(e *Event) {
 	e.Reason = clip(e.Reason)
 	e.Cause = clip(e.Cause)
 	e.OriginReason = clip(e.OriginReason)
-	n.ring.Add(e, e.isRoutine() || n.burst.isExcess(e))
+	n.ring.Add(e, e.isRoutine() || n.isExcess(e))
 }
 
 // Events returns the events that are kept, in order.
@@ -152,7 +151,7 @@ func (n *Node) Publish(ctx context.Context) {
 	defer pause.Stop()
 	for {
 		wait := Interval
-		if next := n.ring.Since(n.published, 1); next.Missed || len(next.Entries) > 0 {
+		if next := n.ring.Since(n.published.Load(), 1); next.Missed || len(next.Entries) > 0 {
 			if err := n.publishBatch(); err != nil {
 				if ctx.Err() != nil {
 					return // The node is closing, so do not wait for a reconnect.
@@ -165,7 +164,7 @@ func (n *Node) Publish(ctx context.Context) {
 			case <-next.Changed:
 				continue
 			case <-n.polled:
-				_ = n.send(&batch{After: n.published, To: n.published}) // If this fails, the collector polls again.
+				_ = n.send(&batch{After: n.published.Load(), To: n.published.Load()}) // If this fails, the collector polls again.
 			case <-ctx.Done():
 				return
 			}
@@ -192,11 +191,11 @@ const retryInterval = 500 * time.Millisecond
 
 // publishBatch publishes the next batch of events.
 func (n *Node) publishBatch() error {
-	entries, to := n.ring.Digest(n.published, n.ring.Last(), maxBatch-maxRoutine, maxRoutine)
-	b := &batch{After: n.published, To: to, Events: n.events(entries)}
+	entries, to := n.ring.Digest(n.published.Load(), n.ring.Last(), maxBatch-maxRoutine, maxRoutine)
+	b := &batch{After: n.published.Load(), To: to, Events: n.events(entries)}
 	err := n.send(b)
 	if err == nil {
-		n.published = b.To
+		n.published.Store(b.To)
 	}
 	return err
 }

@@ -78,6 +78,13 @@ func (r *Ring[T]) Last() uint64 {
 	return r.last
 }
 
+// importantAfter returns how many of the kept values after number n are not routine.
+func (r *Ring[T]) importantAfter(n uint64) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.between(0, n, r.last).size()
+}
+
 // News is the result of [Ring.Since].
 type News[T any] struct {
 	Entries []Entry[T]      // The next values.
