@@ -20,6 +20,7 @@ const splitWait = 20 * time.Millisecond
 type holder struct {
 	node          identity.NodeID
 	lease, margin time.Duration
+	manyTerms     int // See the constant. The simulation lowers it.
 
 	peers  []*peer
 	terms  map[string]*term   // All that are not released.
@@ -77,7 +78,7 @@ type ballot struct {
 
 func newHolder(node identity.NodeID, lease, margin time.Duration) *holder {
 	return &holder{
-		node: node, lease: lease, margin: min(margin, MaxMargin),
+		node: node, lease: lease, margin: min(margin, MaxMargin), manyTerms: manyTerms,
 		terms: make(map[string]*term), taking: make(map[*term]struct{}), deadline: never, expiry: never,
 	}
 }
@@ -256,7 +257,7 @@ func (h *holder) expire(now time.Duration) {
 	if now < h.expiry {
 		return
 	}
-	if len(h.terms) > manyTerms {
+	if len(h.terms) > h.manyTerms {
 		if h.expiry = h.commonExpiry(); now < h.expiry {
 			return
 		}
