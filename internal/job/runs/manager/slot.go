@@ -43,7 +43,7 @@ func (m *Manager) openSlot(actor *cluster.Portal, endpoint string) *slot {
 	s := &slot{ordered: make(chan struct{}, 1), reported: make(chan struct{}, 1), done: make(chan struct{})}
 	ask := goworker.Ask{Actor: actor.ID().UUID, Endpoint: endpoint}
 	if actor.ID().Node == m.node.ID().Node {
-		m.openLocal(s, ask)
+		s.openLocal(m, ask)
 		return s
 	}
 	actor = actor.WithBuffer(cluster.Buffer{Size: 16, Overrun: cluster.OverrunBlocks})
@@ -57,7 +57,7 @@ func (m *Manager) openSlot(actor *cluster.Portal, endpoint string) *slot {
 
 // openLocal connects s to an actor of this node. Its orders apply at once, and await reads its state directly, so a run
 // with a free slot waits for no other goroutine.
-func (m *Manager) openLocal(s *slot, ask goworker.Ask) {
+func (s *slot) openLocal(m *Manager, ask goworker.Ask) {
 	if s.local, s.err = goworker.OpenLocal(m.node, ask); s.err != nil {
 		close(s.done)
 		return
