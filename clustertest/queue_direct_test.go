@@ -1,7 +1,10 @@
 package clustertest_test
 
 import (
+	"context"
+	"errors"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -11,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestQueue_withoutHTTPIsTheSameRequest(t *testing.T) {
@@ -46,6 +50,31 @@ func TestQueue_withoutHTTPIsTheSameRequest(t *testing.T) {
 				change(&other)
 				try(what, other, false)
 			}
+		}
+	})
+}
+
+func TestQueue_withoutHTTPIsCanceledAfterItsCallerHasLeft(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.spawn(s.back, grind.Serve(s.work))
+		s.queue(grind, 0, cluster.RunOptions{Delay: time.Hour})
+		local := gateway.ForPrograms(s.Context(), s.front)
+		r := runapi.Request{Sender: runapi.Sender{Owner: "ann"}, Actor: "shop", Endpoint: string(grind), Arg: []byte("0"), Run: identity.New()}
+		// The delay keeps the run in the queue, where the cancel below reaches it only through its start.
+		spec := job.Spec{Endpoint: r.Endpoint, Arg: r.Arg, Unattended: runs.Forever, Delay: time.Hour}
+		s.Cut(nil, s.front)
+		short, stop := context.WithTimeout(s.Context(), 100*time.Millisecond)
+		defer stop()
+		if isDone, err := local.TryQueue(short, &r, spec); !isDone || !errors.Is(err, context.DeadlineExceeded) {
+			s.Fatalf("without an answer, TryQueue = %v, %v, want the deadline", isDone, err)
+		}
+		s.Heal()
+		_, err := s.back.StopOwner(s.Context(), r.Owner, nil)
+		s.must(err)
+		time.Sleep(2 * queue.AnswerTimeout)
+		run, err := client.ForPrograms(local).Run(gateway.WithSender(s.Context(), r.Sender), r.Run.String())
+		if err != nil || run.State != journal.RunCanceled {
+			s.Errorf("the run is %q, %v, want it canceled", run.State, err)
 		}
 	})
 }
