@@ -63,6 +63,10 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 			}
 		}
 	}
+	// Recalls come first. Otherwise a new run with a higher priority could be prefetched behind those that it must pass.
+	if len(prefetches) > 0 {
+		s.prefetch.recall(false /* no maintenance */)
+	}
 	for _, p := range prefetches {
 		s.prefetch.take(p, taken)
 	}

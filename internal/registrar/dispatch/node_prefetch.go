@@ -44,7 +44,7 @@ type prefetchWant struct {
 func (pt *prefetchTable) take(p prefetchWant, taken map[identity.UUID]pick) {
 	w := &p.exchange.Wants[p.want]
 	subqueue := order.Subqueue(w.Subqueue)
-	if pt.health.IsSuspect(subqueue, w.Actor.Node) {
+	if pt.health.IsSuspect(subqueue, w.Actor.Node) || pt.isRecalled(p.exchange.Node, w.Subqueue) {
 		return
 	}
 	spare := sparePerActor * pt.otherActors(subqueue.Actor)
@@ -78,17 +78,26 @@ func (pt *prefetchTable) recall(isMaintenanceDue bool) {
 		if isMaintenanceDue {
 			maps.DeleteFunc(nodes, isOld)
 		}
-		if len(nodes) > 0 && pt.order.MayPrefetch(&kind, min(1, pt.otherActors(kind.Actor))) {
-			continue
-		}
-		delete(pt.given, kind)
-		subqueue := queue.Subqueue{Actor: kind.Actor, Owner: kind.Owner()}
-		for node := range nodes {
-			if n := pt.round.noticeFor(node); !slices.Contains(n.Recalls, subqueue) {
-				n.Recalls = append(n.Recalls, subqueue)
-			}
+		if len(nodes) == 0 || !pt.order.MayPrefetch(&kind, min(1, pt.otherActors(kind.Actor))) {
+			pt.recallKind(&kind)
 		}
 	}
+}
+
+func (pt *prefetchTable) recallKind(kind *order.Kind) {
+	subqueue := queue.Subqueue{Actor: kind.Actor, Owner: kind.Owner()}
+	for node := range pt.given[*kind] {
+		if n := pt.round.noticeFor(node); !slices.Contains(n.Recalls, subqueue) {
+			n.Recalls = append(n.Recalls, subqueue)
+		}
+	}
+	delete(pt.given, *kind)
+}
+
+// isRecalled reports whether this round asks node for its prefetched runs of subqueue.
+func (pt *prefetchTable) isRecalled(node identity.NodeID, subqueue queue.Subqueue) bool {
+	n := pt.round.notices[node.UUID]
+	return n != nil && slices.Contains(n.Recalls, subqueue)
 }
 
 // noteCancel leaves the runs that c selects at their nodes, where the canceller stops and counts them.

@@ -116,3 +116,18 @@ func TestPrefetch_Q35Recalls(t *testing.T) {
 		})
 	}
 }
+
+func TestPrefetch_Q35PutsNoHigherPriorityBehindPrefetchedRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.addBacklog(8)
+		x := prefetches(a, queue.Policy{Prefetch: new(true)})
+		w.ask(x)
+		x.Wants[0].Workers = 0
+		urgent := start(func(a *queue.Add) { a.Record.Run.Priority, a.Waiting.Limits = 1, new(queue.Limits) })
+		got := w.round(urgent, x)[1].Assigned
+		if recalls := w.notice(a).Recalls; len(got) > 0 || len(recalls) != 1 {
+			w.Errorf("the node gets %d runs and the recalls %v, want only a recall", len(got), recalls)
+		}
+	})
+}
