@@ -327,6 +327,7 @@ func (c *Client) askUntilDone(ctx context.Context, r Request) (Answer, error) {
 		sum.Run, sum.Tree = a.Run, a.Tree
 		sum.Count += a.Count
 		sum.OnTheirWay += a.OnTheirWay
+		sum.Recalled = append(sum.Recalled, a.Recalled...)
 		if len(sum.Ended) < maxEnded {
 			sum.Ended = append(sum.Ended, a.Ended...)
 		}

@@ -53,6 +53,7 @@ type Answer struct {
 	More       bool            `cbor:"5,keyasint,omitempty"`  // That is still under way, and the request must be repeated.
 	Ended      []identity.UUID `cbor:"11,keyasint,omitempty"` // Some of the runs that Count counts.
 	OnTheirWay int             `cbor:"12,keyasint,omitempty"` // How many runs that a Cancel selects may be on their way to nodes.
+	Recalled   []identity.UUID `cbor:"70,keyasint,omitempty"` // Those of them that may be prefetched. They end when they return.
 	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part.
 	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
 

@@ -79,6 +79,9 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 		ids, queueErr = c.cancelAssigned(ctx, owner, Cancellation{Reason: reason, Kill: c.Kill})
 		queueAnswer.Ended = append(queueAnswer.Ended, ids...)
 	}
+	if queueErr == nil && len(queueAnswer.Recalled) > 0 {
+		queueErr = c.countRecalled(ctx, &queueAnswer, stopped, reason)
+	}
 	for _, id := range queueAnswer.Ended {
 		// A Target with an Opener but no Context describes an accepted request, rather than work in an actor.
 		request := identity.ActorID{Name: owner, UUID: id}
@@ -91,6 +94,31 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 		return stopped, silentErr
 	}
 	return stopped, cmp.Or(err, silentErr)
+}
+
+// countRecalled adds the prefetched runs to a.Ended that a cancel has ended after its answer a, unless stopped has them.
+func (c Client) countRecalled(ctx context.Context, a *queue.Answer, stopped []journal.Target, reason string) error {
+	isCounted := make(map[identity.UUID]bool)
+	for _, id := range a.Ended {
+		isCounted[id] = true
+	}
+	for _, t := range stopped {
+		isCounted[t.Opener.UUID] = true
+	}
+	for _, id := range a.Recalled {
+		if isCounted[id] {
+			continue
+		}
+		// The run may have succeeded before the recall arrived. A repeat of the cancel returns its current state.
+		now, err := c.queueClient().Cancel(ctx, c.stamp(ctx, queue.Cancel{Run: id, Reason: reason, Kill: c.Kill}, telemetry.ScopeRun))
+		if err != nil && !queue.IsRefused(err, queue.Unknown) {
+			return fmt.Errorf("the list of canceled runs may be incomplete: %w", err)
+		}
+		if now.Run != nil && now.Run.State == journal.RunCanceled {
+			a.Ended, isCounted[id] = append(a.Ended, id), true
+		}
+	}
+	return nil
 }
 
 // cause converts reason and c.Kill into the cause that the cancels of package cluster take. It may be nil.

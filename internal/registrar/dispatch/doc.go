@@ -111,7 +111,8 @@
 //	Q34 A node may prefetch the next runs of a subqueue, if they are retried after a loss
 //	    or their function allows it. Free workers are served first.
 //	Q35 Prefetched runs are recalled for a higher priority, for a pause or a limit of
-//	    their batch, and when the queue has none of their kind left for other actors.
+//	    their batch, for the cancel of their owner, and when the queue has none of their
+//	    kind left for other actors.
 //
 // Schedules have these rules:
 //

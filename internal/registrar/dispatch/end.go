@@ -88,7 +88,8 @@ func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 	if s.bulk.find(c.ID) != nil {
 		return queue.Answer{}
 	}
-	var ids, onNodes []identity.UUID
+	s.prefetch.noteCancel(c)
+	var ids, onNodes, recalled []identity.UUID
 	for id, a := range s.assigned.all() {
 		if !c.Selects(&a.run) {
 			continue
@@ -96,18 +97,20 @@ func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 		onNodes = append(onNodes, id)
 		if a.isUnbegun() {
 			ids = append(ids, id)
+			if len(recalled) < maxChanged && s.prefetch.isRecalled(a.run.Node, subqueueOf(&a.run)) {
+				recalled = append(recalled, id)
+			}
 		}
 	}
 	// Store the cancel with the runs that must start no others. false says that onNodes lists the selected runs
 	// themselves, and not the roots of a tree of runs to cancel.
 	s.markers.add(c, false, onNodes)
-	s.prefetch.noteCancel(c)
 	// So far, ids has the runs that are assigned but not started. Their nodes may not have received them yet.
 	onTheirWay := len(ids)
 	// Take the waiting runs out of the dispatch order, so that none starts before its turn to be canceled.
 	ids = append(ids, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) })...)
 	s.bulk.start(&bulkChange{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
-	return queue.Answer{OnTheirWay: onTheirWay}
+	return queue.Answer{OnTheirWay: onTheirWay, Recalled: recalled}
 }
 
 // cancelOne cancels the run e as far as the queue can, and reports whether that ended the run. A waiting run ends at

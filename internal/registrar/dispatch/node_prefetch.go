@@ -100,10 +100,16 @@ func (pt *prefetchTable) isRecalled(node identity.NodeID, subqueue queue.Subqueu
 	return n != nil && slices.Contains(n.Recalls, subqueue)
 }
 
-// noteCancel leaves the runs that c selects at their nodes, where the canceller stops and counts them.
+// noteCancel recalls the runs of a canceled owner, which would otherwise take the workers that the cancel frees. Those
+// of a batch stay, because each node cancels and counts a batch in one step.
 func (pt *prefetchTable) noteCancel(c *queue.Cancel) {
 	for kind := range pt.given {
-		if c.Selects(&journal.Run{By: kind.By, Batch: kind.Batch}) {
+		if !c.Selects(&journal.Run{By: kind.By, Batch: kind.Batch}) {
+			continue
+		}
+		if c.Batch == (identity.UUID{}) {
+			pt.recallKind(&kind)
+		} else {
 			delete(pt.given, kind)
 		}
 	}
