@@ -206,6 +206,8 @@ func (pf *prefetcher) noteEnd(t *assignment, state string) {
 		pf.recall(t.reserver)
 	case state == journal.RunOK && t.mayPrefetch:
 		b.successes = append(b.successes[max(0, len(b.successes)+1-queue.MaxPrefetch):], t.started)
+	case len(b.successes) == 0: // After two failures in a row, the dispatcher decides whether this node gets the runs.
+		pf.recall(t.reserver)
 	default: // A broken machine fails quickly, and must not get more runs for that.
 		b.successes = nil
 	}

@@ -88,6 +88,7 @@ func (w *world) offerBacklog(b *backlog) *backlog {
 			w.Error("two runs work at once")
 		}
 		if ms < 0 {
+			time.Sleep(time.Duration(-ms) * time.Millisecond)
 			return 0, errors.New("broken")
 		}
 		return ms, pause(ctx, time.Duration(ms)*time.Millisecond)
@@ -158,6 +159,16 @@ func TestPrefetch_R18_returnsRunsUnbegun(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPrefetch_R18_returnsRunsAfterRepeatedFailures(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		b := w.offerBacklog(&backlog{waiting: map[string][]int{"alice": slices.Concat(naps(10, 10), naps(6, -10))}})
+		if got, _ := b.after(time.Second); got.returned == 0 || got.ended+got.returned != 16 {
+			w.Errorf("got %+v, want some returns, and ends for the rest of 16 runs", got)
+		}
+	}, WithVirtualTime())
 }
 
 func TestPrefetch_R18_cancelNeedsNoWorker(t *testing.T) {
