@@ -42,7 +42,7 @@ func serveBackground() {
 		err := errors.New("no luck")
 		return nil, map[string]error{"fail": err, "final": worker.NoRetry(err), "later": worker.Retry(err, 90*time.Second), "bad": worker.BadRequest(err)}[how]
 	})
-	work = work.WithDefaults(worker.Defaults{Retries: 3, RequeueOnDrain: true, RetryOn: "lost", RetryDelay: "5s", Timeout: "10m"})
+	work = work.WithDefaults(worker.Defaults{Retries: 3, RequeueOnDrain: true, Prefetch: new(false), RetryOn: "lost", RetryDelay: "5s", Timeout: "10m"})
 	if err := worker.Serve(work.WithSchedule(worker.Schedule{Cron: "0 3 * * *", Timezone: "Europe/Berlin", Unique: "u", Expires: "1m"})); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
@@ -51,7 +51,7 @@ func serveBackground() {
 const backgroundPython = `
 import time, worker
 
-@worker.defaults(retries=3, requeue_on_drain=True, retry_on="lost", retry_delay="5s", timeout="10m")
+@worker.defaults(retries=3, requeue_on_drain=True, prefetch=False, retry_on="lost", retry_delay="5s", timeout="10m")
 @worker.schedule("0 3 * * *", "Europe/Berlin", unique="u", expires="1m")
 def work(job, how):
     assert (job.function, job.tick.timestamp()) == ("work", 1e9)
@@ -76,7 +76,7 @@ async function work(how, job) {
   throw { snooze: new Snooze(60000), final: new NoRetry(), later: new Retry(90000), bad: new BadRequest() }[how];
 }
 const nightly = schedule({ cron: "0 3 * * *", timezone: "Europe/Berlin", unique: "u", expires: "1m" }, work);
-serve({ work: defaults({ retries: 3, requeueOnDrain: true, retryOn: ["lost"], retryDelay: 5000, timeout: "10m" }, nightly) });
+serve({ work: defaults({ retries: 3, requeueOnDrain: true, prefetch: false, retryOn: ["lost"], retryDelay: 5000, timeout: "10m" }, nightly) });
 `
 
 // eachBackgroundWorker runs test with the same worker in each language.
@@ -124,7 +124,11 @@ func TestTracker_connectsAWorkerWithItsRun(t *testing.T) {
 	t.Parallel()
 	eachBackgroundWorker(t, func(t *testing.T, cfg Config) {
 		cfg.Name, cfg.Allow = "pool/a", []string{"ann"} // The name of an owner ends at a slash.
+		cfg.Prefetch = new(true)
 		s := open(t, cfg)
+		if got := s.pool.RunPolicy("work").Prefetch; got == nil || *got {
+			t.Error("the function does not turn off the prefetch of its pool")
+		}
 		if got := s.pool.RunPolicy("work"); got.Retries != 3 || got.RetryOn.String() != "lost" || got.RetryDelay != 5*time.Second || got.Timeout != 10*time.Minute {
 			t.Errorf("the policy is %+v", got)
 		}

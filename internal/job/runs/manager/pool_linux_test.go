@@ -24,7 +24,7 @@ func withPool(t *testing.T, f func(w *world), options ...Option) {
 	c := simcluster.New(t, simcluster.Options{Config: cluster.Config{LinkTimeout: testkit.Timeout, OpenTimeout: testkit.Timeout}})
 	n := c.Node("far")
 	w := &world{T: t, Client: runs.Client{Node: n}, cluster: c, far: n}
-	p, err := pool.Start(t.Context(), pool.Config{Command: []string{"cat"}, Protocol: pool.Lines, Workers: 1}, nil)
+	p, err := pool.Start(t.Context(), pool.Config{Command: []string{"cat"}, Protocol: pool.Lines, Workers: 1, Prefetch: new(true)}, nil)
 	w.must(err)
 	defer p.Close(t.Context())
 	w.spawn(n, p.Endpoints()...)
@@ -71,7 +71,7 @@ func TestPrefetch_R18_feedsAPool(t *testing.T) {
 	withPool(t, func(w *world) {
 		spec := job.Spec{Endpoint: "run", Program: new(job.ExecArgs), NoInput: true, Unattended: runs.Forever}
 		q := queue.ClientOf(w.far.Journal())
-		b := &backlog{Bus: q.Bus, spec: &spec, waiting: map[string][]int{"alice": naps(total, 0)}}
+		b := &backlog{Bus: q.Bus, spec: &spec, needsOption: true, waiting: map[string][]int{"alice": naps(total, 0)}}
 		q.Bus = b
 		var got backlogCounts
 		for end := time.Now().Add(testkit.Timeout); got.ended+got.returned < total && time.Now().Before(end); {

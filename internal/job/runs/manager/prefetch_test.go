@@ -25,6 +25,8 @@ type backlog struct {
 	begun atomic.Int64
 	spec  *job.Spec // If not nil, all runs do this instead.
 
+	needsOption bool // Only an endpoint that turns prefetch on gets it.
+
 	mu        sync.Mutex       // Guards what follows.
 	waiting   map[string][]int // The milliseconds of each owner's runs. A negative one fails.
 	forbidden string           // The owner whose runs allow no prefetch.
@@ -60,7 +62,9 @@ func (b *backlog) exchange(x *queue.Exchange, a *queue.Answer) {
 			}
 			b.last = journal.Run{ID: identity.New(), By: owner, Node: x.Node, State: journal.RunQueued, Since: time.Now(), Moves: 1}
 			waiting := queue.Waiting{Endpoint: spec.Wanted(), Request: queue.Marshal(runs.StoredRequest{Spec: spec})}
-			a.Assigned = append(a.Assigned, queue.Assignment{Want: i, Run: b.last, Waiting: waiting, MayPrefetch: owner != b.forbidden})
+			option := want.Defaults[waiting.Endpoint].Prefetch
+			isAllowed := !b.needsOption || option != nil && *option
+			a.Assigned = append(a.Assigned, queue.Assignment{Want: i, Run: b.last, Waiting: waiting, MayPrefetch: isAllowed && owner != b.forbidden})
 		}
 		b.counts.assigned += n
 		b.counts.prefetched += max(0, n-want.Workers)
