@@ -31,15 +31,21 @@ func (c *core) inGracePeriod(now time.Time, inst *instance) bool {
 // graceEnd returns until when the network (rule 16), a proxy (rule 21) or a broker (rule 23) may be at fault for the
 // silence of inst, or zero. An instance that was replaced gets no time, because the restart explains its silence.
 func (c *core) graceEnd(now time.Time, inst *instance) time.Time {
+	var end time.Time
 	switch {
 	case inst.replaced, now.Sub(inst.silentSince()) >= gracePeriod:
 		return time.Time{}
-	case inst.wasLate(now), c.mayHaveLostBroker(inst), c.areManyLate(now):
+	case inst.wasLate(now), c.areManyLate(now):
 		return inst.silentSince().Add(gracePeriod)
 	case inst.mayReconnect: // Its connection may have lasted until just before the next heartbeat.
-		return inst.silentSince().Add(c.beat + nodeLease)
+		end = inst.silentSince().Add(c.beat + nodeLease)
 	}
-	return time.Time{}
+	if c.mayHaveLostBroker(inst) {
+		// Thousands of nodes take a while to reconnect, so the rest get more time while some are still returning.
+		whileReturning := earlierOf(c.restoredAt.Add(nodeLease/2), inst.silentSince().Add(gracePeriod))
+		end = laterOf(end, laterOf(c.pacedDeadline(inst), whileReturning))
+	}
+	return end
 }
 
 // areManyLate reports whether more than 30 % of the live instances had a late heartbeat recently. The threshold

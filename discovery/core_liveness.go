@@ -66,6 +66,9 @@ type liveness struct {
 // isSuspect reports whether the instance is hidden because it does not answer.
 func (l *liveness) isSuspect() bool { return !l.suspectSince.IsZero() }
 
+// hasStalled reports whether a suspect instance still had its connection when it fell silent, and was not restarted.
+func (l *liveness) hasStalled() bool { return !l.noResponders && !l.replaced }
+
 // clearSuspicion discards the results of failed probes, and ends an open poll.
 func (l *liveness) clearSuspicion() {
 	l.refuted = false
@@ -103,6 +106,7 @@ func (r *registry) recordAlive(now time.Time, inst *instance) {
 	inst.lastHeard, inst.replaced = now, false
 	inst.clearSuspicion()
 	if restored {
+		r.restoredAt = now
 		r.emit(now, Event{Type: EventNodeRestored, Node: inst.head.Node, Reason: "it answers again", isMinor: true})
 	}
 }
@@ -285,10 +289,9 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 			inst.presentSince = now
 		}
 		inst.reason = fmt.Sprintf("%s, but %s sees it", res.reason, res.seenBy)
-		if now.Sub(inst.presentSince) < nodeLease {
-			// A paced instance was missed later. A probe that ends with the lease makes up for that.
+		if end := c.leaseEnd(inst, res.seenBy); now.Before(end) {
 			if inst.isPaced() {
-				inst.retryAt = earlierOf(inst.retryAt, inst.presentSince.Add(nodeLease-maxProbeTries*probeWait))
+				inst.finishProbeAt(now, end)
 			}
 			return
 		}
@@ -309,6 +312,9 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	// Wait for the second round, so that a connection that was reset has time to return.
 	case res.seenBy == "" && now.Sub(inst.absentSince) < secondRoundDelay:
 		inst.retryAt = inst.absentSince.Add(secondRoundDelay)
+	// A broker may drop a paced node after a pause of only 4 seconds, which must not be enough for an eviction.
+	case inst.isPaced() && inst.hasStalled() && now.Before(c.pacedDeadline(inst)):
+		inst.retryAt = earlierOf(inst.retryAt, c.pacedDeadline(inst))
 	case c.inGracePeriod(now, inst):
 		// Probe when the grace period ends, so that the backoff does not delay the eviction further.
 		if end := c.graceEnd(now, inst); end.Before(inst.retryAt) {

@@ -103,6 +103,37 @@ func (l *liveness) isPaced() bool { return l.pace != nil && l.pace.Cycle > 0 }
 // due. Between the turns of a paced instance, that is in the future.
 func (l *liveness) silentSince() time.Time { return laterOf(l.lastHeard, l.excusedUntil) }
 
+// pacedDeadline returns when the vote on a silent, paced instance must begin, so that it ends within nodeLease of the
+// node's last heartbeat to any registrar. A registrar that has noticed the silence late still probes for about half of
+// that time.
+func (r *registry) pacedDeadline(inst *instance) time.Time {
+	lastBeat := inst.silentSince()
+	if !inst.mayReconnect { // Otherwise the node skips no beat.
+		lastBeat = laterOf(inst.lastHeard, lastBeat.Add(r.beat-time.Duration(inst.pace.Stride)*r.beat))
+	}
+	return laterOf(lastBeat, inst.suspectSince.Add(-nodeLease/2)).Add(nodeLease - pollTimeout)
+}
+
+// leaseEnd returns until when inst may fail its probes while a source sees it. A node that answers in the ring is not
+// frozen, so pacing does not change its lease.
+func (r *registry) leaseEnd(inst *instance, seenBy string) time.Time {
+	if inst.isPaced() && seenBy == sourceBrokers {
+		return r.pacedDeadline(inst)
+	}
+	return inst.presentSince.Add(nodeLease)
+}
+
+// finishProbeAt moves the next probe, if necessary, so that one times out at end.
+func (l *liveness) finishProbeAt(now, end time.Time) {
+	const longest = maxProbeTries * probeWait
+	switch start := end.Add(-longest); {
+	case !now.Before(start): // That probe has failed without a timeout.
+		l.retryAt = end
+	case l.retryAt.Add(longest + probeWait).After(start): // There is no time for another before it.
+		l.retryAt = start
+	}
+}
+
 // suspectPaced handles a paced instance that has just become suspect. Its silence counts from now at the latest. The
 // other registrars are told, because their turns may be seconds away.
 func (c *core) suspectPaced(now time.Time, inst *instance) {

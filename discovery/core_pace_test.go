@@ -86,3 +86,35 @@ func TestCore_givesNoNegativeAnswerWhilePacedNodesAppear(t *testing.T) {
 		}
 	}
 }
+
+// Rule 23.
+func TestCore_pacedNodesOfALostBrokerGetMoreTimeWhileOthersReturn(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 0)
+	begun, inst := b.now, b.takeTurn(newAuthor(0), 1)
+	for n := range byte(5) {
+		b.takeTurn(newAuthor(n), 1)
+	}
+	b.pass(4 * benchBeat)
+	for n := range byte(5) {
+		b.failProbe(newAuthor(n), true, "")
+	}
+	for i, want := range []time.Duration{nodeLease - pollTimeout, 13 * time.Second, 17 * time.Second, gracePeriod} {
+		b.takeTurn(newAuthor(byte(i+1)), 12).lastLate = time.Time{} // Among five nodes, rule 16 would apply.
+		if got := b.graceEnd(b.now, inst).Sub(begun); got != want {
+			t.Errorf("after %d returns, the grace period is %v, want %v", i+1, got, want)
+		}
+		b.pass(4 * time.Second)
+	}
+}
+
+func TestCore_anotherRegistrarsSuspicionTellsAPauseFromACrash(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 2), newAuthor(1)
+	inst := b.takeTurn(a, 12)
+	b.pass(7 * benchBeat)
+	b.handleSuspects(b.now, []sighting{{a.head, 4 * benchBeat}})
+	if !b.mayHaveStalled(inst, b.now) {
+		t.Error("an eviction before this registrar's turn counts as a crash")
+	}
+}

@@ -207,6 +207,9 @@ func (r *registry) mayWork(now time.Time) (nodes []identity.NodeID) {
 // sooner than a pause. An instance whose eviction waited for a mass failure or a proxy has had its time to return.
 func (r *registry) mayHaveStalled(inst *instance, evicted time.Time) bool {
 	silence := evicted.Sub(inst.silentSince())
+	if !inst.reportedSilent.IsZero() { // Another registrar's turn may have come sooner (rule 22).
+		silence = max(silence, evicted.Sub(laterOf(inst.lastHeard, inst.reportedSilent)))
+	}
 	return silence >= r.beat+stallTime && silence < massFailureHold && !inst.isReconnecting()
 }
 

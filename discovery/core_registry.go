@@ -46,6 +46,7 @@ type registry struct {
 	dropped       []*instance // forgotten instances whose actors are still in the index
 	events        []Event
 	absent        map[string]time.Time // until when names are expected back (rule 20)
+	restoredAt    time.Time            // when a suspect instance last answered again
 
 	// tombstoneVersion increases whenever tombstones changes, which shows that the state must be saved.
 	tombstoneVersion uint64

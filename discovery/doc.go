@@ -99,9 +99,11 @@
 //     The interval grows with the cluster, to 2 s from 512 instances on, unless rule 21 applies. Each heartbeat says
 //     when its receiver gets the next, and silence counts from then. So no registrar relies on another to hear a
 //     node. One that suspects a paced instance asks the others to probe it. No node is paced while a registrar is of
-//     an earlier release, or gets no reports of closed connections.
+//     an earlier release, or gets no reports of closed connections. A paced instance whose probes time out is
+//     evicted 10 s after its last heartbeat to any registrar, whether or not a broker still sees it.
 //  23. Lost brokers. If a paced instance vanishes while more than three are failing, and neither a broker nor the
-//     ring reports its end, its broker may have died. It is evicted only after 20 s of silence.
+//     ring reports its end, its broker may have died. It is evicted only after 10 s of silence, or up to 20 s while
+//     other instances keep returning.
 //
 // # How a death is noticed
 //

@@ -126,11 +126,12 @@ func tryPacing(w *world, stride int) {
 	for _, n := range moving {
 		n.bus.Disconnect()
 	}
-	c.wantAfter(12*time.Second, "a broker has died", len(moving), 0)
+	c.wantAfter(7*time.Second, "a broker has died", len(moving), 0)
 	for _, n := range moving {
 		n.bus.Reconnect()
 	}
 	c.wantAfter(0, "its nodes are back", 0, 0)
+	wait(5 * time.Second) // The gossip notices the death.
 	c.addRegistrar()
 	c.wantAfter(settleTime, "the registrar has restarted", 0, 0)
 	wait(15 * time.Second)
@@ -146,8 +147,8 @@ func tryPacing(w *world, stride int) {
 	c.frozen.Store(n.subjects.Probe(n.id.UUID), true)
 	n.bus.frozen.Store(true)
 	c.wantAfter(5*time.Second, "a node is frozen", 1, 1)
-	c.wantAfter(5*time.Second, "during its lease", 1, 1)
-	c.wantAfter(5*time.Second, "after its lease", 0, 2)
+	c.wantAfter(2*time.Second, "during its lease", 1, 1)
+	c.wantAfter(3*time.Second+pollTimeout, "after its lease", 0, 2)
 
 	c.registrars[0].bus.silent.Store(true)
 	c.wantAfter(10*time.Second, "a registrar is cut off", 0, 2)

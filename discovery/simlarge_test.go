@@ -27,6 +27,9 @@ const actorsPerLargeNode = 10
 // test shows the protocol's delays and messages, and not what a machine can carry.
 func TestLongLargeCluster(t *testing.T) {
 	testkit.Long(t)
+	if *largeNodes < largeCluster {
+		t.Fatalf("-large.nodes must be at least %d", largeCluster)
+	}
 	sim.Bubble(t, func(t *testing.T) {
 		w := &largeWorld{T: t, bus: transport.NewMemory().Attach()}
 		defer w.close()
@@ -42,8 +45,8 @@ func TestLongLargeCluster(t *testing.T) {
 			w.startRegistrar(1)
 		})
 		w.phase("settling", 0, func() { wait(lateFor + nodeLease) })
-		w.phase("a node is killed", 2*time.Second, w.killNode)
-		w.phase("a node is frozen", 2*nodeLease, func() { w.freezeNode() })
+		w.phase("a node is killed", time.Second, w.killNode)
+		w.phase("a node is frozen", nodeLease+pollTimeout, func() { w.freezeNode() })
 		w.phase("a third of the nodes is killed", 2*massFailureHold, func() {
 			for range len(w.nodes) / 3 {
 				w.killNode()

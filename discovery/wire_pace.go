@@ -8,8 +8,8 @@ import (
 
 // Bounds of paced heartbeats (rule 22). All times in this file are in beats, which are intervals of unpaced heartbeats.
 const (
-	// maxStride is the longest time between two heartbeats of a node. A longer one would delay the eviction of a frozen
-	// node, which brokers disconnect after 6 to 8 seconds.
+	// maxStride is the longest time between two heartbeats of a node. A node may freeze at any time between
+	// them, so with a longer one, a shorter pause would get it evicted.
 	maxStride = 4
 	// maxTurns is the most registrars that take turns. With more, heartbeats are not paced.
 	maxTurns = 16
