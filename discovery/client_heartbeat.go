@@ -11,10 +11,13 @@ func (c *Client) heartbeat() {
 	ticker := time.NewTicker(c.cfg.Heartbeat)
 	defer ticker.Stop()
 	var settled progress
-	for last := time.Now(); ; last = time.Now() {
+	last := time.Now()
+	for {
 		select {
 		case <-ticker.C:
-			settled = c.beat(settled, time.Since(last) >= 2*c.cfg.Heartbeat)
+			now := time.Now() // Before the beat, because ticks are also lost while it waits for the lock.
+			settled = c.beat(settled, now.Sub(last) >= 2*c.cfg.Heartbeat)
+			last = now
 		case <-c.done.Done():
 			return
 		}
@@ -32,7 +35,8 @@ func (c *Client) beat(settled progress, wasPaused bool) progress {
 	}
 	turns, isPaced := c.pacer.tick(mayReconnect)
 	// A registrar that has missed an operation must not wait for its turn to notice that.
-	if !isPaced || c.log.progress != settled || len(c.unsent.ops) > 0 {
+	hasWritten := c.log.progress != settled || len(c.unsent.ops) > 0
+	if !isPaced || hasWritten || c.pacer.isDueForAll() {
 		c.enqueueHead("")
 	}
 	// A turn has another subject than the operations, and may overtake them. With the newest head, it would then cause

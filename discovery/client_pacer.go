@@ -10,6 +10,10 @@ import (
 // registrars learn of that one, so the node does not switch back and forth.
 const unpacedBeats = 60
 
+// toAllBeats is how often a paced node sends a heartbeat to all registrars. Otherwise a registrar that has no gossip
+// with the others, and whose roll call was lost, would never hear the node.
+const toAllBeats = 120
+
 // A pacer decides which registrars get a node's heartbeats, and when (rule 22). It has no clock, and counts time in
 // calls of tick. It is not safe for concurrent use.
 type pacer struct {
@@ -40,6 +44,9 @@ type turn struct {
 func newPacer(node identity.UUID) *pacer { return &pacer{beat: 1 + int(entryHash(node, 0)%(1<<16))} }
 
 func (p *pacer) isPaced() bool { return len(p.receivers) > 0 }
+
+// isDueForAll reports whether all registrars get a heartbeat at this beat, even if the node is paced.
+func (p *pacer) isDueForAll() bool { return p.beat%toAllBeats == 0 }
 
 // gap returns the time between two heartbeats. A node that may reconnect skips no beat, because its time to return
 // counts from its first missing heartbeat (rule 21).

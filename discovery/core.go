@@ -49,6 +49,7 @@ type core struct {
 	// hasAdvisories says that brokers report closed connections. Otherwise only missing heartbeats show that a
 	// process was killed, so this registrar needs all of them and takes no turns (rule 22).
 	hasAdvisories   bool
+	nodesPerStride  int // largeCluster, except in tests
 	rotation        rotation
 	newSuspects     []sighting // paced instances that have become suspect since the last tick
 	severalFailedAt time.Time  // when more than massFailureMin instances were last failing
@@ -122,6 +123,7 @@ func newCore(now time.Time, id identity.UUID, name string, s subjects, beat time
 		behind:  make(map[identity.UUID]lag),
 	}
 	c.registrars.self = knownRegistrar{Member: Member{Name: name, ID: id}, alive: true, firstSeen: now}
+	c.nodesPerStride = largeCluster
 	c.rotation.takesTurns = make(map[string]bool)
 	c.warmUp(now)
 	return c

@@ -47,15 +47,15 @@ func (c *core) updateRotation() {
 	c.rotation = r
 }
 
-// strideFor returns the stride for a node that now has the current one. It rises by one for every largeCluster
+// strideFor returns the stride for a node that now has the current one. It rises by one for every nodesPerStride
 // instances, and falls only at half of that size, so that registrars with slightly different counts agree.
 func (c *core) strideFor(now time.Time, current uint8) uint8 {
 	if c.rotation.isRefused || current == 0 && c.rotation.isUnknown {
 		return 0
 	}
-	stride := max(int(current), c.live/largeCluster)
+	stride := max(int(current), c.live/c.nodesPerStride)
 	if now.Sub(c.started) >= countTime {
-		stride = min(stride, 2*c.live/largeCluster)
+		stride = min(stride, 2*c.live/c.nodesPerStride)
 	}
 	return uint8(min(stride, maxStride))
 }
@@ -79,6 +79,9 @@ func (c *core) handlePace(now time.Time, inst *instance, p *pace) {
 	// Nodes start unpaced, so this one has been up for a while without being heard here. Others may follow.
 	if isFirst && inst.isPaced() {
 		c.incompleteUntil = now.Add(2 * c.beat)
+		if !p.isTurn() && now.Sub(c.lastRollCall) > nodeLease { // They may not know this registrar.
+			c.rollCall(now)
+		}
 	}
 	if stride := c.strideFor(now, p.Stride); stride != p.Stride || stride > 0 && p.Sum != c.rotation.sum {
 		c.sendOffer(now, inst)

@@ -118,3 +118,18 @@ func TestCore_anotherRegistrarsSuspicionTellsAPauseFromACrash(t *testing.T) {
 		t.Error("an eviction before this registrar's turn counts as a crash")
 	}
 }
+
+func TestCore_repeatsItsRollCallForUnknownPacedNodes(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 0)
+	begun := b.now
+	for n := range byte(2) {
+		h := newAuthor(n).head
+		m := &message{Kind: kindUpdate, Update: &update{Head: h}, Pace: &pace{Stride: 1, Cycle: 1}}
+		b.step(input{message: m, subject: b.subjects.Log(h.Node.UUID.String())})
+		b.pass(benchBeat)
+	}
+	if !b.lastRollCall.Equal(begun) {
+		t.Errorf("the last roll call was at %v, want only one at %v", b.lastRollCall, begun)
+	}
+}

@@ -67,10 +67,16 @@ func (c *pacedCluster) wantIdle(when string, paced, cycle int) {
 	c.Helper()
 	const beats = 12
 	r := c.registrars[len(c.registrars)-1]
-	var heartbeats atomic.Int64
+	var heartbeats, toAll atomic.Int64
 	wait(0)
 	for _, subject := range []string{r.subjects.Log("*"), r.subjects.Inbox(r.id, "*")} {
-		stop, err := r.bus.Subscribe(subject, "", func(_, _ string, _ []byte) { heartbeats.Add(1) })
+		stop, err := r.bus.Subscribe(subject, "", func(_, _ string, data []byte) {
+			if m, _ := decodeMessage(data); m.Pace != nil && !m.Pace.isTurn() {
+				toAll.Add(1)
+			} else {
+				heartbeats.Add(1)
+			}
+		})
 		if err != nil {
 			c.Fatal(err)
 		}
@@ -78,6 +84,9 @@ func (c *pacedCluster) wantIdle(when string, paced, cycle int) {
 	}
 	before := r.bus.requests.Load()
 	wait(beats * defaultHeartbeat)
+	if got := int(toAll.Load()); got > paced {
+		c.Errorf("%s: %d paced nodes send %d heartbeats to all, want at most one each", when, paced, got)
+	}
 	want := paced*beats/cycle + (len(c.nodes)-paced)*beats
 	if got, probes := int(heartbeats.Load()), r.bus.requests.Load()-before; got != want || probes != 0 {
 		c.Errorf("%s: %d heartbeats and %d probes, want %d and none", when, got, probes, want)
@@ -154,4 +163,21 @@ func tryPacing(w *world, stride int) {
 	c.wantAfter(10*time.Second, "a registrar is cut off", 0, 2)
 	c.registrars[0].bus.silent.Store(false)
 	c.wantAfter(5*time.Second, "it is back", 0, 2)
+}
+
+func TestPacing_reachesARegistrarWhoseRollCallWasLost(t *testing.T) {
+	inBubble(t, func(w *world) {
+		cfg := RegistrarConfig{Disconnects: func(func(string)) (func(), error) { return func() {}, nil }}
+		first := w.registrarOf(cfg)
+		first.onLoop(func() { first.core.nodesPerStride = 1 })
+		n := w.node("n")
+		n.register("bob")
+		wait(settleTime)
+		n.bus.silent.Store(true)
+		second := w.registrarOf(cfg)
+		wait(warmUpTime)
+		n.bus.silent.Store(false)
+		wait(toAllBeats * defaultHeartbeat)
+		second.wantNames("without gossip", "bob")
+	})
 }
