@@ -139,7 +139,7 @@ func (r *simRegistrar) failing(since time.Duration) (failing, live int) {
 
 // checkEvicted checks that r does not accept the eviction of an instance that it hears (I6).
 func (r *simRegistrar) checkEvicted(truth *simNode) {
-	if truth.lives && !truth.forced && !r.forced && r.w.now-r.w.trouble[r.slot][truth.slot] > simLease {
+	if truth.lives && !truth.forced && !r.forced && r.w.now-r.hearsSince(truth) > simLease {
 		r.w.fail("I6: %v has %v evicted, which it hears", r, truth)
 	}
 }
@@ -163,11 +163,11 @@ func (r *simRegistrar) check() {
 	}
 	r.checkWatch()
 	r.checkBounds()
-	for slot, o := range r.w.nodes {
+	for _, o := range r.w.nodes {
 		if o == nil {
 			continue
 		}
-		if r.w.now-max(r.w.trouble[r.slot][slot], r.started) > simHealed {
+		if r.w.now-max(r.hearsSince(o), r.started) > simHealed {
 			r.checkLive(o)
 		}
 	}
@@ -194,7 +194,7 @@ func (r *simRegistrar) checkLive(o *simNode) {
 
 // checkDead checks an instance that ended (I2).
 func (r *simRegistrar) checkDead(o *simNode, inst *instance) {
-	if !inst.lastHeard.IsZero() && r.core.now.Sub(inst.lastHeard) > simStale && r.core.registry.state(inst) == StateUp {
+	if !inst.lastHeard.IsZero() && r.core.now.Sub(inst.lastHeard) > simStale+r.w.longestCycle && r.core.registry.state(inst) == StateUp {
 		r.w.fail("I2: %v has %v up, which ended at %v and was heard last %v ago", r, o, o.died, r.core.now.Sub(inst.lastHeard))
 	}
 }
@@ -269,6 +269,8 @@ func (w *simWorld) checkConvergence() {
 			switch {
 			case inst == nil || r.core.registry.state(inst) != StateUp || inst.isBehind():
 				w.fail("I4: %v does not have %v", r, o)
+			case !o.sendsTo(r):
+				w.fail("I4: %v gets no heartbeats of %v", r, o)
 			case inst.log.Seq != o.log.Seq || inst.log.Hash != o.log.Hash || len(inst.log.slots) != len(o.log.Entries):
 				w.fail("I4: %v has %v at %d of %d", r, o, inst.log.Seq, o.log.Seq)
 			}

@@ -26,6 +26,10 @@ type simNode struct {
 	actors    []identity.UUID
 	wrote     []time.Duration // when each operation was written
 
+	pacer      *pacer // nil if it never paces, like a node of an earlier release
+	atLastBeat progress
+	skipped    [simRegistrars]time.Duration // when each registrar was last seen to have no turns
+
 	probeSubject, ackSubject, logSubject string
 }
 
@@ -51,9 +55,13 @@ func (w *simWorld) startNode(slot int) {
 	for i := range w.registrars {
 		w.recordTrouble(i, slot, w.now)
 	}
+	if w.isPaced() && (slot > 0 || w.chance(0.5)) {
+		o.pacer = newPacer(id)
+		o.pacer.beat += w.rng.IntN(toAllBeats) // All seeds have the same uuids.
+	}
 	o.publish("")
-	w.every(simBeat, func() bool {
-		o.act(func() { o.publish("") })
+	w.every(w.beat, func() bool {
+		o.beat()
 		return o.lives
 	})
 	o.work()
@@ -108,6 +116,9 @@ func (o *simNode) write(step op) {
 
 func (o *simNode) publish(reply string, steps ...op) {
 	m := &message{Kind: kindUpdate, Update: &update{Head: o.log.Stamp(o.head), Ops: steps}}
+	if o.pacer != nil && len(steps) == 0 {
+		m.Pace = o.pacer.pace(0)
+	}
 	o.w.toRegistrars(o, o.logSubject, reply, m)
 }
 
@@ -117,6 +128,9 @@ func (o *simNode) receive(reply string, m *message) {
 		switch m.Kind {
 		case kindAck:
 			o.acked = max(o.acked, m.Update.Head.Seq)
+		case kindOffer:
+			o.pacer.accept(m.Offer)
+			o.recordCycle()
 		case kindPull:
 			for _, part := range updateMessages(o.log.Snapshot(o.head, partSize)) {
 				o.w.toRegistrars(o, reply, o.ackSubject, part)

@@ -25,7 +25,8 @@ type simRegistrar struct {
 	busSilent   bool          // the bus carries nothing, but reports no error
 	health      int
 	healthSince time.Duration
-	sees        [simRegistrars]bool // the registrars that its gossip reports as alive
+	sees        [simRegistrars]bool          // the registrars that its gossip reports as alive
+	introduced  [simRegistrars]identity.UUID // those that it has told whether it takes turns
 	started     time.Duration
 	stopped     time.Duration // when it went down last
 
@@ -56,7 +57,10 @@ func (r *simRegistrar) member() Member {
 func (r *simRegistrar) start() {
 	r.id = r.w.uuid('r')
 	r.name, r.inbox = r.id.String(), r.w.subjects.Inbox(r.id, "")
-	r.core = newCore(r.clock(), r.id, r.String(), r.w.subjects, simBeat)
+	r.core = newCore(r.clock(), r.id, r.String(), r.w.subjects, r.w.beat)
+	if r.w.isPaced() {
+		r.offerPacing()
+	}
 	r.sees = [simRegistrars]bool{}
 	r.health = 0
 	r.paused = false
@@ -72,7 +76,7 @@ func (r *simRegistrar) start() {
 		return r.core == c
 	}
 	tick()
-	r.w.every(simBeat/5, tick)
+	r.w.every(r.w.beat/5, tick)
 }
 
 // tick passes a tick to the core, with what the gossip has noticed by now.
@@ -88,6 +92,7 @@ func (r *simRegistrar) tick() {
 		}
 		if r.sees[i] && other.up() {
 			s.alive = append(s.alive, other.member())
+			r.introduce(other)
 		}
 	}
 	r.step(input{tick: s})
@@ -175,7 +180,7 @@ func (r *simRegistrar) publish(subject, reply string, m *message) {
 	for _, o := range w.nodes {
 		if o != nil && subject == w.roll && w.bus.reaches(r.slot, o.at()) {
 			w.travel(4*time.Millisecond, func(until time.Duration) { w.recordTrouble(r.slot, o.slot, until) }, func() {
-				o.act(func() { o.publish(o.ackSubject) })
+				o.act(func() { o.answerRollCall(m) })
 			})
 			continue
 		}
@@ -208,7 +213,7 @@ func (r *simRegistrar) runProbe(p probe, try int) {
 	case r.busDown:
 		resultIn(0, probeResult{reason: errors.New("no connection").Error()})
 	case !r.busSilent && !listens:
-		resultIn(time.Millisecond, probeResult{dead: true, reason: "no responders"})
+		resultIn(time.Millisecond, probeResult{dead: true, noResponders: true, reason: "no responders"})
 	case !r.busSilent && !o.frozen && w.bus.reaches(r.slot, o.at()) && w.bus.reaches(o.at(), r.slot) && !w.chance(w.drop):
 		d := w.upTo(10 * time.Millisecond)
 		h := o.log.Stamp(o.head)
@@ -226,7 +231,7 @@ func (r *simRegistrar) runProbe(p probe, try int) {
 				resultIn(probeWait, probeResult{reason: "silent bus"})
 			default:
 				v := probeResult{dead: true, reason: "no answer"}
-				if w.oracle && o != nil && o.lives && w.bus.group[r.slot] == w.bus.group[o.at()] && w.chance(0.9) {
+				if w.oracle && o != nil && o.lives && w.bus.group[r.slot] == w.bus.group[o.at()] && w.chance(w.oracleRate) {
 					v.seenBy = sourceBrokers
 				}
 				resultIn(0, v)

@@ -41,24 +41,26 @@ func TestSimulator_invariantsHold_I1_I12(t *testing.T) {
 		}
 		return
 	}
-	simulate(t, simQuick)
+	simulate(t, corpus(t), *simFrom, simQuick)
 }
 
-func TestLongSimulator_invariantsHold(t *testing.T) { simulate(t, simLong*testkit.Long(t)) }
+func TestLongSimulator_invariantsHold(t *testing.T) {
+	simulate(t, corpus(t), *simFrom, simLong*testkit.Long(t))
+}
 
-// simulate runs the seeds of the corpus, and count others.
-func simulate(t *testing.T, count int) {
+// simulate runs the known seeds, and count others above from.
+func simulate(t *testing.T, known []uint64, from uint64, count int) {
 	const replay = "-run TestSimulator_invariantsHold -seed"
-	for _, seed := range corpus(t) {
+	for _, seed := range known {
 		if failure := newSim(seed).run(); failure != "" {
 			t.Errorf("seed %d of the corpus: %s (%s %d)", seed, failure, replay, seed)
 		}
 	}
-	last := *simFrom + uint64(count)
+	last := from + uint64(count)
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // Simulations are small, and many.
 	start := time.Now()
 	var seed atomic.Uint64
-	seed.Store(*simFrom)
+	seed.Store(from)
 	var wg sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
@@ -77,7 +79,7 @@ func simulate(t *testing.T, count int) {
 		})
 	}
 	wg.Wait()
-	ran := seed.Load() - *simFrom - uint64(runtime.GOMAXPROCS(0))
+	ran := seed.Load() - from - uint64(runtime.GOMAXPROCS(0))
 	t.Logf("%d seeds in %v, %.0f a second", ran, time.Since(start).Round(time.Millisecond), float64(ran)/time.Since(start).Seconds())
 }
 
@@ -114,6 +116,7 @@ func TestLongSimulator_sameSeedSameRun(t *testing.T) { runTwice(t, 20*testkit.Lo
 // runTwice checks that a second simulation of each seed does the same as the first.
 func runTwice(t *testing.T, seeds int) {
 	for seed := range uint64(seeds) {
+		seed += seed % 2 * simPaced
 		a, b := newSim(seed), newSim(seed)
 		if x, y := a.run(), b.run(); x != y || a.trace != b.trace || a.steps != b.steps {
 			t.Errorf("seed %d: %d steps, trace %x, %q; again %d, %x, %q", seed, a.steps, a.trace, x, b.steps, b.trace, y)

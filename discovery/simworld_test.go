@@ -38,8 +38,12 @@ type simWorld struct {
 	roll       string // the subject of roll calls
 	ids        uint64
 
+	beat, end    time.Duration
+	longestCycle time.Duration // the longest time between two turns of a registrar so far; 0 without pacing
+
 	bus, ring  simNet
-	oracle     bool // brokers report their subscriptions
+	oracleRate float64 // how often the brokers' report has a node that subscribes
+	oracle     bool    // brokers report their subscriptions
 	advisories bool
 	drop       float64 // probabilities for each message, on bus and gossip
 	dup, delay float64
@@ -137,7 +141,10 @@ func (w *simWorld) addToTrace(slot int, o output) {
 }
 
 // newSim prepares a simulation.
-func newSim(seed uint64) *simWorld {
+func newSim(seed uint64) *simWorld { return newSimWith(seed, (*simWorld).planFaults) }
+
+// newSimWith prepares a simulation with the faults that plan schedules.
+func newSimWith(seed uint64, plan func(*simWorld)) *simWorld {
 	w := &simWorld{seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), instances: make(map[identity.UUID]*simNode)}
 	var err error
 	if w.subjects, err = newSubjects(""); err != nil {
@@ -145,6 +152,12 @@ func newSim(seed uint64) *simWorld {
 	}
 	w.roll = w.subjects.RollCall()
 	w.oracle, w.advisories = w.chance(0.5), w.chance(0.5)
+	w.oracleRate = 0.9
+	w.beat, w.end = simBeat, simChaos+simCalm
+	if w.isPaced() {
+		w.beat, w.advisories = defaultHeartbeat, true
+		w.end += nodeLease // A grace period may begin a cycle later.
+	}
 	for i := range w.registrars {
 		w.registrars[i] = &simRegistrar{w: w, slot: i}
 		w.registrars[i].start()
@@ -152,7 +165,7 @@ func newSim(seed uint64) *simWorld {
 	for i := range w.nodes {
 		w.startNode(i)
 	}
-	w.planFaults()
+	plan(w)
 	w.every(time.Second, func() bool {
 		w.markTrouble()
 		for _, r := range w.registrars {
@@ -169,14 +182,14 @@ func newSim(seed uint64) *simWorld {
 func (w *simWorld) run() string {
 	for len(w.queue) > 0 && w.failure == "" {
 		e := heap.Pop(&w.queue).(simEvent)
-		if e.at > simChaos+simCalm {
+		if e.at > w.end {
 			break
 		}
 		w.now = e.at
 		e.do()
 	}
 	if w.failure == "" {
-		w.now = simChaos + simCalm
+		w.now = w.end
 		w.checkConvergence()
 	}
 	return w.failure
