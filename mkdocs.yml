@@ -40,9 +40,14 @@ nav:
       - batches.md
       - queue.md
       - background.md
+      - retries.md
+      - unique.md
+      - trees.md
       - chains.md
       - schedules.md
+      - new-code.md
       - testing.md
+      - django-tests.md
       - failures.md
       - sessions.md
       - agents.md
