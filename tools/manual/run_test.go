@@ -44,9 +44,17 @@ func TestPages(t *testing.T) {
 	}
 	env = append(env, goEnv(t)...)
 	offline := fetchModules(t, root)
-	t.Run("README", func(t *testing.T) {
+	program, commands := stepsOfREADME(t)
+	t.Run("README-program", func(t *testing.T) {
 		t.Parallel()
-		followPage(t, "README.md", stepsOfREADME(t), env)
+		if offline != nil {
+			t.Skip(offline)
+		}
+		followPage(t, "README.md", program, append([]string{"CLONE=" + root}, env...))
+	})
+	t.Run("README-commands", func(t *testing.T) {
+		t.Parallel()
+		followPage(t, "README.md", commands, env)
 	})
 	for _, name := range slices.Concat(pagesOf(t, "Start"), pagesOf(t, "Guides"), pagesOf(t, "Go")) {
 		t.Run(strings.TrimSuffix(name, ".md"), func(t *testing.T) {
@@ -71,19 +79,23 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// stepsOfREADME returns the commands in the console blocks of README.md. It has no comments that steer the test, so each
-// query is repeated until it prints what the README shows.
-func stepsOfREADME(t *testing.T) []step {
+// stepsOfREADME returns the steps of README.md: those that save and run its Go program, and the tandem commands that
+// follow. The README has no comments that steer the test, so each query is repeated until it prints what the README shows.
+func stepsOfREADME(t *testing.T) (program, commands []step) {
 	t.Helper()
-	steps, err := parse(strings.NewReplacer("```sh", "```text", "```go", "```text").Replace(read(t, "README.md")))
-	if err != nil || len(steps) == 0 {
-		t.Fatalf("README.md: got %d commands and the error %v", len(steps), err)
+	steps, err := parse(strings.ReplaceAll(read(t, "README.md"), "```sh", "```text"))
+	if err != nil {
+		t.Fatalf("README.md: %v", err)
 	}
 	isQuery := regexp.MustCompile(`^tandem (actors|ps|explain)\b`).MatchString
 	for i := range steps {
 		steps[i].repeats = isQuery(steps[i].text)
 	}
-	return steps
+	first := slices.IndexFunc(steps, func(s step) bool { return strings.HasPrefix(s.text, "tandem ") })
+	if first <= 0 {
+		t.Fatal("README.md must show a Go program, and then tandem commands")
+	}
+	return steps[:first], steps[first:]
 }
 
 // followPage does the steps of a page on new machines.
