@@ -52,6 +52,7 @@ nav:
       - sessions.md
       - agents.md
       - who-stopped-it.md
+      - cancel-traces.md
       - registrar.md
   - Clients:
       - python.md
@@ -74,6 +75,7 @@ nav:
       - security.md
       - upgrades.md
       - monitoring.md
+      - traces.md
       - troubleshooting.md
   - Explanation:
       - how-it-works.md
