@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// The steps of "Changing the servers" in docs/machines.md end no term. The test mostly waits for registrars to settle.
+// The steps of "Change servers safely" in docs/servers.md end no term. The test mostly waits for registrars to settle.
 func TestLongSingleton_outlastsChangesOfTheRegistrars(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
