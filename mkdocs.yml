@@ -67,12 +67,18 @@ nav:
       - values.md
   - Operate:
       - machines.md
+      - spot.md
+      - servers.md
+      - recovery.md
       - pools.md
       - deploy.md
       - kubernetes.md
       - history.md
       - postgresql.md
       - security.md
+      - job-tokens.md
+      - stolen-machine.md
+      - nats.md
       - upgrades.md
       - monitoring.md
       - traces.md
