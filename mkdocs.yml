@@ -61,9 +61,14 @@ nav:
       - workers.md
   - Go:
       - go.md
+      - go-chat.md
       - go-service.md
       - go-background.md
+      - go-deploy.md
       - actors.md
+      - go-find.md
+      - nurseries.md
+      - go-calls.md
       - values.md
   - Operate:
       - machines.md

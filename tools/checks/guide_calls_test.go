@@ -7,13 +7,20 @@ import (
 	"testing"
 )
 
+// actorGuides are the pages that teach Go actors.
+var actorGuides = []string{"docs/go.md", "docs/go-chat.md", "docs/actors.md", "docs/go-find.md", "docs/nurseries.md", "docs/go-calls.md"}
+
 // TestDocs_goGuidesShowWhatTheyName fails if the text of a Go guide names a function, method or type of the library
 // that no block of Go in the guides uses. A reader would have to guess its signature.
 func TestDocs_goGuidesShowWhatTheyName(t *testing.T) {
 	t.Parallel()
 	api := text(t, "cluster/api.txt") + text(t, "clustertest/api.txt") + text(t, "fault/api.txt")
-	code := strings.Join(goBlock.FindAllString(text(t, "docs/go.md")+text(t, "docs/actors.md"), -1), "\n")
-	for _, page := range []string{"docs/go.md", "docs/actors.md"} {
+	var blocks []string
+	for _, page := range actorGuides {
+		blocks = append(blocks, goBlock.FindAllString(text(t, page), -1)...)
+	}
+	code := strings.Join(blocks, "\n")
+	for _, page := range actorGuides {
 		for _, name := range notShown(text(t, page), code, api) {
 			t.Errorf("%s names %s, but no block of Go in the guides shows it", page, name)
 		}

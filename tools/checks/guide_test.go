@@ -21,7 +21,7 @@ func TestDocs_goCodeIsFromExamples(t *testing.T) {
 			}
 		}
 	}
-	for _, page := range []string{"docs/go.md", "docs/go-background.md", "docs/actors.md", "docs/values.md", "docs/registrar.md"} {
+	for _, page := range slices.Concat(actorGuides, []string{"docs/go-background.md", "docs/values.md", "docs/registrar.md"}) {
 		for _, block := range goBlock.FindAllString(text(t, page), -1) {
 			code := unindented(strings.TrimSuffix(strings.TrimPrefix(block, "```go\n"), "```"))
 			has := strings.Contains
