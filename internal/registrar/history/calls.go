@@ -114,7 +114,7 @@ func (h *History) storeCalls(records []*journal.RunRecord) {
 // be set to keep its jobs' data out of the history. Only its node knows that, so a missing answer counts as a refusal.
 // Nodes that are dead or silent are not asked.
 func (h *History) hidePrivate(records []*journal.RunRecord) {
-	c := h.nodeSnapshot()
+	c := h.snapshotOf(everyNode)
 	actors := make(map[identity.NodeID][]identity.ActorID)
 	for _, r := range records {
 		a := actorToAsk(r)

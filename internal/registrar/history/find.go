@@ -35,7 +35,7 @@ func (h *History) Page(q journal.RunQuery) journal.RunList {
 
 // searchRuns is the [runFinder] that also asks nodes.
 func searchRuns(h *History, q journal.RunQuery) (journal.RunList, queue.SortIDs) {
-	s := h.newSearch(q, h.nodeSnapshot())
+	s := h.newSearch(q, h.snapshotOf(everyNode))
 	if q.ID != "" {
 		s.lookUp()
 	} else {
@@ -372,7 +372,7 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	}
 	record := *e.Record
 	// A run on a silent node is shown as unknown, with a forecast of when it will be declared lost.
-	judged := []journal.Run{h.nodeSnapshot().displayedRun(e)}
+	judged := []journal.Run{h.snapshotOf(everyNode).displayedRun(e)}
 	h.forecast(judged)
 	record.Run = judged[0]
 	// Users must not see two things that earlier releases left in records: the tags for Python types in the summary of

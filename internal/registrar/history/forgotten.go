@@ -73,7 +73,7 @@ func (h *History) watchForgotten() {
 		}
 		busy, _ := h.entries.BusyNodes(h.lifetime) // After an error, the next audit tries again.
 		// Skip the nodes that left the last question unanswered. Only an answer can prove that a run is missing.
-		due := h.nodeSnapshot().where(func(n node) bool { return !n.isSilent && (asksAll || time.Since(n.reported) >= auditEvery) })
+		due := h.snapshotOf(everyNode).where(func(n node) bool { return !n.isSilent && (asksAll || time.Since(n.reported) >= auditEvery) })
 		forEachParallel(slices.DeleteFunc(due, func(id identity.NodeID) bool { return !busy[id.UUID] }), h.audit)
 	}
 }
@@ -107,7 +107,7 @@ func (h *History) settleForgotten() {
 		return
 	}
 	// A search without a query serves to ask the nodes. A run is denied if its node answers that it lacks the run.
-	s := h.newSearch(journal.RunQuery{}, h.nodeSnapshot())
+	s := h.newSearch(journal.RunQuery{}, h.snapshotOf(everyNode))
 	s.Entries = slices.DeleteFunc(due, func(e *store.Entry) bool { return e == nil || !e.IsOpen() || e.IsUnbegun() })
 	s.refreshFromNodes()
 	denied := slices.DeleteFunc(s.Entries, func(e *store.Entry) bool { return !s.isDenied(e) })

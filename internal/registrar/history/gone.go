@@ -72,7 +72,7 @@ func (h *History) takeGone(g queue.Gone, answer func(queue.Answer)) {
 		case g.By == g.Node:
 			how = "has stopped"
 		// This registrar does not know all nodes yet, so the node may be alive and merely not connected.
-		case !isRepeat && h.nodeSnapshot().incomplete != nil:
+		case !isRepeat && h.snapshotOf(everyNode).incomplete != nil:
 			return
 		case !isRepeat && h.answers(g.Node):
 			answer(queue.Answer{Refusal: queue.StillAnswers, Why: fmt.Sprintf("node %v still answers, so %v cannot speak for it; give each node its own state directory", g.Node, g.By)})

@@ -111,10 +111,8 @@ type nodeSnapshot struct {
 	mayLackEnds bool
 }
 
-// nodeSnapshot updates the table of live nodes from the registry, and returns a copy.
-func (h *History) nodeSnapshot() nodeSnapshot {
-	return h.snapshotOf(func(identity.NodeID, *node) bool { return true })
-}
+// everyNode makes snapshotOf copy all nodes.
+func everyNode(identity.NodeID, *node) bool { return true }
 
 // snapshotOf updates the table of live nodes from the registry, and copies those for which keep returns true. keep runs
 // under the table's lock.

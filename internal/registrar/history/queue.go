@@ -111,7 +111,7 @@ func (h *History) StandIn(id, owner string) error {
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	selection, c := queue.Selection{Owner: owner}, h.nodeSnapshot()
+	selection, c := queue.Selection{Owner: owner}, h.snapshotOf(everyNode)
 	if id != "" {
 		selection = queue.Selection{Run: found[0].ID(), Owner: found[0].Record.Run.By}
 	}

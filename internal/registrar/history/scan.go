@@ -24,7 +24,7 @@ func (h *History) ScanSorted(q journal.RunQuery) (journal.RunList, queue.SortIDs
 
 // scanRuns is the [runFinder] that reads only the store.
 func scanRuns(h *History, q journal.RunQuery) (journal.RunList, queue.SortIDs) {
-	c := h.nodeSnapshot()
+	c := h.snapshotOf(everyNode)
 	f, _ := h.readRuns(q, c) // f.Incomplete has the error.
 	list := journal.RunList{Runs: make([]journal.Run, len(f.Entries)), More: f.More, Doubt: uncertain.Reason(f.Incomplete), Oldest: f.Oldest.UTC(), Trimmed: f.Trimmed}
 	for i, e := range f.Entries {
