@@ -56,8 +56,11 @@ nav:
       - registrar.md
   - Clients:
       - python.md
+      - python-values.md
       - typescript.md
       - gateway.md
+      - gateway-programs.md
+      - gateway-runs.md
       - workers.md
   - Go:
       - go.md
