@@ -188,9 +188,24 @@ func (m *Manager) forget(r *run) {
 	if m.attempts[r.currentLogID()] == r {
 		delete(m.attempts, r.currentLogID())
 	}
-	m.retried = slices.DeleteFunc(m.retried, func(other *run) bool { return other == r })
-	m.ended = slices.DeleteFunc(m.ended, func(other *run) bool { return other == r })
+	m.retried = without(m.retried, r)
+	m.ended = without(m.ended, r)
 	m.outputs.remove(r.output)
+}
+
+// without removes p from list, which has it at most once. That is cheap for the oldest element and for recent ones, so
+// the end of a short run need not visit all the runs that the node keeps.
+func without[T any](list []*T, p *T) []*T {
+	if len(list) > 0 && list[0] == p {
+		list[0] = nil
+		return list[1:]
+	}
+	for i, other := range slices.Backward(list) {
+		if other == p {
+			return slices.Delete(list, i, i+1)
+		}
+	}
+	return list
 }
 
 const (

@@ -117,7 +117,7 @@ func (c *outputCache) open() *output {
 
 // remove takes o out of the cache, and frees its frames and its result.
 func (c *outputCache) remove(o *output) {
-	c.all = slices.DeleteFunc(c.all, func(other *output) bool { return other == o })
+	c.all = without(c.all, o)
 	c.used -= o.memory
 	// A reader that is still attached can then tell how many frames it has missed.
 	*o = output{last: o.last, printed: o.printed}
@@ -159,7 +159,7 @@ func (c *outputCache) add(o *output, kind runs.Kind, data []byte, isText bool) {
 // finish marks o as the most recently ended output, and stores its result. A result that exceeds the whole cache is not
 // kept.
 func (c *outputCache) finish(o *output, result []byte) {
-	c.all = append(slices.DeleteFunc(c.all, func(other *output) bool { return other == o }), o)
+	c.all = append(without(c.all, o), o)
 	o.ended = true
 	if cap(result) <= c.total {
 		o.result = result
