@@ -120,6 +120,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	// A repeat with the same idempotency key must find this run even before the write is committed.
 	s.keys.markKeyTaken(&a.Record)
 	s.round.write(e)
+	s.round.ahead.keepNew(e)
 	s.round.noteRetry(r)
 	s.enqueue(e)
 	// A cancel of the run's batch or owner that is still under way takes this run, too.

@@ -21,8 +21,8 @@ const (
 	prefetchLifetime = 250 * time.Millisecond // After this, the next round drops the entries.
 )
 
-// A prefetchCache has the entries of waiting runs that were read before their turn. No node has ever had these runs, so
-// only this term changes them.
+// A prefetchCache has the entries of waiting runs that are new, or were read before their turn. No node has ever had
+// these runs, so only this term changes them.
 type prefetchCache struct {
 	since   time.Time
 	entries map[identity.UUID]*store.Entry
@@ -38,6 +38,15 @@ func (a *prefetchCache) expire(now time.Time) {
 }
 
 func (a *prefetchCache) has(id identity.UUID) bool { return a.entries[id] != nil }
+
+// keepNew adds a run that was just written, if its subqueue moves fast. Behind a backlog, its turn comes too late, so
+// half of the room is left to the runs that are read ahead.
+func (a *prefetchCache) keepNew(e *store.Entry) {
+	if a.taken[order.Subqueue(subqueueOf(&e.Record.Run))] > 0 && a.bytes < maxPrefetchBytes/2 && isCacheable(e) {
+		a.entries[e.ID()] = e
+		a.bytes += e.Size()
+	}
+}
 
 // readTaken loads the runs that were picked for nodes into rd.entries. The same read fetches others, the runs that a
 // request is about to change in bulk. Picked runs come from the prefetch cache if possible.

@@ -101,3 +101,19 @@ func TestAhead_readsEachRunOnceWhenBatchesAlternate(t *testing.T) {
 		}
 	})
 }
+
+func TestAhead_keepsNewRunsOfABusySubqueue(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.finishes(a, w.add())
+		ids := w.addMany(2)
+		w.ask(cancels(ids[0]))
+		before := w.reads
+		w.finishes(a, ids[1])
+		if reads := w.reads - before; reads > 0 {
+			t.Errorf("a new run has taken %d reads, want none", reads)
+		}
+		w.is(journal.RunCanceled, ids[0])
+		w.is(journal.RunOK, ids[1])
+	})
+}
