@@ -73,9 +73,8 @@ var columns = [...]struct{ name, typ string }{
 func (r row) values() [len(columns)]any {
 	var kind, state, subjects, words string
 	var run journal.Run
-	var key []byte
 	var claimed identity.UUID
-	var requested, priority, exit any
+	var key, requested, priority, exit any
 	switch {
 	case r.Record != nil:
 		kind = "run"
@@ -156,9 +155,12 @@ func timeOrNull(t time.Time) any {
 
 func uuid(id identity.UUID) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: true} }
 
-// uuidOrNull returns null for the zero id.
-func uuidOrNull(id identity.UUID) pgtype.UUID {
-	return pgtype.UUID{Bytes: id, Valid: id != identity.UUID{}}
+// uuidOrNull returns nil (NULL) for the zero id.
+func uuidOrNull(id identity.UUID) any {
+	if id == (identity.UUID{}) {
+		return nil
+	}
+	return uuid(id)
 }
 
 // uuids converts ids for use as a uuid[] argument.

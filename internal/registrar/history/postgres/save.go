@@ -161,18 +161,21 @@ var upsert = sync.OnceValue(func() string {
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
 	// All writers lock rows in the order of their ids, so that they do not deadlock.
 	slices.SortFunc(rows, func(a, b row) int { return bytes.Compare(new(a.ID())[:], new(b.ID())[:]) })
-	// The statement takes one array for each column.
-	ages := make([]pgtype.Interval, len(rows))
-	var arrays [len(columns)][]any
-	for c := range arrays {
-		arrays[c] = make([]any, len(rows))
-	}
+	// The statement takes one array for each column. That of a column without values is NULL, which unnest pads.
+	ages := make(pgtype.FlatArray[pgtype.Interval], len(rows))
+	var arrays [len(columns)]pgtype.FlatArray[any]
 	for i, r := range rows {
 		// Leave out what the queue no longer needs, such as the request of a run that has started.
 		r.Entry = r.WithoutSpent()
 		// The age is the time since the entry's last change, and is zero for a new entry.
 		ages[i] = pgtype.Interval{Microseconds: max(r.age, 0).Microseconds(), Valid: true}
 		for c, value := range r.values() {
+			if value == nil {
+				continue
+			}
+			if arrays[c] == nil {
+				arrays[c] = make([]any, len(rows))
+			}
 			arrays[c][i] = value
 		}
 	}
