@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/jsonscan"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/stack"
 	"github.com/tandem-actors/tandem/internal/base/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -54,7 +55,10 @@ func (p *Programs) TryQueue(ctx context.Context, r *runapi.Request, spec job.Spe
 	spec.Arg = slices.Clone(spec.Arg) // The start may outlast its caller.
 	id, done := r.Run, make(chan error, 1)
 	var starting sync.WaitGroup
-	starting.Go(func() { done <- g.queueDirectly(j, id, spec) })
+	starting.Go(func() {
+		stack.Grow()
+		done <- g.queueDirectly(j, id, spec)
+	})
 	select {
 	case err := <-done:
 		starting.Wait()
