@@ -20,22 +20,18 @@ const minLimit = 512 << 20
 
 // AllowHeadroom lets a small heap grow by about 16 MiB between two collections. By default it only doubles, so a busy
 // process with few live objects collects a hundred times a second. Larger heaps keep the default, the limit of [Apply]
-// still holds, and GOGC or a call of [debug.SetGCPercent] takes precedence. Only the owner of the process calls it.
+// still holds, and GOGC takes precedence. Only commands call AllowHeadroom.
 func AllowHeadroom() {
 	if limit := Get(); os.Getenv("GOGC") == "" && (limit == 0 || limit >= minLimit) {
 		retarget(100)
 	}
 }
 
-// retarget sets the target for the live heap, now and after each collection. It stops for good if the target is no
-// longer current, because the program has then set its own.
+// retarget sets the target for the live heap, now and after each collection. current is the target in effect.
 func retarget(current int) {
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/gogc:percent"}}
-	metrics.Read(samples)
-	if samples[1].Value.Uint64() != uint64(current) {
-		return
-	}
-	percent := percentFor(samples[0].Value.Uint64())
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	percent := percentFor(live[0].Value.Uint64())
 	if percent != current {
 		debug.SetGCPercent(percent)
 	}

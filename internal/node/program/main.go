@@ -16,7 +16,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/logging"
-	"github.com/tandem-actors/tandem/internal/base/memlimit"
 	"github.com/tandem-actors/tandem/internal/base/stopsignal"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
@@ -70,7 +69,6 @@ func (p Program) runProcess() error {
 		slog.SetDefault(p.Node.Logger)
 	}
 	cluster.RunChild(p.Node) // A child handles signals by itself, and must not take the port of the probes.
-	memlimit.AllowHeadroom()
 	otelsetup.ReportStart()
 	WarnOfIgnored(p.Node.Logger, os.Getenv, p.IsServer)
 	// The Config has these secrets, and the program's child processes must not inherit them.
