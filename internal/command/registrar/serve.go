@@ -99,7 +99,6 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	memlimit.Apply()
-	memlimit.AllowHeadroom()
 	ctx := cmd.Context()
 	s.Logger = logging.New(cmd.ErrOrStderr(), s.level)
 	shutdown, err := otelsetup.Start(ctx, "registrar", s.Logger)
