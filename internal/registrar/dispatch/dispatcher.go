@@ -68,10 +68,6 @@ type inbox struct {
 	calls   chan *call
 	bytes   atomic.Int64
 	reports chan NodeReport
-
-	// The next round waits for so many starts, until that time. Both belong to the event loop.
-	expected int
-	until    time.Time
 }
 
 // A call is a request, and the answer that it gets when its round is committed.
@@ -216,51 +212,14 @@ func (c *Config) answer(reply string, a queue.Answer) {
 	_ = c.Bus.Publish(reply, "", queue.Marshal(a))
 }
 
-// maxCommitDelay is the longest time for which starts wait for others, with which they share a commit.
-const maxCommitDelay = 2 * time.Millisecond
-
-// expectAfter prepares the next round after one that began at that time and answered calls. Clients that queue many
-// runs send the next one as soon as they have an answer. Waiting for most of them saves a commit, and so is worth at
-// most the time of one. A single client never waits.
-func (in *inbox) expectAfter(calls []*call, began time.Time) {
-	clients := len(in.calls)
-	for range callsOf[*queue.Add](calls) {
-		clients++
-	}
-	in.expected, in.until = clients*3/4, time.Now().Add(min(time.Since(began), maxCommitDelay))
-}
-
 // gather returns the batch of calls for one round: first, and as many waiting calls as the limits on count and size
-// allow. It waits for expected calls only while it has nothing but starts, so it delays no worker and no cancel.
+// allow. It never blocks.
 func (in *inbox) gather(first *call) []*call {
 	calls, size := []*call{first}, first.size
-	for len(calls) < roundCalls && size < roundBytes {
-		if _, isStart := calls[len(calls)-1].request.(*queue.Add); !isStart || len(calls) >= in.expected {
-			in.until = time.Time{}
-		}
-		c := in.next()
-		if c == nil {
-			break
-		}
+	for len(in.calls) > 0 && len(calls) < roundCalls && size < roundBytes {
+		c := <-in.calls
 		calls, size = append(calls, c), size+c.size
 	}
 	in.bytes.Add(int64(-size))
 	return calls
-}
-
-// next returns the next call, or nil if there is none by in.until.
-func (in *inbox) next() *call {
-	if len(in.calls) > 0 {
-		return <-in.calls
-	}
-	left := time.Until(in.until)
-	if left <= 0 {
-		return nil
-	}
-	select {
-	case c := <-in.calls:
-		return c
-	case <-time.After(left):
-		return nil
-	}
 }

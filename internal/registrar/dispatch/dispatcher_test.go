@@ -3,7 +3,6 @@ package dispatch
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -137,35 +136,6 @@ func TestDispatcher_soonOffersWaitingRunsToANewActor(t *testing.T) {
 		synctest.Wait()
 		if got := notices.Load(); got != 1 {
 			w.Errorf("the node gets %d notices within %v, want 1", got, offerEvery)
-		}
-	})
-}
-
-func TestGather_delaysOnlyTheStartsOfSeveralClients(t *testing.T) {
-	inWorld(t, func(w *world) {
-		const gap = 300 * time.Microsecond // Between arrivals.
-		add, cancel := &call{request: start()}, &call{request: cancels(identity.New())}
-		for name, c := range map[string]struct {
-			answered  int
-			commit    time.Duration
-			arrivals  []*call
-			wantCalls int
-			wantDelay time.Duration
-		}{
-			"one client":    {1, time.Second, []*call{add, add}, 1, 0},
-			"most are back": {4, time.Second, []*call{add, add, add, add}, 3, 2 * gap},
-			"a cancel":      {16, time.Second, []*call{add, cancel, add}, 2, gap},
-			"a slow store":  {16, time.Second, []*call{add, add}, 2, maxCommitDelay},
-			"a fast store":  {16, gap / 2, []*call{add, add}, 1, gap / 2},
-		} {
-			in, began := &inbox{calls: make(chan *call, len(c.arrivals))}, time.Now()
-			in.expectAfter(slices.Repeat([]*call{add}, c.answered), began.Add(-c.commit))
-			for i, next := range c.arrivals {
-				time.AfterFunc(time.Duration(i)*gap, func() { in.put(next) })
-			}
-			if got := len(in.gather(<-in.calls)); got != c.wantCalls || time.Since(began) != c.wantDelay {
-				w.Errorf("%s: %d calls after %v, want %d after %v", name, got, time.Since(began), c.wantCalls, c.wantDelay)
-			}
 		}
 	})
 }

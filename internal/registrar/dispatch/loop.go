@@ -51,7 +51,6 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		if err := s.step(ctx, calls, isMaintenanceDue); err != nil {
 			return err
 		}
-		in.expectAfter(calls, s.round.now)
 		// Rearm the timer only if it fired or must fire earlier. Resetting it in every round would starve maintenance.
 		if next, isSooner := s.nextMaintenance(); isMaintenanceDue || isSooner {
 			maintenanceTimer.Reset(next)
