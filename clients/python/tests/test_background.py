@@ -97,6 +97,13 @@ def test_prefetch_is_declared_and_not_sent_with_runs(prefetch):
     assert "prefetch" not in work.options()._options.background
 
 
+def test_prefetch_of_an_app_is_a_flag_of_its_pool():
+    assert "prefetch" not in tandem.App("quick")._pool
+    assert tandem.App("quick", prefetch=False)._pool["prefetch"] is False
+    with pytest.raises(TypeError, match="prefetch is True or False, unlike 4"):
+        tandem.App("quick", prefetch=4)
+
+
 def test_a_program_snoozes_and_each_attempt_has_its_output(client):
     script = 'echo $TANDEM_ATTEMPT; [ $TANDEM_ATTEMPT = 2 ] || { echo "$TANDEM_JOB_REPORT snooze 1ms" >&2; exit 1; }'
     run = client.wait(client.start_exec("sh", [script], retries=0))

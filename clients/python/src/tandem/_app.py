@@ -60,7 +60,7 @@ class App(_AppState):
     and the entities of the app.
     With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
     The import must then leave no thread, process, connection or open GPU; start those in setup.
-    deploy_wait and requeue_on_drain are the defaults of these options for all functions of the app.
+    deploy_wait, requeue_on_drain and prefetch are the defaults of these options for all functions of the app.
     queue_timeout limits each call of queue or schedule, whatever holds it up. Give it a few seconds in a web app.
     It does not apply in workers, so that a job outlasts the restart of a server.
     Further arguments are settings of the pool, like start_timeout="5m".
@@ -79,6 +79,7 @@ class App(_AppState):
         fork: bool = False,
         deploy_wait: Seconds | None = None,
         requeue_on_drain: bool = False,
+        prefetch: bool | None = None,
         queue_timeout: Seconds | None = None,
         **pool: Any,
     ) -> None:
@@ -86,12 +87,15 @@ class App(_AppState):
             raise ValueError(f"the name of an app has letters, digits, dots, dashes and underscores, unlike {name!r}")
         if own := pool.keys() & {"command", "protocol", "endpoints"}:
             raise TypeError(f"an app sets {min(own)} of its pool itself")
+        if prefetch is not None and not isinstance(prefetch, bool):
+            raise TypeError(f"prefetch is True or False, unlike {prefetch!r}")
         _check_owner(owner)
         self._calls = [self, *_listed(calls)]
         self._deploy_wait = deploy_wait
         self._requeue_on_drain = requeue_on_drain
         given: dict[str, Any] = {"owner": owner, "workers": workers, "concurrency": concurrency, "slots": slots}
         given["fork"] = fork or None  # Nodes of earlier releases do not know the setting.
+        given["prefetch"] = prefetch
         given["lost_after"] = time_text(pool.pop("lost_after", None))
         pool.update((key, value) for key, value in given.items() if value is not None)
         super().__init__(name, pool, Connection())
