@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/cluster/internal/stacks"
 )
 
 const (
@@ -59,7 +58,6 @@ func (t *Term) endAfterCalls(isDrain bool, grace func() time.Duration, end func(
 		return
 	}
 	t.node.Go(func(context.Context) { // If the node is closed, it cancels all terms.
-		stacks.Grow()
 		t.awaitShut(grace)
 		t.awaitTasks(grace())
 		end()

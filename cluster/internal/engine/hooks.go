@@ -9,7 +9,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
-	"github.com/tandem-actors/tandem/cluster/internal/stacks"
 	"github.com/tandem-actors/tandem/fault"
 )
 
@@ -119,7 +118,6 @@ func (x *extras) runHooks(hooks []Hook, reason error) error {
 	scope.Cancel(nil) // That starts the grace period.
 	report := func(err error) { scope.Fail(hookFailure(err, reason)) }
 	scope.Run(false, func() error {
-		stacks.Grow()
 		if _, hasPanicked := a.Failure().(*fault.Panic); hasPanicked { //nolint:errorlint // Not that of another actor.
 			return errors.New("a hook has not run: a turn has panicked")
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
-	"github.com/tandem-actors/tandem/cluster/internal/stacks"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -93,7 +92,6 @@ func (e *entity) lastUsed() time.Duration { return time.Duration(e.used.Load()) 
 
 // run carries out the start s.
 func (e *entity) run(s *start) {
-	stacks.Grow()
 	defer close(s.done)
 	if s.answer = e.begin(s); s.answer.Verdict == running {
 		e.start.Store(nil)
@@ -162,7 +160,6 @@ func (e *entity) serve(s *start) (isEntered bool, obstacle error) {
 	served := make(chan struct{})
 	s.tag.Context = own.Ctx
 	own.Run(false, func() (err error) {
-		stacks.Grow()
 		defer s.tag.End()
 		endpoints, err = e.kind.Serve(s.tag, own, s.route.Arg)
 		return shutdown.Because(own.Ctx, err)
@@ -295,7 +292,6 @@ func (e *entity) cancelIfIdle() (isCanceled bool) {
 
 // end ends an entity whose nursery is canceled, gives its name back, and returns the failures of the nursery.
 func (e *entity) end(isEntered bool) error {
-	stacks.Grow()
 	cause := context.Cause(e.own.Ctx)
 	var slow error
 	if isEntered {

@@ -1,4 +1,4 @@
-// Package stacks finds the stacks of goroutines that do not end, for logs. It also grows those of new goroutines.
+// Package stacks finds the stacks of goroutines that do not end, for logs.
 package stacks
 
 import (
