@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/alarm"
 	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
@@ -40,9 +41,10 @@ type timerQueue struct {
 	owner     *extras
 	box       *mailbox.Box
 	timers    timerHeap
-	count     uint64      // How often a timer has been set.
-	alarm     *time.Timer // Calls wake when the first timer is due. It may be nil.
-	isRunning bool        // The goroutine runs, and will set the alarm.
+	count     uint64 // How often a timer has been set.
+	alarm     alarm.Alarm
+	ringsAt   time.Time // When the alarm rings, or zero. That may be before the first timer is due.
+	isRunning bool      // The goroutine runs, and will set the alarm.
 }
 
 // Init makes t a stopped timer of a, whose function f runs in b.
@@ -106,7 +108,7 @@ func (q *timerQueue) remove(t *Timer) bool {
 	return true
 }
 
-// setAlarm has wake called when the first timer is due, or drops an empty queue. The mutex is held.
+// setAlarm has Ring called by the time that the first timer is due, or drops an empty queue. The mutex is held.
 func (q *timerQueue) setAlarm() {
 	x := q.owner
 	if q.isRunning || !x.isEntered || x.queues[q.box] != q {
@@ -115,24 +117,22 @@ func (q *timerQueue) setAlarm() {
 	switch {
 	case len(q.timers) == 0:
 		delete(x.queues, q.box)
-		if q.alarm != nil {
-			q.alarm.Stop()
-		}
-	case q.alarm == nil:
-		q.alarm = time.AfterFunc(time.Until(q.timers[0].due), q.wake)
-	default:
-		q.alarm.Reset(time.Until(q.timers[0].due))
+		x.actor.node.alarms.Clear(&q.alarm)
+	case q.ringsAt.IsZero() || q.timers[0].due.Before(q.ringsAt): // A postponed timer needs no lock of the node.
+		q.ringsAt = q.timers[0].due
+		x.actor.node.alarms.Set(&q.alarm, time.Until(q.ringsAt), q)
 	}
 }
 
 // isDue reports whether the first timer is due. The mutex is held.
 func (q *timerQueue) isDue() bool { return len(q.timers) > 0 && time.Until(q.timers[0].due) <= 0 }
 
-// wake starts the goroutine of q if a timer is due.
-func (q *timerQueue) wake() {
+// Ring starts the goroutine of q if a timer is due.
+func (q *timerQueue) Ring() {
 	x := q.owner
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	q.ringsAt = time.Time{}
 	if q.isRunning || !q.isDue() {
 		q.setAlarm()
 		return

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/alarm"
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
@@ -45,7 +46,7 @@ type entity struct {
 	term *engine.Term
 	own  *nurseries.Scope
 
-	alarm alarm // Set while the entity is up and may become idle.
+	alarm alarm.Alarm // Set while the entity is up and may become idle.
 
 	mu         sync.Mutex // Guards hasStarted and isCanceled.
 	hasStarted bool       // A cancel must end the entity. Before that, begin does.
@@ -198,7 +199,7 @@ func (e *entity) comeUp() bool {
 	defer e.mu.Unlock()
 	e.expectCall()
 	if e.hasStarted = !e.isCanceled; e.hasStarted && e.kind.Idle > 0 {
-		e.kind.host.alarms.set(e, max(e.kind.Idle, e.kind.host.node.Cfg.LinkTimeout))
+		e.kind.host.alarms.Set(&e.alarm, max(e.kind.Idle, e.kind.host.node.Cfg.LinkTimeout), e)
 	}
 	return e.hasStarted
 }
@@ -214,7 +215,7 @@ func (e *entity) stopped() {
 	e.term.Shut()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.kind.host.alarms.clear(e)
+	e.kind.host.alarms.Clear(&e.alarm)
 	if e.isCanceled {
 		return
 	}
@@ -269,8 +270,8 @@ func (e *entity) Canceled(a *engine.Actor, c *fault.Canceled) {
 	}
 }
 
-// endIfIdle answers the alarm. It looks at the entity only when that may end, because a call may come during the wait.
-func (e *entity) endIfIdle() { e.kind.pace.Add(e.term, e.cancelIfIdle) }
+// Ring ends the entity if it is idle. It looks at the entity only when that may end, because a call may come during the wait.
+func (e *entity) Ring() { e.kind.pace.Add(e.term, e.cancelIfIdle) }
 
 // cancelIfIdle cancels the entity if it has not been used for its idle time, and otherwise sets the alarm again.
 func (e *entity) cancelIfIdle() (isCanceled bool) {
@@ -285,7 +286,7 @@ func (e *entity) cancelIfIdle() (isCanceled bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.isCanceled {
-		e.kind.host.alarms.set(e, left)
+		e.kind.host.alarms.Set(&e.alarm, left, e)
 	}
 	return false
 }

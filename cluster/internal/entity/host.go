@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster/internal/alarm"
 	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
@@ -68,7 +69,7 @@ type Host struct {
 	node   *engine.Node
 	born   time.Time
 	alive  sync.WaitGroup // Counts the entities, and the goroutines that start them.
-	alarms alarmClock
+	alarms alarm.Clock
 
 	mu       sync.RWMutex // Guards what follows, and additions to alive.
 	kinds    map[string]*hosted
@@ -77,9 +78,7 @@ type Host struct {
 
 // NewHost returns the host of a node.
 func NewHost(node *engine.Node) *Host {
-	h := &Host{node: node, born: time.Now(), kinds: make(map[string]*hosted), entities: make(map[string]*entity)}
-	h.alarms = alarmClock{now: h.now, ring: (*entity).endIfIdle}
-	return h
+	return &Host{node: node, born: time.Now(), kinds: make(map[string]*hosted), entities: make(map[string]*entity)}
 }
 
 // Wait waits until all entities have ended. The node has been closed.
