@@ -58,6 +58,9 @@ func (m *Mailbox) Do(ctx context.Context, f func(ctx context.Context) error) err
 // Every calls f in a turn after each period, until f fails or ctx is done. It returns the error of f, or the cause of
 // ctx. Ticks do not pile up behind a busy actor, and one that gets no turn is skipped. Run Every in the actor's
 // nursery.
+//
+// The waiting goroutine takes more memory than the rest of an idle entity. With very many entities, use [Mailbox.After]
+// with a function that resets its timer.
 func (m *Mailbox) Every(ctx context.Context, period time.Duration, f func(ctx context.Context) error) error {
 	return engine.Every(ctx, m.open(), period, f)
 }
