@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	idleEntities = flag.Int("entities", 0, "run TestFigures_idleEntities with that many keys")
+	idleEntities = flag.Int("entities", 0, "run the TestFigures of entities with that many keys")
 	entitiesIdle = flag.Duration("entities.idle", 0, "how much longer these keys are idle before they are measured")
 )
 
@@ -172,6 +172,62 @@ func TestFigures_idleEntities(t *testing.T) {
 	host.drain()
 }
 
+// One registrar is killed while very many entities start, and another one during their drain. The drain then relies
+// on the names that the first one has learned again.
+func TestFigures_entitiesOutlastRestarts(t *testing.T) {
+	if *idleEntities == 0 {
+		t.Skip("it runs with -entities")
+	}
+	h := newHosts(t, "r1", "r2", "r3", "w1")
+	registrars := h.withRoles("r")
+	for _, m := range registrars {
+		m.disk = h.newDir() // The history of the drain would fill the usual one.
+	}
+	h.startNode = func(m *historyMachine, name, join string) *program {
+		first := h.startRooms(m, "first", join, "--host", "--rooms", "1") // It waits until the registrars grant names.
+		roomHost{t, first}.fill(first, 1)
+		first.stop(syscall.SIGTERM)
+		return h.startRooms(m, name, join, "--host", "--rooms", fmt.Sprint(*idleEntities))
+	}
+	h.bootAll()
+	host := roomHost{t, h.machine("w1").process}
+	half := *idleEntities / 2
+	host.fill(host.program, *idleEntities, func() {
+		h.awaitActors(registrars[0], half)
+		h.crash(registrars[0])
+		h.awaitActors(registrars[0], half)
+	})
+	host.drain(func() {
+		h.crash(registrars[1])
+		h.awaitActors(registrars[1], 0)
+	})
+}
+
+// crash kills the process of m, and starts it again.
+func (h *history) crash(m *historyMachine) {
+	h.Logf("%s is killed, after %d MB resident at most", m.name, roomHost{h.T, m.process}.read("status", `VmHWM:\s*(\d+)`)*1024/1e6)
+	m.process.stop(syscall.SIGKILL)
+	h.boot(m)
+}
+
+// awaitActors waits until a registrar lacks no registration, and has at least that many.
+func (h *history) awaitActors(m *historyMachine, actors int) {
+	var reply historyReply
+	for began := time.Now(); time.Since(began) < 10*time.Minute; <-time.After(time.Second) {
+		var status struct {
+			Ready          bool
+			Actors, Behind int
+		}
+		reply = h.ask(testTimeout, h.api(m), http.MethodGet, "/v1/status", "")
+		_ = json.Unmarshal(reply.body, &status) // Without an answer, it is not ready.
+		if status.Ready && status.Behind == 0 && status.Actors >= actors {
+			h.Logf("%s has %d actors %v after its start", m.name, status.Actors, time.Since(m.bootedAt).Round(time.Second))
+			return
+		}
+	}
+	h.Fatalf("%s has not caught up: %v %s", m.name, reply.err, reply.body)
+}
+
 // A roomHost logs what rooms cost the peer that runs them.
 type roomHost struct {
 	*testing.T
@@ -195,11 +251,14 @@ func (h roomHost) busy() time.Duration {
 	return time.Duration(h.read("stat", `\) \S+(?: \S+){10} (\d+) (\d+)`)) * 10 * time.Millisecond
 }
 
-// fill lets caller enter its rooms.
-func (h roomHost) fill(caller *program, count int) {
+// fill lets caller enter its rooms, and calls meanwhile when it has begun.
+func (h roomHost) fill(caller *program, count int, meanwhile ...func()) {
 	caller.prints(1, "^ready$")
 	before, began := h.busy(), time.Now()
 	caller.signal(syscall.SIGHUP)
+	for _, f := range meanwhile {
+		f()
+	}
 	awaitEntered(h.T, caller)
 	h.Logf("%d keys, own calls: %v", count, caller == h.program)
 	if count == *idleEntities { // The first few wait until the registrars grant names.
@@ -222,12 +281,15 @@ func (h roomHost) idle(count int) (traffic int) {
 	return traffic
 }
 
-// drain ends the host.
-func (h roomHost) drain() {
+// drain ends the host, and calls meanwhile when it has begun to drain.
+func (h roomHost) drain(meanwhile ...func()) {
 	h.signal(syscall.SIGALRM)
 	h.Log(h.prints(1, "^live heap .*")[0])
 	began := time.Now()
 	h.signal(syscall.SIGTERM)
+	for _, f := range meanwhile {
+		f()
+	}
 	<-h.done
 	<-h.eof
 	peak := h.cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss
