@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // A State says whether a registrar considers a node, and with it the node's actors, alive.
@@ -23,7 +24,12 @@ type Query struct {
 	Name string // exact name; empty matches all
 	Node string // name or uuid of the node; empty matches all
 	All  bool   // include actors that are not up
+
+	NoEntities bool // leave out entities, of which a node may have a million
 }
+
+// admits reports whether s matches q.NoEntities.
+func (q Query) admits(s *slot) bool { return !q.NoEntities || !actorname.IsEntity(s.name) }
 
 // A Record is an actor as a registrar sees it.
 type Record struct {
@@ -93,7 +99,7 @@ func (r *registry) newest(slots []*slot) []foundActor {
 // does not block the loop.
 func (r *registry) listByName(q Query) (records []Record) {
 	for s := r.index.names[q.Name]; s != nil; s = s.next {
-		if r.selects(s.instance, q) {
+		if r.selects(s.instance, q) && q.admits(s) {
 			records = append(records, Record{s.entry(), r.state(s.instance), s.instance.lastHeard})
 		}
 	}
@@ -133,7 +139,9 @@ func (r *registry) listSome(q Query, instances []identity.UUID) (records []Recor
 		}
 		n++
 	}
-	records = make([]Record, 0, actors)
+	if !q.NoEntities {
+		records = make([]Record, 0, actors)
+	}
 	for _, id := range instances[:n] {
 		inst := r.instances[id]
 		if inst == nil || !r.selects(inst, q) { // It has changed since instancesFor.
@@ -141,23 +149,25 @@ func (r *registry) listSome(q Query, instances []identity.UUID) (records []Recor
 		}
 		state := r.state(inst)
 		for _, s := range inst.log.slots {
-			records = append(records, Record{s.entry(), state, inst.lastHeard})
+			if q.admits(s) {
+				records = append(records, Record{s.entry(), state, inst.lastHeard})
+			}
 		}
 	}
 	return records, instances[n:]
 }
 
-// matchSome returns one batch of the live actors for which match returns true, and the instances that remain.
-func (r *registry) matchSome(match func(identity.ActorID) bool, instances []identity.UUID) (actors []identity.ActorID, rest []identity.UUID) {
+// matchSome returns one batch of the actors of q for which match returns true, and the instances that remain.
+func (r *registry) matchSome(q Query, match func(identity.ActorID) bool, instances []identity.UUID) (actors []identity.ActorID, rest []identity.UUID) {
 	for seen := 0; len(instances) > 0 && seen < listBatch; instances = instances[1:] {
 		inst := r.instances[instances[0]]
-		if inst == nil || !r.selects(inst, Query{}) { // It has changed since instancesFor.
+		if inst == nil || !r.selects(inst, q) { // It has changed since instancesFor.
 			continue
 		}
 		seen += len(inst.log.slots)
 		for _, s := range inst.log.slots {
-			if id := s.id(); match(id) {
-				actors = append(actors, id)
+			if q.admits(s) && match(s.id()) {
+				actors = append(actors, s.id())
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func TestRegistry_matchesInParts(t *testing.T) {
 	found := 0
 	for rest := r.instancesFor(Query{}); len(rest) > 0; parts++ {
 		var some []identity.ActorID
-		some, rest = r.matchSome(func(a identity.ActorID) bool { asked++; return a.Name == "a5" }, rest)
+		some, rest = r.matchSome(Query{}, func(a identity.ActorID) bool { asked++; return a.Name == "a5" }, rest)
 		found += len(some)
 		if cap(some) > 2*instances {
 			t.Errorf("memory for %d actors, of which %d match", cap(some), len(some))
@@ -110,12 +110,30 @@ func TestRegistry_answerKeepsToItsLimit(t *testing.T) {
 	}
 }
 
+func TestRegistry_leavesOutEntitiesOnRequest(t *testing.T) {
+	t.Parallel()
+	b, a := newBench(t, 0), newAuthor(1)
+	for i, name := range []string{"early", "ended", "entity:room:a", "late", "entity:room:b"} {
+		a.write(op{Actor: countedUUID(i), Name: name})
+		b.publishLast(a)
+	}
+	a.write(op{Actor: countedUUID(1), Gone: new(Why)})
+	b.publishLast(a)
+	for q, want := range map[Query]int{{}: 4, {NoEntities: true}: 2} {
+		listed, _ := b.listSome(q, b.instancesFor(q))
+		matched, _ := b.matchSome(q, func(identity.ActorID) bool { return true }, b.instancesFor(q))
+		if len(listed) != want || len(matched) != want {
+			t.Errorf("%+v lists %v and matches %v, want %d", q, listed, matched, want)
+		}
+	}
+}
+
 func TestRegistry_matchSkipsInstancesThatHaveGoneMeanwhile(t *testing.T) {
 	t.Parallel()
 	b, evicted := newBench(t, 0), authorWith(1, 1)
 	b.receiveLog(evicted)
 	b.hearOfEviction(evicted)
-	actors, rest := b.matchSome(func(identity.ActorID) bool { return true }, []identity.UUID{evicted.head.Node.UUID, nodeID(2).UUID})
+	actors, rest := b.matchSome(Query{}, func(identity.ActorID) bool { return true }, []identity.UUID{evicted.head.Node.UUID, nodeID(2).UUID})
 	if len(actors)+len(rest) > 0 {
 		t.Errorf("matchSome = %v, %v, want nothing", actors, rest)
 	}

@@ -67,7 +67,7 @@ func (r *Registrar) Known() (nodes []identity.NodeID, actors []identity.ActorID)
 			nodes = append(nodes, n.Node)
 		}
 	}
-	return nodes, r.matchActors(func(identity.ActorID) bool { return true })
+	return nodes, r.matchActors(Query{}, func(identity.ActorID) bool { return true })
 }
 
 // Match returns the nodes on which work may run: those that are up, and those that have been silent for a short
@@ -76,17 +76,17 @@ func (r *Registrar) Known() (nodes []identity.NodeID, actors []identity.ActorID)
 func (r *Registrar) Match(is func(identity.ActorID) bool) (nodes []identity.NodeID, actors []identity.ActorID) {
 	r.onLoop(func() { nodes = r.core.mayWork(time.Now()) })
 	slices.SortFunc(nodes, compareNodes)
-	return nodes, r.matchActors(is)
+	return nodes, r.matchActors(Query{}, is)
 }
 
-// matchActors returns the live actors for which is returns true, sorted. It reads them in batches, between which the
+// matchActors returns the actors of q for which is returns true, sorted. It reads them in batches, between which the
 // loop handles other inputs.
-func (r *Registrar) matchActors(is func(identity.ActorID) bool) (actors []identity.ActorID) {
+func (r *Registrar) matchActors(q Query, is func(identity.ActorID) bool) (actors []identity.ActorID) {
 	var instances []identity.UUID
-	r.onLoop(func() { instances = r.core.instancesFor(Query{}) })
+	r.onLoop(func() { instances = r.core.instancesFor(q) })
 	for len(instances) > 0 && r.done.Err() == nil {
 		var some []identity.ActorID
-		r.onLoop(func() { some, instances = r.core.matchSome(is, instances) })
+		r.onLoop(func() { some, instances = r.core.matchSome(q, is, instances) })
 		actors = append(actors, some...)
 	}
 	slices.SortFunc(actors, compareActors)

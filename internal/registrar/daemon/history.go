@@ -72,10 +72,9 @@ func (r *registrar) heardAt(id identity.NodeID) time.Time {
 	return directory.HeardAt(r.discovery, id.UUID)
 }
 
-// actors returns the live actors for which is returns true.
+// actors returns the live actors for which is returns true. The queue needs no entities, only their hosts.
 func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
-	_, actors := r.discovery.Match(is)
-	return actors
+	return directory.MatchNonEntities(r.discovery, is)
 }
 
 // group describes the registrars among which the history needs a majority. Those of a release that is too old do not

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -38,7 +39,7 @@ func inFleet(t *testing.T, test func(t *testing.T, f *fleet)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := &fleet{asked: make(map[string]int), isFrozen: make(map[string]bool)}
-		f.watch = newPoolWatch(&Config{Registrar: f, Pools: f.pools, GlanceAtQueue: f.glance, Ready: f.ready}, newSnapshotter(f))
+		f.watch = newPoolWatch(&Config{Registrar: f, Pools: f.pools, GlanceAtQueue: f.glance, Ready: f.ready})
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer f.watch.stop()
@@ -75,9 +76,9 @@ func (f *fleet) Nodes() (nodes []discovery.NodeRecord) {
 	return nodes
 }
 
-func (f *fleet) List(discovery.Query) (actors []discovery.Record) {
+func (f *fleet) List(q discovery.Query) (actors []discovery.Record) {
 	f.change(func() { actors = slices.Clone(f.actors) })
-	return actors
+	return slices.DeleteFunc(actors, func(r discovery.Record) bool { return q.NoEntities && actorname.IsEntity(r.Actor.Name) })
 }
 
 func (f *fleet) ready() (err error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -26,10 +25,9 @@ const (
 // The registry does not say which actors are pools. So the watch asks each node that has a new actor, and after that
 // only those that have pools.
 type poolWatch struct {
-	cfg       *Config
-	snapshots *snapshotter
-	ctx       context.Context // Of all questions, because requests share them.
-	stop      func()
+	cfg  *Config
+	ctx  context.Context // Of all questions, because requests share them.
+	stop func()
 
 	mu      sync.Mutex // Guards what follows.
 	events  uint64     // How many events the registrar had had when hosts was last compared with its actors.
@@ -64,8 +62,8 @@ type sharedPools struct {
 	made time.Time // Zero until then.
 }
 
-func newPoolWatch(cfg *Config, snapshots *snapshotter) *poolWatch {
-	w := &poolWatch{cfg: cfg, snapshots: snapshots, hosts: make(map[identity.UUID]*poolHost), answers: make(map[string]*sharedPools)}
+func newPoolWatch(cfg *Config) *poolWatch {
+	w := &poolWatch{cfg: cfg, hosts: make(map[identity.UUID]*poolHost), answers: make(map[string]*sharedPools)}
 	w.ctx, w.stop = context.WithCancel(context.Background())
 	return w
 }
@@ -211,9 +209,9 @@ func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
 	w.dropOldAnswers()
 	// Events counts the changes to the registry.
 	if events := w.cfg.Registrar.Status().Events; events != w.events {
-		shot := w.snapshots.get(events)
-		w.events = shot.events
-		w.noteActors(shot.actors)
+		w.events = events
+		// Entities come and go all the time, and none is reported as a pool.
+		w.noteActors(w.cfg.Registrar.List(discovery.Query{All: true, NoEntities: true}))
 	}
 	nodes := slices.DeleteFunc(w.cfg.Registrar.Nodes(), func(n discovery.NodeRecord) bool { return n.State == discovery.StateEvicted })
 	isListed := make(map[identity.UUID]bool, len(nodes))
@@ -233,10 +231,6 @@ func (w *poolWatch) noteActors(actors []discovery.Record) {
 	now := time.Now()
 	for i := range actors {
 		a := &actors[i]
-		// Entities, the actors for single keys, come and go all the time, and none is reported as a pool.
-		if strings.HasPrefix(a.Actor.Name, "entity:") {
-			continue
-		}
 		h := w.hosts[a.Actor.Node.UUID]
 		if h == nil {
 			h = &poolHost{changed: now}

@@ -190,7 +190,7 @@ func NewServer(cfg Config) *Server {
 	s.snapshots = newSnapshotter(s.cfg.Registrar)
 	s.feed = newFeed(s.cfg.Registrar)
 	s.queue = newQueueAsker(s.cfg.Queue)
-	s.pools = newPoolWatch(&s.cfg, s.snapshots)
+	s.pools = newPoolWatch(&s.cfg)
 	s.wg.Go(s.pools.sample)
 	s.metrics = newMetrics(s)
 	// These channels are semaphores that limit concurrent requests.

@@ -195,7 +195,7 @@ func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Ti
 	s.Boot = ""    // It matters only while the node runs.
 	// Nodes of release 0.4 and users' own programs send no description.
 	if !isDescribed && n.Actors > 0 {
-		for _, r := range t.cfg.Registry.List(discovery.Query{Node: id.String()}) {
+		for _, r := range t.cfg.Registry.List(discovery.Query{Node: id.String(), NoEntities: true}) {
 			// maxNodes also bounds this list. Names with a colon belong to internal actors or to those started on
 			// demand for one key, not to pools.
 			if len(s.Pools) < maxNodes && !strings.Contains(r.Actor.Name, ":") {
