@@ -1,7 +1,6 @@
 package discovery
 
 import (
-	"log/slog"
 	"slices"
 	"strconv"
 	"testing"
@@ -75,21 +74,6 @@ func TestShrink_copiesOnlyAMapThatHasLostMostEntries(t *testing.T) {
 		shrink(m, &peak)[2] = true
 		if isCopy := !m[2]; isCopy != wantCopy {
 			t.Errorf("the result is a copy: %v, want %v", isCopy, wantCopy)
-		}
-	}
-}
-
-func TestRegistry_logsEntitiesOfLargeNodesOnlyForDebugging(t *testing.T) {
-	t.Parallel()
-	b := newBench(t, 0)
-	small, large := b.receiveLog(authorWith(1, 1)), b.receiveLog(authorWith(2, maxBulkEvents+1))
-	for _, c := range []struct {
-		on   *instance
-		name string
-		want slog.Level
-	}{{small, "entity:room:a", slog.LevelInfo}, {large, "bob", slog.LevelInfo}, {large, "entity:room:a", slog.LevelDebug}} {
-		if got := b.levelOf(Event{Node: c.on.head.Node, Actor: &identity.ActorID{Name: c.name}}); got != c.want {
-			t.Errorf("%s among %d actors: %v, want %v", c.name, len(c.on.log.slots), got, c.want)
 		}
 	}
 }

@@ -353,7 +353,7 @@ func (r *Registrar) recordEvent(e Event) {
 	}
 	e = r.history.add(e)
 	// Events are frequent, so do not build attributes that would be discarded.
-	if !r.cfg.Logger.Enabled(r.done, r.core.levelOf(e)) {
+	if !r.cfg.Logger.Enabled(r.done, slog.LevelInfo) {
 		return
 	}
 	attrs := []any{slog.Any("node", e.Node)}
@@ -366,8 +366,7 @@ func (r *Registrar) recordEvent(e Event) {
 	if e.Canceller != "" {
 		attrs = append(attrs, slog.String("canceller", e.Canceller))
 	}
-	// Log: A node or an actor came, went, or does not answer. `event` says which. Entities of a node with thousands of
-	// actors appear only with `--log-level debug`.
+	// Log: A node or an actor came, went, or does not answer. `event` says which.
 	r.cfg.Logger.Info("registry changed", append(attrs, slog.String("event", string(e.Type)))...)
 }
 

@@ -1,12 +1,10 @@
 package discovery
 
 import (
-	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // An EventType says what happened.
@@ -48,16 +46,6 @@ type Event struct {
 	bulk       bool   // this actor changed together with all others of its node
 	evicted    uint64 // number of evicted actors that an EventReset stands for
 	isSnapshot bool   // an EventReset stands for the changes of a snapshot, which no other event reports
-}
-
-// levelOf returns the log level that shows e. A start or an end of an entity waits for the lines of all registrars, and
-// a large node has millions of them.
-func (r *registry) levelOf(e Event) slog.Level {
-	isEntity := e.Actor != nil && actorname.IsEntity(e.Actor.Name)
-	if inst := r.instances[e.Node.UUID]; isEntity && inst != nil && inst.isLarge() {
-		return slog.LevelDebug
-	}
-	return slog.LevelInfo
 }
 
 // watcherBuffer is how many unread events a watcher may have before it gets a reset.
