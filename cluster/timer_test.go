@@ -155,3 +155,20 @@ func TestAfter_isCanceledAfterATimerOfAnotherMailboxHasReturned(t *testing.T) {
 		l.want(w, "before", "meanwhile", "canceled")
 	})
 }
+
+func TestAfter_runsAtThePostponedTime(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		var l stepList
+		var timer *cluster.Timer
+		w.booth("entity", func(ctx context.Context, box *cluster.Mailbox) error {
+			timer = box.After(ctx, 5*time.Second, l.turn("timer"))
+			return nil
+		})
+		timer.Reset(10 * time.Second)
+		<-time.After(9 * time.Second)
+		l.add("before")
+		<-time.After(2 * time.Second)
+		l.want(w, "before", "timer")
+	})
+}
