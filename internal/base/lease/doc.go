@@ -56,7 +56,8 @@
 // # Inside
 //
 // voter.go and holder.go are the two sides, as pure state machines; peer.go is the holder's conversation with one
-// voter. fence.go has rules 7 to 10 for both sides. group.go and majority.go have rules 11 to 15 for the voter and the
+// voter, and cohort.go renews many terms at once.
+// fence.go has rules 7 to 10 for both sides. group.go and majority.go have rules 11 to 15 for the voter and the
 // holder. server.go and client.go connect the machines to a bus and a clock. list.go shows operators what a voter knows,
 // ask.go tells nodes who holds a name, and roll.go shows which registrars do not vote.
 // sim_test.go checks the promise under faults.

@@ -20,14 +20,14 @@ const splitWait = 20 * time.Millisecond
 type holder struct {
 	node          identity.NodeID
 	lease, margin time.Duration
-	manyTerms     int // See the constant. The simulation lowers it.
 
 	peers  []*peer
 	terms  map[string]*term   // All that are not released.
 	taking map[*term]struct{} // Those of them without a majority yet.
 	seq    uint64             // Of the latest request.
 
-	unnumbered []*term // Terms that wait for a majority to answer, before they get their fencing number.
+	cohorts    []*cohort // Each held term is in one of them.
+	unnumbered []*term   // Terms that wait for a majority to answer, before they get their fencing number.
 
 	hasMetVoter bool // A registrar that votes has answered at some time.
 
@@ -58,7 +58,8 @@ type term struct {
 	state    state
 	waits    bool
 	ballots  []ballot
-	*attempt // nil once the name has been granted.
+	cohort   *cohort // nil unless it is held.
+	*attempt         // nil once the name has been granted.
 }
 
 // An attempt is what a term needs only until it has a majority.
@@ -78,7 +79,7 @@ type ballot struct {
 
 func newHolder(node identity.NodeID, lease, margin time.Duration) *holder {
 	return &holder{
-		node: node, lease: lease, margin: min(margin, MaxMargin), manyTerms: manyTerms,
+		node: node, lease: lease, margin: min(margin, MaxMargin),
 		terms: make(map[string]*term), taking: make(map[*term]struct{}), deadline: never, expiry: never,
 	}
 }
@@ -115,6 +116,7 @@ func (h *holder) remove(t *term, why string) {
 		why = ""
 	}
 	t.state = released
+	h.leave(t)
 	delete(h.terms, t.name)
 	delete(h.taking, t)
 	for _, b := range t.ballots {
@@ -162,11 +164,15 @@ func (h *holder) count(now time.Duration, t *term, p *peer, against *vote) {
 	} else if t.state == holding {
 		p.later = append(p.later, t)
 	}
+	if t.state == holding && !b.refused {
+		h.join(t)
+	}
 	if t.state != taking {
 		return
 	}
 	if until := h.extend(t); now < until {
 		t.state = holding
+		h.join(t)
 		h.expiry = min(h.expiry, until)
 		h.changes = append(h.changes, t)
 		t.attempt = nil
@@ -257,10 +263,8 @@ func (h *holder) expire(now time.Duration) {
 	if now < h.expiry {
 		return
 	}
-	if len(h.terms) > h.manyTerms {
-		if h.expiry = h.commonExpiry(); now < h.expiry {
-			return
-		}
+	if h.expiry = h.extendAll(); now < h.expiry {
+		return
 	}
 	h.expiry = never
 	for _, t := range h.terms {
@@ -271,6 +275,7 @@ func (h *holder) expire(now time.Duration) {
 			h.expiry = min(h.expiry, until)
 		} else {
 			t.state, h.changes = lost, append(h.changes, t)
+			h.leave(t)
 		}
 	}
 }

@@ -19,6 +19,9 @@ func (h *holder) voters() (n int) {
 // extend returns when the lease of t runs out, unless it is renewed. That is in the past if t has no majority. The
 // lease never gets shorter, so a node has time to ask a new voter when the majority grows (rule 14).
 func (h *holder) extend(t *term) time.Duration {
+	if t.cohort != nil {
+		t.until = max(t.until, t.cohort.until)
+	}
 	voters, times := h.voters(), make([]time.Duration, 0, 8)
 	for _, first := range t.ballots {
 		if first.granted == nil {
@@ -44,24 +47,6 @@ func (h *holder) extend(t *term) time.Duration {
 	return t.until
 }
 
-// manyTerms is the number of terms above which a holder avoids visiting all. Every call of an entity waits meanwhile.
-const manyTerms = 1024
-
-// commonExpiry returns a time before which no held term runs out. A held term that the present grant of a voter lacks is
-// in one of that peer's lists, so one made-up term stands for all that are in none.
-func (h *holder) commonExpiry() time.Duration {
-	until, usual := never, new(term)
-	for _, p := range h.peers {
-		usual.ballots = append(usual.ballots, ballot{peer: p, granted: p.grant})
-		for _, t := range slices.Concat(p.todo, p.later, p.claims) {
-			if t.state == holding {
-				until = min(until, h.extend(t))
-			}
-		}
-	}
-	return min(until, h.extend(usual))
-}
-
 // votesWith reports whether a grant of q counts for a majority of the group of p (rule 11).
 func (p *peer) votesWith(q *peer) bool { return q.size <= p.size && p.accepts(q) && q.accepts(p) }
 
@@ -75,11 +60,7 @@ func (h *holder) regroup(p *peer, a *answer) {
 	if p.voters == a.Voters && p.size == size && slices.Equal(p.members, a.Members) {
 		return
 	}
-	for _, t := range h.terms {
-		if t.state == holding {
-			h.extend(t)
-		}
-	}
+	h.extendAll()
 	p.voters = a.Voters
 	p.size = size
 	p.members = a.Members

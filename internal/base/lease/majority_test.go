@@ -22,3 +22,24 @@ func TestHolder_aDeadVotersOldGroupEndsNoLease(t *testing.T) {
 		t.Errorf("the lease lasts until %v, although two of three voters have renewed it until %v", until, time.Minute)
 	}
 }
+
+func TestRule14_onlyEarlierTermsKeepTheLeaseOfASmallerGroup(t *testing.T) {
+	t.Parallel()
+	h := new(holder)
+	var ballots []ballot
+	for range 3 {
+		p := &peer{voters: 3, size: 3, grant: &grant{until: time.Second}}
+		h.peers, ballots = append(h.peers, p), append(ballots, ballot{peer: p, granted: p.grant})
+	}
+	early, late := &term{ballots: ballots}, &term{ballots: ballots}
+	h.join(early)
+	h.peers[0].grant.until, h.peers[1].grant.until = time.Minute, time.Minute
+	h.regroup(h.peers[0], &answer{Voters: 5, Size: 5})
+	if early.until != time.Second {
+		t.Error("a change of the group has visited the term")
+	}
+	h.join(late)
+	if a, b := h.extend(early), h.extend(late); a != time.Minute || b != time.Second {
+		t.Errorf("the leases last until %v and %v, want a minute and a second", a, b)
+	}
+}

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -99,13 +100,11 @@ func (p *peer) receive(h *holder, now time.Duration, a *answer) {
 	until := p.sent + min(a.Lease, h.lease)
 	if p.grant == nil || p.grant.epoch != a.Epoch {
 		p.grant = &grant{a.Epoch, until}
-		p.todo = nil
 		p.later = nil
 		p.drops = nil
-		for _, t := range h.terms {
-			if t.fence != 0 {
-				p.todo = append(p.todo, t)
-			}
+		p.todo = slices.AppendSeq(make([]*term, 0, len(h.terms)), maps.Values(h.terms))
+		if len(h.unnumbered) > 0 { // Otherwise no term needs a visit.
+			p.todo = slices.DeleteFunc(p.todo, func(t *term) bool { return t.fence == 0 })
 		}
 		return
 	}

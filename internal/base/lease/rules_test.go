@@ -163,7 +163,7 @@ func TestRule4_holdsWithoutAVisitToEachOfManyTerms(t *testing.T) {
 	b := newBench(t, "a", "b", "c")
 	n := b.node()
 	usual := b.hold(n, "usual")
-	for i := range manyTerms {
+	for i := range 100 {
 		n.take(b.now, strconv.Itoa(i), false)
 	}
 	b.voters["c"].names["odd"] = &entry{owner: &lessee{until: never}} // This voter has granted it to another node.
@@ -172,6 +172,9 @@ func TestRule4_holdsWithoutAVisitToEachOfManyTerms(t *testing.T) {
 	if !n.isValid(b.now, usual) || !n.isValid(b.now, odd) || usual.until > b.now {
 		t.Fatalf("at %v, want both valid, and no visit to the first: %+v, %+v", b.now, usual, odd)
 	}
+	if len(n.cohorts) != 2 {
+		t.Errorf("%d cohorts, want one for each set of grants", len(n.cohorts))
+	}
 	n.reaches = []string{"b", "c"}
 	b.pass(Default)
 	if odd.state != lost || !n.isValid(b.now, usual) {
@@ -179,7 +182,7 @@ func TestRule4_holdsWithoutAVisitToEachOfManyTerms(t *testing.T) {
 	}
 	n.reaches = []string{"c"}
 	b.pass(Default)
-	if usual.state != lost {
-		t.Errorf("without a majority, want it lost: %+v", usual)
+	if usual.state != lost || len(n.cohorts) > 0 {
+		t.Errorf("without a majority, want it lost, and no cohort: %+v, %v", usual, n.cohorts)
 	}
 }

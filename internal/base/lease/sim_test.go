@@ -111,9 +111,6 @@ func simulate(seed uint64, set setting, sab sabotage) (terms int, err error) {
 	for i := range 3 {
 		id := identity.NodeID{Name: fmt.Sprint(i), UUID: identity.UUID{byte(i + 1)}}
 		n := &simNode{machine: s.newMachine(), holder: newHolder(id, Default, simMargin), terms: map[*term]*simTerm{}}
-		if i == 0 {
-			n.holder.manyTerms = 0
-		}
 		s.nodes = append(s.nodes, n)
 		for _, name := range simNames {
 			s.want(n, name)
