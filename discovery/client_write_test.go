@@ -168,3 +168,18 @@ func TestDeregister_doesNotWaitIfRegistrarsKnowAlready(t *testing.T) {
 		}
 	})
 }
+
+func TestClient_isNotLockedWhileItsDrainVisitsTheActors(t *testing.T) {
+	inBubble(t, func(w *world) {
+		w.fresh()
+		n := w.node("n")
+		bob := n.register("bob")
+		settled := n.DrainExcept(Why{}, func(identity.UUID) bool {
+			n.Deregister(bob.UUID, Why{}) // It stands for another goroutine.
+			return false
+		})
+		if err := settled(w.Context()); err != nil || n.log.Seq != 2 {
+			w.Errorf("%d operations, %v; want one registration and one end", n.log.Seq, err)
+		}
+	})
+}
