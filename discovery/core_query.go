@@ -135,23 +135,19 @@ func (r *registry) listSome(q Query, instances []identity.UUID) (records []Recor
 	n, actors := 0, 0 // Count first, so that records is allocated once.
 	for n < len(instances) && actors < listBatch {
 		if inst := r.instances[instances[n]]; inst != nil {
-			actors += len(inst.log.slots)
+			actors += len(inst.log.slotsFor(q))
 		}
 		n++
 	}
-	if !q.NoEntities {
-		records = make([]Record, 0, actors)
-	}
+	records = make([]Record, 0, actors)
 	for _, id := range instances[:n] {
 		inst := r.instances[id]
 		if inst == nil || !r.selects(inst, q) { // It has changed since instancesFor.
 			continue
 		}
 		state := r.state(inst)
-		for _, s := range inst.log.slots {
-			if q.admits(s) {
-				records = append(records, Record{s.entry(), state, inst.lastHeard})
-			}
+		for _, s := range inst.log.slotsFor(q) {
+			records = append(records, Record{s.entry(), state, inst.lastHeard})
 		}
 	}
 	return records, instances[n:]
@@ -164,10 +160,10 @@ func (r *registry) matchSome(q Query, match func(identity.ActorID) bool, instanc
 		if inst == nil || !r.selects(inst, q) { // It has changed since instancesFor.
 			continue
 		}
-		seen += len(inst.log.slots)
-		for _, s := range inst.log.slots {
-			if q.admits(s) && match(s.id()) {
-				actors = append(actors, s.id())
+		seen += len(inst.log.slotsFor(q))
+		for _, s := range inst.log.slotsFor(q) {
+			if id := s.id(); match(id) {
+				actors = append(actors, id)
 			}
 		}
 	}

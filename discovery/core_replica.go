@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // A replica is a registrar's copy of the log of one instance. It keeps the result of the operations, not
@@ -16,6 +17,28 @@ type replica struct {
 	progress
 	slots map[identity.UUID]*slot
 	peak  int // largest size that slots has had; see shrink
+
+	// nonEntities has the slots that are no entities, because a visit to a million slots blocks the loop for a second. It
+	// is nil until the first entity comes.
+	nonEntities map[identity.UUID]*slot
+}
+
+// classify keeps nonEntities current. s is about to be added to the slots.
+func (c *replica) classify(s *slot) {
+	switch isEntity := actorname.IsEntity(s.name); {
+	case isEntity && c.nonEntities == nil:
+		c.nonEntities = maps.Clone(c.slots)
+	case !isEntity && c.nonEntities != nil:
+		c.nonEntities[s.actor] = s
+	}
+}
+
+// slotsFor returns the slots that match q.NoEntities.
+func (c *replica) slotsFor(q Query) map[identity.UUID]*slot {
+	if q.NoEntities && c.nonEntities != nil {
+		return c.nonEntities
+	}
+	return c.slots
 }
 
 // shrink returns a smaller copy of m if m has lost most of its entries, and otherwise m. A Go map never releases
@@ -120,10 +143,12 @@ func (x *index) add(s *slot, endpoints []string) {
 		first.prev = s
 	}
 	x.names[s.name] = s
+	s.instance.log.classify(s)
 }
 
 // remove unlinks s, and frees its endpoint list if no other slot uses it.
 func (x *index) remove(s *slot) {
+	delete(s.instance.log.nonEntities, s.actor)
 	if s.endpoints.users--; s.endpoints.users == 0 {
 		delete(x.lists, strings.Join(s.endpoints.names, endpointSeparator))
 	}
