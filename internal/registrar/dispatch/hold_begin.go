@@ -57,8 +57,9 @@ func (s *queueState) beginHolds(ctx context.Context) error {
 		if queue.Unmarshal(n.Data, &d) != nil {
 			d.Hold = queue.Hold{Cause: queue.HoldUnknown, Since: s.round.now}
 		}
-		// For each other cause, the store has marked the runs itself.
-		if d.Cause == queue.HoldRollback {
+		// After a lost majority, the store has marked only the runs that have not begun, but it may also have missed
+		// the cancel or the retry of a running one. For each other cause, the store has marked the runs itself.
+		if d.Cause == queue.HoldRollback || d.Cause == queue.HoldLostMajority {
 			if err := s.holdOpenRuns(ctx); err != nil {
 				return err
 			}

@@ -117,6 +117,29 @@ func TestRollback_Q23HoldsRetriesAndReturnedRuns(t *testing.T) {
 	})
 }
 
+func TestHold_ofARetryOutlastsAnEarlierRelease(t *testing.T) {
+	for _, cause := range []queue.HoldCause{queue.HoldRollback, queue.HoldLostMajority} {
+		t.Run(string(cause), func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				a := w.join("a", "job")
+				id := w.add(retries(1, 0))
+				running := w.begins(a, id)
+				w.put(store.HoldNote(cause, time.Now()))
+				w.newTerm()
+				w.add()
+				w.works(a) // New runs are not held.
+				w.ask(queue.Release{})
+				w.ask(w.ends(running, journal.RunFailed))
+				w.hasHeld(1, cause)
+				w.pass(time.Minute)
+				w.takes(a)
+				w.ask(queue.Release{})
+				w.takes(a, id)
+			})
+		})
+	}
+}
+
 func TestRollback_Q23NextTermFinishesTheHold(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.addMany(3 * roundAssigned)
