@@ -22,6 +22,7 @@ most servers, queued runs and the missed ticks of schedules may have run already
 with "tandem cancel".
 
 Without a flag, all are released. With several, only the runs for which all of them hold.
+Runs that are still running are not released. If a retry of one goes on hold, release again.
 Through a gateway, the token needs the scope admin.`,
 		Example: `  tandem queue release
   tandem queue release --batch 3f2a91c4
