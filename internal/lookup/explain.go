@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
@@ -41,6 +43,8 @@ type Explainer struct {
 	Runs func(journal.RunQuery) journal.RunList
 	// Stored is like Runs, but asks no nodes. It may be nil.
 	Stored func(journal.RunQuery) journal.RunList
+	// Record returns the stored record of a run, or nil. It may be nil.
+	Record func(identity.UUID) (*journal.RunRecord, error)
 	// Actors returns the registered actors that a query selects.
 	Actors func(discovery.Query) []discovery.Record
 	// Locate asks the nodes for the running work with an id. If nil, nodes are not asked.
@@ -135,6 +139,7 @@ func (s search) explainStored(id string) (*journal.Explanation, error) {
 		s.correctBystander(x, events)
 		if incomplete == nil { // Otherwise another read of the store would only delay the answer.
 			x = s.withRecord(x)
+			s.addCancelIDs(x)
 		}
 		s.countActors(x, events)
 	}
@@ -142,6 +147,25 @@ func (s search) explainStored(id string) (*journal.Explanation, error) {
 		x, err = nil, &journal.UnknownError{ID: id, Oldest: s.oldestEvent()}
 	}
 	return s.withBatch(id, x, err)
+}
+
+// addCancelIDs takes the ids of the cancel and its trace from the record, if x explains a canceled run and names no
+// cancel. Events expire, and a run that is canceled in the queue has none for its end.
+func (s search) addCancelIDs(x *journal.Explanation) {
+	lacksCancel := x.Of == runs.KindRun && x.Outcome == journal.RunCanceled && x.Wave == identity.UUID{}
+	var id identity.UUID
+	if !lacksCancel || s.Record == nil || id.UnmarshalText([]byte(x.ID)) != nil {
+		return
+	}
+	record, _ := s.Record(id) // Without it, x still says who canceled the run, and why.
+	var d queue.CancelDetails
+	if record == nil || json.Unmarshal(record.Details, &d) != nil {
+		return
+	}
+	x.Wave = d.Wave
+	if span := d.Span.SpanContext(); span.IsSampled() {
+		x.Trace = journal.TraceID(span.TraceID())
+	}
 }
 
 // eventsFor returns the journal's latest events, and those of the history that concern id. incomplete says why some may be

@@ -68,6 +68,7 @@ func (s search) explainBatch(all []journal.Run, incomplete error) *journal.Expla
 			x = run
 			s.countActors(x, events)
 		}
+		s.addCancelIDs(x)
 	}
 	if x.Outcome == journal.RunQueued {
 		x.Waits = s.waitOfBatch(x.ID)

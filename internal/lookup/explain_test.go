@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -84,6 +87,36 @@ func TestListCancels_findsThoseOfOlderRuns(t *testing.T) {
 	s.listCancels(x, all)
 	if len(x.Cancels) != 2 || x.Cancels[0].Canceller.Name != "ann" || x.Cancels[1].Runs != maxBatchRuns {
 		t.Errorf("got %+v", x.Cancels)
+	}
+}
+
+func TestExplain_namesTheCancelOfAQueuedRun(t *testing.T) {
+	t.Parallel()
+	run := journal.Run{ID: identity.New(), Batch: identity.New(), By: "alice", State: journal.RunCanceled}
+	history, wave := &shelf{runs: []journal.Run{run}}, identity.New()
+	withFlags := func(flags byte) *journal.RunRecord {
+		d := queue.CancelDetails{Wave: wave, Span: [25]byte{0: 7, 16: 2, 24: flags}}
+		return &journal.RunRecord{Details: must.Get(json.Marshal(d))}
+	}
+	for name, tt := range map[string]struct {
+		record *journal.RunRecord
+		wave   identity.UUID
+		trace  journal.TraceID
+	}{
+		"a sampled span":    {withFlags(1), wave, journal.TraceID{7}},
+		"an unsampled span": {record: withFlags(0), wave: wave},
+		"no details":        {record: new(journal.RunRecord)},
+		"no record":         {},
+	} {
+		records := map[identity.UUID]*journal.RunRecord{run.ID: tt.record}
+		e := &Explainer{Journal: emptyJournal{}, Runs: history.Find}
+		e.Record = func(id identity.UUID) (*journal.RunRecord, error) { return records[id], nil }
+		for of, id := range map[string]identity.UUID{"run": run.ID, "batch": run.Batch} {
+			x, err := search{Explainer: e}.explainStored(id.String())
+			if err != nil || x.Wave != tt.wave || x.Trace != tt.trace {
+				t.Errorf("the %s with %s: %+v, %v, want cancel %v and trace %v", of, name, x, err, tt.wave, tt.trace)
+			}
+		}
 	}
 }
 

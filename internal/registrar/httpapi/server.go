@@ -204,7 +204,7 @@ func NewServer(cfg Config) *Server {
 		Locate: s.cfg.Locate, TraceURL: s.cfg.TraceURL,
 	}
 	if h := s.cfg.Work.History; h != nil {
-		s.explainer.Stored = h.Scan
+		s.explainer.Stored, s.explainer.Record = h.Scan, h.ReadRecord
 	}
 	s.ui = s.dashboard()
 	// Other parts of this process serve their routes on the same port.
