@@ -168,7 +168,8 @@ export interface StartOptions extends QueuedRunOptions {
   unattended?: number;
   /**
    * The run is killed and counts as lost when its machine has been cut off for so many milliseconds. The default is that
-   * of its function or machine, or else 15 minutes in a group.
+   * of its function or machine, or else 15 minutes if the run is in a group, retried when lost, or queued for an
+   * entity.
    */
   lostAfter?: number | "never";
   /** After how many milliseconds the run is canceled. By default 24 hours. Without queue, it also limits the start. */

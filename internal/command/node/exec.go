@@ -103,7 +103,7 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
 	cmd.Flags().BoolVar(&e.job.Kill, "kill", false, "at Ctrl-C or --timeout, kill the processes of the work at once, without time to clean up")
 	cmd.Flags().BoolVarP(&e.job.Detach, "detach", "d", false, "start a run, print its id and return")
 	cmd.Flags().StringVar(&e.unattended, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
-	cmd.Flags().StringVar(&e.lostAfter, "lost-after", "", "kill the run and call it lost if its machine is silent for this `TIME`, like 5m or never (default: as its pool or machine says; in a group, 15m)")
+	cmd.Flags().StringVar(&e.lostAfter, "lost-after", "", "kill the run and call it lost if its machine is silent for this `TIME`, like 5m or never (default: as its pool or machine says; else 15m in a group or if retried when lost)")
 	cmd.Flags().BoolVar(&e.job.Queue, "queue", false, "as -d, but return at once: the run waits in the cluster for a worker")
 	cmd.Flags().StringVar(&e.job.Label, "label", "", "a `TEXT` by which tandem runs finds the run (default: none)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")

@@ -95,7 +95,7 @@ type Config struct {
 	StartTimeout time.Duration `yaml:"start_timeout"`
 	// LostAfter gives the runs of the pool a lease, of at least 10s: a run is killed and lost when no registrar has
 	// confirmed its machine for that long. With `never`, they have none. A run or a function can override it. Default:
-	// that of the machine, or else 15m for a run in a group.
+	// that of the machine, or else 15m for a run that is in a group or is retried when lost.
 	LostAfter jobs.LostAfter `yaml:"lost_after"`
 	// Prefetch lets the node take short queued runs before workers are free. If the machine never returns, they are
 	// lost like those that had begun. A function can override it. Default: only runs that are retried after a loss.

@@ -348,7 +348,8 @@ class AsyncClient(_Schedules):
         Error.may_exist says whether a run may exist.
         The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
         With lost_after, it is killed and counts as lost when its machine has been cut off for so many seconds.
-        "never" turns that off. The default is that of its function or machine, or else 15 minutes in a group.
+        "never" turns that off. The default is that of its function or machine, or else 15 minutes if the run is
+        in a group, retried when lost, or queued for an entity.
         Without queue, timeout also limits the start itself, with its wait for a worker.
         RunOptions has the options for retries, for later and unique runs, and for runs that wait for others.
         """
