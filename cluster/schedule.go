@@ -23,8 +23,8 @@ type ScheduleInfo struct {
 // "._-:". The argument and the options may take 4 KiB. p and the errors are as for [Func.Queue].
 //
 // Schedules belong to [Config.Owner], or to the token of a client. In a cluster with keys, all nodes can use those of the
-// default owner. Those of another need a client, or package service or server with the cluster's shared key; otherwise
-// the error matches [ErrDenied].
+// default owner. On a joined machine, the servers' file keys/owners must allow any other owner, as it does in a new
+// cluster; otherwise the error matches [ErrDenied].
 func (f Func[Arg, Ret]) Schedule(ctx context.Context, p *Portal, name string, arg Arg, s Schedule) error {
 	_, err := f.request(ctx, p, runapi.PutSchedule).withName(name).withSchedule(&s).withArg(&arg).send(ctx)
 	return err
