@@ -74,11 +74,12 @@ type Request struct {
 	_ [0]func()
 }
 
-// Decode reads the argument into what pointer points to, as a handler would get it.
+// Decode reads the argument into what pointer points to, as the handler of an actor would get it. An unknown field is
+// an error.
 func (r Request) Decode(pointer any) error {
 	payload, err := value.JSON(r.Arg).Encode(false)
 	if err == nil {
-		err = value.Decode(payload, pointer, false, nil)
+		err = value.Decode(payload, pointer, true, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("decode the argument for %s/%s: %w", r.Actor, r.Endpoint, err)

@@ -118,3 +118,14 @@ func TestRecorder_notesOnlyValidRunsAndSchedules(t *testing.T) {
 		t.Errorf("the schedule is %q, want %q", got, want)
 	}
 }
+
+func TestRequest_DecodeRefusesUnknownFields(t *testing.T) {
+	t.Parallel()
+	for text, isValid := range map[string]bool{`{"Width":2}`: true, `{"Width":2,"Height":3}`: false} {
+		var arg struct{ Width int }
+		r := clustertest.Request{Arg: text}
+		if err := r.Decode(&arg); (err == nil) != isValid {
+			t.Errorf("Decode of %s = %v, want success: %t", text, err, isValid)
+		}
+	}
+}
