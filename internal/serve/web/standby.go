@@ -41,7 +41,8 @@ func (s *Standby) Choose(ctx context.Context, transport http.RoundTripper, gatew
 }
 
 // isPortable reports whether r means the same at each server. All know the tokens that have a pin, but each has its own
-// answers for the Idempotency-Key of a call.
+// answers for the Idempotency-Key of a call. Only X-Tandem-Queue counts as proof of a run, because the other headers need
+// the gateway's parser: with a binary body, for example, Prefer: respond-async still makes a call.
 func isPortable(r *http.Request) bool {
 	token, _ := bearer(r)
 	_, isShared := keys.PinIn(token)
