@@ -215,7 +215,9 @@ func TestStore_dropsOldResultsBeforeLiveOutput(t *testing.T) {
 
 func TestWithout_keepsTheOrder(t *testing.T) {
 	t.Parallel()
-	a, b, c := new(1), new(2), new(3)
+	a := new(1)
+	b := new(2)
+	c := new(3)
 	for gone, want := range map[*int][]*int{a: {b, c}, b: {a, c}, c: {a, b}, new(4): {a, b, c}} {
 		if got := without([]*int{a, b, c}, gone); !slices.Equal(got, want) {
 			t.Errorf("without element %d = %v, want %v", *gone, got, want)
