@@ -119,6 +119,10 @@ func TestRegistry_leavesOutEntitiesOnRequest(t *testing.T) {
 	}
 	a.write(op{Actor: countedUUID(1), Gone: new(Why)})
 	b.publishLast(a)
+	named := Query{Name: "entity:room:a", NoEntities: true}
+	if listed := b.listByName(named); len(listed) != 0 {
+		t.Errorf("%+v lists %v, want nothing", named, listed)
+	}
 	for q, want := range map[Query]int{{}: 4, {NoEntities: true}: 2} {
 		listed, _ := b.listSome(q, b.instancesFor(q))
 		matched, _ := b.matchSome(q, func(identity.ActorID) bool { return true }, b.instancesFor(q))
