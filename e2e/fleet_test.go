@@ -27,8 +27,9 @@ var (
 	fleetActors   = flag.Int("fleet.actors", 10, "actors of each light node")
 	fleetSpread   = flag.Duration("fleet.spread", 0, "spread the starts of the light nodes over this time; 0 starts all at once")
 	fleetIdle     = flag.Duration("fleet.idle", 6*time.Second, "how long the nodes of TestLongFleet are watched")
+	fleetWait     = flag.Duration("fleet.wait", 6*testTimeout, "how long a phase of TestLongFleet may take, beyond -fleet.spread")
 	fleetStorms   = flag.Bool("fleet.storms", false, "also freeze a node, restart a registrar, and kill a third of the light nodes")
-	fleetProfiles = flag.String("fleet.profiles", "", "`directory` for profiles of each phase, from registrars and light nodes")
+	fleetProfiles = flag.String("fleet.profiles", "", "`directory` for the logs of all processes, and profiles of each phase from registrars and light nodes")
 	fleetEarlier  = flag.String("fleet.earlier", "", "directory with the commands of the previous release, for one registrar and every tenth node")
 )
 
@@ -130,6 +131,12 @@ func (f *fleet) launch(name string, nodes int, path string, args ...string) *fle
 	f.t.Cleanup(func() { // A failed test shows all output, which has a line for each actor.
 		_ = cmd.Process.Kill() // It may have ended.
 		p.wait()
+		if *fleetProfiles != "" {
+			file := filepath.Join(*fleetProfiles, fmt.Sprintf("%s-%d.log", name, cmd.Process.Pid))
+			if err := os.WriteFile(file, []byte(strings.Join(p.printed(), "\n")), 0o600); err != nil {
+				f.t.Error(err)
+			}
+		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.lines = p.lines[max(0, len(p.lines)-20):]
@@ -207,7 +214,7 @@ func (f *fleet) awaitAll() {
 
 // await waits until the counts of each registrar have met a condition.
 func (f *fleet) await(what string, holds func(up, suspect int) bool) {
-	deadline := time.Now().Add(6*testTimeout + *fleetSpread)
+	begun, logged := time.Now(), time.Now()
 	for i, r := range f.registrars {
 		for up, suspect := f.count(r); !holds(up, suspect); up, suspect = f.count(r) {
 			for _, p := range f.live() {
@@ -215,8 +222,13 @@ func (f *fleet) await(what string, holds func(up, suspect int) bool) {
 					f.t.Fatalf("%s has exited", p.name)
 				}
 			}
-			if time.Now().After(deadline) {
-				f.t.Fatalf("waiting until %s: r%d has %d nodes up and %d suspect, and %d live", what, i, up, suspect, f.size)
+			state := fmt.Sprintf("after %.0f s, r%d has %d nodes up and %d suspect, and %d live", time.Since(begun).Seconds(), i, up, suspect, f.size)
+			if time.Since(begun) > *fleetWait+*fleetSpread {
+				f.t.Fatalf("waiting until %s: %s", what, state)
+			}
+			if time.Since(logged) > 10*time.Second {
+				logged = time.Now()
+				f.t.Log(state)
 			}
 			time.Sleep(time.Second)
 		}
