@@ -61,7 +61,7 @@ func (n *NATS) startMover() error {
 		return nil
 	}
 	m := &mover{bus: n, realm: n.policy.Realm, wake: make(chan struct{}, 1)}
-	_, err := n.subscribe(m.realm.Warnings(), "", func(warning *nats.Msg) {
+	_, err := n.subscribe(m.realm.Warnings(rand.N(fitness.Groups)), "", func(warning *nats.Msg) {
 		if string(warning.Data) == n.conn.Load().ConnectedServerId() {
 			m.warnedAt.Store(new(time.Now()))
 			chans.Signal(m.wake)

@@ -101,7 +101,9 @@ func TestNATS_leavesAFailingServerOnlyForOneThatWorks(t *testing.T) {
 			from, to := all[0], all[2]
 			warnUntil := func(what string, holds func() bool) {
 				testkit.Eventually(t, what, func() bool {
-					bustest.Publish(t, from.bus, moveRealm.Warnings(), "", from.ID())
+					for group := range fitness.Groups {
+						bustest.Publish(t, from.bus, moveRealm.Warnings(group), "", from.ID())
+					}
 					return holds()
 				})
 			}

@@ -10,6 +10,6 @@
 // is not ready only if its disk has failed, or if a server or a node says that another one works. While it
 // is linked to such a server, it also leaves lookups and queries to that one.
 //
-// judge.go decides, without I/O. disk.go probes the disk, state.go shares the verdict, and wire.go has the messages.
-// Package daemon drives the judge, and package transport moves the nodes.
+// judge.go and warner.go decide, without I/O. disk.go probes the disk, state.go shares the verdict, and wire.go has the
+// messages. Package daemon drives the judge, and package transport moves the nodes.
 package fitness

@@ -17,17 +17,22 @@ import (
 
 var errMinority = errors.New("its NATS server is not linked to those of the other registrars")
 
+// maxWitnesses is how many reports in a round are enough to know that another server works.
+const maxWitnesses = 16
+
 // A fitnessMonitor finds out whether its registrar can serve, and tells the other registrars and the nodes. It uses the
 // registry's connection, on which publishing never waits. A message that is lost is repeated in the next round.
 type fitnessMonitor struct {
 	r       *registrar
 	realm   fitness.Realm
 	disk    *fitness.Disk
+	warner  fitness.Warner
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	mu    sync.Mutex // Guards judge.
-	judge fitness.Judge
+	mu        sync.Mutex // Guards what follows.
+	judge     fitness.Judge
+	witnesses int // How many nodes have said in this round that another server works.
 }
 
 // startFitness starts r.fitness. Its subscriptions end when the bus closes.
@@ -71,13 +76,17 @@ func (m *fitnessMonitor) receiveReport(_, _ string, data []byte) {
 
 // answerNode tells a node the verdict, and notes if the node has found another server that works.
 func (m *fitnessMonitor) answerNode(_, reply string, question []byte) {
+	answer := m.r.cfg.Fitness.Verdict().Answer()
 	if string(question) == fitness.OtherWorks {
 		m.mu.Lock()
 		m.judge.NoteOtherWorks()
+		if m.witnesses++; m.witnesses > maxWitnesses {
+			answer = "" // The node then ends its reports, and their connection.
+		}
 		m.mu.Unlock()
 	}
 	if reply != "" {
-		_ = m.r.bus.Publish(reply, "", []byte(m.r.cfg.Fitness.Verdict().Answer()))
+		_ = m.r.bus.Publish(reply, "", []byte(answer))
 	}
 }
 
@@ -86,14 +95,17 @@ func (m *fitnessMonitor) round() {
 	r, o := m.r, m.observe()
 	m.mu.Lock()
 	d := m.judge.Decide(o)
+	m.witnesses = 0
 	m.mu.Unlock()
 	before := r.cfg.Fitness.Trouble()
 	r.cfg.Fitness.Set(d.Verdict)
 	if data, err := json.Marshal(d.Report); err == nil && len(o.Linked) > 0 {
 		_ = r.bus.Publish(m.realm.Reports(), "", data)
 	}
-	if d.Verdict.IsFailing && r.broker != nil {
-		_ = r.bus.Publish(m.realm.Warnings(), "", []byte(r.broker.ID()))
+	if r.broker != nil {
+		for _, group := range m.warner.Next(d.Verdict, r.broker.Clients()) {
+			_ = r.bus.Publish(m.realm.Warnings(group), "", []byte(r.broker.ID()))
+		}
 	}
 	r.bus.setStandby(d.IsStandby)
 	r.data.setStandby(d.IsStandby)
