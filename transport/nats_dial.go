@@ -35,6 +35,7 @@ const (
 	sendTimeout    = 4 * time.Second // until the broker's kernel acknowledges sent data; Linux only
 
 	dialWait        = 250 * time.Millisecond // the pause between attempts in Dial
+	maxDialWait     = 30 * time.Second       // the longest one, for servers that are overloaded
 	reconnectJitter = 100 * time.Millisecond
 	leaveJitter     = 500 * time.Millisecond // spreads the moves of all clients of a broker that shuts down
 
@@ -114,6 +115,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	}
 	ctx, stop := withDefaultTimeout(ctx, dialTimeout)
 	defer stop()
+	var pauses dialPauses
 	for wasRefused := false; ; {
 		// Each attempt gets a new bus, so that no state of a failed connection remains.
 		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers()), policy: fitness.PolicyIn(ctx)}
@@ -137,7 +139,7 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 		}
 		wasRefused = isRefused
 		select {
-		case <-time.After(dialWait):
+		case <-time.After(pauses.after(ctx, err)):
 		case <-ctx.Done():
 			if isRefused {
 				return nil, cfg.explainRefusal(err)
@@ -148,6 +150,23 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 			return nil, fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}
+}
+
+// dialPauses chooses the pauses between the attempts of one Dial.
+type dialPauses struct{ longest time.Duration }
+
+// after returns the pause after an attempt that has failed with err. A server that accepts connections but answers too
+// late may be busy with thousands of them, and every attempt adds to that. Its pauses are random and grow, but leave
+// time for another attempt.
+func (p *dialPauses) after(ctx context.Context, err error) time.Duration {
+	op, isNet := errors.AsType[*net.OpError](err)
+	isSilent := isNet && op.Op != "dial" && op.Timeout()
+	if !isSilent && !errors.Is(err, nats.ErrTimeout) {
+		return dialWait
+	}
+	p.longest = min(2*max(p.longest, 2*loginTimeout), maxDialWait)
+	deadline, _ := ctx.Deadline() // Dial has set one.
+	return dialWait + rand.N(max(min(p.longest, time.Until(deadline)/2), 1))
 }
 
 // connectHint returns advice for the user after all attempts to connect have failed, the last one with err.
