@@ -93,7 +93,7 @@ type Client struct {
 	limit          actorLimit  // how many actors the registrars take
 	waiters        []*waiter   // calls that wait for acknowledgments, sorted by seq
 	abandoned      int         // number of waiters that have given up
-	ackRequestedAt time.Time   // when requestAck last sent the head
+	ackTimer       ackTimer    // when requestAck sends the head
 
 	staysListed  func(actor identity.UUID) bool // set while draining; see DrainExcept
 	incompatible error                          // set while a registrar reports that it cannot read our version

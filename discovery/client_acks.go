@@ -55,3 +55,35 @@ func (a *ackTracker) drop(seq uint64) {
 		}
 	}
 }
+
+// An ackTimer decides when a node asks again for acknowledgments. These are more often late than lost, and each request
+// makes those of all nodes later. So the pause doubles with each request, and shrinks only when none was needed.
+type ackTimer struct {
+	doublings   int // of ackRetry
+	requestedAt time.Time
+	hasAsked    bool // since the last acknowledgment
+}
+
+// isDue reports whether to ask now, for a call that has waited so long. All waiting calls share one request.
+func (t *ackTimer) isDue(now time.Time, waited time.Duration) bool {
+	pause := min(ackRetry<<t.doublings, maxAckRetry)
+	if min(waited, now.Sub(t.requestedAt)) < pause {
+		return false
+	}
+	t.requestedAt, t.hasAsked = now, true
+	if pause < maxAckRetry {
+		t.doublings++
+	}
+	return true
+}
+
+// acknowledge records that a registrar has acknowledged more of the log than any before.
+func (t *ackTimer) acknowledge() {
+	if !t.hasAsked {
+		t.doublings = max(t.doublings-1, 0)
+	}
+	t.hasAsked = false
+}
+
+// reset returns to the shortest pause.
+func (t *ackTimer) reset() { t.doublings = 0 }

@@ -88,3 +88,28 @@ func TestClient_A04_newNodeWaitsForAllRegistrars(t *testing.T) {
 		}
 	})
 }
+
+func TestAckTimer_asksLessOftenWhileRegistrarsAreSlow(t *testing.T) {
+	t.Parallel()
+	var timer ackTimer
+	now := epoch
+	requests := func(delay time.Duration) (n int) {
+		for waited := ackRetry; waited <= delay; waited += ackRetry {
+			now = now.Add(ackRetry)
+			if timer.isDue(now, waited) {
+				n++
+			}
+		}
+		timer.acknowledge()
+		return n
+	}
+	if first, second := requests(3*time.Second), requests(3*time.Second); first != 4 || second != 0 {
+		t.Errorf("two slow calls ask %d and %d times, want 4 and 0", first, second)
+	}
+	for range 3 {
+		requests(0)
+	}
+	if n := requests(ackRetry); n != 1 {
+		t.Errorf("after quick answers, a call asks %d times within %v, want once", n, ackRetry)
+	}
+}

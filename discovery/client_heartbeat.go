@@ -62,6 +62,7 @@ func (c *Client) sendHead(reply string) {
 func (c *Client) announceReturn() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.ackTimer.reset() // Acknowledgments may have been lost with the connection.
 	if c.pacer.isPaced() {
 		c.enqueueHead("")
 		c.pacer.announce()
