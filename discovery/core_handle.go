@@ -279,7 +279,7 @@ func (c *core) pull(now time.Time, inst *instance) {
 	if inst.isBehind() {
 		c.markBehind(now, inst.head.Node)
 	}
-	if now.Sub(inst.pulledAt) < pullEvery {
+	if !c.isPullDue(now, inst) {
 		return
 	}
 	inst.pulledAt = now
@@ -289,6 +289,18 @@ func (c *core) pull(now time.Time, inst *instance) {
 	} else {
 		c.send(inst.source, m)
 	}
+}
+
+// isPullDue reports whether a snapshot of inst may be requested now. If many replicas are behind, the snapshots are
+// probably late and not lost, so the pause grows with their number. Gossip then also overtakes the operations of nodes,
+// which get that pause to arrive.
+func (c *core) isPullDue(now time.Time, inst *instance) bool {
+	last := inst.pulledAt
+	isHearsay := inst.isBehind() && !inst.diverged && inst.heardSeq <= inst.log.Seq
+	if isHearsay && len(c.list) >= largeCluster {
+		last = laterOf(last, c.behind[inst.head.Node.UUID].since)
+	}
+	return now.Sub(last) >= min(pullEvery*time.Duration(1+len(c.behind)/pullsPerPause), nodeLease/2)
 }
 
 // Limits of one state exchange. A larger registry sends different heads each time, and only the newest

@@ -133,3 +133,35 @@ func TestCore_repeatsItsRollCallForUnknownPacedNodes(t *testing.T) {
 		t.Errorf("the last roll call was at %v, want only one at %v", b.lastRollCall, begun)
 	}
 }
+
+func TestCore_pullsLessOftenWhileManyReplicasAreBehind(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 1)
+	announce := func(via string, seq uint64) {
+		for n := range byte(largeCluster) {
+			h := newAuthor(n).head
+			h.Seq = seq
+			b.step(input{via: via, message: &message{Kind: kindUpdate, Update: &update{Head: h}}, subject: b.subjects.Log(h.Node.UUID.String())})
+		}
+	}
+	wantPulls := func(when string, want int) {
+		got := 0
+		for _, o := range b.take() {
+			if len(o.messages) > 0 && o.messages[0].Kind == kindPull {
+				got++
+			}
+		}
+		if got != want {
+			t.Errorf("%s: %d pulls, want %d", when, got, want)
+		}
+	}
+	announce("", 0)
+	announce(testUUID('r', 1).String(), 1)
+	wantPulls("when gossip is ahead of the nodes", 0)
+	announce("", 1)
+	wantPulls("when the nodes show a gap", largeCluster)
+	b.pass(4 * pullEvery)
+	wantPulls("while the snapshots may be late", 0)
+	b.pass(nodeLease / 2)
+	wantPulls("when they are lost", largeCluster)
+}

@@ -58,6 +58,7 @@ type registry struct {
 type instance struct {
 	listIndex int           // position in registry.list
 	head      head          // newest Inc and Seq from any source; its Hash is not kept current
+	heardSeq  uint64        // newest Seq from the instance itself
 	log       replica       // the part of the log that has arrived
 	ahead     map[uint64]op // operations that arrived after a gap, by sequence number
 	diverged  bool          // the replica's hash differs from the node's at the same sequence number
@@ -103,12 +104,6 @@ func newRegistry(beat time.Duration) *registry {
 		absent:      make(map[string]time.Time),
 	}
 }
-
-// replicaHead returns the head of what the replica holds, which may be older than inst.head.
-func (inst *instance) replicaHead() head { return inst.log.Stamp(inst.head) }
-
-// isBehind reports whether the replica is incomplete or wrong, and so needs a snapshot.
-func (inst *instance) isBehind() bool { return inst.diverged || inst.log.Seq < inst.head.Seq }
 
 // hasTombstone reports whether the instance has left or is evicted. It does not search the archive.
 func (r *registry) hasTombstone(id identity.UUID) bool {
@@ -211,6 +206,7 @@ func (r *registry) observe(now time.Time, h head, heard bool) *instance {
 		inst.diverged = true
 	}
 	if heard {
+		inst.heardSeq = max(inst.heardSeq, h.Seq)
 		r.recordAlive(now, inst)
 	}
 	return inst

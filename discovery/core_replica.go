@@ -92,6 +92,12 @@ func compareSlots(a, b *slot) int {
 	return cmp.Or(cmp.Compare(b.registered, a.registered), compareUUIDs(b.actor, a.actor))
 }
 
+// replicaHead returns the head of what the replica holds, which may be older than inst.head.
+func (inst *instance) replicaHead() head { return inst.log.Stamp(inst.head) }
+
+// isBehind reports whether the replica is incomplete or wrong, and so needs a snapshot.
+func (inst *instance) isBehind() bool { return inst.diverged || inst.log.Seq < inst.head.Seq }
+
 // isLarge reports whether inst has so many actors that their changes come in bursts, and a snapshot is expensive.
 func (inst *instance) isLarge() bool { return len(inst.log.slots) > maxBulkEvents }
 

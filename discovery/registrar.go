@@ -25,6 +25,8 @@ const (
 	maxProbes = 64
 	// pullEvery is the shortest time between two requests for a snapshot of one instance.
 	pullEvery = 500 * time.Millisecond
+	// pullsPerPause is the number of incomplete replicas for which that time grows by pullEvery.
+	pullsPerPause = 16
 )
 
 // A RegistrarConfig configures a [Registrar]. Only Bus is required.
