@@ -30,7 +30,8 @@ type CollectorConfig struct {
 	// compressed to a tenth of that.
 	Size, Routine int
 	// Call is how often nodes are asked for the number of their last event, so that a lost batch is
-	// noticed even if it was the last one. If zero, it is 30 seconds.
+	// noticed even if it was the last one. If zero, it is 30 seconds. From 128 nodes on, they are asked up to ten
+	// times less often.
 	Call time.Duration
 	// Logger gets the number of missed events. If nil, nothing is logged.
 	Logger *slog.Logger
@@ -152,9 +153,10 @@ func (c *Collector) poll() {
 		select {
 		case <-ticker.C:
 			_ = c.cfg.Bus.Publish(c.subjects.poll(), "", nil)
+			ticker.Reset(c.pollPause())
 		case now := <-tidy.C:
 			c.ring.pack(packEvents)
-			c.forget(now.Add(-max(sourceTTL, 2*c.cfg.Call)))
+			c.forget(now.Add(-max(sourceTTL, 2*c.pollPause())))
 		case <-report.C:
 			if missed := c.missed.Load(); missed > c.reported {
 				// Log: Events of nodes were lost, so `tandem explain` and the dashboard have gaps. Work is not
@@ -166,6 +168,15 @@ func (c *Collector) poll() {
 			return
 		}
 	}
+}
+
+// pollPause returns the time between two polls. It grows with the cluster, because all nodes answer at once, and to all
+// collectors.
+func (c *Collector) pollPause() time.Duration {
+	const nodesPerCall, maxCalls = 128, 10
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cfg.Call * time.Duration(min(1+len(c.sources)/nodesPerCall, maxCalls))
 }
 
 // receive handles a batch that a node published. If events before the batch are missing, it queues the gap
