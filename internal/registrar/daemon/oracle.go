@@ -10,9 +10,11 @@ import (
 )
 
 const (
-	// Limit (cluster): Nodes that NATS searches in a second for the probes of one registrar: {}. Further probes rely on
-	// the node's answer, on whether its subject has a subscriber, and on the ring.
-	searchedPerSecond = 10000
+	// Limit (cluster): Nodes that NATS searches in a second for the probes of one registrar: {}, from {limitedFrom}
+	// nodes on. Further probes rely on the node's answer, on whether its subject has a subscriber, and on the ring.
+	searchedPerSecond = 1000
+	// limitedFrom is the number of nodes from which that limit applies.
+	limitedFrom = 128
 	// searchBurst is how far searches may be ahead of that rate.
 	searchBurst = 10 * time.Second
 )
@@ -29,7 +31,7 @@ type limitedOracle struct {
 
 // Holds implements [discovery.Oracle]. Beyond the limit, the result is unknown, as if the brokers had not answered.
 func (o *limitedOracle) Holds(ctx context.Context, subject string) (holds, known bool) {
-	if !o.allow(time.Now()) {
+	if o.nodes.Load() >= limitedFrom && !o.allow(time.Now()) {
 		return false, false
 	}
 	return o.next.Holds(ctx, subject)

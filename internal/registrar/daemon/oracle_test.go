@@ -19,7 +19,7 @@ func TestLimitedOracle_asksLessInLargerClusters(t *testing.T) {
 		for _, step := range []struct {
 			pause       time.Duration
 			nodes, want int64
-		}{{0, 100, 500}, {time.Hour, 10_000, 10}, {2 * time.Second, 10_000, 2}} {
+		}{{0, 100, 500}, {time.Hour, 1000, 10}, {2 * time.Second, 1000, 2}} {
 			time.Sleep(step.pause)
 			o.nodes.Store(step.nodes)
 			var answers int64
