@@ -8,20 +8,35 @@ import (
 
 // heartbeat sends the heartbeats until the client is closed.
 func (c *Client) heartbeat() {
-	ticker := time.NewTicker(c.cfg.Heartbeat)
-	defer ticker.Stop()
+	timer := time.NewTimer(c.cfg.Heartbeat)
+	defer timer.Stop()
 	var settled progress
 	last := time.Now()
+	due := last.Add(c.cfg.Heartbeat)
 	for {
 		select {
-		case <-ticker.C:
+		case <-timer.C:
 			now := time.Now() // Before the beat, because ticks are also lost while it waits for the lock.
 			settled = c.beat(settled, now.Sub(last) >= 2*c.cfg.Heartbeat)
 			last = now
+			c.mu.Lock()
+			due = nextBeat(due, now, c.cfg.Heartbeat, c.pacer.isPaced())
+			c.mu.Unlock()
+			timer.Reset(time.Until(due))
 		case <-c.done.Done():
 			return
 		}
 	}
+}
+
+// nextBeat returns the time of the beat after the one that was due. Paced nodes move theirs forward to a multiple of a
+// fifth of the interval. A server then wakes once for many of them, as far as their clocks agree.
+func nextBeat(due, now time.Time, interval time.Duration, isPaced bool) time.Time {
+	next := due.Add(now.Sub(due).Truncate(interval) + interval)
+	if isPaced {
+		return next.Add(-time.Duration(next.UnixNano()) % (interval / 5))
+	}
+	return next
 }
 
 // beat queues the heartbeats that are due, and returns the position of the log. settled is its position at the last

@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -103,6 +104,18 @@ func TestPacer_stopsForARegistrarOfAnEarlierRelease(t *testing.T) {
 		p.accept(offerOf(1))
 		if _, isPaced := p.tick(false); isPaced != (i == unpacedBeats) {
 			t.Fatalf("after %d beats, isPaced = %t", i, isPaced)
+		}
+	}
+}
+
+func TestNextBeat_alignsOnlyPacedNodesAndDoesNotDrift(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		due, now, want int64
+		isPaced        bool
+	}{{30, 40, 530, false}, {30, 1200, 1530, false}, {30, 40, 500, true}, {500, 750, 1000, true}} {
+		if got := nextBeat(time.UnixMilli(tt.due), time.UnixMilli(tt.now), defaultHeartbeat, tt.isPaced).UnixMilli(); got != tt.want {
+			t.Errorf("%+v: got %d", tt, got)
 		}
 	}
 }
