@@ -43,6 +43,8 @@ type core struct {
 	massFailure bool
 	// live and failing are the counts of the last isMassFailure. The live instances include the failing ones.
 	live, failing int
+	// isCongested says that many instances of a large cluster were late at that count (rule 24).
+	isCongested bool
 	// soundTime is the total time in which evictions were not blocked (rule 11). It measures that delay.
 	soundTime time.Duration
 

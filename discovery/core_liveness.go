@@ -166,6 +166,9 @@ func (c *core) probeDue(now time.Time) {
 			c.nextProbe = at
 			return
 		}
+		if c.isCongested && c.probes < maxCongestedProbes {
+			c.nextProbe = at + 1
+		}
 		c.probeIfDue(now, c.list[at])
 	}
 }
@@ -185,6 +188,9 @@ func (c *core) probeSoon(now time.Time, inst *instance) {
 // probeIfDue probes inst if there is a reason. It does not while a probe or a poll about inst is open, during its
 // backoff, and once it is evicted.
 func (c *core) probeIfDue(now time.Time, inst *instance) {
+	if c.isCongested && c.probes >= maxCongestedProbes && !inst.isReportedLost {
+		return
+	}
 	isDue := !inst.probing && inst.poll == nil && !now.Before(inst.retryAt)
 	if isDue && c.isSuspicious(now, inst) && !c.hasTombstone(inst.head.Node.UUID) {
 		c.probe(now, inst)

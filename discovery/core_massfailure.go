@@ -50,7 +50,8 @@ func massFailureReason(failing, live int) string {
 // one node that really died would then delay all other evictions. Instances that were restarted do not count.
 func (c *core) isMassFailure(now time.Time) bool {
 	c.live, c.failing = 0, 0
-	suspects := 0
+	suspects, late := 0, 0
+	recently := now.Add(-massFailureWindow)
 	for _, inst := range c.list {
 		// An instance is failing if it was evicted recently, is suspect, or is about to be probed.
 		switch {
@@ -68,7 +69,11 @@ func (c *core) isMassFailure(now time.Time) bool {
 			c.failing++
 		}
 		c.live++
+		if inst.lastLate.After(recently) {
+			late++
+		}
 	}
+	c.isCongested = c.live >= largeCluster && late > c.live/10
 	if c.failing > massFailureMin {
 		c.severalFailedAt = now
 	}

@@ -165,3 +165,22 @@ func TestCore_pullsLessOftenWhileManyReplicasAreBehind(t *testing.T) {
 	b.pass(nodeLease / 2)
 	wantPulls("when they are lost", largeCluster)
 }
+
+// Rule 24.
+func TestCore_probesFewSilentNodesWhileManyAreLate(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 0)
+	for n := range byte(largeCluster) {
+		b.heartbeat(newAuthor(n))
+	}
+	b.pass(missedBeats * benchBeat)
+	for n := range byte(largeCluster / 8) {
+		b.heartbeat(newAuthor(n))
+	}
+	b.pass(benchBeat)
+	b.wantProbes("while many are late", maxCongestedProbes)
+	b.reportFailure(newAuthor(100))
+	b.wantProbes("when a connection ends", 1)
+	b.pass(massFailureWindow)
+	b.wantProbes("later", maxProbes-maxCongestedProbes-1)
+}

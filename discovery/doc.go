@@ -104,6 +104,9 @@
 //  23. Lost brokers. If a paced instance vanishes while more than three are failing, and neither a broker nor the
 //     ring reports its end, its broker may have died. It is evicted only after 10 s of silence, or up to 20 s while
 //     other instances keep returning.
+//  24. Congestion. Late answers must not cause so many messages that they stay late. Nodes repeat their requests, and
+//     registrars their pulls, with growing pauses. From 128 instances on, the ring admits no more nodes. While a tenth
+//     of these instances were late within 10 s, a registrar probes only four at a time, and those whose end was reported.
 //
 // # How a death is noticed
 //

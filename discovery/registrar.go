@@ -23,6 +23,8 @@ const (
 	maxInputs = 4096
 	// maxProbes limits concurrent probes. Further ones wait for a later tick.
 	maxProbes = 64
+	// maxCongestedProbes is that limit while silence is probably a sign of load (rule 24).
+	maxCongestedProbes = 4
 	// pullEvery is the shortest time between two requests for a snapshot of one instance.
 	pullEvery = 500 * time.Millisecond
 	// pullsPerPause is the number of incomplete replicas for which that time grows by pullEvery.

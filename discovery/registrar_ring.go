@@ -25,6 +25,9 @@ func (r *Registrar) serveRing() error {
 		}
 		var q seedsMessage
 		isApplicant := unmarshal(data, &q) == nil && q.Applicant != identity.UUID{}
+		if isApplicant {
+			r.onLoop(func() { admissions.IsLarge = r.core.live >= largeCluster })
+		}
 		answer := seedsMessage{
 			Version: wireVersion, Addrs: sampleAddrs(ring), IsFull: isApplicant && !admissions.Admit(time.Now(), q.Applicant),
 		}

@@ -18,7 +18,10 @@ const (
 
 // admissions decides for one registrar which nodes join the ring. It is not safe for concurrent use.
 type admissions struct {
-	Ring    *Ring
+	Ring *Ring
+	// IsLarge says that the cluster is large. Its ring then admits nobody: under load, live members seem dead, and
+	// others would take their places.
+	IsLarge bool
 	joining map[identity.UUID]time.Time // when each node was admitted that is no member yet
 }
 
@@ -39,7 +42,7 @@ func (a *admissions) Admit(now time.Time, node identity.UUID) bool {
 		registrars++
 	}
 	// When many nodes start at once, each registrar admits its share of them.
-	if len(members)+max(registrars, 1)*len(a.joining) >= maxMembers {
+	if a.IsLarge || len(members)+max(registrars, 1)*len(a.joining) >= maxMembers {
 		return false
 	}
 	if a.joining == nil {

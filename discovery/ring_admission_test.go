@@ -31,6 +31,10 @@ func TestAdmissions_eachRegistrarReservesItsShareForAWhile(t *testing.T) {
 		if !a.Admit(time.Now().Add(joinTime), identity.New()) {
 			t.Error("nodes that never join keep their reservations")
 		}
+		a.IsLarge = true
+		if a.Admit(time.Now().Add(joinTime), identity.New()) {
+			t.Error("the ring of a large cluster admits a node")
+		}
 		a.Ring.group.NotifyJoin(&memberlist.Node{Name: identity.New().String(), Meta: []byte(`{"n":"earlier","r":"registrar"}`)})
 		for range maxMembers {
 			if !a.Admit(time.Now(), identity.New()) {
