@@ -310,6 +310,10 @@ func (f *fleet) endProfiles() {
 	for _, p := range f.live() {
 		if f.profile != "" && p.profiles != nil {
 			_, _ = fmt.Fprintln(p.profiles) // After an error, the wait fails.
+		}
+	}
+	for _, p := range f.live() {
+		if f.profile != "" && p.profiles != nil {
 			p.prints(1, "^wrote "+regexp.QuoteMeta(f.profile+p.name))
 		}
 	}

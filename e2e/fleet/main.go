@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"runtime/debug"
 	"runtime/pprof"
 	"sync"
 	"time"
@@ -75,6 +76,7 @@ func startNodes(args []string) {
 	actors := flag.Int("actors", 1, "actors of each node")
 	spread := flag.Duration("spread", 0, "time over which the starts are spread")
 	check(flag.CommandLine.Parse(args))
+	debug.SetGCPercent(400) // A collection delays all nodes of this process, which real nodes do not do to each other.
 	var wg sync.WaitGroup
 	for i := range *count {
 		wg.Go(func() {
@@ -90,9 +92,10 @@ func startNodes(args []string) {
 	wg.Wait()
 }
 
-// retry calls f until it succeeds, as a supervisor would. It prints each failure, for the test to count.
+// retry calls f until it succeeds, with growing pauses, as a supervisor would. It prints each failure, for the test
+// to count.
 func retry[T any](f func(context.Context) (T, error)) T {
-	for {
+	for pause := time.Second; ; pause = min(2*pause, 16*time.Second) {
 		ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 		result, err := f(ctx)
 		stop()
@@ -100,6 +103,6 @@ func retry[T any](f func(context.Context) (T, error)) T {
 			return result
 		}
 		fmt.Println("retry:", err)
-		<-time.After(time.Second)
+		<-time.After(pause)
 	}
 }
