@@ -132,6 +132,7 @@ func (m *fitnessMonitor) logChange(trouble error) {
 func (m *fitnessMonitor) observe() fitness.Observation {
 	r := m.r
 	s, g := r.discovery.Status(), r.group()
+	r.nodeCount.Store(int64(s.Nodes + s.Suspects)) // Here, because these rounds go on while the store does not answer.
 	o := fitness.Observation{ID: s.ID, Name: r.cfg.Name, Linked: r.linked(s), Leads: r.history.Leads(), Fault: r.history.Usable()}
 	// The size from gossip counts only up to three, because it includes registrars that were replaced.
 	o.Size = max(g.Voters, min(g.Size, 3), len(o.Linked)+1)

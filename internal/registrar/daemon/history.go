@@ -63,7 +63,6 @@ func (r *registrar) startHistory() (err error) {
 func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error) {
 	incomplete, isAlive = uncertain.Because(r.whyNodesMayBeMissing()), make(map[identity.NodeID]bool, r.nodeCount.Load())
 	directory.EachNode(r.discovery, func(node identity.NodeID, _ string, isEvicted bool) { isAlive[node] = !isEvicted })
-	r.nodeCount.Store(int64(len(isAlive)))
 	return isAlive, incomplete
 }
 

@@ -125,7 +125,7 @@ type registrar struct {
 	machines    *machines.Tracker // nil without Config.Server
 	clocks      *clocks.Monitor
 	oldNodes    oldNodes
-	nodeCount   atomic.Int64 // size of the registry; the history reads its nodes every second
+	nodeCount   atomic.Int64 // size of the registry, as of the last round of fitness
 	hasMet      atomic.Bool  // whether another registrar has been alive since the start
 	stopService func()       // stops the NATS API on data
 	stopBatches func()       // stops the answers about batches
