@@ -188,7 +188,8 @@ func (c *core) probeSoon(now time.Time, inst *instance) {
 // probeIfDue probes inst if there is a reason. It does not while a probe or a poll about inst is open, during its
 // backoff, and once it is evicted.
 func (c *core) probeIfDue(now time.Time, inst *instance) {
-	if c.isCongested && c.probes >= maxCongestedProbes && !inst.isReportedLost {
+	isUrgent := inst.isReportedLost || inst.isSuspect()
+	if c.isCongested && c.probes >= maxCongestedProbes && !isUrgent {
 		return
 	}
 	isDue := !inst.probing && inst.poll == nil && !now.Before(inst.retryAt)
