@@ -148,15 +148,17 @@ func (c *Collector) poll() {
 	defer report.Stop()
 	tidy := time.NewTicker(tidyEvery)
 	defer tidy.Stop()
+	polledAt, pause := time.Now(), c.cfg.Call
 	_ = c.cfg.Bus.Publish(c.subjects.poll(), "", nil) // If this fails, the next tick tries again.
 	for {
 		select {
-		case <-ticker.C:
+		case now := <-ticker.C:
+			polledAt, pause = now, c.pollPause(polledAt)
 			_ = c.cfg.Bus.Publish(c.subjects.poll(), "", nil)
-			ticker.Reset(c.pollPause())
+			ticker.Reset(pause)
 		case now := <-tidy.C:
 			c.ring.pack(packEvents)
-			c.forget(now.Add(-max(sourceTTL, 2*c.pollPause())))
+			c.forget(now.Add(-max(sourceTTL, 2*pause)))
 		case <-report.C:
 			if missed := c.missed.Load(); missed > c.reported {
 				// Log: Events of nodes were lost, so `tandem explain` and the dashboard have gaps. Work is not
@@ -171,12 +173,18 @@ func (c *Collector) poll() {
 }
 
 // pollPause returns the time between two polls. It grows with the cluster, because all nodes answer at once, and to all
-// collectors.
-func (c *Collector) pollPause() time.Duration {
+// collectors. Nodes that have been silent since the last poll have probably ended, and do not count.
+func (c *Collector) pollPause(polledAt time.Time) time.Duration {
 	const nodesPerCall, maxCalls = 128, 10
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.cfg.Call * time.Duration(min(1+len(c.sources)/nodesPerCall, maxCalls))
+	nodes := 0
+	for _, s := range c.sources {
+		if !s.lastSeen.Before(polledAt) {
+			nodes++
+		}
+	}
+	return c.cfg.Call * time.Duration(min(1+nodes/nodesPerCall, maxCalls))
 }
 
 // receive handles a batch that a node published. If events before the batch are missing, it queues the gap

@@ -14,7 +14,10 @@ func TestCollector_pollsLargeClustersLessOften(t *testing.T) {
 		for range nodes {
 			c.advance(&batch{Node: identity.NodeID{UUID: identity.New()}})
 		}
-		if got := c.pollPause(); got != want {
+		if got := c.pollPause(time.Now().Add(time.Hour)); got != time.Second {
+			t.Errorf("%d nodes that have ended make the pause %v", nodes, got)
+		}
+		if got := c.pollPause(time.Time{}); got != want {
 			t.Errorf("%d nodes are polled every %v, want %v", nodes, got, want)
 		}
 	}
