@@ -66,6 +66,9 @@ type ackTimer struct {
 
 // isDue reports whether to ask now, for a call that has waited so long. All waiting calls share one request.
 func (t *ackTimer) isDue(now time.Time, waited time.Duration) bool {
+	if now.Sub(t.requestedAt) > time.Minute { // The registrars were slow long ago.
+		t.reset()
+	}
 	pause := min(ackRetry<<t.doublings, maxAckRetry)
 	if min(waited, now.Sub(t.requestedAt)) < pause {
 		return false

@@ -112,4 +112,9 @@ func TestAckTimer_asksLessOftenWhileRegistrarsAreSlow(t *testing.T) {
 	if n := requests(ackRetry); n != 1 {
 		t.Errorf("after quick answers, a call asks %d times within %v, want once", n, ackRetry)
 	}
+	requests(ackWait)
+	now = now.Add(time.Minute)
+	if n := requests(ackRetry); n != 1 {
+		t.Errorf("a minute after a slow call, one asks %d times within %v, want once", n, ackRetry)
+	}
 }
