@@ -166,7 +166,7 @@ func (c *core) probeDue(now time.Time) {
 			c.nextProbe = at
 			return
 		}
-		if c.isCongested && c.probes < maxCongestedProbes {
+		if c.isCongested && c.limitedProbes < maxCongestedProbes {
 			c.nextProbe = at + 1
 		}
 		c.probeIfDue(now, c.list[at])
@@ -188,8 +188,7 @@ func (c *core) probeSoon(now time.Time, inst *instance) {
 // probeIfDue probes inst if there is a reason. It does not while a probe or a poll about inst is open, during its
 // backoff, and once it is evicted.
 func (c *core) probeIfDue(now time.Time, inst *instance) {
-	isUrgent := inst.isReportedLost || inst.isSuspect()
-	if c.isCongested && c.probes >= maxCongestedProbes && !isUrgent {
+	if c.limitedProbes >= maxCongestedProbes && c.isProbeLimited(inst) {
 		return
 	}
 	isDue := !inst.probing && inst.poll == nil && !now.Before(inst.retryAt)
@@ -203,7 +202,17 @@ func (c *core) probe(now time.Time, inst *instance) {
 	c.probes++
 	inst.probing, inst.probedAt = true, now
 	tries := min(probeTries+inst.failed, maxProbeTries)
-	c.addOutput(output{action: actProbe, probe: probe{node: inst.head.Node, guestAddr: inst.guestAddr, tries: tries}})
+	p := probe{node: inst.head.Node, guestAddr: inst.guestAddr, tries: tries, isLimited: c.isProbeLimited(inst)}
+	if p.isLimited {
+		c.limitedProbes++
+	}
+	c.addOutput(output{action: actProbe, probe: p})
+}
+
+// isProbeLimited reports whether congestion may explain the silence of inst (rule 24).
+func (c *core) isProbeLimited(inst *instance) bool {
+	isUrgent := inst.isReportedLost || inst.replaced || inst.isSuspect()
+	return c.isCongested && !isUrgent
 }
 
 // isSuspicious reports whether there is a reason to probe inst.
@@ -224,6 +233,7 @@ type probe struct {
 	node         identity.NodeID
 	guestAddr    string // see instance
 	tries        int
+	isLimited    bool   // it counts toward maxCongestedProbes
 	asker        string // registrar that asked for a vote; empty if the probe is this registrar's own
 	round        uint64 // round of the asker's poll
 	leaseExpired bool   // the asker has waited out the lease, so only an answer proves life
@@ -242,6 +252,9 @@ type probeResult struct {
 // handleProbeResult applies the result of a probe, or passes it to the registrar that asked for it.
 func (c *core) handleProbeResult(now time.Time, res probeResult) {
 	c.probes--
+	if res.isLimited {
+		c.limitedProbes--
+	}
 	inst := c.instances[res.node.UUID]
 	if res.asker != "" {
 		c.sendVote(now, res)

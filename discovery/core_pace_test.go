@@ -178,9 +178,18 @@ func TestCore_probesFewSilentNodesWhileManyAreLate(t *testing.T) {
 		b.heartbeat(newAuthor(n))
 	}
 	b.pass(benchBeat)
-	b.wantProbes("while many are late", maxCongestedProbes)
+	probes := b.probed()
+	if len(probes) != maxCongestedProbes {
+		t.Fatalf("%d probes while many are late, want %d", len(probes), maxCongestedProbes)
+	}
 	b.reportFailure(newAuthor(100))
 	b.wantProbes("when a connection ends", 1)
+	b.failProbe(newAuthor(100), true, "")
+	b.step(input{probeResult: &probeResult{probe: probes[0]}})
+	b.pass(benchBeat)
+	if next := b.probed(); len(next) != 2 || next[0].node == probes[0].node {
+		t.Fatalf("after two results, the probes are %v, want the next silent node and the suspect one", next)
+	}
 	b.pass(massFailureWindow)
 	b.wantProbes("later", maxProbes-maxCongestedProbes-1)
 }

@@ -107,7 +107,7 @@
 //  24. Congestion. Late answers must not cause so many messages that they stay late. Nodes repeat their requests, and
 //     registrars their pulls, with growing pauses. From 128 instances on, the ring admits no more nodes. While a tenth
 //     of these instances were late within 10 s, a registrar probes only four at a time, besides suspect ones and those
-//     whose end was reported.
+//     that were restarted or whose end was reported.
 //
 // # How a death is noticed
 //

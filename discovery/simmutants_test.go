@@ -45,7 +45,7 @@ var mutants = []mutant{
 	{"one round is enough", "core_liveness.go", "now.Sub(inst.absentSince) < secondRoundDelay:", "!MUTANT && now.Sub(inst.absentSince) < secondRoundDelay:"},
 	{"watchers miss a restored node", "core_liveness.go", "\tif restored {", "\tif restored && !MUTANT {"},
 	{"no instance is probed", "core_liveness.go", "if now.Before(c.pausedUntil) {", "if MUTANT || now.Before(c.pausedUntil) {"},
-	{"gaps are not pulled", "core_handle.go", "if now.Sub(inst.pulledAt) < pullEvery {", "if MUTANT || now.Sub(inst.pulledAt) < pullEvery {"},
+	{"gaps are not pulled", "core_handle.go", "if !c.isPullDue(now, inst) {", "if MUTANT || !c.isPullDue(now, inst) {"},
 	{"a paused registrar trusts its stale view", "core_liveness.go", "case now.Sub(c.lastTick) > c.beat:", "case !MUTANT && now.Sub(c.lastTick) > c.beat:"},
 	{
 		"a mass failure lasts until no instance is suspect", "core_massfailure.go", "c.failing > max(massFailureMin, c.live*3/10)\n",
