@@ -118,3 +118,36 @@ func TestAckTimer_asksLessOftenWhileRegistrarsAreSlow(t *testing.T) {
 		t.Errorf("a minute after a slow call, one asks %d times within %v, want once", n, ackRetry)
 	}
 }
+
+func TestClient_asksSoonAgainIfAcknowledgmentsWereLost(t *testing.T) {
+	inBubble(t, func(w *world) {
+		n := w.node("n")
+		endRegistrar, err := w.attach().Subscribe(n.subjects.Log("*"), "", func(string, string, []byte) {})
+		if err != nil {
+			w.Fatal(err)
+		}
+		pause := func() time.Duration {
+			wait(time.Millisecond)
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			return ackRetry << n.ackTimer.doublings
+		}
+		wantReset := func(when string, event func()) {
+			if err := n.Register(w.Context(), n.actor("bob"), nil); err == nil || pause() == ackRetry {
+				w.Fatalf("with a silent registrar, Register returns %v, and the pause is %v", err, pause())
+			}
+			event()
+			if got := pause(); got != ackRetry {
+				w.Errorf("%s, the pause is %v, want %v", when, got, ackRetry)
+			}
+		}
+		wantReset("after a reconnect", func() {
+			n.bus.Disconnect()
+			n.bus.Reconnect()
+		})
+		wantReset("after a request that no registrar got", func() {
+			endRegistrar()
+			n.sendHead(n.subjects.Ack(n.id.UUID))
+		})
+	})
+}
