@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -30,5 +31,31 @@ func TestLongRegistrar_sendsItsNodesAwayUntilItCanServe(t *testing.T) {
 	testkit.Retry(t, second.isServing)
 	if err := errors.Join(n.Ready(), first.isServing()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestFitnessMonitor_keepsFewWitnessesInEachRound(t *testing.T) {
+	t.Parallel()
+	r := startParts(t, Config{Gossip: anyPort})
+	r.fitness.close() // It still answers, and the test runs the rounds.
+	if err := r.bus.Flush(testkit.Soon(t)); err != nil {
+		t.Fatal(err)
+	}
+	bus := dial(t, r.broker.URL())
+	ask := func(question, want string) {
+		t.Helper()
+		got, err := bus.Request(testkit.Soon(t), r.fitness.realm.Questions(r.broker.ID()), []byte(question))
+		if err != nil || string(got) != want {
+			t.Fatalf("the answer to %q is %q, %v, want %q", question, got, err, want)
+		}
+	}
+	for range 2 {
+		r.cfg.Fitness.Set(fitness.Verdict{Trouble: errMinority})
+		for range maxWitnesses {
+			ask(fitness.OtherWorks, fitness.HasTrouble)
+		}
+		ask(fitness.OtherWorks, "")
+		ask("", fitness.HasTrouble)
+		r.fitness.round()
 	}
 }
