@@ -38,3 +38,9 @@ func (pt *poolTable) hasGoActor(a *queue.Add) bool {
 	id, ok := pt.goActors[e]
 	return ok && slices.ContainsFunc(pt.actorsOf(e.actor), func(live identity.ActorID) bool { return live.UUID == id })
 }
+
+// needsOwnCheck reports whether a node may refuse a run although it has accepted others of that endpoint. Only the node
+// knows its limit on values, and whether it can enforce a lease.
+func needsOwnCheck(w *queue.Waiting) bool {
+	return w.Size > queue.MaxInline || w.Limits != nil && w.Limits.LostAfter > 0
+}

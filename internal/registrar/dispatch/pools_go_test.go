@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
@@ -14,6 +15,8 @@ func TestName_Q10OneCheckHoldsWhileAGoActorLives(t *testing.T) {
 		w.add(checked, func(a *queue.Add) { a.GoActor = old.UUID })
 		w.add(by("bob"))
 		w.expect(queue.AskNode, start(at("jbo")))
+		w.expect(queue.AskNode, start(func(a *queue.Add) { a.Waiting.Size = queue.MaxInline + 1 }))
+		w.expect(queue.AskNode, start(func(a *queue.Add) { a.Waiting.Limits = &queue.Limits{LostAfter: time.Minute} }))
 		w.join("new")
 		w.leave(old)
 		w.expect(queue.AskNode, start())
