@@ -149,8 +149,8 @@ func (s search) explainStored(id string) (*journal.Explanation, error) {
 	return s.withBatch(id, x, err)
 }
 
-// addCancelIDs takes the ids of the cancel and its trace from the record, if x explains a canceled run and names no
-// cancel. Events expire, and a run that is canceled in the queue has none for its end.
+// addCancelIDs takes the ids of the cancel and its trace from the record, if x explains a run that was canceled in the
+// queue. No event records such an end. For a run that has ended on a node, the ids come with the node's events.
 func (s search) addCancelIDs(x *journal.Explanation) {
 	lacksCancel := x.Of == runs.KindRun && x.Outcome == journal.RunCanceled && x.Wave == identity.UUID{}
 	var id identity.UUID
@@ -159,7 +159,7 @@ func (s search) addCancelIDs(x *journal.Explanation) {
 	}
 	record, _ := s.Record(id) // Without it, x still says who canceled the run, and why.
 	var d queue.CancelDetails
-	if record == nil || json.Unmarshal(record.Details, &d) != nil {
+	if record == nil || record.Run.Node != (identity.NodeID{}) || json.Unmarshal(record.Details, &d) != nil {
 		return
 	}
 	x.Wave = d.Wave

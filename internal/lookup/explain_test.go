@@ -98,6 +98,8 @@ func TestExplain_namesTheCancelOfAQueuedRun(t *testing.T) {
 		d := queue.CancelDetails{Wave: wave, Span: [25]byte{0: 7, 16: 2, 24: flags}}
 		return &journal.RunRecord{Details: must.Get(json.Marshal(d))}
 	}
+	onNode := withFlags(1)
+	onNode.Run.Node.Name = "worker"
 	for name, tt := range map[string]struct {
 		record *journal.RunRecord
 		wave   identity.UUID
@@ -105,6 +107,7 @@ func TestExplain_namesTheCancelOfAQueuedRun(t *testing.T) {
 	}{
 		"a sampled span":    {withFlags(1), wave, journal.TraceID{7}},
 		"an unsampled span": {record: withFlags(0), wave: wave},
+		"an end on a node":  {record: onNode},
 		"no details":        {record: new(journal.RunRecord)},
 		"no record":         {},
 	} {
