@@ -16,7 +16,10 @@ import (
 // Otherwise a simulation would not replay from its seed.
 func TestCore_isPure(t *testing.T) {
 	const module = "github.com/tandem-actors/tandem/"
-	imports := []string{"cmp", "errors", "fmt", "maps", "slices", "strings", "time", module + "fault", module + "identity"}
+	imports := []string{
+		"cmp", "errors", "fmt", "maps", "slices", "strings", "time",
+		module + "fault", module + "identity", module + "internal/base/actorname",
+	}
 	wireImports := slices.Concat(imports, []string{
 		"bytes", "encoding/binary", "hash/fnv", "math", "strconv", "unicode/utf8",
 		"github.com/fxamacker/cbor/v2", "github.com/google/uuid", module + "internal/base/must", module + "internal/base/namespace",
