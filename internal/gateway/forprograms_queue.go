@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -103,7 +102,7 @@ func onlyTrace(ctx context.Context) context.Context {
 // isOrdinary reports whether the route would pass r to the queue as it is.
 func isOrdinary(r *runapi.Request) bool {
 	_, badID := queue.ParseID(r.Run.String())
-	wrong := cmp.Or(badID, identity.CheckName(r.Owner), identity.CheckName(r.Actor), identity.CheckName(r.Endpoint), job.CheckPublic(r.Actor, r.Endpoint))
+	wrong := errors.Join(badID, identity.CheckName(r.Owner), identity.CheckName(r.Actor), identity.CheckName(r.Endpoint), job.CheckPublic(r.Actor, r.Endpoint))
 	if wrong != nil || r.User != "" || strings.Contains(r.Owner, "/") {
 		return false
 	}
