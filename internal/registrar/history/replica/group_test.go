@@ -93,6 +93,23 @@ func TestGroup_L3_takesACopiedFileAsANewMember(t *testing.T) {
 	}
 }
 
+// Such a file elects itself at once, while the others still wait for their timeout.
+func TestGroup_L3_losesNoCommitToAFileFromWhenItWasAlone(t *testing.T) {
+	inGroup(t, 1, func(w *world, lone []*registrar) {
+		run := waitingRun()
+		w.commit(run)
+		id, dir := lone[0].nodeState().Member, w.copyOf(lone[0])
+		w.commit(moved(run, "a"))
+		w.start("r1", w.TempDir())
+		w.start("r2", w.TempDir())
+		w.want(run, "a")
+		w.crash(lone[0])
+		r := w.start("copy", dir)
+		w.await("it is a new member", func() bool { return r.nodeState().Member != id })
+		w.want(run, "a")
+	})
+}
+
 func TestGroup_L4_revivesNoRunWhoseEndHasExpired(t *testing.T) {
 	inGroup(t, 3, func(w *world, r []*registrar) {
 		over, waits := waitingRun(), waitingRun()

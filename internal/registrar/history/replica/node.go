@@ -255,18 +255,6 @@ func (n *node) receive(data []byte) {
 	})
 }
 
-// hasDivergedFrom reports whether the append m shows that the leader has other entries in place of applied ones. That
-// happens if a majority has returned to older copies of its disks. Raft never compares committed entries, so it would
-// confirm the leader's without having them, and then refuse all later ones.
-func (s nodeState) hasDivergedFrom(m *raftpb.Message) bool {
-	if m.GetTerm() < s.Term { // A deposed leader may have entries that were never committed.
-		return false
-	}
-	differs := func(index, term uint64) bool { return index <= s.Applied && term > s.AppliedTerm }
-	return differs(m.GetIndex(), m.GetLogTerm()) ||
-		slices.ContainsFunc(m.GetEntries(), func(e *raftpb.Entry) bool { return differs(e.GetIndex(), e.GetTerm()) })
-}
-
 // apply applies a committed entry: a change of the members, or a command, whose entries become visible to readers now
 // and are written later. If entries that are imported from a file outside the group change the queue, the dispatcher is
 // made to start over and read it again. n.mu is held.

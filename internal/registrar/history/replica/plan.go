@@ -128,17 +128,43 @@ func (v *view) best() hello {
 }
 
 // isCopy reports whether this registrar's history file is a duplicate or an old copy, and so must not vote in the Raft
-// group. Either an older registrar has the same member id, or the file believes it is alone in a group that another
-// member leads.
+// group. Either an older registrar has the same member id, or the file believes it is alone in a group that has gone
+// on without it.
 func (v *view) isCopy() bool {
 	own := v.self.Log
 	// Member is zero for a file in no group. Ids of registrars begin with their time, so the older one has the lower
 	// id.
 	return own.Member != 0 && slices.ContainsFunc(v.others, func(h hello) bool {
 		isTwin := h.Log.Member == own.Member && bytes.Compare(h.ID[:], v.self.ID[:]) < 0
-		leadsOwnGroup := h.Log.Group == own.Group && h.leads() && h.Leader != own.Member
-		return isTwin || own.IsAlone() && leadsOwnGroup
+		return isTwin || own.IsAlone() && h.hasOutgrown(own)
 	})
+}
+
+// hasOutgrown reports whether h shows that a group has gained members since lone was its only one. That must not depend
+// on a leader: during an election, lone would add the others as new members, and replace their log with its own.
+func (h hello) hasOutgrown(lone store.LogState) bool {
+	if h.Log.Group != lone.Group || h.Log.Member == lone.Member {
+		return false
+	}
+	// A member that lone has removed may still count itself as a voter, but it has no entry that lone lacks.
+	isNewer := lone.IsSolo || h.Log.Applied > lone.Last
+	return h.leads() || h.Log.IsVoter() && isNewer
+}
+
+// hasDivergedFrom reports whether the append m shows that the leader has other entries in place of applied ones. That
+// happens if a majority has returned to older copies of its disks. Raft never compares committed entries, so it would
+// confirm the leader's without having them, and then refuse all later ones.
+func (s nodeState) hasDivergedFrom(m *raftpb.Message) bool {
+	if m.GetTerm() < s.Term { // A deposed leader may have entries that were never committed.
+		return false
+	}
+	// The only member of a group has no other leader. So the file is an old copy, and has voted for itself.
+	if s.IsAlone() {
+		return true
+	}
+	differs := func(index, term uint64) bool { return index <= s.Applied && term > s.AppliedTerm }
+	return differs(m.GetIndex(), m.GetLogTerm()) ||
+		slices.ContainsFunc(m.GetEntries(), func(e *raftpb.Entry) bool { return differs(e.GetIndex(), e.GetTerm()) })
 }
 
 // lastSize returns how many registrars have last kept the history, or zero.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
@@ -153,6 +155,23 @@ func TestNextChange_L3(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: the change is %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestPlan_L3_tellsALoneMemberFromItsOldCopy(t *testing.T) {
+	t.Parallel()
+	both := []store.Member{{ID: 1, IsVoter: true}, {ID: 2, IsVoter: true}}
+	lone := store.LogState{Roster: store.Roster{Members: both[:1]}, Member: 1, Term: 3, Applied: 9, AppliedTerm: 3, Last: 9}
+	for applied, want := range map[uint64]bool{8: false, 10: true} {
+		voter := hello{Log: store.LogState{Roster: store.Roster{Members: both}, Member: 2, Applied: applied}}
+		if got := voter.hasOutgrown(lone); got != want {
+			t.Errorf("a voter that has applied %d entries shows a copy: %t, want %t", applied, got, want)
+		}
+	}
+	for term, want := range map[uint64]bool{2: false, 3: true} {
+		if got := (nodeState{LogState: lone}).hasDivergedFrom(&raftpb.Message{Term: &term}); got != want {
+			t.Errorf("an append of term %d shows a copy: %t, want %t", term, got, want)
 		}
 	}
 }
