@@ -80,7 +80,7 @@ bench: ## Beside raw nats.go, in one run; quote the ratios; ARGS=-quick for a fi
 
 soak: ## PKG N times, with the race detector and random yields; what fails is kept in soak/. With SEEDS, as root: so many fault histories for each store, with one and with three servers; ARGS takes the flags -history.*.
 ifdef SEEDS
-	TANDEM_TEST_LONG=$(SEEDS) go test ./e2e -run '^TestLongHistory$$' -v -count 1 -timeout 0 -parallel 2 -history.seed 1 \
+	TANDEM_TEST_LONG=$(SEEDS) go test ./e2e -run '^TestLongHistory$$' -v -count 1 -timeout 0 -parallel 1 -history.seed 1 \
 		-history.stores embedded,postgres -history.servers 1,3 -history.duration 45s -history.whole -history.prefetch -history.runs 2000 $(ARGS)
 else
 	go run ./tools/soak -n $${N:-100} $${PKG:-./cluster}
