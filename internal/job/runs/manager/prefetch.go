@@ -85,7 +85,7 @@ func (pf *prefetcher) add(r *run, start *runs.StartRequest) {
 		pf.m.mu.Lock()
 		defer pf.m.mu.Unlock()
 		if i := slices.IndexFunc(b.runs, func(p prefetchedRun) bool { return p.run == r }); i >= 0 {
-			pf.withdraw(pf.remove(b, i).run)
+			pf.skip(pf.remove(b, i).run)
 		}
 	})
 	b.runs = append(b.runs, prefetchedRun{r, start, func() { stop(); release() }})
@@ -156,7 +156,7 @@ func (pf *prefetcher) startNext(p *reservation) bool {
 	for len(s.prefetched.runs) > 0 {
 		next := pf.remove(&s.prefetched, 0)
 		if next.ctx.Err() != nil || pf.timeLeft(next.run) <= 0 || s.isCordoned() {
-			pf.withdraw(next.run)
+			pf.skip(next.run)
 			continue
 		}
 		next.assignment.worker = p.worker
@@ -165,6 +165,15 @@ func (pf *prefetcher) startNext(p *reservation) bool {
 		return true
 	}
 	return false
+}
+
+// skip withdraws r. Unless r is canceled, the rest of its buffer follows, which would otherwise overtake it.
+func (pf *prefetcher) skip(r *run) {
+	s, isCanceled := r.assignment.reserver, r.ctx.Err() != nil
+	pf.withdraw(r)
+	if !isCanceled {
+		pf.recall(s)
+	}
 }
 
 // recall empties the buffer of s.

@@ -165,6 +165,22 @@ func TestPrefetch_R18_returnsRunsUnbegun(t *testing.T) {
 	}
 }
 
+func TestPrefetch_R18_noRunOvertakesOneThatHasWaitedTooLong(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		b := w.offerBacklog(&backlog{waiting: map[string][]int{"alice": slices.Concat(naps(12, 10), naps(1, 2000), naps(20, 10))}})
+		var got backlogCounts
+		for range 1000 {
+			if got, _ = b.after(time.Millisecond); got.returned > 0 {
+				break
+			}
+		}
+		if got.returned < 2 || got.returned != got.assigned-13 {
+			w.Errorf("got %+v, want all runs behind the 13th to return at once", got)
+		}
+	}, WithVirtualTime())
+}
+
 func TestPrefetch_R18_returnsRunsAfterRepeatedFailures(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
