@@ -66,16 +66,37 @@ func TestWithPrefetch_decidesWhetherRunsWaitAtTheNode(t *testing.T) {
 	})
 }
 
+// queueBacklog queues the runs of backlogSeconds as alice, for an endpoint that prefetches.
+func (s *shop) queueBacklog(batch identity.UUID) runs.Client {
+	s.spawn(s.back, grind.Serve(s.work).WithLimit(1).WithPrefetch(true))
+	client := runs.Client{Node: s.front}
+	for _, seconds := range backlogSeconds {
+		time.Sleep(time.Millisecond) // This orders their ids.
+		spec := job.Spec{Endpoint: string(grind), Arg: []byte(strconv.Itoa(seconds)), NoInput: true, Unattended: runs.Forever, Batch: batch}
+		_, err := client.Starter().Queue(s.front.As(s.Context(), "alice", identity.New()), "shop", spec)
+		s.must(err)
+	}
+	return client
+}
+
+func TestWithPrefetch_cancelOfTheBatchStopsAndCountsTheRuns(t *testing.T) {
+	inShop(t, func(s *shop) {
+		batch := identity.New()
+		client := s.queueBacklog(batch)
+		waiting := s.prefetched()
+		canceled, err := client.CancelBatch(s.Context(), batch, "", "enough")
+		s.must(err)
+		if canceled != 3 || len(waiting) != 2 {
+			s.Errorf("the cancel counts %d runs, want one that works and 2 of %d that are prefetched", canceled, len(waiting))
+		}
+		time.Sleep(2 * time.Second)
+		s.wantWork(len(backlogSeconds)-2, 1)
+	})
+}
+
 func TestWithPrefetch_cancelOfTheOwnerStopsAndCountsTheRuns(t *testing.T) {
 	inShop(t, func(s *shop) {
-		s.spawn(s.back, grind.Serve(s.work).WithLimit(1).WithPrefetch(true))
-		client := runs.Client{Node: s.front}
-		for _, seconds := range backlogSeconds {
-			time.Sleep(time.Millisecond) // This orders their ids.
-			spec := job.Spec{Endpoint: string(grind), Arg: []byte(strconv.Itoa(seconds)), NoInput: true, Unattended: runs.Forever}
-			_, err := client.Starter().Queue(s.front.As(s.Context(), "alice", identity.New()), "shop", spec)
-			s.must(err)
-		}
+		client := s.queueBacklog(identity.UUID{})
 		waiting := s.prefetched()
 		stopped, err := client.StopOwner(s.Context(), "alice", "enough")
 		s.must(err)

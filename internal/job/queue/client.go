@@ -313,6 +313,14 @@ func (c *Client) Cancel(ctx context.Context, cancel Cancel) (Answer, error) {
 	return c.askUntilDone(ctx, CancelRuns{Cancel: &cancel})
 }
 
+// Add adds the runs that more counts or names to those of a.
+func (a *Answer) Add(more Answer) {
+	a.Count += more.Count
+	a.OnTheirWay += more.OnTheirWay
+	a.Recalled = append(a.Recalled, more.Recalled...)
+	a.Ended = append(a.Ended, more.Ended...)
+}
+
 // maxEnded is about how many ids the answer of [Client.Cancel] has at most.
 const maxEnded = 100_000
 
@@ -323,14 +331,11 @@ func (c *Client) askUntilDone(ctx context.Context, r Request) (Answer, error) {
 	for sum := (Answer{}); ; {
 		a, err := c.Ask(ctx, r)
 		// Run and Tree are the current states of the requested run and its descendants, so the latest answer counts.
-		// OnTheirWay counts runs that are being handed to nodes.
 		sum.Run, sum.Tree = a.Run, a.Tree
-		sum.Count += a.Count
-		sum.OnTheirWay += a.OnTheirWay
-		sum.Recalled = append(sum.Recalled, a.Recalled...)
-		if len(sum.Ended) < maxEnded {
-			sum.Ended = append(sum.Ended, a.Ended...)
+		if len(sum.Ended) >= maxEnded {
+			a.Ended = nil
 		}
+		sum.Add(a)
 		if err != nil || !a.More {
 			return sum, err
 		}

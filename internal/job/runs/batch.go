@@ -106,6 +106,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	awaitQueue := c.beginQueueCancel(ctx, request.forRegistrars())
 	var nodes []identity.NodeID
 	var queueErr error
+	var tally queue.Answer // Of all answers, also those of nodes.
 	silent := make(map[identity.NodeID]bool)
 	// Runs begin while others are canceled, so the rounds go on until one finds nothing new. The first reads only one
 	// page, and accepts an incomplete list. That page has the newest runs, and so the queued ones; later rounds find
@@ -113,7 +114,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	q := journal.RunQuery{Batch: batch, By: owner, Active: true, Limit: journal.MaxPage}
 	list, err := c.List(ctx, q)
 	for round := 0; ; round++ {
-		before := canceled
+		before := tally.Count
 		for _, run := range list.Runs {
 			if !IsInQueue(&run) {
 				nodes = append(nodes, run.Node)
@@ -125,19 +126,19 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		}
 		// Ask each node once in this round, unless it has already failed to answer. The order does not matter.
 		nodes = slices.DeleteFunc(oldestFirst(nodes), func(n identity.NodeID) bool { return silent[n] })
-		canceled += c.cancelBatchOn(ctx, nodes, request, silent)
+		tally.Add(c.cancelBatchOn(ctx, nodes, request, silent))
 		if round == 0 {
 			var stored queue.Answer
 			stored, queueErr = awaitQueue()
-			canceled += stored.Count
+			tally.Add(stored)
 		}
 		// Leftovers are runs that are still queued, except those assigned to a silent node, which no round would reach.
-		foundNothingNew := round > 0 && canceled == before && !hasLeftovers(&list, silent)
+		foundNothingNew := round > 0 && tally.Count == before && !hasLeftovers(&list, silent)
 		if foundNothingNew || err != nil || ctx.Err() != nil {
 			break
 		}
 		if round == maxRounds {
-			err = &refusalError{fmt.Sprintf("%d runs of batch %s were canceled, but a client keeps adding more", canceled, journal.Short(batch)), cluster.ErrUnreachable}
+			err = &refusalError{fmt.Sprintf("%d runs of batch %s were canceled, but a client keeps adding more", tally.Count, journal.Short(batch)), cluster.ErrUnreachable}
 			break
 		}
 		q.Limit = math.MaxInt32
@@ -150,11 +151,14 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		if list, err = ListAll(ctx, c.List, q); hasLeftovers(&list, silent) {
 			var stored queue.Answer
 			stored, queueErr = c.sendQueueCancel(ctx, request.forRegistrars())
-			canceled += stored.Count
+			tally.Add(stored)
 			_ = sleep.For(ctx, time.Duration(round)*findPause) // The next round notices the end of ctx.
 		}
 	}
-	err = cmp.Or(err, queueErr)
+	if queueErr == nil {
+		queueErr = c.countRecalled(ctx, &tally, nil, reason)
+	}
+	canceled, err = tally.Count, cmp.Or(err, queueErr)
 	if len(silent) > 0 {
 		what := fmt.Sprintf("%d runs of batch %s were canceled, but others", canceled, journal.Short(batch))
 		kept := c.cancelLater(ctx, what, request.forRegistrars(), slices.Collect(maps.Keys(silent))...)
@@ -174,9 +178,9 @@ func hasLeftovers(list *journal.RunList, silent map[identity.NodeID]bool) bool {
 	return slices.ContainsFunc(list.Runs, func(r journal.Run) bool { return r.Stored && r.State == journal.RunQueued && !silent[r.Node] })
 }
 
-// cancelBatchOn sends request to the run managers of all nodes at once, and returns how many runs they canceled. It
+// cancelBatchOn sends request to the run managers of all nodes at once, and returns what they have canceled. It
 // adds the nodes that fail to silent.
-func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, silent map[identity.NodeID]bool) (sum int) {
+func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, silent map[identity.NodeID]bool) (sum queue.Answer) {
 	var mu sync.Mutex // Guards sum and silent.
 	var wg sync.WaitGroup
 	for _, node := range nodes {
@@ -188,7 +192,7 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 			c.Node.Journal().PassEnds(ctx, answer.Unstored...)
 			mu.Lock()
 			defer mu.Unlock()
-			sum += answer.Runs
+			sum.Add(queue.Answer{Count: answer.Runs, Ended: answer.Queued})
 			if err != nil && !manager.Refused(err, cluster.ErrNotFound) { // A node without a manager has no runs.
 				silent[node] = true
 			}

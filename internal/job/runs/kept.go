@@ -96,7 +96,7 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	return stopped, cmp.Or(err, silentErr)
 }
 
-// countRecalled adds the prefetched runs to a.Ended that a cancel has ended after its answer a, unless stopped has them.
+// countRecalled adds the prefetched runs to the answer a that its cancel has ended since, unless stopped has them.
 func (c Client) countRecalled(ctx context.Context, a *queue.Answer, stopped []journal.Target, reason string) error {
 	isCounted := make(map[identity.UUID]bool)
 	for _, id := range a.Ended {
@@ -116,6 +116,7 @@ func (c Client) countRecalled(ctx context.Context, a *queue.Answer, stopped []jo
 		}
 		if now.Run != nil && now.Run.State == journal.RunCanceled {
 			a.Ended, isCounted[id] = append(a.Ended, id), true
+			a.Count++
 		}
 	}
 	return nil

@@ -244,6 +244,7 @@ func (b *BatchCancellation) forRegistrars() queue.Cancel {
 
 // A BatchCanceled is the answer to a BatchCancellation. It comes when the canceled runs have ended.
 type BatchCanceled struct {
-	Runs     int           // How many runs were canceled.
-	Unstored []journal.Run `cbor:",omitempty"` // The ends that the node could not store.
+	Runs     int             // How many runs were canceled.
+	Queued   []identity.UUID `cbor:",omitempty"` // Those of them that came from the queue. A node that cannot prefetch omits them.
+	Unstored []journal.Run   `cbor:",omitempty"` // The ends that the node could not store.
 }

@@ -100,17 +100,12 @@ func (pt *prefetchTable) isRecalled(node identity.NodeID, subqueue queue.Subqueu
 	return n != nil && slices.Contains(n.Recalls, subqueue)
 }
 
-// noteCancel recalls the runs of a canceled owner, which would otherwise take the workers that the cancel frees. Those
-// of a batch stay, because each node cancels and counts a batch in one step.
+// noteCancel recalls the runs of a canceled batch or owner, which would otherwise begin before the client reaches their
+// node.
 func (pt *prefetchTable) noteCancel(c *queue.Cancel) {
 	for kind := range pt.given {
-		if !c.Selects(&journal.Run{By: kind.By, Batch: kind.Batch}) {
-			continue
-		}
-		if c.Batch == (identity.UUID{}) {
+		if c.Selects(&journal.Run{By: kind.By, Batch: kind.Batch}) {
 			pt.recallKind(&kind)
-		} else {
-			delete(pt.given, kind)
 		}
 	}
 }

@@ -99,7 +99,7 @@ func TestPrefetch_Q35Recalls(t *testing.T) {
 		"a limit":           {func(w *world) { w.ask(&queue.BatchChange{ID: batch, Limit: new(1)}) }, 1},
 		"a backlog":         {func(w *world) { w.ask(wants(w.actors[1], sparePerActor-1)) }, 0},
 		"an empty queue":    {func(w *world) { w.ask(wants(w.actors[1], sparePerActor)) }, 1},
-		"a canceled batch":  {func(w *world) { w.ask(cancelsAll(batch, "")) }, 0},
+		"a canceled batch":  {func(w *world) { w.ask(cancelsAll(batch, "")) }, 1},
 		"a canceled owner":  {func(w *world) { w.ask(cancelsAll(identity.UUID{}, "alice")) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {

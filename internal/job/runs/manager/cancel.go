@@ -75,6 +75,9 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 		// Count only the runs for which this changes something: it is their first cancel, or cuts their cleanup short.
 		if r.ctx.Err() == nil || b.Kill && r.isCleaningUp() {
 			answer.Runs++
+			if r.assignment != nil {
+				answer.Queued = append(answer.Queued, r.id)
+			}
 		}
 		causes[r] = traced.reach(r)
 		// This also forbids a retry.
