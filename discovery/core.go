@@ -45,6 +45,8 @@ type core struct {
 	live, failing int
 	// isCongested says that many instances of a large cluster were late at that count (rule 24).
 	isCongested bool
+	// hasPaced says that an instance was paced at that count (rule 23).
+	hasPaced bool
 	// limitedProbes counts the probes in flight to which that rule applies.
 	limitedProbes int
 	// soundTime is the total time in which evictions were not blocked (rule 11). It measures that delay.

@@ -79,6 +79,9 @@ func (c *core) sendVote(now time.Time, res probeResult) {
 	// The asker may not have noticed that the network is poor (rule 16).
 	case inst != nil && c.inGracePeriod(now, inst):
 		m.State = voteAlive
+	// The asker may have probed only after the broker dropped the instance, and so take a pause for a crash (rule 22).
+	case inst != nil && !res.leaseExpired && c.mayBePaused(now, inst):
+		m.State = voteAlive
 	case res.dead && c.evictionBlocked(now) == "" && !c.isHeldBack(now, inst):
 		m.State = voteDead
 	}

@@ -47,7 +47,7 @@ type liveness struct {
 	retryAt    time.Time // earliest time of the next probe
 
 	suspectSince time.Time // when its actors were hidden; zero if they are visible
-	noResponders bool      // its probe subject had no subscriber at suspectSince
+	noResponders bool      // its probe subject had no subscriber when it fell silent
 	reason       string    // why the instance is suspect
 	failed       int       // number of consecutive probes without an answer
 	presentSince time.Time // since when it fails probes while a broker or the ring sees it, or zero
@@ -61,13 +61,15 @@ type liveness struct {
 	excusedUntil   time.Time // see silentSince; zero unless it is paced
 	reportedSilent time.Time // since when another registrar misses it, or zero
 	isReportedLost bool      // a broker or the ring has reported its end, and it has not answered since
+	isSeenByBroker bool      // a broker, and not the ring, saw it at its last failed probe
 }
 
 // isSuspect reports whether the instance is hidden because it does not answer.
 func (l *liveness) isSuspect() bool { return !l.suspectSince.IsZero() }
 
-// hasStalled reports whether a suspect instance still had its connection when it fell silent, and was not restarted.
-func (l *liveness) hasStalled() bool { return !l.noResponders && !l.replaced }
+// hasStalled reports whether the instance is suspect, still had its connection when it fell silent, and was not
+// restarted.
+func (l *liveness) hasStalled() bool { return l.isSuspect() && !l.noResponders && !l.replaced }
 
 // clearSuspicion discards the results of failed probes, and ends an open poll.
 func (l *liveness) clearSuspicion() {
@@ -77,6 +79,7 @@ func (l *liveness) clearSuspicion() {
 	l.failed = 0
 	l.presentSince = time.Time{}
 	l.absentSince = time.Time{}
+	l.isSeenByBroker = false
 	l.poll = nil
 }
 
@@ -291,8 +294,10 @@ func (c *core) handleProbeResult(now time.Time, res probeResult) {
 // eviction if rules 6, 13, 16 and 21 allow that.
 func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	inst.needsProbe, inst.reason = false, res.reason
+	inst.isSeenByBroker = res.seenBy == sourceBrokers
 	if !inst.isSuspect() {
-		inst.suspectSince, inst.noResponders = now, res.noResponders
+		inst.suspectSince = now
+		inst.noResponders = res.noResponders && !c.hasStalledInProbe(now, inst)
 		inst.heldFrom = c.soundTime
 		if inst.isPaced() {
 			c.suspectPaced(now, inst)
@@ -332,8 +337,7 @@ func (c *core) probeFailed(now time.Time, inst *instance, res probeResult) {
 	// Wait for the second round, so that a connection that was reset has time to return.
 	case res.seenBy == "" && now.Sub(inst.absentSince) < secondRoundDelay:
 		inst.retryAt = inst.absentSince.Add(secondRoundDelay)
-	// A broker may drop a paced node after a pause of only 4 seconds, which must not be enough for an eviction.
-	case inst.isPaced() && inst.hasStalled() && now.Before(c.pacedDeadline(inst)):
+	case c.mayBePaused(now, inst):
 		inst.retryAt = earlierOf(inst.retryAt, c.pacedDeadline(inst))
 	case c.inGracePeriod(now, inst):
 		// Probe when the grace period ends, so that the backoff does not delay the eviction further.

@@ -50,6 +50,7 @@ func massFailureReason(failing, live int) string {
 // one node that really died would then delay all other evictions. Instances that were restarted do not count.
 func (c *core) isMassFailure(now time.Time) bool {
 	c.live, c.failing = 0, 0
+	c.hasPaced = false
 	suspects, late := 0, 0
 	recently := now.Add(-massFailureWindow)
 	for _, inst := range c.list {
@@ -69,6 +70,7 @@ func (c *core) isMassFailure(now time.Time) bool {
 			c.failing++
 		}
 		c.live++
+		c.hasPaced = c.hasPaced || inst.isPaced()
 		if inst.lastLate.After(recently) {
 			late++
 		}

@@ -106,15 +106,28 @@ func (l *liveness) isPaced() bool { return l.pace != nil && l.pace.Cycle > 0 }
 // due. Between the turns of a paced instance, that is in the future.
 func (l *liveness) silentSince() time.Time { return laterOf(l.lastHeard, l.excusedUntil) }
 
-// pacedDeadline returns when the vote on a silent, paced instance must begin, so that it ends within nodeLease of the
-// node's last heartbeat to any registrar. A registrar that has noticed the silence late still probes for about half of
-// that time.
+// pacedDeadline returns when the vote on a silent instance of a paced cluster must begin, so that it ends within
+// nodeLease of the node's last heartbeat to any registrar. A registrar that has noticed the silence late still probes
+// for about half of that time.
 func (r *registry) pacedDeadline(inst *instance) time.Time {
 	lastBeat := inst.silentSince()
-	if !inst.mayReconnect { // Otherwise the node skips no beat.
+	if inst.isPaced() && !inst.mayReconnect { // Otherwise the node skips no beat.
 		lastBeat = laterOf(inst.lastHeard, lastBeat.Add(r.beat-time.Duration(inst.pace.Stride)*r.beat))
 	}
 	return laterOf(lastBeat, inst.suspectSince.Add(-nodeLease/2)).Add(nodeLease - pollTimeout)
+}
+
+// mayBePaused reports whether a paced instance has stalled and still has time to resume. A broker may drop it after a
+// pause of only 4 seconds, which must not be enough for an eviction.
+func (r *registry) mayBePaused(now time.Time, inst *instance) bool {
+	return inst.isPaced() && inst.hasStalled() && now.Before(r.pacedDeadline(inst))
+}
+
+// hasStalledInProbe reports whether the probe that ends now confirms a stall that another registrar has reported:
+// heartbeats were missing before it began, and its first try timed out. A later try may still have been refused.
+func (r *registry) hasStalledInProbe(now time.Time, inst *instance) bool {
+	wasSilent := !inst.reportedSilent.IsZero() && inst.probedAt.Sub(inst.reportedSilent) > missedBeats*r.beat
+	return wasSilent && now.Sub(inst.probedAt) >= probeWait
 }
 
 // leaseEnd returns until when inst may fail its probes while a source sees it. A node that answers in the ring is not
@@ -171,10 +184,10 @@ func (c *core) handleSuspects(now time.Time, suspects []sighting) {
 	c.probeDue(now)
 }
 
-// mayHaveLostBroker reports whether a paced instance has vanished together with several others, and without a report of
-// its end (rule 23). A registrar notices such instances one by one, and so cannot tell in time that they are a mass
-// failure.
+// mayHaveLostBroker reports whether an instance has vanished from the brokers together with several others, and without
+// a report of its end (rule 23). A registrar notices paced instances one by one, and so cannot tell in time that they are
+// a mass failure. The unpaced instances among them lose that protection too.
 func (c *core) mayHaveLostBroker(inst *instance) bool {
-	hasVanished := !inst.isReportedLost && inst.presentSince.IsZero()
-	return inst.isPaced() && hasVanished && c.severalFailedAt.After(inst.lastHeard)
+	hasVanished := !inst.isReportedLost && !inst.isSeenByBroker
+	return c.hasPaced && hasVanished && c.severalFailedAt.After(inst.lastHeard)
 }

@@ -108,6 +108,92 @@ func TestCore_pacedNodesOfALostBrokerGetMoreTimeWhileOthersReturn(t *testing.T) 
 	}
 }
 
+// Rule 23.
+func TestCore_whoMayHaveLostItsBroker(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		firstPaced byte // The node under test is number 0 of five.
+		result     probeResult
+		want       bool
+	}{
+		"unpaced among paced nodes":       {1, probeResult{noResponders: true}, true},
+		"no node is paced":                {5, probeResult{noResponders: true}, false},
+		"in the ring, its broker killed":  {0, probeResult{noResponders: true, seenBy: "the membership"}, true},
+		"in the ring, its broker cut off": {0, probeResult{seenBy: "the membership"}, true},
+		"frozen":                          {0, probeResult{seenBy: sourceBrokers}, false},
+	} {
+		b := newBench(t, 0)
+		inst := b.heartbeat(newAuthor(0))
+		for n := range byte(5) {
+			b.heartbeat(newAuthor(n))
+			if n >= tt.firstPaced {
+				b.takeTurn(newAuthor(n), 1)
+			}
+		}
+		b.pass(4 * benchBeat)
+		tt.result.node, tt.result.dead = inst.head.Node, true
+		b.step(input{probeResult: &tt.result})
+		b.pass(12 * time.Second)
+		b.restoredAt = b.now
+		if got := b.inGracePeriod(b.now, inst); got != tt.want {
+			t.Errorf("%s: while others return, inGracePeriod = %t, want %t", name, got, tt.want)
+		}
+	}
+}
+
+// Rule 22.
+func TestCore_vetoesTheEarlyEvictionOfAPausedNode(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		own          probeResult // of the voter's earlier probe
+		silence      time.Duration
+		leaseExpired bool
+		want         uint8
+	}{
+		"paused":               {probeResult{dead: true}, 5 * time.Second, false, voteAlive},
+		"paused for too long":  {probeResult{dead: true}, nodeLease - pollTimeout, false, voteDead},
+		"the asker has waited": {probeResult{dead: true}, 5 * time.Second, true, voteDead},
+		"killed":               {probeResult{dead: true, noResponders: true}, 5 * time.Second, false, voteDead},
+		"not yet suspect":      {probeResult{}, 5 * time.Second, false, voteDead},
+	} {
+		b, a := newBench(t, 2), newAuthor(1)
+		b.takeTurn(a, 1)
+		b.pass(4 * benchBeat)
+		tt.own.node = a.head.Node
+		b.step(input{probeResult: &tt.own})
+		b.pass(tt.silence - 4*benchBeat)
+		b.take()
+		p := probe{node: a.head.Node, asker: testUUID('r', 1).String(), leaseExpired: tt.leaseExpired}
+		b.step(input{probeResult: &probeResult{probe: p, dead: true, noResponders: true}})
+		if got := b.take()[0].messages[0].State; got != tt.want {
+			t.Errorf("%s: the vote is %d, want %d", name, got, tt.want)
+		}
+	}
+}
+
+// Rule 22. With two registrars, there is no vote.
+func TestCore_keepsAPausedNodeThatIsDroppedDuringAProbe(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		reportedSilence, refusedAfter time.Duration
+		want                          State
+	}{
+		"paused":                             {4 * benchBeat, probeWait, StateSuspect},
+		"killed without a report":            {4 * benchBeat, 0, StateEvicted},
+		"killed, which a broker learns late": {0, probeWait, StateEvicted},
+	} {
+		b, a := newBench(t, 1), newAuthor(1)
+		b.takeTurn(a, 8)
+		b.pass(4 * benchBeat)
+		b.handleSuspects(b.now, []sighting{{a.head, tt.reportedSilence}})
+		for _, d := range []time.Duration{tt.refusedAfter, secondRoundDelay} {
+			b.pass(d)
+			b.step(input{probeResult: &probeResult{probe: probe{node: a.head.Node}, dead: true, noResponders: true}})
+		}
+		b.wantState(name, a, tt.want)
+	}
+}
+
 func TestCore_anotherRegistrarsSuspicionTellsAPauseFromACrash(t *testing.T) {
 	t.Parallel()
 	b, a := newBench(t, 2), newAuthor(1)

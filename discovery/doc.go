@@ -100,10 +100,12 @@
 //     when its receiver gets the next, and silence counts from then. So no registrar relies on another to hear a
 //     node. One that suspects a paced instance asks the others to probe it. No node is paced while a registrar is of
 //     an earlier release, or gets no reports of closed connections. A paced instance whose probes time out is
-//     evicted 10 s after its last heartbeat to any registrar, whether or not a broker still sees it.
-//  23. Lost brokers. If a paced instance vanishes while more than three are failing, and neither a broker nor the
-//     ring reports its end, its broker may have died. It is evicted only after 10 s of silence, or up to 20 s while
-//     other instances keep returning.
+//     evicted 10 s after its last heartbeat to any registrar, whether or not a broker still sees it. Until then, a
+//     registrar that saw such a timeout vetoes the eviction by one that did not.
+//  23. Lost brokers. If an instance vanishes from the brokers while more than three are failing, and neither a broker
+//     nor the ring reports its end, its broker may have died. It is evicted only after 10 s of silence, or up to 20 s
+//     while other instances keep returning. This applies to all instances while any is paced, also to those that
+//     answer in the ring.
 //  24. Congestion. Late answers must not cause so many messages that they stay late. Nodes repeat their requests, and
 //     registrars their pulls, with growing pauses. From 128 instances on, the ring admits no more nodes. While a tenth
 //     of these instances were late within 10 s, a registrar probes only four at a time, besides suspect ones and those

@@ -3,6 +3,7 @@ package discovery
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -131,7 +132,7 @@ func tryPacing(w *world, stride int) {
 	c.registrars[2].bus.Kill()
 	_ = c.registrars[2].Close(fake.Crash())
 	c.registrars = c.registrars[:2]
-	moving := c.nodes[:paced/4]
+	moving := slices.Concat(c.nodes[:paced/4], c.nodes[paced:]) // The unpaced node is among them.
 	for _, n := range moving {
 		n.bus.Disconnect()
 	}
@@ -139,7 +140,8 @@ func tryPacing(w *world, stride int) {
 	for _, n := range moving {
 		n.bus.Reconnect()
 	}
-	c.wantAfter(0, "its nodes are back", 0, 0)
+	c.wantAfter(0, "its paced nodes are back", 1, 0)
+	c.wantAfter(defaultHeartbeat, "the unpaced node is back at its next heartbeat", 0, 0)
 	wait(5 * time.Second) // The gossip notices the death.
 	c.addRegistrar()
 	c.wantAfter(settleTime, "the registrar has restarted", 0, 0)
