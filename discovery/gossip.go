@@ -53,8 +53,8 @@ type gossipHost struct {
 	State func() *message
 	// Servers returns the list of servers. It may be nil.
 	Servers func() serverlist.List
-	// TakesTurns says that the registrar accepts paced heartbeats.
-	TakesTurns bool
+	// TakesTurns reports whether the registrar accepts paced heartbeats.
+	TakesTurns func() bool
 }
 
 // A gossipGroup is a registrar's membership in the group of registrars. It is the delegate of its memberlist, which

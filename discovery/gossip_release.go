@@ -32,15 +32,20 @@ func (g *gossipGroup) introduce(ctx context.Context) {
 		}
 	})()
 	for {
-		for _, p := range g.members() {
-			if p.name != g.self {
-				g.Send(p.name, &message{Kind: kindState, Has: g.host.TakesTurns})
-			}
-		}
+		g.greetAll()
 		select {
 		case <-joined:
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// greetAll tells all other members this registrar's version, and whether it takes turns.
+func (g *gossipGroup) greetAll() {
+	for _, p := range g.members() {
+		if p.name != g.self {
+			g.Send(p.name, &message{Kind: kindState, Has: g.host.TakesTurns()})
 		}
 	}
 }

@@ -24,8 +24,9 @@ func startGossip(t *testing.T, cfg GossipConfig) *gossipGroup {
 	t.Helper()
 	g, err := joinGossip(t.Context(), cfg, gossipHost{
 		ID: identity.New(), Name: "r", Realm: identity.DefaultRealm, Logger: slog.New(slog.DiscardHandler),
-		Receive: func(*message) {},
-		State:   func() *message { return &message{Kind: kindState} },
+		Receive:    func(*message) {},
+		TakesTurns: func() bool { return false },
+		State:      func() *message { return &message{Kind: kindState} },
 	})
 	if err != nil {
 		t.Fatal(err)

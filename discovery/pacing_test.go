@@ -183,3 +183,33 @@ func TestPacing_reachesARegistrarWhoseRollCallWasLost(t *testing.T) {
 		second.wantNames("without gossip", "bob")
 	})
 }
+
+func TestPacing_beginsWhenAdvisoriesWorkAtLast(t *testing.T) {
+	inBubble(t, func(w *world) {
+		c := &pacedCluster{world: w}
+		c.addRegistrar()
+		first := c.registrars[0]
+		var tries, stops atomic.Int32
+		second := w.registrarOf(RegistrarConfig{
+			Gossip: over(c.net.Join(), first.GossipAddr()),
+			Disconnects: func(func(string)) (func(), error) {
+				if tries.Add(1) < 3 {
+					return nil, context.DeadlineExceeded
+				}
+				return func() { stops.Add(1) }, nil
+			},
+		})
+		for _, r := range []*testRegistrar{first, second} {
+			r.onLoop(func() { r.core.nodesPerStride = 1 })
+		}
+		c.nodes = append(c.nodes, w.node("n"))
+		wait(time.Minute)
+		if got := second.Status().Advisories; got != "on" {
+			w.Errorf("advisories are %q, want on", got)
+		}
+		c.wantIdle("after the third try", 1, 2)
+		if err := second.Close(w.Context()); err != nil || tries.Load() != 3 || stops.Load() != 1 {
+			w.Errorf("Close = %v after %d tries and %d stops, want 3 and 1", err, tries.Load(), stops.Load())
+		}
+	})
+}

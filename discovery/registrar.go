@@ -51,7 +51,8 @@ type RegistrarConfig struct {
 	// Disconnects calls notify with the name of each connection that the broker saw end, until stop
 	// is called. The name of a node's connection is "tandem:" and its uuid; such a node is probed
 	// at once. If Disconnects is nil or returns an error, lost nodes are noticed by their missing
-	// heartbeats.
+	// heartbeats. After an error, it is called again with growing pauses until it succeeds.
+	// [Registrar.Close] waits for a call in progress, even if its context is done.
 	Disconnects func(notify func(connection string)) (stop func(), err error)
 	// Ring is this process's membership in the ring of all processes. Its members count as alive,
 	// lost members are probed at once, and nodes are told how to join. It stays open when the
@@ -118,7 +119,8 @@ type Registrar struct {
 
 	dropped, malformed atomic.Uint64
 	sawIncompatible    atomic.Bool            // a message in an unreadable version has been logged
-	advisories         string                 // see Status.Advisories
+	advisories         atomic.Pointer[string] // see Status.Advisories
+	retrying           sync.WaitGroup         // runs retryDisconnects
 	saved              string                 // the state as last saved; used by saveLoop, then by Close
 	stateErr           atomic.Pointer[string] // why the last save failed, or nil
 	unsubscribe        []func()
@@ -163,6 +165,9 @@ func NewRegistrar(ctx context.Context, cfg RegistrarConfig) (*Registrar, error) 
 		return nil, fmt.Errorf("start registrar %q: %w", cfg.Name, err)
 	}
 	r.wg.Go(r.loop)
+	if cfg.Disconnects != nil && !r.hasAdvisories() {
+		r.retrying.Go(r.retryDisconnects)
+	}
 	if cfg.State != nil {
 		r.wg.Go(r.saveLoop)
 	}
@@ -172,14 +177,17 @@ func NewRegistrar(ctx context.Context, cfg RegistrarConfig) (*Registrar, error) 
 // start joins the gossip and subscribes to the registrar's subjects. peers are the saved addresses of other
 // registrars.
 func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
-	r.watchDisconnects()
+	if stop, isOn := r.watchDisconnects(); isOn {
+		r.core.hasAdvisories = true
+		r.unsubscribe = append(r.unsubscribe, stop)
+	}
 	if r.cfg.Gossip != nil {
 		r.gossip, err = joinGossip(r.done, *r.cfg.Gossip, gossipHost{
 			ID: r.id, Name: r.cfg.Name, Realm: r.subjects.Realm(), Release: release.Version, Peers: peers, Logger: r.cfg.Logger,
 			Receive:    func(m *message) { r.enqueue(input{message: m, via: m.From}) },
 			State:      r.gossipState,
 			Servers:    serverlist.In(ctx),
-			TakesTurns: r.core.hasAdvisories,
+			TakesTurns: r.hasAdvisories,
 		})
 		if err != nil {
 			return err
@@ -217,7 +225,7 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 
 // gossipState returns the message for a state exchange. It has no heads once the registrar is closed.
 func (r *Registrar) gossipState() *message {
-	m := &message{Kind: kindState, Has: r.core.hasAdvisories} // That field never changes after the start.
+	m := &message{Kind: kindState, Has: r.hasAdvisories()}
 	r.onLoop(func() { m = r.core.state(time.Now()) })
 	return m
 }
@@ -461,6 +469,7 @@ func (r *Registrar) Close(ctx context.Context) error {
 			r.closeErr = r.gossip.Leave(ctx)
 		}
 		r.history.close()
+		r.retrying.Wait() // Last, because an attempt cannot be interrupted and may take seconds.
 	})
 	return r.closeErr
 }

@@ -3,26 +3,41 @@ package discovery
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
 // ConnectionPrefix begins the name of a node's connection for the registry. The node's uuid
 // follows. When such a connection ends, brokers tell registrars its name.
 const ConnectionPrefix = "tandem:"
 
+// The pauses between attempts to get the broker's reports. They grow, because an external broker may never send any.
+const (
+	minAdvisoryRetry = 5 * time.Second
+	maxAdvisoryRetry = 5 * time.Minute
+)
+
+// advisoriesOn is the value of Status.Advisories while the broker reports closed connections.
+const advisoriesOn = "on"
+
+// hasAdvisories reports whether the broker reports closed connections.
+func (r *Registrar) hasAdvisories() bool { return *r.advisories.Load() == advisoriesOn }
+
 // watchDisconnects subscribes to the broker's reports of closed connections, each of which triggers a probe of its
 // node. It records in r.advisories whether that worked. A failure is not fatal, because missed heartbeats reveal a
 // dead node too, only later.
-func (r *Registrar) watchDisconnects() {
+func (r *Registrar) watchDisconnects() (stop func(), isOn bool) {
 	if r.cfg.Disconnects == nil {
-		r.advisories = "off: the bus does not report closed connections"
-		return
+		r.advisories.Store(new("off: the bus does not report closed connections"))
+		return nil, false
 	}
 	stop, err := r.cfg.Disconnects(func(connection string) {
 		name, ok := strings.CutPrefix(connection, ConnectionPrefix)
@@ -32,11 +47,36 @@ func (r *Registrar) watchDisconnects() {
 		}
 	})
 	if err != nil {
-		r.advisories = "off: " + err.Error()
+		r.advisories.Store(new("off: " + err.Error()))
+		return nil, false
+	}
+	r.advisories.Store(new(advisoriesOn))
+	return stop, true
+}
+
+// retryDisconnects repeats watchDisconnects until it works, because no node is paced until then (rule 22). The broker
+// may only have been busy with nodes that reconnect. It returns when the registrar closes.
+func (r *Registrar) retryDisconnects() {
+	// Log: NATS does not report closed connections, so killed nodes are noticed later and
+	// [large clusters](how-it-works.md#large-clusters) send more heartbeats. The registrar keeps trying.
+	r.cfg.Logger.Info("advisories are off", slog.String("reason", strings.TrimPrefix(*r.advisories.Load(), "off: ")))
+	for pause := minAdvisoryRetry; sleep.For(r.done, pause) == nil; pause = min(2*pause, maxAdvisoryRetry) {
+		stop, isOn := r.watchDisconnects()
+		if !isOn {
+			continue
+		}
+		r.onLoop(func() {
+			r.core.hasAdvisories = true
+			if r.gossip != nil {
+				r.gossip.greetAll()
+			}
+			// Log: NATS now reports closed connections, after `advisories are off`.
+			r.cfg.Logger.Info("advisories are on")
+		})
+		<-r.done.Done()
+		stop()
 		return
 	}
-	r.advisories, r.core.hasAdvisories = "on", true
-	r.unsubscribe = append(r.unsubscribe, stop)
 }
 
 // runProbe asks three sources concurrently whether an instance is alive: the instance itself, the brokers, which

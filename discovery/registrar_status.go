@@ -48,7 +48,7 @@ type Status struct {
 func (r *Registrar) Status() Status {
 	s := Status{
 		Name: r.cfg.Name, ID: r.id, Realm: r.subjects.Realm(), Started: r.started.UTC(), Members: []Member{},
-		Dropped: r.dropped.Load(), Malformed: r.malformed.Load(), Advisories: r.advisories, Version: release.Version,
+		Dropped: r.dropped.Load(), Malformed: r.malformed.Load(), Advisories: *r.advisories.Load(), Version: release.Version,
 	}
 	if r.gossip != nil {
 		s.IsJoining = !r.gossip.hasSearched.Load() // First, so that the members include those that the search has found.
