@@ -21,12 +21,12 @@ const (
 	burstSize     = 120 // Nodes prefetch only from a backlog that leaves runs for all others.
 )
 
-// runBursts queues a burst of tasks for a pool, and then one for the Go services.
-func (h *history) runBursts(ctx context.Context, prefix string, random *rand.Rand) {
-	h.runBurst(ctx, prefix+"p", random, false /* for a pool */)
-	if h.hasServers {
-		h.runBurst(ctx, prefix+"g", random, true /* for Go */)
-	}
+func (h *history) runPoolBurst(ctx context.Context, prefix string, random *rand.Rand) {
+	h.runBurst(ctx, prefix, random, false /* for a pool */)
+}
+
+func (h *history) runGoBurst(ctx context.Context, prefix string, random *rand.Rand) {
+	h.runBurst(ctx, prefix, random, true /* for Go */)
 }
 
 // runBurst queues short tasks that become due together, and cancels one as they begin. A few are long, so that

@@ -188,7 +188,10 @@ func (h *history) record(seed uint64) map[string]historyList {
 		[]step{h.runRetried, h.runLongTasks},
 	)...)
 	if *historyPrefetch {
-		startClients(h.runBursts)
+		startClients(h.runPoolBurst)
+		if h.hasServers {
+			startClients(h.runGoBurst)
+		}
 	}
 	h.awaitLongJobs()
 	h.injectFaults(rand.New(rand.NewPCG(seed, uint64(len(h.machines))<<32))) // Each kind of cluster gets other faults.
