@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -105,21 +108,29 @@ func (c Client) countRecalled(ctx context.Context, a *queue.Answer, stopped []jo
 	for _, t := range stopped {
 		isCounted[t.Opener.UUID] = true
 	}
+	var mu sync.Mutex // Guards a.
+	asking, ctx := errgroup.WithContext(ctx)
+	asking.SetLimit(queue.MaxPrefetch) // That takes about one round trip for each node.
 	for _, id := range a.Recalled {
 		if isCounted[id] {
 			continue
 		}
-		// The run may have succeeded before the recall arrived. A repeat of the cancel returns its current state.
-		now, err := c.queueClient().Cancel(ctx, c.stamp(ctx, queue.Cancel{Run: id, Reason: reason, Kill: c.Kill}, telemetry.ScopeRun))
-		if err != nil && !queue.IsRefused(err, queue.Unknown) {
-			return fmt.Errorf("the list of canceled runs may be incomplete: %w", err)
-		}
-		if now.Run != nil && now.Run.State == journal.RunCanceled {
-			a.Ended, isCounted[id] = append(a.Ended, id), true
-			a.Count++
-		}
+		isCounted[id] = true
+		asking.Go(func() error {
+			// The run may have succeeded before the recall arrived. A repeat of the cancel returns its current state.
+			now, err := c.queueClient().Cancel(ctx, c.stamp(ctx, queue.Cancel{Run: id, Reason: reason, Kill: c.Kill}, telemetry.ScopeRun))
+			if err != nil && !queue.IsRefused(err, queue.Unknown) {
+				return fmt.Errorf("the list of canceled runs may be incomplete: %w", err)
+			}
+			if now.Run != nil && now.Run.State == journal.RunCanceled {
+				mu.Lock()
+				defer mu.Unlock()
+				a.Add(queue.Answer{Count: 1, Ended: []identity.UUID{id}})
+			}
+			return nil
+		})
 	}
-	return nil
+	return asking.Wait()
 }
 
 // cause converts reason and c.Kill into the cause that the cancels of package cluster take. It may be nil.
