@@ -213,3 +213,23 @@ func TestPacing_beginsWhenAdvisoriesWorkAtLast(t *testing.T) {
 		}
 	})
 }
+
+func TestPacing_retryOfAdvisoriesDoesNotHoldUpClose(t *testing.T) {
+	inBubble(t, func(w *world) {
+		turns := make(chan struct{}, 1)
+		turns <- struct{}{}
+		defer close(turns)
+		r := w.registrarOf(RegistrarConfig{Disconnects: func(func(string)) (func(), error) {
+			<-turns
+			return nil, context.DeadlineExceeded
+		}})
+		wait(2 * minAdvisoryRetry)
+		ctx, stop := context.WithTimeout(w.Context(), time.Second)
+		defer stop()
+		began := time.Now()
+		_ = r.Close(ctx)
+		if got := time.Since(began); got != time.Second {
+			w.Errorf("Close has waited for %v, want the second of its context", got)
+		}
+	})
+}

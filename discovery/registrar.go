@@ -52,7 +52,6 @@ type RegistrarConfig struct {
 	// is called. The name of a node's connection is "tandem:" and its uuid; such a node is probed
 	// at once. If Disconnects is nil or returns an error, lost nodes are noticed by their missing
 	// heartbeats. After an error, it is called again with growing pauses until it succeeds.
-	// [Registrar.Close] waits for a call in progress, even if its context is done.
 	Disconnects func(notify func(connection string)) (stop func(), err error)
 	// Ring is this process's membership in the ring of all processes. Its members count as alive,
 	// lost members are probed at once, and nodes are told how to join. It stays open when the
@@ -121,6 +120,7 @@ type Registrar struct {
 	sawIncompatible    atomic.Bool            // a message in an unreadable version has been logged
 	advisories         atomic.Pointer[string] // see Status.Advisories
 	retrying           sync.WaitGroup         // runs retryDisconnects
+	retried            chan struct{}          // closed when retryDisconnects returns; nil if that never ran
 	saved              string                 // the state as last saved; used by saveLoop, then by Close
 	stateErr           atomic.Pointer[string] // why the last save failed, or nil
 	unsubscribe        []func()
@@ -166,6 +166,7 @@ func NewRegistrar(ctx context.Context, cfg RegistrarConfig) (*Registrar, error) 
 	}
 	r.wg.Go(r.loop)
 	if cfg.Disconnects != nil && !r.hasAdvisories() {
+		r.retried = make(chan struct{})
 		r.retrying.Go(r.retryDisconnects)
 	}
 	if cfg.State != nil {
@@ -469,7 +470,14 @@ func (r *Registrar) Close(ctx context.Context) error {
 			r.closeErr = r.gossip.Leave(ctx)
 		}
 		r.history.close()
-		r.retrying.Wait() // Last, because an attempt cannot be interrupted and may take seconds.
+		// This is last, because an attempt cannot be interrupted and may take seconds.
+		if r.retried != nil {
+			select {
+			case <-r.retried:
+				r.retrying.Wait()
+			case <-ctx.Done():
+			}
+		}
 	})
 	return r.closeErr
 }

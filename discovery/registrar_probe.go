@@ -57,6 +57,7 @@ func (r *Registrar) watchDisconnects() (stop func(), isOn bool) {
 // retryDisconnects repeats watchDisconnects until it works, because no node is paced until then (rule 22). The broker
 // may only have been busy with nodes that reconnect. It returns when the registrar closes.
 func (r *Registrar) retryDisconnects() {
+	defer close(r.retried)
 	// Log: NATS does not report closed connections, so killed nodes are noticed later and
 	// [large clusters](how-it-works.md#large-clusters) send more heartbeats. The registrar keeps trying.
 	r.cfg.Logger.Info("advisories are off", slog.String("reason", strings.TrimPrefix(*r.advisories.Load(), "off: ")))
