@@ -31,7 +31,7 @@ server:
   # It cannot change in an installed release.
   enabled: false
   # HOST or HOST:PORT at which people and machines reach the service FULLNAME-server. The default port is that of
-  # `nodePort`, 443 behind an Ingress or HTTPRoute, or else 8400. If empty, the first host of the Ingress or HTTPRoute with the port 443, or else the name of that service.
+  # `nodePort`, 443 behind an Ingress or HTTPRoute, or else registrar.service.port. If empty, the first host of the Ingress or HTTPRoute with the port 443, or else the name of that service.
   address: ""
   # The port of that service on each machine, if registrar.service.type is NodePort. If 0, Kubernetes chooses one.
   nodePort: 0
@@ -114,6 +114,12 @@ registrar:
     # outside of Kubernetes reach NATS, also name their addresses in networkPolicy.extraFrom, like `[{ipBlock: {cidr:
     # 10.0.0.0/8}}]`.
     type: ClusterIP
+    # Its HTTP port, like 443; if 0, the port is 8400. Without servers, the service keeps 8400 as well, for the chart's pods.
+    port: 0
+    # The protocol of that port, for service meshes and Gateways. If empty, `https` with TLS, and otherwise `http`.
+    appProtocol: ""
+    # The networks that may reach a LoadBalancer, like `[203.0.113.0/24]`. If empty, all.
+    loadBalancerSourceRanges: []
     # Its annotations.
     annotations: {}
   # An Ingress for the registrars' dashboard and API.
@@ -196,7 +202,7 @@ node:
     enabled: false
     # A port at which the program listens. It gets a service with the name of the Deployment. If 0, there is none.
     port: 0
-    # That service, with the same fields as gateway.service.
+    # That service, with the same fields as gateway.service. By default it has the program's port, and no appProtocol.
     service: {type: ClusterIP, annotations: {}}
     # An Ingress for it, with the same fields as registrar.ingress.
     ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
@@ -319,6 +325,12 @@ gateway:
   service:
     # Type of the gateway service, which runs actors by HTTP: ClusterIP, NodePort or LoadBalancer.
     type: ClusterIP
+    # Its port. If 0, 8080.
+    port: 0
+    # The protocol of that port, for service meshes and Gateways. If empty, `https` with TLS, and otherwise `http`.
+    appProtocol: ""
+    # The networks that may reach a LoadBalancer, like `[203.0.113.0/24]`. If empty, all.
+    loadBalancerSourceRanges: []
     # Its annotations.
     annotations: {}
   # An Ingress for the gateway, with the same fields as registrar.ingress.

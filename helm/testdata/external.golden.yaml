@@ -218,7 +218,7 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: node
   ports:
-    - {name: http, port: 8080, targetPort: http}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
 
 ---
 # Source: tandem/templates/nodes-service.yaml
@@ -242,7 +242,7 @@ spec:
     app.kubernetes.io/component: node
     tandem-gateway: "true"
   ports:
-    - {name: http, port: 8080, targetPort: http}
+    - {name: http, port: 8080, targetPort: http, appProtocol: "http"}
 
 
 ---
@@ -266,7 +266,7 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
+    - {name: http, port: 8400, targetPort: http, appProtocol: "http"}
 
 ---
 # Source: tandem/templates/registrar-service.yaml
@@ -291,9 +291,9 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    - {name: gossip, port: 7946, targetPort: gossip}
-    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
+    - {name: http, port: 8400, targetPort: http, appProtocol: http}
+    - {name: gossip, port: 7946, targetPort: gossip, appProtocol: tcp}
+    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP, appProtocol: udp}
 
 
 ---

@@ -282,7 +282,7 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: handover
   ports:
-    - {name: tcp-handover, port: 7948}
+    - {name: tcp-handover, port: 7948, appProtocol: tcp}
 
 ---
 # Source: tandem/templates/nodes-service.yaml
@@ -310,7 +310,7 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: node
   ports:
-    - {name: http, port: 8080, targetPort: http}
+    - {name: http, port: 8080, targetPort: http, appProtocol: http}
 
 ---
 # Source: tandem/templates/nodes-service.yaml
@@ -337,7 +337,7 @@ spec:
     app.kubernetes.io/component: node
     tandem-gateway: "true"
   ports:
-    - {name: http, port: 8080, targetPort: http}
+    - {name: http, port: 8080, targetPort: http, appProtocol: "http"}
 
 
 ---
@@ -365,8 +365,8 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: http, port: 8400, targetPort: http, appProtocol: "http"}
+    - {name: nats, port: 4222, targetPort: nats, appProtocol: tcp}
 
 ---
 # Source: tandem/templates/registrar-service.yaml
@@ -394,10 +394,10 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    - {name: gossip, port: 7946, targetPort: gossip}
-    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: http, port: 8400, targetPort: http, appProtocol: http}
+    - {name: gossip, port: 7946, targetPort: gossip, appProtocol: tcp}
+    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP, appProtocol: udp}
+    - {name: nats, port: 4222, targetPort: nats, appProtocol: tcp}
 
 
 ---

@@ -42,7 +42,7 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: handover
   ports:
-    - {name: tcp-handover, port: 7948}
+    - {name: tcp-handover, port: 7948, appProtocol: tcp}
 
 ---
 # Source: tandem/templates/registrar-service.yaml
@@ -66,8 +66,8 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: http, port: 8400, targetPort: http, appProtocol: "http"}
+    - {name: nats, port: 4222, targetPort: nats, appProtocol: tcp}
 
 ---
 # Source: tandem/templates/registrar-service.yaml
@@ -92,10 +92,10 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    - {name: gossip, port: 7946, targetPort: gossip}
-    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: http, port: 8400, targetPort: http, appProtocol: http}
+    - {name: gossip, port: 7946, targetPort: gossip, appProtocol: tcp}
+    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP, appProtocol: udp}
+    - {name: nats, port: 4222, targetPort: nats, appProtocol: tcp}
 
 
 ---

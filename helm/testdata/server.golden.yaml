@@ -173,7 +173,7 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: node
   ports:
-    - {name: http-plain, port: 8080, targetPort: http}
+    - {name: http-plain, port: 8080, targetPort: http, appProtocol: http}
 
 ---
 # Source: tandem/templates/registrar-service.yaml
@@ -196,8 +196,8 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: http, port: 8400, targetPort: http, appProtocol: "https"}
+    - {name: nats, port: 4222, targetPort: nats, appProtocol: tcp}
 
 ---
 # Source: tandem/templates/registrar-service.yaml
@@ -222,10 +222,10 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    - {name: gossip, port: 7946, targetPort: gossip}
-    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: http, port: 8400, targetPort: http, appProtocol: https}
+    - {name: gossip, port: 7946, targetPort: gossip, appProtocol: tcp}
+    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP, appProtocol: udp}
+    - {name: nats, port: 4222, targetPort: nats, appProtocol: tcp}
 
 ---
 # Source: tandem/templates/server-service.yaml
@@ -248,7 +248,7 @@ spec:
     app.kubernetes.io/instance: "tandem"
     app.kubernetes.io/component: registrar
   ports:
-    - {name: https, port: 8400, targetPort: http, appProtocol: https}
+    - {name: https, port: 8400, targetPort: http, appProtocol: "https"}
 
 
 ---

@@ -6,6 +6,9 @@
 {{- if eq (int .Values.registrar.replicas) 2 }}
 {{- fail "registrar.replicas=2: of two, neither can tell whether the other died or itself was cut off; take 1 or 3" }}
 {{- end }}
+{{- if eq (int .Values.registrar.service.port) 4222 }}
+{{- fail "registrar.service.port=4222: nodes expect NATS at that port; choose another" }}
+{{- end }}
 {{- if and .Values.nats.url (not .Values.nats.credentials.secret) (not .Values.insecure) }}
 {{- fail (printf "nats.url=%s: say in nats.credentials.secret who the cluster is there; if everybody may connect, insecure=true admits that" .Values.nats.url) }}
 {{- end }}

@@ -1,3 +1,15 @@
+{{/* The type of a service, and who may reach it: (list service path), where path names these values in an error. */}}
+{{- define "tandem.serviceType" -}}
+{{- $type := default "ClusterIP" (first .).type -}}
+type: {{ $type }}
+{{- with (first .).loadBalancerSourceRanges }}
+{{- if ne $type "LoadBalancer" }}
+{{- fail (printf "%s.loadBalancerSourceRanges cannot restrict a %s service; set type=LoadBalancer, or use networkPolicy.httpFrom" (last $) $type) }}
+{{- end }}
+loadBalancerSourceRanges: {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{/* The Ingress and the HTTPRoute of a service: (list $ values service port component), if its values want them. */}}
 {{- define "tandem.expose" -}}
 {{- $root := index . 0 -}}

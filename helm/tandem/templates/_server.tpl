@@ -10,7 +10,7 @@
 {{- range $hosts }}
 {{- if not (or $address (contains "*" .)) }}{{ $address = printf "%s:443" . }}{{ end }}
 {{- end }}
-{{- $port := 8400 }}
+{{- $port := default 8400 .Values.registrar.service.port | int }}
 {{- with .Values.registrar }}
 {{- if not $address }}
 {{- else if $.Values.server.nodePort }}{{ if eq .service.type "NodePort" }}{{ $port = int $.Values.server.nodePort }}{{ end }}
@@ -44,6 +44,7 @@
 {{/* Refuses values that servers cannot have. */}}
 {{- define "tandem.checkServer" -}}
 {{- $gateway := or .Values.gateway.ingress.enabled .Values.gateway.httpRoute.enabled (ne .Values.gateway.service.type "ClusterIP") }}
+{{- with .Values.gateway.service }}{{ $gateway = or $gateway .port .loadBalancerSourceRanges .appProtocol }}{{ end }}
 {{- range list
   (list .Values.insecure "servers always have keys; set insecure=false")
   (list .Values.nats.url "servers have their own NATS; remove nats.url")

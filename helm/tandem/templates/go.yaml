@@ -4,19 +4,21 @@
 {{- $selector := merge (dict "app.kubernetes.io/component" "node" "tandem-group" .group) (include "tandem.selectorLabels" $ | fromYaml) }}
 {{- $ports := dict "8401" false }}
 {{- if .go.port }}
+{{- $service := default dict .go.service }}
+{{- $port := default .go.port $service.port | int }}
 {{- $_ := set $ports (toString (int .go.port)) (include "tandem.goIsPublic" .go) }}
 ---
 # The port of the Go program itself.
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "tandem.metadata" (list $ .name "node" (dig "service" "annotations" dict .go)) | nindent 2 }}
+  {{- include "tandem.metadata" (list $ .name "node" $service.annotations) | nindent 2 }}
 spec:
-  type: {{ dig "service" "type" "ClusterIP" .go }}
+  {{- include "tandem.serviceType" (list $service (printf "nodes.%s.go.service" .group)) | nindent 2 }}
   selector: {{- toYaml $selector | nindent 4 }}
   ports:
-    - {name: app, port: {{ int .go.port }}, targetPort: app}
-{{ include "tandem.expose" (list $ .go .name (int .go.port) "node") }}
+    - {name: app, port: {{ $port }}, targetPort: app{{ with $service.appProtocol }}, appProtocol: {{ quote . }}{{ end }}}
+{{ include "tandem.expose" (list $ .go .name $port "node") }}
 {{- end }}
 {{- if $.Values.networkPolicy.enabled }}
 ---

@@ -21,7 +21,7 @@ spec:
     {{- include "tandem.selectorLabels" $ | nindent 4 }}
     {{- toYaml $component | nindent 4 }}
   ports:
-    - {name: tcp-handover, port: 7948}
+    - {name: tcp-handover, port: 7948, appProtocol: tcp}
 ---
 # Holds the history and the queue while the pod of the only registrar is replaced.
 apiVersion: apps/v1

@@ -1,5 +1,6 @@
 {{- include "tandem.complete" . }}
 {{- $name := include "tandem.fullname" . }}
+{{- $http := ternary "http" "https" (empty (include "tandem.tls" .)) }}
 {{- $some := false }}
 {{- $gateway := false }}
 {{- range include "tandem.groups" . | fromJson }}
@@ -21,12 +22,13 @@ spec:
     {{- include "tandem.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: node
   ports:
-    - {name: {{ ternary "http" "http-plain" (not .Values.server.enabled) }}, port: 8080, targetPort: http}
+    - {name: {{ ternary "http" "http-plain" (not .Values.server.enabled) }}, port: 8080, targetPort: http, appProtocol: {{ $http }}}
     {{- if include "tandem.goGroups" . | fromJsonArray }}
-    - {name: http-go, port: 8401, targetPort: http-go}
+    - {name: http-go, port: 8401, targetPort: http-go, appProtocol: http}
     {{- end }}
 {{- end }}
 {{- if $gateway }}
+{{- $port := default 8080 .Values.gateway.service.port | int }}
 ---
 # The cluster's actors by HTTP, for programs in any language.
 apiVersion: v1
@@ -34,12 +36,12 @@ kind: Service
 metadata:
   {{- include "tandem.metadata" (list . (printf "%s-gateway" $name) "gateway" .Values.gateway.service.annotations) | nindent 2 }}
 spec:
-  type: {{ .Values.gateway.service.type }}
+  {{- include "tandem.serviceType" (list .Values.gateway.service "gateway.service") | nindent 2 }}
   selector:
     {{- include "tandem.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: node
     tandem-gateway: "true"
   ports:
-    - {name: http, port: 8080, targetPort: http}
-{{ include "tandem.expose" (list . .Values.gateway (printf "%s-gateway" $name) 8080 "gateway") }}
+    - {name: http, port: {{ $port }}, targetPort: http, appProtocol: {{ default $http .Values.gateway.service.appProtocol | quote }}}
+{{ include "tandem.expose" (list . .Values.gateway (printf "%s-gateway" $name) $port "gateway") }}
 {{- end }}

@@ -1,6 +1,7 @@
 {{- include "tandem.complete" . }}
 {{- $name := printf "%s-registrar" (include "tandem.fullname" .) }}
 {{- $embedded := not .Values.nats.url }}
+{{- $http := ternary "http" "https" (empty (include "tandem.hasHTTPS" .)) }}
 {{- /* Servers have a further service, which takes these values. */}}
 {{- $service := ternary .Values.registrar.service (dict "type" "ClusterIP") (not .Values.server.enabled) -}}
 # For nodes, programs and browsers.
@@ -9,7 +10,7 @@ kind: Service
 metadata:
   {{- include "tandem.metadata" (list . $name "registrar" $service.annotations) | nindent 2 }}
 spec:
-  type: {{ $service.type }}
+  {{- include "tandem.serviceType" (list $service "registrar.service") | nindent 2 }}
   {{- if eq (int .Values.registrar.replicas) 1 }}
   publishNotReadyAddresses: true # There is no other to go to, and after a restart nodes must be back within seconds.
   {{- end }}
@@ -17,9 +18,12 @@ spec:
     {{- include "tandem.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    {{- if $embedded }}
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: http, port: 8400, targetPort: http, appProtocol: {{ default $http $service.appProtocol | quote }}}
+    {{- if ne (default 8400 $service.port | int) 8400 }}{{/* Commands in the pods still need 8400. */}}
+    - {name: public, port: {{ int $service.port }}, targetPort: http, appProtocol: {{ default $http $service.appProtocol | quote }}}
+    {{- end }}
+    {{- if $embedded }}{{/* A NATS server speaks first, and in plain text even with TLS, so a mesh must not wait for the client. */}}
+    - {name: nats, port: 4222, targetPort: nats, appProtocol: tcp}
     {{- end }}
 ---
 # By this name the registrars find each other, also before they are ready.
@@ -35,11 +39,11 @@ spec:
     {{- include "tandem.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: registrar
   ports:
-    - {name: http, port: 8400, targetPort: http}
-    - {name: gossip, port: 7946, targetPort: gossip}
-    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
+    - {name: http, port: 8400, targetPort: http, appProtocol: {{ $http }}}
+    - {name: gossip, port: 7946, targetPort: gossip, appProtocol: tcp}
+    - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP, appProtocol: udp}
     {{- if $embedded }}
-    - {name: nats, port: 4222, targetPort: nats}
+    - {name: nats, port: 4222, targetPort: nats, appProtocol: tcp}
     {{- end }}
 {{- if not .Values.server.enabled }}
 {{ include "tandem.expose" (list . .Values.registrar $name 8400 "registrar") }}

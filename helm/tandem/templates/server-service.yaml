@@ -1,6 +1,8 @@
 {{- include "tandem.complete" . }}
 {{- if .Values.server.enabled }}
 {{- $name := printf "%s-server" (include "tandem.fullname" .) }}
+{{- $service := .Values.registrar.service }}
+{{- $port := default 8400 $service.port | int }}
 {{- /* Machines take the port 4222 if it answers, so this service must not have it. */}}
 {{- $nginx := dict }}
 {{- range $key, $value := dict "backend-protocol" "HTTPS" "proxy-read-timeout" "3600" "proxy-send-timeout" "3600" "proxy-body-size" "0" "proxy-request-buffering" "off" }}
@@ -15,7 +17,7 @@ kind: Service
 metadata:
   {{- include "tandem.metadata" (list . $name "registrar" .Values.registrar.service.annotations) | nindent 2 }}
 spec:
-  type: {{ .Values.registrar.service.type }}
+  {{- include "tandem.serviceType" (list $service "registrar.service") | nindent 2 }}
   {{- if eq (int .Values.registrar.replicas) 1 }}
   publishNotReadyAddresses: true # There is no other to go to while it drains.
   {{- end }}
@@ -23,6 +25,6 @@ spec:
     {{- include "tandem.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: registrar
   ports:
-    - {name: https, port: 8400, targetPort: http, appProtocol: https{{ with .Values.server.nodePort }}, nodePort: {{ . }}{{ end }}}
-{{ include "tandem.expose" (list . $exposed $name 8400 "registrar") }}
+    - {name: https, port: {{ $port }}, targetPort: http, appProtocol: {{ default "https" $service.appProtocol | quote }}{{ with .Values.server.nodePort }}, nodePort: {{ . }}{{ end }}}
+{{ include "tandem.expose" (list . $exposed $name $port "registrar") }}
 {{- end }}
