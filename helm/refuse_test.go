@@ -16,6 +16,7 @@ func TestChart_refusesNonsense(t *testing.T) {
 			"registrar.env[0].nme=x":                         "additional properties 'nme' not allowed",
 			"registrar.resources.limit.memory=1Gi":           "additional properties 'limit' not allowed",
 			`registrar.podLabels.helm\.sh/chart=x`:           "propertyName 'helm.sh/chart'",
+			"node.livenessProbe.timeout=3":                   "additional properties 'timeout' not allowed",
 			"node.replicas=-1":                               "'/node/replicas': minimum: got -1, want 0",
 			"node.replica=3":                                 "'/node': additional properties 'replica' not allowed",
 			"node.actors=echo":                               "'/node/actors': got string, want array",

@@ -310,3 +310,21 @@ func TestWatchConfig_keepsThePods(t *testing.T) {
 		t.Error("another log level does not replace the pods")
 	}
 }
+
+func TestPods_takeProbesSchedulersAndHostAliases(t *testing.T) {
+	t.Parallel()
+	const aliases = `[{"ip":"10.0.0.5","hostnames":["db"]}]`
+	const values = `{"schedulerName":"volcano","hostAliases":` + aliases + `,"livenessProbe":{"timeoutSeconds":9}}`
+	all := objects(t, "registrar="+values, "node="+values, `tls.secret="tls"`,
+		`nodes.a={"startupProbe":{"exec":{"command":["ok"]}},"readinessProbe":{"httpGet":{"path":"/x"}}}`)
+	registrar, node := pod(all["StatefulSet/tandem-registrar"]), pod(all["Deployment/tandem-node-a"])
+	for _, spec := range []any{registrar, node, pod(all["Deployment/tandem-handover"]), all["Pod/tandem-test"]["spec"]} {
+		wantYAML(t, at(spec, "schedulerName"), "volcano")
+		wantYAML(t, at(spec, "hostAliases"), aliases)
+	}
+	const liveness = "{httpGet: {path: /livez, port: http, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 9}"
+	wantYAML(t, at(registrar, "containers", 0, "livenessProbe"), liveness)
+	wantYAML(t, at(node, "containers", 0, "livenessProbe"), liveness)
+	wantYAML(t, at(node, "containers", 0, "startupProbe"), "{exec: {command: [ok]}, periodSeconds: 1, failureThreshold: 60}")
+	wantYAML(t, at(node, "containers", 0, "readinessProbe", "httpGet"), "{path: /x, port: http, scheme: HTTPS}")
+}

@@ -181,6 +181,17 @@ registrar:
   priorityClassName: ""
   # Runtime class of the pods.
   runtimeClassName: ""
+  # Scheduler of the pods. If empty, the cluster's default.
+  schedulerName: ""
+  # Extra entries for /etc/hosts: `[{ip: 10.0.0.5, hostnames: [db.internal]}]`.
+  hostAliases: []
+  # Fields that replace those of the chart's startup probe, like `{failureThreshold: 600}`. An `exec`, `tcpSocket` or `grpc`
+  # check replaces the HTTP request.
+  startupProbe: {}
+  # The same for the liveness probe.
+  livenessProbe: {}
+  # The same for the readiness probe.
+  readinessProbe: {}
   # Annotations of the StatefulSet, and of the handover pod's Deployment.
   annotations: {}
 
@@ -299,6 +310,17 @@ node:
   priorityClassName: ""
   # Runtime class of the pods, like `nvidia`.
   runtimeClassName: ""
+  # Scheduler of the pods. If empty, the cluster's default.
+  schedulerName: ""
+  # Extra entries for /etc/hosts: `[{ip: 10.0.0.5, hostnames: [db.internal]}]`.
+  hostAliases: []
+  # Fields that replace those of the chart's startup probe, like `{failureThreshold: 600}`. An `exec`, `tcpSocket` or `grpc`
+  # check replaces the HTTP request.
+  startupProbe: {}
+  # The same for the liveness probe.
+  livenessProbe: {}
+  # The same for the readiness probe.
+  readinessProbe: {}
   # Annotations of the Deployment or StatefulSet.
   annotations: {}
   # An account for these pods alone, for example to give them access to a cloud's storage.

@@ -35,6 +35,12 @@ priorityClassName: {{ . | quote }}
 {{- with $values.runtimeClassName }}
 runtimeClassName: {{ . | quote }}
 {{- end }}
+{{- with $values.schedulerName }}
+schedulerName: {{ . | quote }}
+{{- end }}
+{{- with $values.hostAliases }}
+hostAliases: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- with $values.nodeSelector }}
 nodeSelector: {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -76,8 +82,6 @@ initContainers: {{- toYaml . | nindent 2 }}
 {{- define "tandem.container" -}}
 {{- $root := index . 0 -}}
 {{- $values := index . 1 -}}
-{{- $tls := ternary "" ", scheme: HTTPS" (empty (or $values.isServer (include "tandem.tls" $root))) -}}
-{{- $port := ternary (printf "http%s" $tls) "http-go" (empty $values.isGo) -}}
 env:
   - name: POD_NAME
     valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -125,6 +129,43 @@ env:
 {{- with $values.envFrom }}
 envFrom: {{- toYaml . | nindent 2 }}
 {{- end }}
+{{ include "tandem.probes" . }}
+{{- with include "tandem.seconds" $values.preStopGrace | int }}
+lifecycle:
+  preStop: # It still works while all of Kubernetes learns that it will not.
+    sleep: {seconds: {{ . }}}
+{{- end }}
+{{- with $values.resources }}
+resources: {{- include "tandem.resources" . | nindent 2 }}
+{{- end }}
+{{- $security := deepCopy (default dict $root.Values.securityContext) }}
+{{- range $field, $value := $values.securityContext }}
+{{- $_ := set $security $field $value }}
+{{- end }}
+securityContext: {{- toYaml $security | nindent 2 }}
+{{- end }}
+
+{{/* The probes of a container, with the fields that its values set: (list $ values). */}}
+{{- define "tandem.probes" -}}
+{{- $text := include "tandem.defaultProbes" . }}
+{{- $probes := fromYaml $text }}
+{{- range $name, $probe := $probes }}
+{{- with get (last $) $name }}
+{{- if or .exec .tcpSocket .grpc }}{{/* Kubernetes allows only one kind of check. */}}
+{{- $_ := unset $probe "httpGet" }}
+{{- end }}
+{{- $_ := mergeOverwrite $probe . }}
+{{- $text = toYaml $probes }}
+{{- end }}
+{{- end }}
+{{- $text }}
+{{- end }}
+
+{{- define "tandem.defaultProbes" -}}
+{{- $root := index . 0 -}}
+{{- $values := index . 1 -}}
+{{- $tls := ternary "" ", scheme: HTTPS" (empty (or $values.isServer (include "tandem.tls" $root))) -}}
+{{- $port := ternary (printf "http%s" $tls) "http-go" (empty $values.isGo) -}}
 startupProbe:
   {{- /* A server has this route once all of its parts run. A node imports its apps before it listens. */}}
   httpGet: {path: {{ ternary "/livez" "/v1/cluster" (empty $values.isServer) }}, port: {{ $port }}}
@@ -139,19 +180,6 @@ readinessProbe:
   periodSeconds: 2
   timeoutSeconds: 2
   failureThreshold: 2
-{{- with include "tandem.seconds" $values.preStopGrace | int }}
-lifecycle:
-  preStop: # It still works while all of Kubernetes learns that it will not.
-    sleep: {seconds: {{ . }}}
-{{- end }}
-{{- with $values.resources }}
-resources: {{- include "tandem.resources" . | nindent 2 }}
-{{- end }}
-{{- $security := deepCopy (default dict $root.Values.securityContext) }}
-{{- range $field, $value := $values.securityContext }}
-{{- $_ := set $security $field $value }}
-{{- end }}
-securityContext: {{- toYaml $security | nindent 2 }}
 {{- end }}
 
 {{/* A budget for evictions: (list $ name component budget labels), where labels select the pods. It may say one thing only, and

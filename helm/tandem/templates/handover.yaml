@@ -1,7 +1,7 @@
 {{- include "tandem.complete" . }}
 {{- with $name := include "tandem.handover" . }}
 {{- $component := dict "app.kubernetes.io/component" "handover" }}
-{{- $values := pick $.Values.registrar "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" "podLabels" }}
+{{- $values := pick $.Values.registrar "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" "schedulerName" "hostAliases" "podLabels" }}
 {{- /* A policy or a service mesh may need the labels and annotations. But the pod has no metrics. */}}
 {{- $_ := set $values "podAnnotations" (omit (default dict $.Values.registrar.podAnnotations) "prometheus.io/scrape") }}
 {{- $_ := set $values "affinity" (pick (default dict $.Values.registrar.affinity) "nodeAffinity") }}

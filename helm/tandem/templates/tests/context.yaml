@@ -22,11 +22,10 @@ spec:
   {{- with .Values.image.pullSecrets }}
   imagePullSecrets: {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- with .Values.registrar.nodeSelector }}
-  nodeSelector: {{- toYaml . | nindent 4 }}
+  {{- range $field := list "nodeSelector" "tolerations" "schedulerName" "hostAliases" }}
+  {{- with get $.Values.registrar $field }}
+  {{ $field }}: {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- with .Values.registrar.tolerations }}
-  tolerations: {{- toYaml . | nindent 4 }}
   {{- end }}
   volumes: {{- include "tandem.volumes" (list . dict "node" "tokens") | trim | nindent 4 }}
   {{- if $echo }}
