@@ -13,6 +13,8 @@ commonAnnotations: {}
 # More objects to install with the release, such as a ConfigMap or a RoleBinding. An object is installed as it is. A
 # text is a template, which may use `{{ .Release.Name }}`.
 extraObjects: []
+# [Changes to the chart's objects](#patching-objects), for fields that have no value here.
+patches: []
 
 image:
   # Where the image is. It has `tandem`, and its links `registrar` and `node`. No image is published yet; see above for how

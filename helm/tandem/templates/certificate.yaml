@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "certificate") }}
+{{- define "tandem.objects.certificate" }}
 {{- with .Values.tls.issuerRef }}
 {{- $name := include "tandem.fullname" $ -}}
 # cert-manager writes the Secret that the pods wait for. They take renewed certificates as they come.
@@ -19,3 +20,4 @@ spec:
     - {{ $name }}-{{ . }}.{{ $.Release.Namespace }}.svc
     {{- end }}
 {{- end }}
+{{ end -}}

@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "go") }}
+{{- define "tandem.objects.go" }}
 {{- range $group := include "tandem.groups" . | fromJson }}
 {{- if .isGo }}
 {{- $selector := merge (dict "app.kubernetes.io/component" "node" "tandem-group" .group) (include "tandem.selectorLabels" $ | fromYaml) }}
@@ -44,3 +45,4 @@ spec:
 {{- end }}
 {{- end }}
 {{- end }}
+{{ end -}}

@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "handover") }}
+{{- define "tandem.objects.handover" }}
 {{- with $name := include "tandem.handover" . }}
 {{- $component := dict "app.kubernetes.io/component" "handover" }}
 {{- $values := pick $.Values.registrar "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" "schedulerName" "hostAliases" "podLabels" }}
@@ -87,3 +88,4 @@ spec:
             items: [{key: registrar, path: registrar}]
         {{- end }}
 {{- end }}
+{{ end -}}

@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "keys") }}
+{{- define "tandem.objects.keys" }}
 {{- if and (not .Values.insecure) (not .Values.keys.existingSecret) }}
 {{- $name := include "tandem.keys" . }}
 {{- $old := lookup "v1" "Secret" .Release.Namespace $name }}
@@ -43,3 +44,4 @@ type: Opaque
 data: {{- toYaml $data | nindent 2 }}
 {{- end }}
 {{- end }}
+{{ end -}}

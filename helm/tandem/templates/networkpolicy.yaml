@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "networkpolicy") }}
+{{- define "tandem.objects.networkpolicy" }}
 {{- if .Values.networkPolicy.enabled }}
 {{- $name := include "tandem.fullname" . -}}
 # Nothing comes in but from the pods of this release, and what the policies below add.
@@ -71,6 +72,7 @@ spec:
     - ports: [{port: {{ last $ports }}}] # It is there for others; networkPolicy.httpFrom says for whom.
     {{- end }}
     {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "nodes-service") }}
+{{- define "tandem.objects.nodes-service" }}
 {{- $name := include "tandem.fullname" . }}
 {{- $http := ternary "http" "https" (empty (include "tandem.tls" .)) }}
 {{- $some := false }}
@@ -45,3 +46,4 @@ spec:
     - {name: http, port: {{ $port }}, targetPort: http, appProtocol: {{ default $http .Values.gateway.service.appProtocol | quote }}}
 {{ include "tandem.expose" (list . .Values.gateway (printf "%s-gateway" $name) $port "gateway") }}
 {{- end }}
+{{ end -}}

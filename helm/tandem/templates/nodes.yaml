@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "nodes") }}
+{{- define "tandem.objects.nodes" }}
 {{- range $group := include "tandem.groups" . | fromJson }}
 {{- if .exists }}
 {{- $labels := dict "app.kubernetes.io/component" "node" "tandem-group" .group }}
@@ -155,3 +156,4 @@ spec:
 {{- end }}
 {{- end }}
 {{- end }}
+{{ end -}}

@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "registrar-service") }}
+{{- define "tandem.objects.registrar-service" }}
 {{- $name := printf "%s-registrar" (include "tandem.fullname" .) }}
 {{- $embedded := not .Values.nats.url }}
 {{- $http := ternary "http" "https" (empty (include "tandem.hasHTTPS" .)) }}
@@ -48,3 +49,4 @@ spec:
 {{- if not .Values.server.enabled }}
 {{ include "tandem.expose" (list . .Values.registrar $name 8400 "registrar") }}
 {{- end }}
+{{ end -}}

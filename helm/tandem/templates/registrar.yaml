@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "registrar") }}
+{{- define "tandem.objects.registrar" }}
 {{- $isServer := not (empty .Values.server.enabled) }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-registrar" (include "tandem.fullname" .)) }}
 {{- include "tandem.checkMode" (list $ .) }}
@@ -147,3 +148,4 @@ spec:
 ---
 {{ include "tandem.podDisruptionBudget" (list $ $name "registrar" . $component) }}
 {{- end }}
+{{ end -}}

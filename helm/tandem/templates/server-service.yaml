@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "server-service") }}
+{{- define "tandem.objects.server-service" }}
 {{- if .Values.server.enabled }}
 {{- $name := printf "%s-server" (include "tandem.fullname" .) }}
 {{- $service := .Values.registrar.service }}
@@ -28,3 +29,4 @@ spec:
     - {name: https, port: {{ $port }}, targetPort: http, appProtocol: {{ default "https" $service.appProtocol | quote }}{{ with .Values.server.nodePort }}, nodePort: {{ . }}{{ end }}}
 {{ include "tandem.expose" (list . $exposed $name $port "registrar") }}
 {{- end }}
+{{ end -}}

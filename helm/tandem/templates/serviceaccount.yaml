@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "serviceaccount") }}
+{{- define "tandem.objects.serviceaccount" }}
 {{- $accounts := dict }}
 {{- if .Values.serviceAccount.create }}
 {{- $_ := set $accounts (include "tandem.serviceAccountName" .) (default dict .Values.serviceAccount.annotations) }}
@@ -23,3 +24,4 @@ metadata:
   {{- include "tandem.metadata" (list $ (quote $name) "" $annotations) | nindent 2 }}
 automountServiceAccountToken: false
 {{- end }}
+{{ end -}}

@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "servicemonitor") }}
+{{- define "tandem.objects.servicemonitor" }}
 {{- with .Values.serviceMonitor }}
 {{- if .enabled -}}
 apiVersion: monitoring.coreos.com/v1
@@ -39,3 +40,4 @@ spec:
     {{- end }}
 {{- end }}
 {{- end }}
+{{ end -}}

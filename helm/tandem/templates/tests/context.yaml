@@ -1,4 +1,5 @@
-{{- include "tandem.complete" . }}
+{{- include "tandem.render" (list . "tests/context") }}
+{{- define "tandem.objects.tests/context" }}
 {{- $name := include "tandem.fullname" . }}
 {{- $echo := false }}
 {{- range include "tandem.groups" . | fromJson }}
@@ -52,6 +53,7 @@ spec:
         - '--json="a context works across pods"'
       {{- include "tandem.testContainer" . | nindent 6 }}
   {{- end }}
+{{- end }}
 
 {{- define "tandem.testContainer" -}}
 image: {{ include "tandem.image" (list . nil) | quote }}
