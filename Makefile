@@ -27,6 +27,7 @@ api: ## Accept a change of the public surface.
 
 docs: ## Write the pages of the reference from the code. Those about the clients need python3 and npm.
 	REWRITE_DOCS=1 go test -p 1 -count 1 -run TestDocs_ ./internal/command/tandem ./internal/command/remote ./tools/reference
+	go test -count 1 ./helm -run TestAlerts_areCopied -rewrite
 	@if command -v python3 >/dev/null && command -v npm >/dev/null; then $(MAKE) client-docs; \
 	else echo "python3 or npm is missing, so the pages about the clients stay as they are"; fi
 

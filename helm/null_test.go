@@ -21,7 +21,7 @@ func TestNull_isTheDefault(t *testing.T) {
 		"nats.credentials", "registrar.service", "registrar.ingress", "registrar.httpRoute",
 		"node.autoscaling", "node.updateStrategy", "gateway.service", "gateway.ingress", "gateway.httpRoute", "networkPolicy.egress",
 		"registrar.preStopGrace", "node.kind", "node.gateway", "node.preStopGrace", "node.drainGrace", "node.cancelGrace",
-		"node.lostAfter", "node.apps", "node.go", "server", "patches", "registrar.livenessProbe", "node.startupProbe",
+		"node.lostAfter", "node.apps", "node.go", "server", "patches", "prometheusRule", "registrar.livenessProbe", "node.startupProbe",
 	} {
 		args = append(args, "--set-json="+value+"=null")
 	}

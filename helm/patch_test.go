@@ -46,6 +46,7 @@ func TestPatches_reachEveryObjectAndChangeNothingElse(t *testing.T) {
 	t.Parallel()
 	const more = `
 serviceMonitor: {enabled: true}
+prometheusRule: {enabled: true}
 networkPolicy: {httpFrom: [{podSelector: {}}]}
 podSecurityContext: {runAsUser: 1000660000}
 commonAnnotations: {text: "a\n---\nb\n", word: "no", number: "1e3"}

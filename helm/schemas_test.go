@@ -30,6 +30,7 @@ func TestChart_rendersWhatKubernetesKnows(t *testing.T) {
 	writeKubernetes(t, dir)
 	writeResource(t, dir, filepath.Join(module(t, gatewayAPI), "config/crd/standard/gateway.networking.k8s.io_httproutes.yaml"))
 	writeResource(t, dir, filepath.Join(module(t, prometheus), "example/prometheus-operator-crd/monitoring.coreos.com_servicemonitors.yaml"))
+	writeResource(t, dir, filepath.Join(module(t, prometheus), "example/prometheus-operator-crd/monitoring.coreos.com_prometheusrules.yaml"))
 	writeResource(t, dir, filepath.Join(module(t, certs), "deploy/crds/cert-manager.io_certificates.yaml"))
 	check := func(t *testing.T, objects string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), kubeconform, "-strict", "-summary", "-schema-location", dir+"/{{.ResourceKind}}{{.KindSuffix}}.json", "-")
@@ -39,6 +40,11 @@ func TestChart_rendersWhatKubernetesKnows(t *testing.T) {
 	}
 	if out, err := check(t, "{apiVersion: v1, kind: Service, metadata: {name: x}, spec: {port: []}}"); err == nil || !strings.Contains(out, "additional properties 'port' not allowed") {
 		t.Fatalf("a field that is none was not refused: %v\n%s", err, out)
+	}
+	for _, heading := range []string{"Alerts", "Patching objects"} {
+		if out, err := check(t, renderValues(t, example(t, heading))); err != nil {
+			t.Errorf("%s: %v\n%s", heading, err, out)
+		}
 	}
 	eachCase(t, func(t *testing.T, name string) {
 		if out, err := check(t, render(t, name)); err != nil {

@@ -390,6 +390,12 @@ serviceMonitor:
   # Labels by which the operator finds it, like `{release: prometheus}`.
   labels: {}
 
+prometheusRule:
+  # Give [Tandem's alert rules](#alerts) to the Prometheus operator. The cluster needs monitoring.coreos.com/v1.
+  enabled: false
+  # Labels by which the operator finds the rules, like `{release: prometheus}`.
+  labels: {}
+
 serviceAccount:
   # Create an account for the pods that have none of their own. It has no permissions, and no token is mounted.
   create: true

@@ -3,7 +3,7 @@
 {{- include "tandem.complete" . }}
 {{- $names := dict }}
 {{- range list
-  "certificate" "go" "handover" "keys" "networkpolicy" "nodes" "nodes-service"
+  "certificate" "go" "handover" "keys" "networkpolicy" "nodes" "nodes-service" "prometheusrule"
   "registrar" "registrar-service" "server-service" "serviceaccount" "servicemonitor" "tests/context" }}
 {{- range include (print "tandem.objects." .) $ | splitList "\n---\n" }}
 {{- with fromYaml . }}
