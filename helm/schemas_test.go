@@ -29,6 +29,7 @@ func TestChart_rendersWhatKubernetesKnows(t *testing.T) {
 	dir := t.TempDir()
 	writeKubernetes(t, dir)
 	writeResource(t, dir, filepath.Join(module(t, gatewayAPI), "config/crd/standard/gateway.networking.k8s.io_httproutes.yaml"))
+	writeResource(t, dir, filepath.Join(module(t, gatewayAPI), "config/crd/standard/gateway.networking.k8s.io_backendtlspolicies.yaml"))
 	writeResource(t, dir, filepath.Join(module(t, prometheus), "example/prometheus-operator-crd/monitoring.coreos.com_servicemonitors.yaml"))
 	writeResource(t, dir, filepath.Join(module(t, prometheus), "example/prometheus-operator-crd/monitoring.coreos.com_prometheusrules.yaml"))
 	writeResource(t, dir, filepath.Join(module(t, certs), "deploy/crds/cert-manager.io_certificates.yaml"))
@@ -41,7 +42,7 @@ func TestChart_rendersWhatKubernetesKnows(t *testing.T) {
 	if out, err := check(t, "{apiVersion: v1, kind: Service, metadata: {name: x}, spec: {port: []}}"); err == nil || !strings.Contains(out, "additional properties 'port' not allowed") {
 		t.Fatalf("a field that is none was not refused: %v\n%s", err, out)
 	}
-	for _, heading := range []string{"Alerts", "Patching objects"} {
+	for _, heading := range []string{"Alerts", "Patching objects", "Behind the Gateway API"} {
 		if out, err := check(t, renderValues(t, example(t, heading))); err != nil {
 			t.Errorf("%s: %v\n%s", heading, err, out)
 		}

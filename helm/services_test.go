@@ -2,6 +2,7 @@ package helm_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -92,9 +93,34 @@ func TestServices_refuseWhatCannotWork(t *testing.T) {
 	t.Parallel()
 	for set, want := range map[string]string{
 		"gateway.service.loadBalancerSourceRanges={10.0.0.0/8}": "gateway.service.loadBalancerSourceRanges cannot restrict a ClusterIP service",
+		"server.traefik.enabled=true":                           "are only for servers",
 		"registrar.service.port=4222":                           "nodes expect NATS at that port",
 		"server.enabled=true,gateway.service.port=80":           "the gateway is at /gateway",
 	} {
 		refused(t, []string{set}, want)
+	}
+}
+
+func TestServices_letTraefikVerifyTheServers(t *testing.T) {
+	t.Parallel()
+	text := renderValues(t, example(t, "Behind Traefik"), "--namespace=a--b", "--set=keys.existingSecret=mine,registrar.service.annotations.c=d")
+	all := byName(t, text)
+	wantYAML(t, all["ServersTransport/tandem-server"]["spec"], "{serverName: tandem-server, rootCAs: [{secret: mine}]}")
+	service := all["Service/tandem-server"]
+	wantYAML(t, at(service, "metadata", "annotations"), "{c: d, traefik.ingress.kubernetes.io/service.serverstransport: a-b-tandem-server@kubernetescrd}")
+	wantYAML(t, at(service, "spec", "ports", 0, "name"), "https") // For an Ingress, Traefik takes the scheme from this name.
+	if !regexp.MustCompile(`--certificate-names=.*,tandem-server,`).MatchString(text) {
+		t.Error("the servers' certificates lack the name tandem-server")
+	}
+}
+
+func TestServices_letGatewaysVerifyTheServers(t *testing.T) {
+	t.Parallel()
+	for configMap, want := range map[string]string{"ca": "kind: ConfigMap, name: ca", "": "kind: Secret, name: tandem-keys"} {
+		all := byName(t, renderValues(t, example(t, "Behind the Gateway API"), "--set=registrar.service.port=443,server.backendTLSPolicy.caConfigMap="+configMap))
+		policy := all["BackendTLSPolicy/tandem-server"]["spec"]
+		wantYAML(t, at(policy, "targetRefs"), `[{group: "", kind: Service, name: tandem-server}]`)
+		wantYAML(t, at(policy, "validation"), `{hostname: tandem-server, caCertificateRefs: [{group: "", `+want+`}]}`)
+		wantYAML(t, at(all["HTTPRoute/tandem-server"], "spec", "rules", 0, "backendRefs"), "[{name: tandem-server, port: 443}]")
 	}
 }

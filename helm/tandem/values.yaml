@@ -39,6 +39,14 @@ server:
   nodePort: 0
   # How long a stopping server waits for the calls through its gateway. The rest is canceled. Runs go on.
   drainGrace: 1h
+  traefik:
+    # Create the ServersTransport that an Ingress needs [behind Traefik](#behind-traefik).
+    enabled: false
+  backendTLSPolicy:
+    # Create the BackendTLSPolicy that an HTTPRoute needs [behind the Gateway API](#behind-the-gateway-api).
+    enabled: false
+    # A ConfigMap with a copy of the cluster's ca.crt. If empty, the Gateway reads ca.crt from the Secret of the keys.
+    caConfigMap: ""
 
 # Name of the cluster. Clusters with different realms can share a NATS server without seeing each other. Lower-case
 # letters, digits and dashes.

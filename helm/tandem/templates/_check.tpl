@@ -2,6 +2,8 @@
 {{- define "tandem.check" -}}
 {{- if .Values.server.enabled }}
 {{- include "tandem.checkServer" . }}
+{{- else if or (.Values.server.traefik).enabled (.Values.server.backendTLSPolicy).enabled }}
+{{- fail "server.traefik and server.backendTLSPolicy are only for servers; remove them, or install with server.enabled=true" }}
 {{- end }}
 {{- if eq (int .Values.registrar.replicas) 2 }}
 {{- fail "registrar.replicas=2: of two, neither can tell whether the other died or itself was cut off; take 1 or 3" }}
