@@ -81,6 +81,7 @@ nav:
       - pools.md
       - deploy.md
       - kubernetes.md
+      - kubernetes-servers.md
       - history.md
       - postgresql.md
       - security.md

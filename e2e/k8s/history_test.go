@@ -81,7 +81,7 @@ func (r *release) provideVolumes(t *testing.T, n int) {
 	})
 }
 
-// addVolumes follows the steps of the chart's README. values turn the volumes on.
+// addVolumes follows the steps of the manual. values turn the volumes on.
 func (r *release) addVolumes(t *testing.T, values []string) {
 	t.Helper()
 	r.provideVolumes(t, 3)
@@ -89,7 +89,7 @@ func (r *release) addVolumes(t *testing.T, values []string) {
 	if _, err := try("helm", upgrade...); !strings.Contains(fmt.Sprint(err), "--cascade=orphan") {
 		t.Fatalf("a plain upgrade must name the steps: %v", err)
 	}
-	r.newReader(t).sh(t, commands(t, readme, "--cascade=orphan"))
+	r.newReader(t).sh(t, commands(t, movingGuide, "--cascade=orphan"))
 	if claims := r.kubectl(t, "get", "pods", "--output=jsonpath={..persistentVolumeClaim.claimName}"); len(strings.Fields(claims)) != 3 {
 		t.Fatalf("the pods have the claims %q", claims)
 	}

@@ -13,10 +13,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
 
-// These tests run the commands of two pages.
+// These tests run the commands of these pages.
 const (
-	guide  = "../../docs/kubernetes.md"
-	readme = chart + "/README.md"
+	guide         = "../../docs/kubernetes.md"
+	movingGuide   = "../../docs/kubernetes-servers.md"
+	recoveryGuide = "../../docs/recovery.md"
+	readme        = chart + "/README.md"
 )
 
 // commands returns the first block for the shell that has text.
@@ -125,7 +127,7 @@ func (u reader) restoresBackup(t *testing.T) {
 	u.sh(t, commands(t, guide, "new.backup"))
 	after := u.finishRun(t)
 	u.kubectl(t, "delete", "pods", "--selector=app.kubernetes.io/component=node") // They remember both runs.
-	u.sh(t, quote(t, guide, "`(deploy/kubernetes/restore.sh .*?)`"))
+	u.sh(t, commands(t, guide, "restore.sh"))
 	u.remembers(t, before)
 	if runs := u.inside(t, "tandem", "runs", "--output=name"); strings.Contains(runs, after) {
 		t.Errorf("the restored history has the later run %s", after)

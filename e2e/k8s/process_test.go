@@ -70,6 +70,19 @@ func (p process) kill(t *testing.T) {
 	}
 }
 
+// freeze makes the process as silent as a dead machine. Kubernetes would restart a killed process.
+func (p process) freeze(t *testing.T) {
+	t.Helper()
+	frozen, err := os.FindProcess(p.pid)
+	if err == nil {
+		err = frozen.Signal(syscall.SIGSTOP)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = frozen.Kill() }) // Kubernetes may have killed it already.
+}
+
 // memory returns how many MB the process has in RAM, and how many of these are not
 // pages of its program, which others may share.
 func (p process) memory(t *testing.T) (resident, own int) {
