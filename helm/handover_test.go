@@ -2,6 +2,7 @@ package helm_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -25,6 +26,29 @@ func TestHandover_passesThePoliciesThatTheRegistrarPasses(t *testing.T) {
 	for _, text := range []string{"team:a", "mesh:on"} {
 		if !strings.Contains(pod, text) {
 			t.Errorf("the handover pod lacks %q", text)
+		}
+	}
+}
+
+func TestNotes_sayWhatPlainRegistrarsLack(t *testing.T) {
+	t.Parallel()
+	const tls, volumes, handover = "no TLS", "no volumes", "handover pod is deprecated"
+	const join, page = "No machine or person can join", "docs/kubernetes-servers.md"
+	for set, want := range map[string][]string{
+		"server.enabled=false":               {tls, volumes, handover, join, page},
+		"registrar.replicas=3,tls.secret=a":  {volumes, join, page},
+		"registrar.persistence.enabled=true": {tls, join, page},
+		"registrar.database.secret=a":        {tls, join, page},
+		"server.enabled=true":                nil,
+	} {
+		stdout, stderr, err := helm(t, "install", "tandem", "tandem", "--dry-run=client", "--set="+set)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, stderr)
+		}
+		_, notes, _ := strings.Cut(stdout, "NOTES:")
+		got := slices.DeleteFunc([]string{tls, volumes, handover, join, page}, func(text string) bool { return !strings.Contains(notes, text) })
+		if !slices.Equal(got, want) {
+			t.Errorf("with %s, the notes say %q, want %q", set, got, want)
 		}
 	}
 }

@@ -30,7 +30,7 @@ image:
 # Servers in place of plain registrars. The values under `registrar` apply to them.
 server:
   # Run `tandem server`: with TLS, volumes, tokens that you can revoke, and one port for people and for machines that join.
-  # It cannot change in an installed release.
+  # To turn it on in an installed release, follow [these steps](../../docs/kubernetes-servers.md).
   enabled: false
   # HOST or HOST:PORT at which people and machines reach the service FULLNAME-server. The default port is that of
   # `nodePort`, 443 behind an Ingress or HTTPRoute, or else registrar.service.port. If empty, the first host of the Ingress or HTTPRoute with the port 443, or else the name of that service.
@@ -87,7 +87,7 @@ registrar:
   # the other one died or itself was cut off. Change it with `helm upgrade`, [in steps](#updates).
   replicas: 1
   # How long a stopping registrar still accepts requests, until all of Kubernetes has noticed. Then it has 10 seconds
-  # to stop, and 2 minutes more for a handover. The sum is its terminationGracePeriodSeconds.
+  # to stop, or 3 minutes with a handover pod. The sum is its terminationGracePeriodSeconds.
   preStopGrace: 3s
   # Bounds of the history of runs and cancels.
   history:
@@ -101,7 +101,8 @@ registrar:
     secret: ""
     # Which of its keys holds the URL. All its keys are files in /etc/tandem/database.
     key: uri
-  # Run a [small pod](../../docs/kubernetes.md#without-volumes) that holds the history and the queued runs while the
+  # Deprecated: use servers or volumes instead.
+  # Run a [small pod](../../docs/kubernetes.md#the-handover-pod) that holds the history and the queued runs while the
   # registrar's pod is replaced. Only a single registrar without a volume or a database has it.
   handover: true
   # A volume for each registrar. Without volumes or a database, the history and the queued runs outlast updates and

@@ -69,6 +69,10 @@
 {{- $root := first . -}}
 {{- $wasServer := has "server" (default list (first (last .).spec.template.spec.containers).args) -}}
 {{- if ne $wasServer (not (empty $root.Values.server.enabled)) }}
-{{- fail (printf "server.enabled was %t, and cannot change in an installed release, whose old and new pods could not reach each other. Nothing has changed. Let running work end, make a backup, uninstall the release, and install it again. Volumes keep the history and the queue; without them, restore the backup." $wasServer) }}
+{{- $advice := "To move to servers and keep the queue, follow https://github.com/tandem-actors/tandem/blob/main/docs/kubernetes-servers.md" }}
+{{- if $wasServer }}
+{{- $advice = "Set server.enabled=true. Or let running work end, make a backup, uninstall the release, and install it again with registrar.persistence.enabled=true." }}
+{{- end }}
+{{- fail (printf "server.enabled was %t, and cannot change in a running release, whose old and new pods could not reach each other. Nothing has changed. %s" $wasServer $advice) }}
 {{- end }}
 {{- end }}
