@@ -52,6 +52,13 @@ func TestManual_moveAndRecover(t *testing.T) {
 		for _, name := range []string{"tandem-registrar-1", "tandem-registrar-2"} {
 			u.process(t, u.one(t, name), "tandem").freeze(t)
 		}
+		timeUntil(t, "the survivor reports the loss", func() error {
+			_, err := u.try("exec", "tandem-registrar-0", "--", "tandem", "check")
+			if report := fmt.Sprint(err); !strings.Contains(report, "tandem servers recover") {
+				return fmt.Errorf("the check says %s", report)
+			}
+			return nil
+		})
 		u.follow(t, recoveryGuide, "On Kubernetes")
 	})
 	for kind, want := range map[string]string{"schedule": "yearly", "token": "alice"} {
