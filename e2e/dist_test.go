@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -69,6 +70,41 @@ func (n *newcomer) runsACluster(node string) {
 func TestDist_checksumsCoverAllFiles(t *testing.T) {
 	newNewcomer(t).sh(`cd "$DIST" && sha256sum --check SHA256SUMS
 		test "$(ls | grep -cv SHA256SUMS)" = "$(wc -l <SHA256SUMS)"`)
+}
+
+// The dependencies are read from the packages themselves, and written as package URLs.
+func TestDist_sbomListsAllDependencies(t *testing.T) {
+	n := newNewcomer(t)
+	n.sh(`for archive in "$DIST/tandem_${VERSION}"_*.tar.gz; do tar -xzf "$archive"; done
+		go version -m */tandem */libexec/shim >modules
+		python3 -m zipfile --extract "$DIST/tandem_actors-$VERSION-py3-none-any.whl" wheel
+		exec >want
+		awk '$1 == "dep" { print "pkg:golang/" $2 "@" $3 }' modules | grep .
+		sed -n 's|.*: go|pkg:golang/stdlib@|p' modules | grep .
+		awk '/x509roots/ { print "pkg:golang/" $1 "@" $2 }' "$CHECKOUT/tools/image/go.mod" | grep .
+		sed -nE 's|^Requires-Dist: ([[:alnum:]._-]+).*|pkg:pypi/\1|p' wheel/*.dist-info/METADATA | grep .
+		echo "pkg:pypi/tandem-actors@$VERSION pkg:npm/tandem-actors@$VERSION"`)
+	want, err := os.ReadFile(filepath.Join(n.home, "want"))
+	succeed(t, err)
+	data, err := os.ReadFile(filepath.Join(*dist, "tandem_"+release.Version+"_sbom.cdx.json"))
+	succeed(t, err)
+	var sbom struct {
+		BOMFormat  string
+		Components []struct{ PURL string }
+	}
+	succeed(t, json.Unmarshal(data, &sbom))
+	if sbom.BOMFormat != "CycloneDX" {
+		t.Errorf("the format is %q, want CycloneDX", sbom.BOMFormat)
+	}
+	isListed := make(map[string]bool)
+	for _, c := range sbom.Components {
+		isListed[strings.ToLower(c.PURL)] = true
+	}
+	for purl := range strings.FieldsSeq(strings.ToLower(string(want))) {
+		if !isListed[purl] {
+			t.Errorf("the SBOM lacks %s", purl)
+		}
+	}
 }
 
 func TestDist_archiveRunsTheDemo(t *testing.T) {
