@@ -32,8 +32,13 @@ func TestHandover_passesThePoliciesThatTheRegistrarPasses(t *testing.T) {
 
 func TestNotes_sayWhatPlainRegistrarsLack(t *testing.T) {
 	t.Parallel()
-	const tls, volumes, handover = "no TLS", "no volumes", "handover pod is deprecated"
-	const join, page = "No machine or person can join", "docs/kubernetes-servers.md"
+	const (
+		tls      = "no TLS"
+		volumes  = "no volumes"
+		handover = "handover pod is deprecated"
+		join     = "No machine or person can join"
+		page     = "docs/kubernetes-servers.md"
+	)
 	for set, want := range map[string][]string{
 		"server.enabled=false":               {tls, volumes, handover, join, page},
 		"registrar.replicas=3,tls.secret=a":  {volumes, join, page},
