@@ -2,6 +2,7 @@ package helm_test
 
 import (
 	"encoding/json"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -98,6 +99,21 @@ func TestPatches_mergeAsTheREADMESays(t *testing.T) {
 		wantYAML(t, []any{at(c, "workingDir"), at(c, "livenessProbe"), at(c, "args", 0)}, "[/tmp, null, run]")
 		c = at(pod(handover), "containers", 0)
 		wantYAML(t, []any{at(c, "args"), at(c, "env"), at(c, "volumeMounts", 2)}, "[[a], [], {name: tmp, mountPath: /x}]")
+	}
+}
+
+func TestPatches_ofTheKeysAllowAnUpgradeOfServers(t *testing.T) {
+	t.Parallel()
+	api := httptest.NewServer(kubernetesWith(t, "/api/v1/namespaces/prod/secrets/tandem-keys", object{
+		"kind": "Secret", "apiVersion": "v1", "metadata": object{"name": "tandem-keys"},
+		"data": object{"ca.crt": "b2xk", "ca.key": "b2xk", "node-tokens": "b2xk"},
+	}))
+	defer api.Close()
+	text := renderValues(t, "patches: [{kind: Secret, metadata: {labels: {a: b}}}]",
+		"--is-upgrade", "--dry-run=server", "--kube-apiserver="+api.URL, "--disable-openapi-validation",
+		"--set=server.enabled=true,nodes.default=null,networkPolicy.enabled=false,registrar.podDisruptionBudget=null")
+	if all := secrets(t, text); len(all) != 0 {
+		t.Errorf("the upgrade has the Secrets %v, want none", all)
 	}
 }
 

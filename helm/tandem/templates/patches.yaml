@@ -2,6 +2,9 @@
 {{- if .Values.patches }}
 {{- include "tandem.complete" . }}
 {{- $names := dict }}
+{{- if not (or .Values.insecure .Values.keys.existingSecret) }}{{/* The Secret of servers is not rendered once it exists. */}}
+{{- $_ := set $names "Secret" (list (include "tandem.keys" .)) }}
+{{- end }}
 {{- range list
   "certificate" "go" "handover" "keys" "networkpolicy" "nodes" "nodes-service" "prometheusrule"
   "registrar" "registrar-service" "server-service" "serviceaccount" "servicemonitor" "tests/context" }}
