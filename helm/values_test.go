@@ -328,3 +328,9 @@ func TestPods_takeProbesSchedulersAndHostAliases(t *testing.T) {
 	wantYAML(t, at(node, "containers", 0, "startupProbe"), "{exec: {command: [ok]}, periodSeconds: 1, failureThreshold: 60}")
 	wantYAML(t, at(node, "containers", 0, "readinessProbe", "httpGet"), "{path: /x, port: http, scheme: HTTPS}")
 }
+
+func TestPods_refuseAProbeWithTwoChecks(t *testing.T) {
+	t.Parallel()
+	sets := []string{"node.livenessProbe.tcpSocket.port=1", "nodes.a.livenessProbe.httpGet.path=/x"}
+	refused(t, sets, "nodes.a.livenessProbe may have only one of")
+}

@@ -151,7 +151,10 @@ securityContext: {{- toYaml $security | nindent 2 }}
 {{- $probes := fromYaml $text }}
 {{- range $name, $probe := $probes }}
 {{- with get (last $) $name }}
-{{- if or .exec .tcpSocket .grpc }}{{/* Kubernetes allows only one kind of check. */}}
+{{- if gt (list .httpGet .exec .tcpSocket .grpc | compact | len) 1 }}
+{{- $owner := ternary "registrar" (print "nodes." (last $).group) (empty (last $).group) }}
+{{- fail (printf "%s.%s may have only one of httpGet, exec, tcpSocket and grpc; remove the others. A group of nodes also inherits those of node.%s." $owner $name $name) }}
+{{- else if or .exec .tcpSocket .grpc }}{{/* Kubernetes allows only one kind of check. */}}
 {{- $_ := unset $probe "httpGet" }}
 {{- end }}
 {{- $_ := mergeOverwrite $probe . }}
