@@ -30,6 +30,7 @@ const (
 	endedJustBefore  allowance = "ended an instant before its node"
 	endedAsStopped   allowance = "ended as it was stopped"
 	workedOnWaking   allowance = "worked for an instant after waking"
+	queuedOnWaking   allowance = "was queued by a lost attempt after its tree had ended"
 	existedAsleep    allowance = "had processes on a sleeping machine"
 	toldWithoutStore allowance = "was silent after an end that was told without the store"
 )

@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -153,12 +154,32 @@ func (c *taskCase) verifyAfter(r *taskRun) []string {
 	if c.target == nil || len(r.recorded) == 0 || len(c.target.runs) > 1+len(c.target.children) {
 		return nil
 	}
+	isOvertaken := func(other *taskRun) bool {
+		return slices.ContainsFunc(r.starts(), func(at time.Time) bool { return other.worksAfter(at) && !c.target.excuseLateChild(other, at) })
+	}
 	isToldOK := r.notes.count("after-ok") > 0
 	return trueKeys(map[string]bool{
-		"it began before its target ended":  c.target.has(func(other *taskRun) bool { return slices.ContainsFunc(r.starts(), other.worksAfter) }),
+		"it began before its target ended":  c.target.has(isOvertaken),
 		"it ran although its target failed": !c.afterAny && c.target.hasFailed(),
 		"it was told a wrong end":           len(r.notes) != 1 || isToldOK && c.target.hasFailed() || !isToldOK && !c.target.mayHaveFailed(),
 	})
+}
+
+// excuseLateChild reports whether r, or an ancestor, was queued only after that time, by an attempt that woke when it
+// had been given up. Nothing can wait for a run that does not exist yet.
+func (c *taskCase) excuseLateChild(r *taskRun, at time.Time) bool {
+	for _, parent := range c.runs {
+		for _, a := range parent.recorded {
+			label := fmt.Sprint(parent.Label, a.number, "last.")
+			hasWoken := a.logbook.hasAfter(time.Time{}, "waking work", "waking signal", "waking end")
+			isLate := func(child *taskRun) bool { return child.Label == label && child.notes.hasAfter(at, "answer202") }
+			if hasWoken && strings.HasPrefix(r.Label, label) && c.has(isLate) {
+				r.seen.allow(queuedOnWaking, 0)
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Each case spoils a task whose first attempt has failed from second 11 to 12, and whose second has succeeded from 13 to
@@ -180,6 +201,14 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		see(r, from+8, "ok")
 		c.runs = append(c.runs, r)
 		return r
+	}
+	addLateChild := func(record string, accepted int64) func(*taskCase, *taskRun) {
+		return func(c *taskCase, _ *taskRun) {
+			c.target.runs[0].recorded[0].logbook[record] = []time.Time{at(2)}
+			child := add(c.target, "child", "target.1last.", 21)
+			child.notes["answer202"], child.seen.allow = []time.Time{at(accepted)}, func(allowance, time.Duration) {}
+			c.target.children = []string{child.Label}
+		}
 	}
 	for i, test := range []struct {
 		kind, want string
@@ -215,6 +244,9 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		{"unique", "two unique runs were open at once", func(c *taskCase, _ *taskRun) { see(add(c, "b", "a.", 21), 12, "queued") }},
 		{"unique", "a unique start got a run that was over", func(c *taskCase, _ *taskRun) { c.accepted = []acceptedTask{{"a", at(20), at(20)}} }},
 		{"", "it began before its target ended", func(c *taskCase, _ *taskRun) { c.target.runs[0].recorded[1].logbook["end"][0] = at(12) }},
+		{"", "", addLateChild("waking work", 20)},
+		{"", "it began before its target ended", addLateChild("waking work", 9)},
+		{"", "it began before its target ended", addLateChild("work", 20)},
 		{"", "it ran although its target failed; it was told a wrong end", func(c *taskCase, _ *taskRun) { c.target.runs[0].State = "error" }},
 		{"", "it was told a wrong end", func(_ *taskCase, r *taskRun) { r.notes = logbookEntry{"after-error": {at(11)}} }},
 	} {
