@@ -37,7 +37,8 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 			// Include the runs with special requirements, such as a lease, that this actor meets.
 			s.addNeeds(&w)
 			n, isFree := 0, false
-			if !s.witnesses.isWaiting() {
+			isNeedlessProxy := x.Node != w.Actor.Node && s.pools.takers[w.Actor.Node]
+			if !s.witnesses.isWaiting() && !isNeedlessProxy {
 				n, isFree = s.health.Allow(s.round.now, subqueue, w.Actor.Node, w.Workers)
 			}
 			for ; n > 0 && roomInAnswer > 0 && len(taken) < roundAssigned; n, roomInAnswer = n-1, roomInAnswer-1 {

@@ -165,17 +165,26 @@ func (ot *offerTable) offerFor(a identity.ActorID, subqueue order.Subqueue, read
 // because a long-unanswered offer shows that the workers are busy.
 func (ot *offerTable) send(o queue.Offer) bool {
 	node := ot.pools.takerFor(o.Actor.Node)
-	if node == (identity.NodeID{}) {
+	// The actor's node may have been starting when it said that it takes no runs. The proxy then leaves them to it.
+	if node != o.Actor.Node {
+		ot.addTo(o.Actor.Node, o)
+	}
+	if node == (identity.NodeID{}) || !ot.addTo(node, o) {
 		return false
 	}
+	if subqueue := order.Subqueue(o.Subqueue); ot.backlogSince[subqueue].IsZero() {
+		ot.backlogSince[subqueue] = ot.round.now
+	}
+	return true
+}
+
+// addTo adds o to the next message for node, and reports whether that had room.
+func (ot *offerTable) addTo(node identity.NodeID, o queue.Offer) bool {
 	n := ot.round.noticeFor(node)
 	if len(n.Offers) == maxOffers {
 		return false
 	}
 	n.Offers = append(n.Offers, o)
-	if subqueue := order.Subqueue(o.Subqueue); ot.backlogSince[subqueue].IsZero() {
-		ot.backlogSince[subqueue] = ot.round.now
-	}
 	return true
 }
 

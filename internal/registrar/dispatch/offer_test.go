@@ -77,6 +77,27 @@ func TestOffer_forANodeThatTakesNoRunsWaitsForAProxy(t *testing.T) {
 	})
 }
 
+func TestOffer_aNodeThatWasStartingTakesItsOwnRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, proxy := w.join("starting", "job"), identity.NodeID{Name: "proxy", UUID: identity.New()}
+		takers := map[identity.NodeID]bool{a.Node: false, proxy: true}
+		w.cfg.Takers = func() map[identity.NodeID]bool { return maps.Clone(takers) }
+		w.pass(maintainEvery)
+		id := w.add(checked)
+		if len(w.notice(a).Offers) == 0 {
+			w.Error("only the proxy is offered the run")
+		}
+		takers[a.Node] = true
+		w.pass(maintainEvery)
+		x := wants(a, 1)
+		x.Node = proxy
+		if got := w.ask(x); len(got.Assigned) > 0 || got.Left[0] > 0 {
+			w.Errorf("the proxy gets %d runs, and is told of %d more", len(got.Assigned), got.Left[0])
+		}
+		w.takes(a, id)
+	})
+}
+
 func TestOffer_aBurstOfRunsSharesOneSearchOfTheRegistry(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, searches := w.join("a", "job"), 0

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
 // A manager starts a queued run only when it has a worker for it. For each subqueue that the dispatcher offers to an
@@ -145,6 +146,9 @@ func (r *reserver) isActive() bool { return r.consumer.isOpen() && r.consumer.re
 func (r *reserver) run() {
 	defer r.stop()
 	r.consumer.fetchCancels(r.ctx)
+	if r.hasOtherManager() {
+		r.stop()
+	}
 	for checked := 0; r.awaitDemand(); {
 		// Skip the offer if the actor serves none of its endpoints. checked remembers which offer was checked last.
 		if !r.learnActor() || !r.checkOffer(&checked) {
@@ -159,6 +163,19 @@ func (r *reserver) run() {
 		}
 		r.consumer.mu.Unlock()
 	}
+}
+
+// hasOtherManager reports whether the actor is on another node that can take its runs. The dispatcher may not know that
+// yet, if that node has just started. A run that this node took for it would lack its defaults and its lease.
+func (r *reserver) hasOtherManager() bool {
+	own, node := r.consumer.node, r.actor.ID().Node
+	if node == own.ID().Node {
+		return false
+	}
+	ctx, stop := context.WithTimeout(r.ctx, offerLasts)
+	defer stop()
+	_, err := runs.HasRun.Call(ctx, own.Service(node, runs.Service), identity.UUID{})
+	return err == nil
 }
 
 // awaitDemand waits until the dispatcher offers more queued runs than workers are reserved, and both the actor and the

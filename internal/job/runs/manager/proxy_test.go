@@ -1,0 +1,41 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+)
+
+func TestProxy_takesRunsOnlyForANodeWithoutAManager(t *testing.T) {
+	t.Parallel()
+	for hasManager, want := range map[bool]int{false: 1, true: 0} {
+		inWorld(t, Limits{}, func(w *world) {
+			b := w.offerBacklog(&backlog{waiting: map[string][]int{"alice": naps(1, 1)}})
+			other := w.cluster.Node("other")
+			if hasManager {
+				m, err := New(other, Limits{}, slog.New(slog.DiscardHandler), WithVirtualTime())
+				if err != nil {
+					w.Fatal(err)
+				}
+				defer m.Stop(errors.New("the test is over"))
+			}
+			actor, err := other.Spawn(w.Context(), "math", cluster.Func[int, int]("nap").Serve(func(context.Context, int) (int, error) { return 0, nil }))
+			if err != nil {
+				w.Fatal(err)
+			}
+			b.mu.Lock()
+			b.waiting["bob"] = naps(1, 1)
+			b.mu.Unlock()
+			offer := queue.Offer{Subqueue: queue.Subqueue{Actor: "math", Owner: "bob"}, Runs: 1, Endpoints: []string{"nap"}, Actor: actor.ID()}
+			w.notify(queue.Notice{Offers: []queue.Offer{offer}})
+			if got, _ := b.after(5 * time.Second); got.assigned-1 != want {
+				w.Errorf("the other node has a manager: %t; this one takes %d of its runs, want %d", hasManager, got.assigned-1, want)
+			}
+		}, WithVirtualTime())
+	}
+}
