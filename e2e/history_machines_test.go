@@ -55,6 +55,10 @@ func (h *history) freeDisk(m *historyMachine) {
 	if err := os.Remove(filepath.Join(m.disk, "filler")); err != nil {
 		h.Fatal(err)
 	}
+	// A failure of the disk would otherwise bring the file back.
+	if m.loop != nil {
+		succeed(h.T, m.loop.root.Sync())
+	}
 }
 
 // on calls f in the network of m. The processes that f starts stay there.
