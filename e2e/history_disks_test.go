@@ -25,7 +25,7 @@ func (h *history) mountLoopDisks() {
 	const overhead = 4 << 20 // The journal and the inodes.
 	for _, m := range h.withRoles("r") {
 		image := h.newImage()
-		succeed(h.T, image.Truncate(diskSize+overhead))
+		succeed(h.T, image.Truncate(diskSize()+overhead))
 		var root *os.File
 		err := runTool("mkfs.ext4", "-q", "-m", "0", pathOfOpen(image))
 		if err == nil {
@@ -84,7 +84,7 @@ func (h *history) failDisk(d *loopDisk) {
 func (h *history) remountDisk(d *loopDisk) {
 	h.Helper()
 	image := h.newImage()
-	_, err := io.Copy(image, io.NewSectionReader(d.image, 0, 2*diskSize))
+	_, err := io.Copy(image, io.NewSectionReader(d.image, 0, 2*diskSize()))
 	succeed(h.T, err)
 	root, err := h.mountImage(image)
 	succeed(h.T, err)

@@ -24,14 +24,14 @@ import (
 )
 
 // diskSize is the size of a registrar's disk.
-const diskSize = 24 << 20
+func diskSize() int64 { return 24<<20 + int64(*historyRuns)*32<<10 }
 
 // mountDisk gives m a small file system as its state directory. It is unmounted at once and only reached through an open
 // file, so it goes with the process of the test, however that ends.
 func (h *history) mountDisk(m *historyMachine) {
 	h.Helper()
 	dir := h.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("mode=700,size=", diskSize)); err != nil {
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("mode=700,size=", diskSize())); err != nil {
 		h.Skipf("this machine mounts no tmpfs: %v", err)
 	}
 	root, err := os.Open(dir)
@@ -45,7 +45,7 @@ func (h *history) mountDisk(m *historyMachine) {
 // fillDisk takes all free space on the disk of m.
 func (h *history) fillDisk(m *historyMachine) {
 	h.Helper()
-	if err := os.WriteFile(filepath.Join(m.disk, "filler"), make([]byte, 2*diskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
+	if err := os.WriteFile(filepath.Join(m.disk, "filler"), make([]byte, 2*diskSize()), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		h.Fatalf("fill the disk of %s: %v, want %v", m.name, err, syscall.ENOSPC)
 	}
 }
