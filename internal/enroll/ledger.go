@@ -21,7 +21,7 @@ const (
 	// Limit (cluster): Tokens of `tandem token`: {}, with revoked ones and those that expired in the last
 	// {keepExpired}. No further token is made.
 	maxTokens = 50_000
-	// keepExpired is how long the ledger keeps an expired token, so that its holder learns why it is refused.
+	// keepExpired is how long the ledger keeps an expired token at least, so that its holder learns why it is refused.
 	keepExpired = 30 * 24 * time.Hour
 )
 
@@ -81,11 +81,16 @@ func (l *Ledger) check() error {
 // merge returns all that l or other has (E4), except for tokens and machines that expired long before now.
 func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 	tokens := make(map[string]Token)
-	for _, t := range slices.Concat(l.Tokens, other.Tokens) {
+	all := slices.Concat(l.Tokens, other.Tokens)
+	reached := now
+	if len(l.Tokens) < maxTokens {
+		reached = confirmedTime(all, now)
+	}
+	for _, t := range all {
 		t.MadeBy, t.RevokedBy = max(t.MadeBy, tokens[t.Hash].MadeBy), max(t.RevokedBy, tokens[t.Hash].RevokedBy)
 		t.IsRevoked = t.IsRevoked || tokens[t.Hash].IsRevoked
 		t.RemoveAfter = max(t.RemoveAfter, tokens[t.Hash].RemoveAfter) // Servers of release 0.5.0 drop it.
-		if !t.HasExpired(now.Add(-keepExpired)) {
+		if !t.HasExpired(reached.Add(-keepExpired)) {
 			tokens[t.Hash] = t
 		}
 	}
@@ -104,6 +109,17 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 		Removals: removals,
 		Owners:   l.Owners.mergedWith(other.Owners),
 	}
+}
+
+// confirmedTime returns when the newest of tokens was made, up to now. Removing tokens by now alone would delete valid
+// ones for good if the clock were far ahead for a moment.
+func confirmedTime(tokens []Token, now time.Time) (latest time.Time) {
+	for _, t := range tokens {
+		if t.Created.After(latest) && !t.Created.After(now) {
+			latest = t.Created
+		}
+	}
+	return latest
 }
 
 // isNewer reports whether a replaces b, which has the same name. All servers break a tie in the same way.

@@ -81,9 +81,22 @@ func TestLedger_forgetsTokensLongAfterTheirExpiry(t *testing.T) {
 	t.Parallel()
 	l := Ledger{Tokens: []Token{{Hash: hashOf("a"), Expires: noon}, {Hash: hashOf("b"), IsRevoked: true}}}
 	for after, want := range map[time.Duration]int{keepExpired - time.Second: 2, keepExpired: 1} {
+		l.Tokens[1].Created = noon.Add(after)
 		if got := l.merge(new(Ledger), noon.Add(after)); len(got.Tokens) != want {
 			t.Errorf("%v after the expiry, the ledger has %+v", after, got.Tokens)
 		}
+	}
+}
+
+func TestLedger_keepsTokensWhileTheClockIsFarAhead(t *testing.T) {
+	t.Parallel()
+	l := Ledger{Tokens: []Token{{Hash: hashOf("a"), Created: noon, Expires: noon.Add(day)}}}
+	if got := l.merge(new(Ledger), noon.Add(400*day)); len(got.Tokens) != 1 {
+		t.Error("the token is gone")
+	}
+	l.Tokens = slices.Repeat(l.Tokens, maxTokens)
+	if got := l.merge(new(Ledger), noon.Add(400*day)); len(got.Tokens) != 0 {
+		t.Error("a full ledger keeps an expired token")
 	}
 }
 
