@@ -288,26 +288,28 @@ func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
 func TestLongUpdate_keepsWaitingRunsInARollback(t *testing.T) {
 	old := earlierRelease(t)
 	t.Parallel()
-	u := &update{queueCluster: newQueueCluster(t, bin, 3)}
-	u.worker(old, "work", gatePool)
-	jobs := numbered("job", 10)
-	batch := u.queue(old, jobs, "gate")
-	u.awaitCounts(batch, counts{"running": 1, "queued": 9})
-	for i := range u.registrars {
-		u.stopRegistrar(i)
-		u.serve(old, i)
-		u.awaitRegistrars()
-		(&queueCluster{T: t, registrars: u.registrars[i:]}).awaitCounts(batch, counts{"running": 1, "queued": 9})
-	}
-	if held := u.status("gate").Held; held != 0 {
-		t.Errorf("%d runs are on hold, want none", held)
-	}
-	u.write("go", "")
-	u.awaitCounts(batch, counts{"ok": len(jobs)})
-	u.replaceRegistrars()
-	u.awaitEmpty("gate")
-	u.awaitCounts(batch, counts{"ok": len(jobs)})
-	u.wantOnce(jobs)
+	withEachStore(t, func(t *testing.T, flags ...string) {
+		u := &update{queueCluster: newQueueCluster(t, bin, 3, flags...)}
+		u.worker(old, "work", gatePool)
+		jobs := numbered("job", 10)
+		batch := u.queue(old, jobs, "gate")
+		u.awaitCounts(batch, counts{"running": 1, "queued": 9})
+		for i := range u.registrars {
+			u.stopRegistrar(i)
+			u.serve(old, i)
+			u.awaitRegistrars()
+			(&queueCluster{T: t, registrars: u.registrars[i:]}).awaitCounts(batch, counts{"running": 1, "queued": 9})
+		}
+		if held := u.status("gate").Held; held != 0 {
+			t.Errorf("%d runs are on hold, want none", held)
+		}
+		u.write("go", "")
+		u.awaitCounts(batch, counts{"ok": len(jobs)})
+		u.replaceRegistrars()
+		u.awaitEmpty("gate")
+		u.awaitCounts(batch, counts{"ok": len(jobs)})
+		u.wantOnce(jobs)
+	})
 }
 
 func TestLongUpdate_mixesReleases(t *testing.T) {
