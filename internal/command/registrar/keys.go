@@ -45,7 +45,7 @@ of this.`,
 		keysStep("new", "Create a directory of keys", keys.Create,
 			`Give every process --keys DIR, or a copy of it; nodes need only the files node and tokens.
 Clients use the token in it. In Kubernetes: kubectl create secret generic tandem-keys --from-file DIR`),
-		keysStep("show", "Show fingerprints of the keys that are used and accepted", func(string) error { return nil }, ""),
+		showKeysCommand(),
 		rotate,
 		tokenCommand(),
 	)
